@@ -295,6 +295,8 @@ export interface NodeInfo {
     readonly name: string;
     readonly version: string;
     readonly snapshotter: string;
+    /** The programs or shims of `daemon --runtime`, by name. */
+    readonly named?: Readonly<Record<string, string>>;
     /** Version of runc. Absent: unknown. */
     readonly runc?: string;
     /** AppArmor confines the containers. */

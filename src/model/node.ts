@@ -78,6 +78,8 @@ export interface NodeDescription {
   };
   /** What its owner allows tasks to use, in the words of `daemon --allow`. Absent: nothing. */
   readonly allows?: readonly string[];
+  /** Names of its OCI runtimes. Absent: only runc. */
+  readonly runtimes?: readonly string[];
   /** The certificate in use. Absent: the node's version does not report it. */
   readonly certificate?: NodeCertificate;
 }

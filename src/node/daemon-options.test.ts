@@ -14,6 +14,7 @@ describe('daemon options', () => {
       registryMirrors: [],
       insecureRegistries: [],
       snapshotter: undefined,
+      runtimes: {},
       hostname: 'h',
       cgroupParent: undefined,
       labels: {},

@@ -6,7 +6,7 @@
 import { hostname as machineName } from 'node:os';
 import { ClusterError } from '../lib/errors.ts';
 import { parseAddress } from '../model/ip.ts';
-import { allowPattern } from '../model/rules/host.ts';
+import { allowPattern, runtimePattern } from '../model/rules/host.ts';
 import type { GenericResource } from '../model/spec.ts';
 import { isNodeName } from '../pki/node-names.ts';
 
@@ -27,8 +27,10 @@ export interface DaemonOptions {
   readonly containerdNamespace: string;
   readonly registryMirrors: readonly string[];
   readonly insecureRegistries: readonly string[];
-  /** Undefined = containerd's default. */
+  /** Undefined = overlayfs where it works, else native. */
   readonly snapshotter: string | undefined;
+  /** Programs or shims by name, besides runc. */
+  readonly runtimes: Readonly<Record<string, string>>;
   readonly hostname: string;
   /** Undefined = the runtime's default. */
   readonly cgroupParent: string | undefined;
@@ -120,7 +122,14 @@ export const daemonFlags = {
     '--snapshotter <name>',
     'TSCLUSTER_SNAPSHOTTER',
     '',
-    "containerd snapshotter (default: containerd's)",
+    'containerd snapshotter (default: overlayfs where it works, else native)',
+  ),
+  runtimes: flag(
+    '--runtime <name[=program]>',
+    'TSCLUSTER_RUNTIMES',
+    '',
+    'OCI runtime that services may name: a program (crun) or a shim (gvisor=io.containerd.runsc.v1)',
+    true,
   ),
   hostname: flag('--hostname <name>', 'TSCLUSTER_HOSTNAME', '', "Name of this node (default: the machine's)"),
   cgroupParent: flag('--cgroup-parent <path>', 'TSCLUSTER_CGROUP_PARENT', '', 'Parent control group of the containers'),
@@ -189,6 +198,7 @@ export function parseDaemonOptions(flags: DaemonFlagValues, env: Environment): D
       matching('insecureRegistries', host, /^[^/\s]+(\/\d+)?$/),
     ),
     snapshotter: matching('snapshotter', one('snapshotter'), /^[A-Za-z0-9._-]*$/) || undefined,
+    runtimes: Object.fromEntries(many('runtimes').map(runtime)),
     hostname: matching('hostname', one('hostname') || machineName(), /^[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/),
     cgroupParent: matching('cgroupParent', one('cgroupParent'), /^[^\s\0]*$/) || undefined,
     labels: labels(many('labels')),
@@ -241,6 +251,12 @@ function hostAndPort(key: 'listenAddr' | 'apiAddr', text: string, defaultPort: n
 function apiName(host: string): string {
   if (isNodeName(host)) throw refuse('apiNames', host, 'the certificates of nodes contain this name');
   return parseAddress(host) === undefined ? matching('apiNames', host, /^(?=.*[A-Za-z])[\w-]+(\.[\w-]+)*$/) : host;
+}
+
+function runtime(text: string): readonly [string, string] {
+  const [, name = '', target = name] = /^([^=]+)(?:=([\w.-]+|\/[^\s\0]+))?$/.exec(text) ?? [];
+  if (!runtimePattern.test(name)) throw refuse('runtimes', text, 'must be name, name=program or name=shim');
+  return [name, target];
 }
 
 function mirror(url: string): string {

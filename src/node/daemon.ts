@@ -134,6 +134,7 @@ function openRuntime(options: DaemonOptions, network: NetworkDriver, log: Log): 
     engineLabels: { ...options.labels, ...defined({ [apiLabel]: apiAddr }) },
     genericResources: options.genericResources,
     allows: options.allows,
+    runtimes: options.runtimes,
     version,
     ...defined({ snapshotter: options.snapshotter, bootId: options.bootId, cgroupParent: options.cgroupParent }),
   });
@@ -151,7 +152,7 @@ function machineFacts(options: DaemonOptions, runtime: Omit<NodeInfo['runtime'],
     cpus: cpus().length,
     memoryBytes: totalmem(),
     dataDir: options.dataDir,
-    runtime: { name: 'containerd', ...runtime },
+    runtime: { name: 'containerd', named: options.runtimes, ...runtime },
     registryMirrors: options.registryMirrors,
     insecureRegistries: options.insecureRegistries,
   };

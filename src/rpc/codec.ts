@@ -113,6 +113,7 @@ const description = bounded(
       plugins: list(shape({ type: short, name: short }), 1000),
     }),
     allows: optional(list(short, 100)),
+    runtimes: optional(list(short, 1000)),
     certificate: optional(
       shape({ issuerName: base64, issuerKey: base64, trustRoot: text, validFrom: timestamp, expiresAt: timestamp }),
     ),

@@ -7,7 +7,7 @@ import { matcherOf } from '../model/constraint.ts';
 import { encryptionPlugin } from '../model/network-options.ts';
 import type { Node, Task } from '../model/objects.ts';
 import { platformMatches } from '../model/platform.ts';
-import { hostAccess, missingGrants } from '../model/rules/host.ts';
+import { type HostAccess, hostAccess, missingGrants } from '../model/rules/host.ts';
 import type { NodeInfo } from './node-info.ts';
 import { genericCounts, hostPortNames } from './node-info.ts';
 
@@ -17,6 +17,7 @@ export type FilterName =
   | 'plugin'
   | 'encryption'
   | 'hostAccess'
+  | 'runtime'
   | 'constraint'
   | 'platform'
   | 'hostPort'
@@ -34,12 +35,14 @@ export interface Filter {
  * not report yet also needs `NodeDescription`, `describeHost` and `rpc/codec.ts`.
  */
 export function filtersFor(task: Task): readonly Filter[] {
+  const access = hostAccess(task.serviceLabels);
   return [
     readyFilter,
     ...resourceFilter(task),
     ...pluginFilter(task),
     ...encryptionFilter(task),
-    ...accessFilter(task),
+    ...accessFilter(access),
+    ...runtimeFilter(access),
     ...constraintFilter(task),
     ...platformFilter(task),
     ...portFilter(task),
@@ -119,11 +122,18 @@ export function grantsMissing({ serviceLabels }: Task, { description }: Node): r
   return missingGrants(hostAccess(serviceLabels), description?.allows);
 }
 
-function accessFilter({ serviceLabels }: Task): readonly Filter[] {
-  const access = hostAccess(serviceLabels);
+function accessFilter(access: HostAccess): readonly Filter[] {
   if (missingGrants(access).length === 0) return [];
   const passes = ({ node }: NodeInfo) => missingGrants(access, node.description?.allows).length === 0;
   return [{ name: 'hostAccess', passes }];
+}
+
+export function runtimesOf({ description }: Node): readonly string[] {
+  return description?.runtimes ?? ['runc'];
+}
+
+function runtimeFilter({ runtime }: HostAccess): readonly Filter[] {
+  return runtime === '' ? [] : [{ name: 'runtime', passes: ({ node }) => runtimesOf(node).includes(runtime) }];
 }
 
 function constraintFilter(task: Task): readonly Filter[] {

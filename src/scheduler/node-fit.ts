@@ -2,16 +2,18 @@
  * Whether each node fits a task, for people: the first filter that refuses it, why, and what would
  * help. Pure.
  */
+
 import { unreachable } from '../lib/assert.ts';
 import { nodeMatches, nodeValue, readConstraints } from '../model/constraint.ts';
 import type { NodeFit } from '../model/explain.ts';
 import type { Node, Task } from '../model/objects.ts';
+import { hostAccess } from '../model/rules/host.ts';
 import type { ClusterView } from '../model/view.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { isOnNode } from '../tasks/task.ts';
 import type { ClusterIndex } from './cluster-index.ts';
 import type { FilterName } from './filters.ts';
-import { filtersFor, firstRefusal, grantsMissing, hasPlugin, pluginsWanted } from './filters.ts';
+import { filtersFor, firstRefusal, grantsMissing, hasPlugin, pluginsWanted, runtimesOf } from './filters.ts';
 import type { NodeInfo } from './node-info.ts';
 import { failuresFaulty, genericCounts, groupKey, hostPortNames } from './node-info.ts';
 
@@ -71,6 +73,8 @@ export function refusalWords(filter: FilterName, info: NodeInfo, task: Task, vie
       return encryptionWords;
     case 'hostAccess':
       return accessWords(info.node, task);
+    case 'runtime':
+      return runtimeWords(info.node, task);
     case 'constraint':
       return constraintWords(info.node, task);
     case 'platform':
@@ -149,6 +153,14 @@ function accessWords(node: Node, task: Task): Words {
   return {
     reason: `its owner does not allow: ${missing}`,
     remedy: `start the daemon of ${hostnameOf(node)} with --allow ${missing}`,
+  };
+}
+
+function runtimeWords(node: Node, task: Task): Words {
+  const { runtime } = hostAccess(task.serviceLabels);
+  return {
+    reason: `missing: runtime ${runtime} (it has ${runtimesOf(node).join(', ')})`,
+    remedy: `start the daemon of ${hostnameOf(node)} with --runtime ${runtime}=PROGRAM`,
   };
 }
 

@@ -28,6 +28,8 @@ export function reason(name: FilterName, count: number): string {
       return `no IPsec ESP for encrypted networks on ${nodes}`;
     case 'hostAccess':
       return `access to the host not allowed on ${nodes}`;
+    case 'runtime':
+      return `missing runtime on ${nodes}`;
     case 'constraint':
       return `scheduling constraints not satisfied on ${nodes}`;
     case 'platform':

@@ -71,6 +71,7 @@ function ownLabels(entry: ServiceEntry): Labels {
     [hostLabels.privileged]: text(entry.privileged || undefined),
     [hostLabels.pid]: entry.pid,
     [hostLabels.ipc]: entry.ipc,
+    [hostLabels.runtime]: entry.runtime,
   });
 }
 

@@ -69,6 +69,7 @@ export interface ServiceEntry {
   readonly privileged?: boolean;
   readonly pid?: string;
   readonly ipc?: string;
+  readonly runtime?: string;
   /** `2` or `all`, or as in `deploy`. */
   readonly gpus?: string | readonly GpuUse[];
   /** Ours: whether tasks return to the node with their volume. */

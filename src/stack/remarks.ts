@@ -46,6 +46,7 @@ function remarksOn(entry: ServiceEntry, file: StackFile): string[] {
     ...(idle.length > 0 ? [`security_opt has no effect here: ${idle.join(', ')}`] : []),
     ...gpuRemarks(entry),
     ...hostRemarks(entry),
+    ...runtimeRemarks(entry),
   ];
 }
 
@@ -73,6 +74,10 @@ function hostRemarks({ devices = [], device_cgroup_rules: rules = [], privileged
     ...(ipc === 'host' ? ['ipc'] : []),
   ];
   return words.length === 0 ? [] : [`it runs only on nodes whose daemon has --allow ${words.join(',')}`];
+}
+
+function runtimeRemarks({ runtime = '' }: ServiceEntry): string[] {
+  return ['', 'runc'].includes(runtime) ? [] : [`it runs only on nodes whose daemon has --runtime ${runtime}`];
 }
 
 /** GPUs that each task reserves. */

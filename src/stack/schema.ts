@@ -233,7 +233,7 @@ const service = object({
   pull_policy: idle,
   read_only: boolean,
   restart: text,
-  runtime: idle,
+  runtime: text,
   scale: integer,
   secrets: list(fileUse),
   security_opt: texts,

@@ -96,6 +96,7 @@ export const programs: readonly Program[] = [
 
 /** The path of a program; undefined where `PATH` has none. */
 export function findProgram(name: string): string | undefined {
+  if (name.startsWith('/')) return isExecutable(name) ? name : undefined;
   const folders = (process.env['PATH'] ?? '').split(delimiter).filter((folder) => folder !== '');
   return folders.map((folder) => join(folder, name)).find(isExecutable);
 }

@@ -63,7 +63,9 @@ export function convertInfo(context: ApiContext, info: NodeInfo, backend: Manage
     ExperimentalBuild: false,
     LiveRestoreEnabled: true,
     Swarm: convertSwarmInfo(info, backend),
-    Runtimes: { runc: { path: 'runc' } },
+    Runtimes: Object.fromEntries(
+      Object.entries({ runc: 'runc', ...info.runtime.named }).map(([name, path]) => [name, { path }]),
+    ),
     DefaultRuntime: 'runc',
     InitBinary: '',
     ContainerdCommit: { ID: info.runtime.version },

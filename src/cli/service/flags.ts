@@ -26,6 +26,7 @@ export interface CommonFlags {
   readonly hostname?: string;
   readonly init?: boolean;
   readonly ipc?: string;
+  readonly runtime?: string;
   readonly isolation?: string;
   readonly limitCpu?: number;
   readonly limitMemory?: number;
@@ -139,6 +140,7 @@ function addHostFlags(command: Command): void {
     .option('--device <device>', 'Devices of the node (/dev/NAME[:PATH][:rwm], or VENDOR/CLASS=NAME)', collect)
     .option('--device-cgroup-rule <rule>', 'Access to devices that appear later ("c 188:* rwm")', collect)
     .option('--gpus <count>', 'GPUs for each task alone', uint)
+    .option('--runtime <name>', 'OCI runtime, by the name that "daemon --runtime" gives it')
     .option('--ipc <mode>', 'IPC namespace ("host")')
     .option('--pid <mode>', 'PID namespace ("host")')
     .option('--privileged', 'Give extended privileges to the containers')

@@ -66,7 +66,7 @@ export function updateConfig(
 /** Flags that become labels: Docker's spec has no field for them. */
 export function flagLabels(flags: CommonFlags): Labels {
   const { updateProgressDeadline, failoverDelay, drainDelay } = flags;
-  const { device, deviceCgroupRule, securityOpt, privileged, pid, ipc } = flags;
+  const { device, deviceCgroupRule, securityOpt, privileged, pid, ipc, runtime } = flags;
   return {
     ...defined({
       [hostLabels.devices]: device?.join(','),
@@ -75,6 +75,7 @@ export function flagLabels(flags: CommonFlags): Labels {
       [hostLabels.privileged]: privileged === undefined ? undefined : String(privileged),
       [hostLabels.pid]: pid,
       [hostLabels.ipc]: ipc,
+      [hostLabels.runtime]: runtime,
     }),
     ...(updateProgressDeadline === undefined
       ? {}

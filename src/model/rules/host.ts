@@ -16,6 +16,8 @@ export const hostLabels = {
   pid: 'tscluster.pid',
   ipc: 'tscluster.ipc',
   securityOptions: 'tscluster.security-opt',
+  /** A name that `daemon --runtime` defines. */
+  runtime: 'tscluster.runtime',
 } as const;
 
 export interface DeviceUse {
@@ -45,6 +47,8 @@ export interface HostAccess {
   readonly hasHostIpc: boolean;
   readonly unconfined: ReadonlySet<'seccomp' | 'apparmor'>;
   readonly hasNoNewPrivileges: boolean;
+  /** Empty: the node's default. */
+  readonly runtime: string;
 }
 
 /** Errors: `invalid`, for a label that cannot be read. */
@@ -69,12 +73,20 @@ export function hostAccess(labels: Labels = {}): HostAccess {
     hasHostIpc: choice('ipc', text('ipc'), ['host', 'private', 'shareable']) === 'host',
     unconfined: new Set(security.filter((option) => option !== 'no-new-privileges')),
     hasNoNewPrivileges: security.includes('no-new-privileges'),
+    runtime: runtimeName(text('runtime')),
   };
 }
 
 function choice(name: keyof typeof hostLabels, text: string, values: readonly string[]): string {
   if (text === '' || values.includes(text)) return text;
   throw invalid(`label ${hostLabels[name]}: use ${values.join(' or ')}, not ${quote(text)}`);
+}
+
+export const runtimePattern = /^[A-Za-z0-9][\w.-]{0,62}$/;
+
+function runtimeName(text: string): string {
+  if (text === '' || runtimePattern.test(text)) return text;
+  throw invalid(`invalid runtime name ${quote(text)}: use a name that "daemon --runtime" defines`);
 }
 
 const isMode = (text: string) => /^(?!.*(.).*\1)[rwm]{1,3}$/.test(text);

@@ -6,7 +6,6 @@
 import { Client, type ClientDuplexStream, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, type ErrorKind } from '../../lib/errors.ts';
-import { IntrospectionService } from './gen/containerd/introspection.ts';
 import { VersionService } from './gen/containerd/version.ts';
 
 /** A method of a generated service description. */
@@ -146,12 +145,6 @@ export class Containerd {
       }
       throw error;
     }
-  }
-
-  /** Ids of the snapshotters that work on this host. */
-  async snapshotters(): Promise<readonly string[]> {
-    const answer = await this.call(IntrospectionService.plugins, { filters: ['type==io.containerd.snapshotter.v1'] });
-    return answer.plugins.filter((plugin) => plugin.initErr === undefined).map((plugin) => plugin.id);
   }
 
   close(): void {

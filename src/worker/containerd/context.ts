@@ -1,4 +1,5 @@
 /** What the controllers of one executor share. */
+
 import type { Clock } from '../../lib/clock.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
@@ -12,6 +13,7 @@ import type { DeviceOptions } from './devices.ts';
 import type { ImageStore } from './image-store.ts';
 import type { TaskLog } from './logs/task-log.ts';
 import type { Runtime } from './runtime.ts';
+import type { OciRuntimes } from './runtimes.ts';
 import type { HostFacts } from './spec.ts';
 import type { TaskStates } from './task-state.ts';
 
@@ -26,6 +28,7 @@ export interface ExecutorContext {
   readonly random: Random;
   readonly log: Log;
   readonly runtime: Runtime;
+  readonly ociRuntimes: OciRuntimes;
   readonly images: ImageStore;
   readonly network: NetworkDriver;
   readonly states: TaskStates;

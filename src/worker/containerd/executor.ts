@@ -51,6 +51,8 @@ import type { RegistryAuth } from './registry/auth.ts';
 import { hostPlatform } from './registry/manifest.ts';
 import { Registry } from './registry/registry.ts';
 import { Runtime } from './runtime.ts';
+import { OciRuntimes } from './runtimes.ts';
+import { chooseSnapshotter } from './snapshotter.ts';
 import { TaskStates } from './task-state.ts';
 import { processesOf, usageOf } from './usage.ts';
 
@@ -74,6 +76,8 @@ export interface ContainerdExecutorOptions {
   readonly insecureRegistries: readonly string[];
   /** Default: overlayfs where it works, else native. */
   readonly snapshotter?: string;
+  /** Programs or shims by name, besides runc. */
+  readonly runtimes?: Readonly<Record<string, string>>;
   /** Default `/tscluster`. */
   readonly cgroupParent?: string;
   readonly engineLabels: Labels;
@@ -164,6 +168,7 @@ class Driver implements ContainerdExecutor {
       images,
       snapshotter,
       runtime: new Runtime(this.#containerd, clock),
+      ociRuntimes: new OciRuntimes(options.runtimes),
       states,
       volumes: this.volumes,
       taskFiles: new TaskFiles(stateDir),
@@ -225,6 +230,7 @@ class Driver implements ContainerdExecutor {
       ...description,
       resources: { ...description.resources, ...nonEmpty({ GenericResources: [...genericResources, ...gpus] }) },
       ...nonEmpty({ allows }),
+      runtimes: this.#context.ociRuntimes.names(),
     };
   }
 
@@ -340,13 +346,7 @@ class Driver implements ContainerdExecutor {
   }
 
   #chooseSnapshotter(): Promise<string> {
-    const { snapshotter } = this.#options;
-    if (snapshotter !== undefined) return Promise.resolve(snapshotter);
-    this.#snapshotter ??= this.#containerd.snapshotters().then((names) => {
-      const chosen = ['overlayfs', 'native'].find((name) => names.includes(name));
-      if (chosen === undefined) throw new ClusterError('failed_precondition', 'containerd has no usable snapshotter');
-      return chosen;
-    });
+    this.#snapshotter ??= chooseSnapshotter(this.#containerd, this.#options.snapshotter);
     this.#snapshotter.catch(() => {
       this.#snapshotter = undefined;
     });

@@ -173,6 +173,7 @@ async function carriedOut(spec: TaskSpec): Promise<string> {
       kill: (_id: string, _signal: number, all: boolean) => all && ended.resolve({ exitStatus: 0, at: 0 }),
       deleteTask: Promise.resolve(),
     }),
+    ociRuntimes: { get: () => ({ shim: 'runc' }) },
     states: port({ openInput: '/input' }),
     network: port({ attach: Promise.resolve(sandbox), detach: Promise.resolve() }),
     images: port({ ensure: Promise.resolve({ name: 'i', chainId: '', config: image }) }),

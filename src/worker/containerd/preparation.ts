@@ -111,10 +111,20 @@ export class Preparation {
       'tscluster.service-name': serviceName,
       'tscluster.node': nodeId,
     };
+    const runtime = this.#context.ociRuntimes.get(access.runtime);
     const terminal = container.TTY ?? false;
     return {
       record,
-      container: { id, labels, image: image.name, spec: ociSpec, snapshotter, parent: image.chainId, terminal },
+      container: {
+        id,
+        labels,
+        image: image.name,
+        spec: ociSpec,
+        runtime,
+        snapshotter,
+        parent: image.chainId,
+        terminal,
+      },
     };
   }
 

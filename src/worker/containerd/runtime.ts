@@ -2,6 +2,7 @@
  * Single containerd operations on containers, each tolerant of being repeated after a crash in the
  * middle.
  */
+
 import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import type { Containerd } from './client.ts';
@@ -10,12 +11,14 @@ import { SnapshotsService } from './gen/containerd/snapshots.ts';
 import { type Process, Status } from './gen/containerd/task.ts';
 import { TasksService } from './gen/containerd/tasks.ts';
 import type { Mount } from './gen/containerd/types.ts';
+import { type OciRuntime, runtimeField } from './runtimes.ts';
 
 export interface NewContainer {
   readonly id: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly image: string;
   readonly spec: unknown;
+  readonly runtime: OciRuntime;
   readonly snapshotter: string;
   /** Empty for an image without layers. */
   readonly parent: string;
@@ -27,7 +30,6 @@ export interface NewContainer {
 }
 
 const specType = 'types.containerd.io/opencontainers/runtime-spec/1/Spec';
-const runtimeName = 'io.containerd.runc.v2';
 const sigkill = 9;
 const zeroTimeSeconds = -62_135_596_800;
 const shimEndDelaysMs = [10, 30, 100, 300, 1_000, 2_000] as const;
@@ -167,7 +169,7 @@ export class Runtime {
       id: wanted.id,
       labels: { ...wanted.labels },
       image: wanted.image,
-      runtime: { name: runtimeName },
+      runtime: runtimeField(wanted.runtime),
       spec: { typeUrl: specType, value: Buffer.from(JSON.stringify(wanted.spec)) },
       snapshotter: wanted.snapshotter,
       snapshotKey: wanted.id,

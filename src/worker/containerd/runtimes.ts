@@ -1,0 +1,54 @@
+/** The OCI runtimes of this node by name, and how containerd starts each of them. */
+import { ClusterError } from '../../lib/errors.ts';
+import { findProgram } from '../programs.ts';
+import { Options } from './gen/containerd/runc.ts';
+
+export interface OciRuntime {
+  /** containerd's name of the shim, e.g. `io.containerd.runsc.v1`. */
+  readonly shim: string;
+  /** For runc's shim: a program with runc's command line. Absent: runc. */
+  readonly binary?: string;
+}
+
+const runc: OciRuntime = { shim: 'io.containerd.runc.v2' };
+
+export class OciRuntimes {
+  readonly #byName = new Map([['runc', runc]]);
+
+  /**
+   * `settings` maps names to programs or shims, as `daemon --runtime` gives them. Errors:
+   * `failed_precondition` for one that is not installed.
+   */
+  constructor(settings: Readonly<Record<string, string>> = {}) {
+    for (const [name, target] of Object.entries(settings)) this.#byName.set(name, installed(name, target));
+  }
+
+  names(): readonly string[] {
+    return [...this.#byName.keys()];
+  }
+
+  /** An empty name means the node's default. Errors: `failed_precondition`. */
+  get(name: string): OciRuntime {
+    const runtime = this.#byName.get(name || 'runc');
+    if (runtime !== undefined) return runtime;
+    const text = `unknown or invalid runtime name: ${name} (this node has ${this.names().join(', ')})`;
+    throw new ClusterError('failed_precondition', text);
+  }
+}
+
+/** containerd notices a missing program only when a task starts, after it was scheduled here. */
+function installed(name: string, target: string): OciRuntime {
+  const [, shim, version] = /^[\w.-]+\.([\w-]+)\.(v\d+)$/.exec(target) ?? [];
+  const program = shim === undefined ? target : `containerd-shim-${shim}-${version}`;
+  const binary = findProgram(program);
+  if (binary !== undefined) return shim === undefined ? { ...runc, binary } : { shim: target };
+  const text = `Cannot use runtime "${name}": ${program} is not installed. Install it, or remove this --runtime`;
+  throw new ClusterError('failed_precondition', text);
+}
+
+/** The field `runtime` of containerd's record of a container. */
+export function runtimeField({ shim, binary }: OciRuntime) {
+  if (binary === undefined) return { name: shim };
+  const value = Buffer.from(Options.encode({ binaryName: binary, root: '', systemdCgroup: false }).finish());
+  return { name: shim, options: { typeUrl: 'containerd.runc.v1.Options', value } };
+}
