@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { instantNetwork, MemoryBus } from 'raft-ts/sim';
 import { MemoryFileSystem } from 'raft-ts/wal';
+import { version } from '../src/lib/installation.ts';
 import { silentLog } from '../src/lib/log.ts';
 import { realClock, realRandom } from '../src/lib/real.ts';
 import { newNode } from '../src/manager/ca/ca.ts';
@@ -17,7 +18,6 @@ import { openRaftStorage } from '../src/manager/raft/storage.ts';
 import { createStore, type MemoryStore } from '../src/manager/store/store.ts';
 import { tableNames } from '../src/model/objects.ts';
 import { newCluster } from '../src/node/founding.ts';
-import { version } from '../src/node/system.ts';
 import { sealBackup } from '../src/pki/backup.ts';
 import { createFileTaskDb } from '../src/worker/task-db-file.ts';
 

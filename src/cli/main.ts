@@ -1,15 +1,16 @@
-/** The `tscluster` executable. */
-const [, , ...argv] = process.argv;
-
-// The names process starts here. It is small and must not load the whole client.
-if (argv[0] === 'names') {
-  const { runNames } = await import('../node/names-process.ts');
-  await runNames(argv.slice(1));
-} else {
+/** The `tscluster` executable. A package bundles it as CommonJS, which has no top-level `await`. */
+async function main(argv: readonly string[]): Promise<void> {
+  // The names process starts here. It is small and must not load the whole client.
+  if (argv[0] === 'names') {
+    const { runNames } = await import('../node/names-process.ts');
+    return runNames(argv.slice(1));
+  }
+  if (argv[0] === 'daemon') (await import('../node/v8-flags.ts')).tuneV8();
   const [{ run }, { realWorld }] = await Promise.all([import('./run.ts'), import('./world.ts')]);
+  process.exitCode = 1; // a command that never finishes must not look successful
   process.exitCode = await run(argv, realWorld());
   // Parts that failed to start may have left something open, which must not keep the process alive.
   if (argv[0] === 'daemon') process.exit();
 }
 
-export {};
+void main(process.argv.slice(2));

@@ -3,7 +3,7 @@
  * Docker's client. Results go to stdout, all other text to stderr. It never throws and never ends
  * the process.
  */
-import { Command, CommanderError, Option } from 'commander';
+import { type Command, CommanderError, Option } from 'commander';
 import { type Client, defaultHost, type Endpoint, formatAddress } from '../client/index.ts';
 import { findCommand, normalizeFlags } from './argv.ts';
 import type { Context, World } from './context.ts';
@@ -11,6 +11,7 @@ import { describeError } from './describe-error.ts';
 import { CliError } from './failure.ts';
 import { substituteFor, translate } from './habits.ts';
 import { matches, type Noun, nouns, topVerbs, type Verb } from './program.ts';
+import { rootCommand } from './root-command.ts';
 import { argumentError, suggestion, usageHint } from './usage.ts';
 
 export type ExitCode = number;
@@ -66,13 +67,8 @@ class Session {
   }
 
   #newProgram(): Command {
-    const program = new Command('tscluster');
+    const program = rootCommand();
     program
-      .description("A container orchestrator with Docker Swarm's commands, stack files and API")
-      .usage('[OPTIONS] COMMAND')
-      .option('-H, --host <address>', `Daemon to talk to (env TSCLUSTER_HOST, default ${defaultHost})`)
-      .option('--context <name>', 'Context of Docker\'s client to use (see "tscluster access create")')
-      .option('-v, --version', 'Print the version of this client')
       .enablePositionalOptions()
       .helpCommand(false)
       .helpOption('-h, --help', 'Show help')
@@ -84,8 +80,8 @@ class Session {
       });
     program.action(async (options: { version?: true }) => {
       if (options.version === undefined) return program.outputHelp();
-      const { clientVersion } = await import('./system/client-version.ts');
-      this.#world.stdout.write(`tscluster version ${clientVersion()}\n`);
+      const { version } = await import('../lib/installation.ts');
+      this.#world.stdout.write(`tscluster version ${version}\n`);
     });
     return program;
   }

@@ -11,6 +11,7 @@ import { apiLabel, assertUnused, createApi, listen, RemoteListener } from '../ap
 import { deferred } from '../lib/deferred.ts';
 import { defined } from '../lib/defined.ts';
 import { ClusterError } from '../lib/errors.ts';
+import { version } from '../lib/installation.ts';
 import type { Log } from '../lib/log.ts';
 import { realClock, realRandom, terminalLog } from '../lib/real.ts';
 import type { NodeInfo } from '../model/control.ts';
@@ -28,7 +29,7 @@ import { ClusterNode } from './cluster-node.ts';
 import type { DaemonOptions } from './daemon-options.ts';
 import { lockDataDir } from './data-dir.ts';
 import { type Parts, runParts } from './parts.ts';
-import { hostOf, portOf, version } from './system.ts';
+import { hostOf, portOf } from './system.ts';
 
 /** Of a daemon that `init` or `join` started: an init system keeps the log otherwise. */
 const logBytesMax = 64 * 1024 * 1024;

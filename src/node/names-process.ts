@@ -5,10 +5,10 @@
  */
 import { closeSync, writeSync } from 'node:fs';
 import { parseArgs } from 'node:util';
+import { version } from '../lib/installation.ts';
 import { seededRandom } from '../lib/random.ts';
 import { realClock, realRandom, terminalLog } from '../lib/real.ts';
 import { NamesServer } from '../worker/network/dns/names-server.ts';
-import { programVersion } from '../worker/network/dns/version.ts';
 import { boundedLog } from './bounded-log.ts';
 
 const logBytesMax = 1024 * 1024;
@@ -30,7 +30,7 @@ export async function runNames(args: readonly string[]): Promise<void> {
     socketPath,
     pidPath,
     pid: process.pid,
-    version: programVersion(),
+    version,
     resolvConf,
     clock: realClock,
     log,

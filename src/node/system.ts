@@ -1,5 +1,4 @@
 /** Facts about this machine. */
-import { readFileSync } from 'node:fs';
 import { createServer, isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { ClusterError } from '../lib/errors.ts';
@@ -7,10 +6,6 @@ import type { HostNetwork } from '../model/address-plan.ts';
 import { parseBlock } from '../model/ip.ts';
 import { ingressLink, linkPrefix } from '../worker/network/host/names.ts';
 import { run } from '../worker/run.ts';
-
-export const version: string = (
-  JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as { version: string }
-).version;
 
 /** A link that this node, or an earlier daemon, made itself. */
 function isOwnLink(name: string): boolean {

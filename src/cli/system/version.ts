@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
 import type { ApiVersion } from '../../client/index.ts';
 import { apiVersion } from '../../client/transport.ts';
+import { version as clientVersion } from '../../lib/installation.ts';
 import type { Context } from '../context.ts';
 import { inspectFormatHelp } from '../options.ts';
 import { compileTemplate } from '../output/template.ts';
-import { clientVersion } from './client-version.ts';
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -16,7 +16,7 @@ export function define(command: Command, ctx: Context): void {
 /** The client's part is shown even when no daemon answers; that is still a failure. */
 async function showVersion(ctx: Context, format: string | undefined): Promise<void> {
   const client = {
-    Version: clientVersion(),
+    Version: clientVersion,
     ApiVersion: apiVersion,
     NodeVersion: process.version,
     Os: process.platform,

@@ -7,6 +7,7 @@ import { rmSync } from 'node:fs';
 import { Backoff } from '../../../lib/backoff.ts';
 import { type Cancel, type Clock, sleep } from '../../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
+import { version as programVersion } from '../../../lib/installation.ts';
 import type { Log } from '../../../lib/log.ts';
 import type { Random } from '../../../lib/random.ts';
 import { SerialQueue } from '../../../lib/serial-queue.ts';
@@ -24,7 +25,6 @@ import { Link } from './link.ts';
 import { type Listen, protocolVersion } from './protocol.ts';
 import { Deriver, type NameRecords } from './records.ts';
 import { defaultCommand, killStale, type NamesPaths, namesPaths, startProcess } from './spawn.ts';
-import { programVersion } from './version.ts';
 
 export interface NamesPartOptions {
   /** The directory of its socket, pid file and log. */
@@ -76,7 +76,7 @@ class NamesPart implements DriverPart {
     this.#options = options;
     this.#paths = namesPaths(options.stateDir);
     this.#backoff = new Backoff({ firstMs: 100, maxMs: 10_000, random: options.random });
-    this.#version = options.version ?? programVersion();
+    this.#version = options.version ?? programVersion;
   }
 
   /**

@@ -2,9 +2,9 @@
 import { spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { type Clock, deadline } from '../../../lib/clock.ts';
 import { ClusterError } from '../../../lib/errors.ts';
+import { installedPath, mainArgs } from '../../../lib/installation.ts';
 
 /** Long, since a busy machine is slow, and would be for the next attempt, too. */
 const startLimitMs = 60_000;
@@ -29,17 +29,13 @@ export function namesPaths(stateDir: string): NamesPaths {
   return { dir: stateDir, socket, pid: join(stateDir, 'names.pid'), log: join(stateDir, 'names.log') };
 }
 
-const isSource = import.meta.url.endsWith('.ts');
-const root = fileURLToPath(new URL('../../../../', import.meta.url));
-
 /**
  * `tscluster names`, from the sources or as built. A small young generation keeps its memory
  * constant under load.
  */
 export function defaultCommand(): readonly string[] {
-  const main = fileURLToPath(new URL(`../../../cli/main.${isSource ? 'ts' : 'js'}`, import.meta.url));
   const flags = ['--max-semi-space-size=1', '--max-old-space-size=256'];
-  return [process.execPath, ...flags, ...(isSource ? ['-C', 'source', '--import', 'tsx'] : []), main, 'names'];
+  return [process.execPath, ...flags, ...mainArgs, 'names'];
 }
 
 /**
@@ -52,7 +48,7 @@ export async function startProcess(command: readonly string[], paths: NamesPaths
   const { PATH, TSCLUSTER_TRACE } = process.env;
   const log = openSync(paths.log, 'a', 0o600);
   const child = spawn(program, [...args, '--socket', paths.socket, '--pid-file', paths.pid], {
-    cwd: root,
+    cwd: installedPath(''),
     detached: true,
     stdio: ['ignore', log, log, 'pipe'],
     env: { PATH, TSCLUSTER_TRACE, TSCLUSTER_READY_FD: String(readyFd) },

@@ -1,0 +1,23 @@
+/**
+ * Where this program's own files are. It runs from the sources, from `dist`, or bundled in a
+ * package. A bundle has no files for its modules, so only this one may use `import.meta`.
+ */
+import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+
+/**
+ * The absolute path of a file, given relative to the repository's root. A package contains only
+ * the files that `scripts/package/tree.ts` copies.
+ */
+export function installedPath(path: string): string {
+  return fileURLToPath(new URL(`../../${path}`, import.meta.url));
+}
+
+export const { version } = JSON.parse(readFileSync(installedPath('package.json'), 'utf8')) as {
+  readonly version: string;
+};
+
+/** The arguments with which Node.js runs `tscluster`, in the directory `installedPath('')`. */
+export const mainArgs: readonly string[] = import.meta.url.endsWith('.ts')
+  ? ['-C', 'source', '--import', 'tsx', installedPath('src/cli/main.ts')]
+  : [installedPath('dist/cli/main.js')];
