@@ -30,9 +30,10 @@ module.exports = {
     only('scheduler', ['tasks', 'model', 'lib'], 'pure: placements are a function of values'),
     only('stack', ['model', 'lib'], 'pure: YAML in, specs out'),
     only('client', ['model', 'lib'], 'speaks HTTP only'),
+    only('live', ['client', 'tasks', 'model', 'lib'], 'follows the API for any view, and draws nothing'),
     only(
       'cli',
-      ['client', 'stack', 'pki', 'tasks', 'model', 'lib', 'node', 'dev'],
+      ['client', 'live', 'stack', 'pki', 'tasks', 'model', 'lib', 'node', 'dev'],
       'a client of the API like any other',
     ),
     only(

@@ -428,6 +428,12 @@ export class Client {
     await this.#http.json('POST', '/tscluster/plan/check', { body: plan });
   }
 
+  /** Events of nodes, services and tasks. It misses none that happens after `onOpen`. */
+  changes(signal: AbortSignal, onOpen: () => void): AsyncGenerator<ApiEvent> {
+    const call = { query: { filters: filterText({ type: ['node', 'service', 'task'] }) }, signal, onOpen };
+    return jsonLines(this.#http.stream('GET', `/v${apiVersion}/events`, call)) as AsyncGenerator<ApiEvent>;
+  }
+
   /** The digest of a tag, from the registry. */
   distribution(reference: string, registryAuth?: string): Promise<ApiDistribution> {
     const path = `/distribution/${reference.split('/').map(enc).join('/')}/json`;

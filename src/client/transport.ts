@@ -29,6 +29,8 @@ export interface Call {
   readonly upload?: Readable;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
+  /** Called when the daemon has accepted a stream. */
+  readonly onOpen?: () => void;
 }
 
 export interface Answer {
@@ -66,6 +68,7 @@ export class Transport {
     const status = response.statusCode ?? 500;
     if (status >= 400) throw daemonError(status, await readAll(response, this.address), path);
     try {
+      call.onOpen?.();
       for await (const chunk of response) yield chunk as Buffer;
     } catch (error) {
       if (call.signal?.aborted) return;

@@ -1,0 +1,103 @@
+/** Judges the cluster and its parts in words. Pure. */
+import { hasEnded, hasFailed, isStopping, sortedByName } from './select.ts';
+import type { ClusterState, NodeRow, ServiceRow, TaskRow } from './state.ts';
+
+/** `busy` passes by itself. `idle` is neither good nor bad. */
+export type Level = 'ok' | 'idle' | 'busy' | 'warning' | 'critical';
+
+export interface Status {
+  readonly level: Level;
+  readonly text: string;
+}
+
+const updateStatuses: Readonly<Record<string, Status>> = {
+  updating: { level: 'busy', text: 'Updating' },
+  rollback_started: { level: 'busy', text: 'Rolling back' },
+  paused: { level: 'warning', text: 'Update paused' },
+  rollback_paused: { level: 'warning', text: 'Rollback paused' },
+};
+
+export function serviceStatus({ mode, running, desired, completed, update }: ServiceRow): Status {
+  if (mode === 'job') {
+    if (completed >= desired) return { level: 'idle', text: 'Complete' };
+    return running > 0 ? { level: 'busy', text: 'Running' } : { level: 'warning', text: 'Incomplete' };
+  }
+  if (desired === 0) return { level: 'idle', text: 'No tasks' };
+  if (running === 0) return { level: 'critical', text: 'Down' };
+  const steady: Status = running < desired ? { level: 'warning', text: 'Degraded' } : { level: 'ok', text: 'Running' };
+  return updateStatuses[update?.state ?? ''] ?? steady;
+}
+
+/** `2/3`. For a job it counts completions. */
+export function replicasText({ mode, running, desired, completed }: ServiceRow): string {
+  return `${mode === 'job' ? completed : running}/${desired}`;
+}
+
+/** `tasks`: those of the node. */
+export function nodeStatus({ state, availability, manager }: NodeRow, tasks: readonly TaskRow[]): Status {
+  if (state === 'down') return { level: 'critical', text: 'Down' };
+  if (manager === 'unreachable') return { level: 'warning', text: 'Unreachable' };
+  if (state !== 'ready') return { level: 'warning', text: capitalized(state) };
+  if (availability === 'active') return { level: 'ok', text: 'Ready' };
+  if (availability === 'pause') return { level: 'idle', text: 'Paused' };
+  return tasks.every(hasEnded) ? { level: 'idle', text: 'Drained' } : { level: 'busy', text: 'Draining' };
+}
+
+export function taskStatus(task: TaskRow, node: NodeRow | undefined): Status {
+  const text = capitalized(task.state);
+  if (hasEnded(task)) return { level: hasFailed(task) ? 'critical' : 'idle', text };
+  if (node?.state === 'down') return { level: 'warning', text: 'Unknown' };
+  if (isStopping(task)) return { level: 'busy', text: 'Stopping' };
+  if (task.state === 'running') return { level: 'ok', text };
+  return { level: task.error === '' ? 'busy' : 'warning', text };
+}
+
+/** The cluster in one sentence, the worst news first. */
+export function health({ loaded, error, nodes, services }: ClusterState): Status {
+  if (error !== '') return { level: 'critical', text: 'The state of the cluster is unknown.' };
+  if (!loaded) return { level: 'idle', text: 'Connecting…' };
+  const hosts = (level: Level) => [...nodes.values()].filter((node) => nodeStatus(node, []).level === level);
+  const having = (...texts: string[]) =>
+    [...services.values()].filter((one) => texts.includes(serviceStatus(one).text));
+  const findings = [
+    ...finding('critical', having('Down'), ['service', 'down']),
+    ...finding('warning', hosts('critical'), ['node', 'down']),
+    ...finding('warning', hosts('warning'), ['node', 'not answering']),
+    ...finding('warning', having('Degraded'), ['service', 'missing tasks']),
+    ...finding('warning', having('Update paused', 'Rollback paused'), ['service', 'paused in an update']),
+    ...finding('warning', having('Incomplete'), ['job', 'incomplete']),
+    ...finding('busy', having('Updating', 'Rolling back'), ['service', 'updating']),
+  ];
+  const [worst] = findings;
+  if (worst !== undefined) {
+    const list = new Intl.ListFormat('en-GB').format(findings.map(({ text }) => text));
+    return { level: worst.level, text: `${capitalized(list)}.` };
+  }
+  if (services.size === 0) return { level: 'ok', text: 'The cluster is ready for its first service.' };
+  return { level: 'ok', text: `All is well: ${count(services.size, 'service')} on ${count(nodes.size, 'node')}.` };
+}
+
+function finding(level: Level, rows: readonly { readonly name: string }[], [noun, what]: [string, string]): Status[] {
+  const [first, second] = sortedByName(rows);
+  if (first === undefined) return [];
+  const subject = second === undefined ? `${noun} ${first.name} is` : `${count(rows.length, noun)} are`;
+  return [{ level, text: `${subject} ${what}` }];
+}
+
+/** How many more managers may fail before the cluster accepts no changes. */
+export function quorumText({ nodes }: ClusterState): string {
+  const managers = [...nodes.values()].filter(({ manager }) => manager !== '');
+  if (managers.length === 1) return 'One manager: if it fails, tasks keep running but nothing can change.';
+  const reachable = managers.filter(({ manager, state }) => manager !== 'unreachable' && state !== 'down').length;
+  const spare = reachable - Math.floor(managers.length / 2) - 1;
+  return `${reachable} of ${managers.length} managers are reachable: ${spare > 0 ? spare : 'none'} may fail.`;
+}
+
+/** `1 task`, `5,000 tasks`. */
+export function count(amount: number, noun: string): string {
+  return `${amount.toLocaleString('en')} ${noun}${amount === 1 ? '' : 's'}`;
+}
+
+export function capitalized(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}

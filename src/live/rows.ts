@@ -1,0 +1,74 @@
+/** Reduces the API's documents to the rows that views show. Pure. */
+import type { ApiNode, ApiService, ApiTask } from '../client/index.ts';
+import { defined } from '../lib/defined.ts';
+import { jobSizeOf } from '../model/defaults.ts';
+import { stackLabel } from '../model/service-labels.ts';
+import type { Resources } from '../model/spec.ts';
+import type { Amount, NodeRow, ServiceRow, TaskRow } from './state.ts';
+
+export function nodeRow({ ID, Spec, Description, Status, ManagerStatus }: ApiNode): NodeRow {
+  return {
+    id: ID,
+    name: Description.Hostname || ID,
+    state: Status.State ?? 'unknown',
+    message: Status.Message ?? '',
+    availability: Spec.Availability,
+    manager: ManagerStatus?.Leader === true ? 'leader' : (ManagerStatus?.Reachability ?? ''),
+    address: Status.Addr ?? '',
+    platform: [Description.Platform?.OS, Description.Platform?.Architecture].filter(Boolean).join('/'),
+    version: Description.Engine?.EngineVersion ?? '',
+    labels: Spec.Labels,
+    capacity: amountOf(Description.Resources),
+  };
+}
+
+/** `service` must come from a list with `status`. */
+export function serviceRow(service: ApiService): ServiceRow {
+  const { Spec, ServiceStatus, UpdateStatus } = service;
+  const update = UpdateStatus && {
+    state: UpdateStatus.State ?? '',
+    message: UpdateStatus.Message ?? '',
+    at: Date.parse(UpdateStatus.CompletedAt ?? UpdateStatus.StartedAt ?? service.UpdatedAt),
+  };
+  return {
+    id: service.ID,
+    version: service.Version.Index,
+    name: Spec.Name,
+    stack: Spec.Labels[stackLabel] ?? '',
+    mode: Spec.Mode.Replicated !== undefined ? 'replicated' : Spec.Mode.Global !== undefined ? 'global' : 'job',
+    image: Spec.TaskTemplate.ContainerSpec.Image.replace(/@.*/, ''),
+    running: ServiceStatus?.RunningTasks ?? 0,
+    desired: desiredOf(service),
+    completed: ServiceStatus?.CompletedTasks ?? 0,
+    ports: (service.Endpoint?.Ports ?? []).map(
+      (port) => `${port.PublishedPort ?? '*'}:${port.TargetPort}/${port.Protocol}`,
+    ),
+    canRollBack: service.PreviousSpec !== undefined,
+    ...defined({ update: update ?? undefined }),
+  };
+}
+
+function desiredOf({ Spec, ServiceStatus }: ApiService): number {
+  if (Spec.Mode.ReplicatedJob !== undefined) return jobSizeOf(Spec).totalCompletions;
+  const { DesiredTasks = 0, CompletedTasks = 0 } = ServiceStatus ?? {};
+  return Spec.Mode.GlobalJob === undefined ? DesiredTasks : DesiredTasks + CompletedTasks;
+}
+
+export function taskRow(task: ApiTask): TaskRow {
+  const reserved = amountOf(task.Spec.Resources?.Reservations);
+  return {
+    id: task.ID,
+    serviceId: task.ServiceID,
+    nodeId: task.NodeID ?? '',
+    state: task.Status.State,
+    desired: task.DesiredState,
+    error: task.Status.Err ?? '',
+    createdAt: Date.parse(task.CreatedAt),
+    since: Date.parse(task.Status.Timestamp),
+    ...defined({ slot: task.Slot, reserved: reserved.cores + reserved.memoryBytes > 0 ? reserved : undefined }),
+  };
+}
+
+function amountOf(resources: Resources | undefined): Amount {
+  return { cores: (resources?.NanoCPUs ?? 0) / 1e9, memoryBytes: resources?.MemoryBytes ?? 0 };
+}

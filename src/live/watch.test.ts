@@ -1,0 +1,67 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { VirtualClock } from '../lib/testing/virtual-clock.ts';
+import { health, quorumText } from './health.ts';
+import { applyPatch, type ClusterState, diff, emptyState } from './state.ts';
+import { apiNode, apiService, apiTask, MemorySource } from './testing/source.ts';
+import { watchCluster } from './watch.ts';
+
+async function watched() {
+  const [source, clock, stop] = [new MemorySource(), new VirtualClock(), new AbortController()];
+  for (const at of [1, 2, 3]) {
+    source.put('node', apiNode(`n${at}`, { ManagerStatus: { Leader: at === 1, Reachability: 'reachable' } }));
+    source.put('task', apiTask(`web.${at}`, `n${at}`));
+  }
+  source.put('service', apiService('web', 3, 3));
+  const states: ClusterState[] = [];
+  const done = (async () => {
+    for await (const state of watchCluster(source, clock, stop.signal)) states.push(state);
+  })();
+  onTestFinished(() => {
+    stop.abort();
+    return done;
+  });
+  const after = async (ms: number) => {
+    await clock.advance(ms);
+    return states.at(-1) ?? emptyState;
+  };
+  return { source, states, after, first: await after(0) };
+}
+
+test('a change reads and replaces only the rows that it concerns', async () => {
+  const { source, after, first } = await watched();
+  expect(health(first).text).toBe('All is well: 1 service on 3 nodes.');
+  source.objectsRead = 0;
+  source.tables.service.set('web', apiService('web', 1, 3));
+  source.put('task', apiTask('web.1', 'n1', 'failed'));
+  source.remove('task', apiTask('web.2', 'n2'));
+  const second = await after(250);
+  expect(source.objectsRead).toBe(2);
+  expect(diff(first, second).tasks).toMatchObject({ set: [{ id: 'web.1', state: 'failed' }], removed: ['web.2'] });
+  expect(applyPatch(first, diff(first, second))).toEqual(second);
+  expect(health(second)).toEqual({ level: 'warning', text: 'Service web is missing tasks.' });
+});
+
+test('a cluster at rest yields nothing, and a burst loses nothing', async () => {
+  const { source, states, after } = await watched();
+  await after(60_000);
+  expect(states).toHaveLength(1);
+  for (let slot = 1; slot <= 1000; slot++) source.put('task', apiTask(`web.${slot}`, 'n1'));
+  expect((await after(500)).tasks.size).toBe(1000);
+});
+
+test('a manager that becomes unreachable is noticed without an event', async () => {
+  const { source, after, first } = await watched();
+  expect(quorumText(first)).toBe('3 of 3 managers are reachable: 1 may fail.');
+  source.tables.node.set('n3', apiNode('n3', { ManagerStatus: { Reachability: 'unreachable' } }));
+  expect(quorumText(await after(5_000))).toBe('2 of 3 managers are reachable: none may fail.');
+});
+
+test('an outage keeps the rows and says why, and what changed during it appears afterwards', async () => {
+  const { source, after, first } = await watched();
+  source.failure = new Error('no leader');
+  expect(await after(5_000)).toEqual({ ...first, error: 'no leader' });
+  source.tables.service.set('web', apiService('web', 0, 3));
+  for (const name of ['n4', 'n5']) source.tables.node.set(name, apiNode(name, { Status: { State: 'down' } }));
+  source.failure = undefined;
+  expect(health(await after(5_000))).toEqual({ level: 'critical', text: 'Service web is down and 2 nodes are down.' });
+});

@@ -1,0 +1,175 @@
+/**
+ * Keeps a ClusterState up to date through the API. It subscribes to events, then lists everything,
+ * and from then on reads only the objects that events name. It never writes.
+ */
+
+import type { ApiEvent, ApiNode, Client } from '../client/index.ts';
+import { abortable } from '../lib/abortable.ts';
+import { Backoff } from '../lib/backoff.ts';
+import { type Clock, deadline, sleep } from '../lib/clock.ts';
+import { ClusterError, messageOf } from '../lib/errors.ts';
+import { Signal } from '../lib/signal.ts';
+import { nodeRow, serviceRow, taskRow } from './rows.ts';
+import { type ClusterState, emptyState, replaceRows } from './state.ts';
+
+export type ClusterSource = Pick<Client, 'changes' | 'nodes' | 'services' | 'tasks'>;
+
+const batchMs = 250;
+/** Ids travel in a URL. With more of them, the whole lists are read. */
+const idsMax = 200;
+/** An election or a lost quorum writes nothing to the store, so no event reports it. */
+const managerCheckMs = 5_000;
+const answerMs = 20_000;
+
+/**
+ * Yields a state after each change, at most four a second, until `signal` aborts. It never throws:
+ * a failure is the `error` of a state with the last known rows, and it connects again.
+ */
+export async function* watchCluster(
+  source: ClusterSource,
+  clock: Clock,
+  signal: AbortSignal,
+): AsyncGenerator<ClusterState> {
+  const backoff = new Backoff({ firstMs: 500, maxMs: 5_000 });
+  let state = emptyState;
+  while (!signal.aborted) {
+    const subscription = new Subscription(source, clock);
+    const close = () => subscription.close(signal.reason);
+    signal.addEventListener('abort', close);
+    try {
+      for (;;) {
+        const before = state;
+        state = await subscription.next(before);
+        backoff.reset();
+        if (!isSame(before, state)) yield state;
+        await sleep(clock, batchMs, signal);
+      }
+    } catch (error) {
+      if (signal.aborted) return;
+      state = { ...state, error: messageOf(error) };
+    } finally {
+      signal.removeEventListener('abort', close);
+      close();
+    }
+    yield state;
+    await sleep(clock, backoff.nextMs(), signal).catch(() => {});
+  }
+}
+
+function isSame(a: ClusterState, b: ClusterState): boolean {
+  return (['loaded', 'error', 'nodes', 'services', 'tasks'] as const).every((key) => a[key] === b[key]);
+}
+
+/** What has to be read again. */
+interface Stale {
+  all: boolean;
+  managers: boolean;
+  readonly services: Set<string>;
+  readonly tasks: Set<string>;
+}
+
+function nothingStale(): Stale {
+  return { all: false, managers: false, services: new Set(), tasks: new Set() };
+}
+
+/** One connection to the event stream. */
+class Subscription {
+  readonly #source: ClusterSource;
+  readonly #clock: Clock;
+  readonly #closed = new AbortController();
+  readonly #changed = new Signal();
+  #stale: Stale | undefined;
+
+  constructor(source: ClusterSource, clock: Clock) {
+    this.#source = source;
+    this.#clock = clock;
+    this.#listen().catch((error: unknown) => this.close(error));
+  }
+
+  close(reason: unknown): void {
+    this.#closed.abort(reason);
+  }
+
+  /** Waits until something is stale and reads it. Throws once the stream has ended. */
+  next(state: ClusterState): Promise<ClusterState> {
+    const silent = () => new ClusterError('deadline', `The manager has not answered for ${answerMs / 1000} s`);
+    return deadline(this.#clock, answerMs, abortable(this.#read(state), this.#closed.signal), silent);
+  }
+
+  async #read(state: ClusterState): Promise<ClusterState> {
+    await this.#changed.until(() => this.#stale !== undefined, this.#closed.signal);
+    const stale = this.#stale ?? nothingStale();
+    this.#stale = undefined;
+    return stale.all ? readAll(this.#source, state) : readStale(this.#source, state, stale);
+  }
+
+  async #listen(): Promise<void> {
+    const onOpen = () => {
+      this.#mark().all = true;
+      this.#checkManagers().catch((error: unknown) => this.close(error));
+    };
+    for await (const event of this.#source.changes(this.#closed.signal, onOpen)) this.#note(event);
+    throw new ClusterError('unavailable', 'The manager has closed the connection');
+  }
+
+  async #checkManagers(): Promise<never> {
+    for (;;) {
+      await sleep(this.#clock, managerCheckMs, this.#closed.signal);
+      this.#mark().managers = true;
+    }
+  }
+
+  #note({ Type, Actor: { ID = '', Attributes = {} } = {}, message }: ApiEvent): void {
+    if (message !== undefined) throw new ClusterError('unavailable', message);
+    const stale = this.#mark();
+    // The state of a node decides which tasks count as running, in any service.
+    if (Type === 'node' || stale.tasks.size + stale.services.size >= idsMax) stale.all = true;
+    if (stale.all) return;
+    if (Type === 'task') stale.tasks.add(ID);
+    stale.services.add(Attributes['service.id'] ?? ID);
+  }
+
+  #mark(): Stale {
+    this.#stale ??= nothingStale();
+    this.#changed.notify();
+    return this.#stale;
+  }
+}
+
+async function readAll(source: ClusterSource, state: ClusterState): Promise<ClusterState> {
+  const [nodes, services, tasks] = await Promise.all([
+    source.nodes(),
+    source.services({}, { status: true }),
+    source.tasks(),
+  ]);
+  return {
+    loaded: true,
+    error: '',
+    nodes: replaceRows(state.nodes, nodes.map(nodeRow)),
+    services: replaceRows(state.services, services.map(serviceRow)),
+    tasks: replaceRows(state.tasks, tasks.map(taskRow)),
+  };
+}
+
+async function readStale(source: ClusterSource, state: ClusterState, stale: Stale): Promise<ClusterState> {
+  const [nodes, services, tasks] = await Promise.all([
+    stale.managers ? readManagers(source, state) : [],
+    stale.services.size > 0 ? source.services({ id: [...stale.services] }, { status: true }) : [],
+    stale.tasks.size > 0 ? source.tasks({ id: [...stale.tasks] }) : [],
+  ]);
+  return {
+    ...state,
+    nodes: replaceRows(state.nodes, nodes.map(nodeRow), []),
+    services: replaceRows(state.services, services.map(serviceRow), stale.services),
+    tasks: replaceRows(state.tasks, tasks.map(taskRow), stale.tasks),
+  };
+}
+
+/** Includes demoted nodes, which leave the Raft group some time after their role has changed. */
+async function readManagers(source: ClusterSource, { nodes }: ClusterState): Promise<ApiNode[]> {
+  const managers = await source.nodes({ role: ['manager'] });
+  const demoted = [...nodes.values()].filter(
+    ({ id, manager }) => manager !== '' && !managers.some(({ ID }) => ID === id),
+  );
+  return demoted.length === 0 ? managers : [...managers, ...(await source.nodes({ id: demoted.map(({ id }) => id) }))];
+}
