@@ -5,14 +5,18 @@ import { defineConfig } from 'vitest/config';
 import { missingForContainers } from './test/ability.ts';
 import { SkippedNote } from './test/skipped-note.ts';
 
-// Set-up makes this folder of links to what the project declares: no test passes because of a program that happens to be here.
+// Set-up makes this folder of links to what the project declares: no test passes because of a
+// program that happens to be here.
 const declared = fileURLToPath(new URL('.cache/path', import.meta.url));
 if (existsSync(declared)) process.env['PATH'] = declared;
 
 const conditions = ['source', 'import', 'node', 'default'];
 const lacking = missingForContainers();
 
-/** What `npm test` leaves to `npm run test:all`, by suite: it tries thousands of cases, compiles packages, or proves one part of hosts. */
+/**
+ * What `npm test` leaves to `npm run test:all`, by suite: it tries thousands of cases, compiles
+ * packages, or proves one part of hosts.
+ */
 const more = {
   unit: [
     'packages/raft-ts/test/{sim,readme,bench,fuzz}/**/*.test.ts',
@@ -29,7 +33,10 @@ const more = {
 };
 
 const suites = {
-  /** Beside the sources. Many small files: loading the sources anew for each would take longer than running it. */
+  /**
+   * Beside the sources. Many small files: loading the sources anew for each would take longer than
+   * running it.
+   */
   unit: {
     include: ['src/**/*.test.ts', 'packages/*/{src,test}/**/*.test.ts', 'test/*.test.ts'],
     pool: 'threads',
@@ -45,10 +52,16 @@ const suites = {
 
 type Suite = keyof typeof suites;
 
-/** Only ends what hangs: the longest test takes a minute on two idle cores, and ten where others use them, too. */
+/**
+ * Only ends what hangs: the longest test takes a minute on two idle cores, and ten where others use
+ * them, too.
+ */
 const hangMs = 3_600_000;
 
-/** One suite's quick part, or what is `more`. Suites run one after the other, the quick ones first. Time limits only end what hangs. */
+/**
+ * One suite's quick part, or what is `more`. Suites run one after the other, the quick ones first.
+ * Time limits only end what hangs.
+ */
 function project(suite: Suite, isMore: boolean) {
   const needsHosts = suite === 'contract' || suite === 'e2e';
   return {

@@ -1,6 +1,6 @@
 /**
- * Loaded into the daemons by delay.ts: makes them as large as a manager with a large store, and notes how long their event loops
- * stand still. SIGUSR2 writes that to a file, and begins anew.
+ * Loaded into the daemons by delay.ts: makes them as large as a manager with a large store, and
+ * notes how long their event loops stand still. SIGUSR2 writes that to a file, and begins anew.
  */
 import { renameSync, writeFileSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';

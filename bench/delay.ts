@@ -1,6 +1,7 @@
 /**
- * How punctual a large manager is: how late the event loop of the leader is at rest and while a service of 100 replicas is created
- * and removed. Usage: `npm run bench:delay -- [MEGABYTES]`, 400 by default, on top of what the daemon itself needs. Needs root.
+ * How punctual a large manager is: how late the event loop of the leader is at rest and while a
+ * service of 100 replicas is created and removed. Usage: `npm run bench:delay -- [MEGABYTES]`, 400
+ * by default, on top of what the daemon itself needs. Needs root.
  */
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

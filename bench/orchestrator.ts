@@ -1,7 +1,8 @@
 /**
- * tscluster against Docker Swarm, on three test hosts of this machine, one after the other in one sitting, with the same
- * program through the same API. Prints a table and a JSON line per result; exits 1 when a test could not be run or a
- * "must" of the targets was missed. Leaves nothing behind.
+ * tscluster against Docker Swarm, on three test hosts of this machine, one after the other in one
+ * sitting, with the same program through the same API. Prints a table and a JSON line per result;
+ * exits 1 when a test could not be run or a "must" of the targets was missed. Leaves nothing
+ * behind.
  */
 import { loadavg } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -48,16 +49,20 @@ function options(): Options {
 }
 
 /**
- * Both sides begin on a disk at rest. Without a journal ext4 does not use a number again that a deleted file had in the last
- * minute (five more while that is not written), and steps over each of them whenever a file is made: the second side would pay for
- * what the first one removed, a tenth of its time when containers are created.
+ * Both sides begin on a disk at rest. Without a journal ext4 does not use a number again that a
+ * deleted file had in the last minute (five more while that is not written), and steps over each of
+ * them whenever a file is made: the second side would pay for what the first one removed, a tenth
+ * of its time when containers are created.
  */
 async function diskAtRest(): Promise<void> {
   await execute('sync', []);
   await pause(65_000);
 }
 
-/** One round of one side, from bare hosts to none. A side that does not come up is a failure of that side. */
+/**
+ * One round of one side, from bare hosts to none. A side that does not come up is a failure of that
+ * side.
+ */
 async function round(orchestrator: Orchestrator, wanted: Options['tests'], into: Measured): Promise<void> {
   await diskAtRest();
   await attempt(into, 'the round', async () => {

@@ -1,6 +1,7 @@
 /**
- * What the bench measures: an orchestrator with three managers on three test hosts, from bare hosts to none. The two differ in the
- * daemon that is started; everything else is asked of both in the same way, through the Docker Engine API of the hosts' sockets.
+ * What the bench measures: an orchestrator with three managers on three test hosts, from bare hosts
+ * to none. The two differ in the daemon that is started; everything else is asked of both in the
+ * same way, through the Docker Engine API of the hosts' sockets.
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -91,7 +92,9 @@ export class Subject {
   }
 }
 
-/** Pulls the image, too. Each engine has a containerd of its own: sharing one would slow them down. */
+/**
+ * Pulls the image, too. Each engine has a containerd of its own: sharing one would slow them down.
+ */
 async function startDocker(hosts: Hosts, host: Host, image: string): Promise<void> {
   const flags = {
     host: `unix://${host.socket}`,
@@ -123,7 +126,10 @@ async function form([first, ...others]: readonly Host[]): Promise<void> {
   for (const host of others) await call(host, 'POST', '/swarm/join', { ...known, AdvertiseAddr: host.address });
 }
 
-/** Address of the host whose manager leads, as the manager of `host` sees it; undefined while a node is not ready. */
+/**
+ * Address of the host whose manager leads, as the manager of `host` sees it; undefined while a node
+ * is not ready.
+ */
 async function leaderSeenFrom(host: Host, count: number): Promise<string | undefined> {
   const nodes = await get<ApiNode[]>(host, '/nodes');
   const ready = nodes.filter(

@@ -1,4 +1,7 @@
-/** The tests: what is asked of a cluster through the Docker Engine API, and how long it takes. The same for both sides. */
+/**
+ * The tests: what is asked of a cluster through the Docker Engine API, and how long it takes. The
+ * same for both sides.
+ */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ApiConfig, ApiNode, ApiService, ApiTask } from '../src/client/index.ts';
 import { type Host, until } from '../test/e2e/hosts.ts';
@@ -116,7 +119,10 @@ async function reads({ leader }: Ground, clients: number): Promise<Figures> {
   return figures;
 }
 
-/** Each client makes one request after the other. Gives what each request took, in ms, the shortest first. */
+/**
+ * Each client makes one request after the other. Gives what each request took, in ms, the shortest
+ * first.
+ */
 async function load(clients: number, seconds: number, ask: () => Promise<unknown>): Promise<readonly number[]> {
   const times: number[] = [];
   const end = performance.now() + seconds * 1_000;

@@ -1,6 +1,7 @@
 /**
- * The main job, on four hosts of this machine: with containers where they can run, else on `tscluster dev`. The last line is JSON for
- * scripts. KEEP=1 leaves the hosts with containers running.
+ * The main job, on four hosts of this machine: with containers where they can run, else on
+ * `tscluster dev`. The last line is JSON for scripts. KEEP=1 leaves the hosts with containers
+ * running.
  */
 import { missingForContainers } from '../test/ability.ts';
 import { Hosts } from '../test/e2e/hosts.ts';

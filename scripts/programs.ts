@@ -1,7 +1,8 @@
 /**
- * The last part of set-up: installs the Debian packages of the programs that are missing (`src/worker/programs.ts`), and makes
- * `.cache/path`, a folder of links to the declared programs and the system's basic tools. Tests have no other `PATH`, so none
- * passes because of a program that happens to be on this machine.
+ * The last part of set-up: installs the Debian packages of the programs that are missing
+ * (`src/worker/programs.ts`), and makes `.cache/path`, a folder of links to the declared programs
+ * and the system's basic tools. Tests have no other `PATH`, so none passes because of a program
+ * that happens to be on this machine.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -19,7 +20,10 @@ function say(text: string): void {
   process.stderr.write(`setup: ${text}\n`);
 }
 
-/** Only the files are wanted: exit code 101 keeps the services of the packages from starting (Debian's policy-rc.d). */
+/**
+ * Only the files are wanted: exit code 101 keeps the services of the packages from starting
+ * (Debian's policy-rc.d).
+ */
 function install(packages: readonly string[]): void {
   say(`installing ${packages.join(' ')}`);
   const policy = '/usr/sbin/policy-rc.d';

@@ -1,26 +1,29 @@
-/** The main job, told once for every kind of host: a service, a dead host, a dead leader, a stack, a failed task. */
+/**
+ * The main job, told once for every kind of host: a service, a dead host, a dead leader, a stack, a
+ * failed task.
+ */
 import { join } from 'node:path';
 import { createWeb, leaderOf, nodeTable, running, taskTable } from '../test/e2e/cluster.ts';
 import { projectDir, until } from '../test/e2e/hosts.ts';
 import type { Actor, Stage, Step } from './stages.ts';
 
-interface Telling {
+interface Narration {
   readonly stage: Stage;
   readonly step: Step;
   readonly show: (text: string) => void;
 }
 
 /** Each step checks what it shows. */
-export async function tell(telling: Telling): Promise<void> {
-  await service(telling);
-  await network(telling);
-  const healthy = await failover(telling);
-  await leaderCrash(telling, healthy);
-  await stack(telling);
-  await failedTask(telling);
+export async function tell(narration: Narration): Promise<void> {
+  await service(narration);
+  await network(narration);
+  const healthy = await failover(narration);
+  await leaderCrash(narration, healthy);
+  await stack(narration);
+  await failedTask(narration);
 }
 
-async function service({ stage, step, show }: Telling): Promise<void> {
+async function service({ stage, step, show }: Narration): Promise<void> {
   const first = hostAt(stage, 0);
   show(await first.ok(['node', 'ls']));
   const title = 'tscluster service create --name web --replicas 3 --publish mode=host,target=80,published=8080 nginx';
@@ -43,7 +46,7 @@ http { server { listen 80; location / { resolver 127.0.0.11 valid=1s; set $name 
 `;
 
 /** A published port answers on every host; containers find each other's services by name. */
-async function network({ stage, step, show }: Telling): Promise<void> {
+async function network({ stage, step, show }: Narration): Promise<void> {
   const first = hostAt(stage, 0);
   const visited = stage.runtime === 'containerd' ? '; visitor, which passes requests on to http://front' : '';
   const title = `tscluster network create shop; front on it, published on every host${visited}`;
@@ -62,7 +65,10 @@ async function network({ stage, step, show }: Telling): Promise<void> {
   });
 }
 
-/** The mesh ports on each of these hosts; the second one leads to a service that finds the first by its name. */
+/**
+ * The mesh ports on each of these hosts; the second one leads to a service that finds the first by
+ * its name.
+ */
 async function reachable({ runtime }: Stage, alive: readonly Actor[]): Promise<string> {
   const ports = runtime === 'containerd' ? [8088, 8089] : [8088];
   for (const port of ports) for (const host of alive) await answers(host, port);
@@ -71,7 +77,7 @@ async function reachable({ runtime }: Stage, alive: readonly Actor[]): Promise<s
 }
 
 /** The cable of a host with a replica is pulled and put back; gives a manager that stayed up. */
-async function failover({ stage, step, show }: Telling): Promise<Actor> {
+async function failover({ stage, step, show }: Narration): Promise<Actor> {
   const leader = await leaderOf(stage, hostAt(stage, 0));
   const nodes = (await running(leader, 'web')).map((task) => task.node);
   const victim = hostNamed(stage, nodes.find((name) => name !== leader.name) ?? '');
@@ -103,7 +109,7 @@ async function failover({ stage, step, show }: Telling): Promise<Actor> {
   return leader;
 }
 
-async function leaderCrash({ stage, step, show }: Telling, ask: Actor): Promise<void> {
+async function leaderCrash({ stage, step, show }: Narration, ask: Actor): Promise<void> {
   const leader = await leaderOf(stage, ask);
   const other = stage.hosts.slice(0, 3).find((host) => host !== leader);
   check(other !== undefined, 'no other manager');
@@ -134,7 +140,7 @@ async function leaderCrash({ stage, step, show }: Telling, ask: Actor): Promise<
   });
 }
 
-async function stack({ stage, step, show }: Telling): Promise<void> {
+async function stack({ stage, step, show }: Narration): Promise<void> {
   const manager = hostAt(stage, 0);
   await step('stack', 'tscluster stack deploy -c stacks/hello.yml hello', async () => {
     show(await manager.ok(['stack', 'deploy', '-c', join(projectDir, 'stacks/hello.yml'), 'hello']));
@@ -146,7 +152,7 @@ async function stack({ stage, step, show }: Telling): Promise<void> {
   });
 }
 
-async function failedTask({ stage, step, show }: Telling): Promise<void> {
+async function failedTask({ stage, step, show }: Narration): Promise<void> {
   const ask = hostAt(stage, 0);
   await step('restart', 'The process of a task ends with a failure; its slot gets a new task', async () => {
     const task = (await running(ask, 'web'))[0];

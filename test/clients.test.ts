@@ -1,6 +1,6 @@
 /**
- * Programs that people already use with Docker Swarm, unmodified, on `tscluster dev`: each deploys, deploys the same again, which
- * changes nothing, and removes what it made.
+ * Programs that people already use with Docker Swarm, unmodified, on `tscluster dev`: each deploys,
+ * deploys the same again, which changes nothing, and removes what it made.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';

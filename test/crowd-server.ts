@@ -1,4 +1,7 @@
-/** A manager's port in a process of its own, so that its memory can be measured: says its address, then its bytes whenever it is asked. */
+/**
+ * A manager's port in a process of its own, so that its memory can be measured: says its address,
+ * then its bytes whenever it is asked.
+ */
 import { realClock } from '../src/lib/real.ts';
 import type { TlsIdentity } from '../src/rpc/credentials.ts';
 import type { ManagerService } from '../src/rpc/port.ts';

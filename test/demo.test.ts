@@ -1,4 +1,7 @@
-/** The demo where no containers can run: for that it is enough that the programs for them are not found. */
+/**
+ * The demo where no containers can run: for that it is enough that the programs for them are not
+ * found.
+ */
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { execute, projectDir } from './e2e/hosts.ts';

@@ -1,4 +1,6 @@
-/** `tscluster dev` as a user has it: a process, the command line, a stack file, a node that fails. */
+/**
+ * `tscluster dev` as a user has it: a process, the command line, a stack file, a node that fails.
+ */
 import { once } from 'node:events';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -1,6 +1,8 @@
 /**
- * What somebody else writes reaches no tool of root's as text. Every string of every message is replaced in turn by texts that would be
- * commands, and each record gets them as names of fields; then we look at what `ip`, `bridge`, `nft`, `conntrack`, the OCI runtime and the container's files are given.
+ * What somebody else writes reaches no tool of root's as text. Every string of every message is
+ * replaced in turn by texts that would be commands, and each record gets them as names of fields;
+ * then we look at what `ip`, `bridge`, `nft`, `conntrack`, the OCI runtime and the container's
+ * files are given.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -70,7 +72,10 @@ const hostile: readonly string[] = [
   word.repeat(15_000),
 ];
 
-/** The document with one string replaced by each hostile text, and with each as the name of one more field. */
+/**
+ * The document with one string replaced by each hostile text, and with each as the name of one more
+ * field.
+ */
 function* variants<T>(document: T): Generator<T> {
   yield* replaced(document, (value) => value as T);
 }
@@ -306,7 +311,10 @@ function sentBy(number: number, message: AgentMessage): AgentMessage {
   return JSON.parse(JSON.stringify(message), (_, value: unknown) => own.get(value as string) ?? value) as AgentMessage;
 }
 
-/** Every message in each variant, each from a node of its own; answers with what `n0` is told of the others. */
+/**
+ * Every message in each variant, each from a node of its own; answers with what `n0` is told of the
+ * others.
+ */
 async function toldOfRogues() {
   const { hello, status: report } = agentMessages;
   const talks = Object.values(agentMessages).flatMap((sample) =>
@@ -408,7 +416,10 @@ const assigned: AssignedTask = {
   attachments: onBoth,
 };
 
-/** What a task makes of its node: what the tools are given, the lines of its files, and the runtime's spec. */
+/**
+ * What a task makes of its node: what the tools are given, the lines of its files, and the
+ * runtime's spec.
+ */
 async function taskOnNode(task: AssignedTask, state: NetworkState) {
   const templates = templateContext(task, { hostname: 'h', platform: { architecture: 'x86_64', os: 'linux' } });
   const hostname = expandTemplate(task.spec.ContainerSpec.Hostname ?? '', templates, 'hostname');

@@ -1,10 +1,15 @@
 import type { Reporter, TestModule } from 'vitest/node';
 
-/** Ends a run with how many tests this machine could not run, why, and the command that runs them. */
+/**
+ * Ends a run with how many tests this machine could not run, why, and the command that runs them.
+ */
 export class SkippedNote implements Reporter {
   readonly #lacking: string | undefined;
 
-  /** `lacking`: what hosts and containers need and this machine does not give; see `missingForContainers`. */
+  /**
+   * `lacking`: what hosts and containers need and this machine does not give; see
+   * `missingForContainers`.
+   */
   constructor(lacking: string | undefined) {
     this.#lacking = lacking;
   }

@@ -75,7 +75,10 @@ test('the README stays a page', () => {
   expect(read('README.md').split('\n').length).toBeLessThanOrEqual(150);
 });
 
-/** A path above the root: too many `../` for where the file lies, or one that is joined to the root itself. */
+/**
+ * A path above the root: too many `../` for where the file lies, or one that is joined to the root
+ * itself.
+ */
 function leadsOut(name: string, line: string): boolean {
   const paths = line.match(/(?:\.\.\/)+/g) ?? [];
   const isAbove = paths.some((path) => normalize(join(dirname(name), path)).startsWith('..'));
@@ -100,7 +103,10 @@ const rowIds = Object.entries(rowCounts).flatMap(([letter, count]) =>
   Array.from({ length: count }, (_, at) => `${letter}${at + 1}`),
 );
 
-/** The row ids that titles in a test file begin with: `test('S14 S15: …'`. What is skipped or commented out names none. */
+/**
+ * The row ids that titles in a test file begin with: `test('S14 S15: …'`. What is skipped or
+ * commented out names none.
+ */
 function named(source: string): readonly string[] {
   const title = /(?:^\s*|(?<!\.(?:skip|todo))[([])['"`]((?:[A-Z]\d{1,2} )*[A-Z]\d{1,2}): /;
   const lines = source.split('\n').filter((line) => !/^\s*\/\//.test(line));
@@ -118,7 +124,10 @@ function expanded(part: string): readonly string[] {
   return Array.from({ length: Number(to) - Number(from) + 1 }, (_, at) => `${letter}${Number(from) + at}`);
 }
 
-/** What is wrong with the rows: held by no test and not excused, a refusal that no test shows, or not one of them. */
+/**
+ * What is wrong with the rows: held by no test and not excused, a refusal that no test shows, or
+ * not one of them.
+ */
 function rowTrouble(sources: readonly string[], list: string): readonly string[] {
   const tested = new Set(sources.flatMap(named));
   const excused = new Set(listed(list, /^do(?:es)? not apply: [^ ]/));

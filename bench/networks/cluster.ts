@@ -1,4 +1,7 @@
-/** What networks cost and how fast they follow, on three real hosts: against the same without them, asked from inside containers. */
+/**
+ * What networks cost and how fast they follow, on three real hosts: against the same without them,
+ * asked from inside containers.
+ */
 import { request } from 'node:http';
 import { fileURLToPath } from 'node:url';
 import { containers, formCluster, running } from '../../test/e2e/cluster.ts';
@@ -99,7 +102,10 @@ interface Times {
   readonly p99: number;
 }
 
-/** New connections and requests per second: straight to a task, by its service's address, through the mesh; on this host and another. */
+/**
+ * New connections and requests per second: straight to a task, by its service's address, through
+ * the mesh; on this host and another.
+ */
 async function paths(hosts: Hosts, say: (result: Result) => void): Promise<void> {
   const first = hosts.host(1);
   const create = async (name: string, ...args: string[]) => {
@@ -146,7 +152,9 @@ async function paths(hosts: Hosts, say: (result: Result) => void): Promise<void>
   await first.ok(['service', 'rm', 'here', 'there', 'client']);
 }
 
-/** From a task's new state in the store to the names on every node: what `tasks.NAME` answers there. */
+/**
+ * From a task's new state in the store to the names on every node: what `tasks.NAME` answers there.
+ */
 async function convergence(hosts: Hosts, say: (result: Result) => void): Promise<void> {
   const first = hosts.host(1);
   await first.ok(['service', 'create', '-d', '--name', 'watcher', '--mode', 'global', '--network', 'shop', 'whoami']);

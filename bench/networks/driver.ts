@@ -1,4 +1,7 @@
-/** What the driver itself costs, in a namespace of its own: wiring, one change among many containers, a comparison with nothing to do. */
+/**
+ * What the driver itself costs, in a namespace of its own: wiring, one change among many
+ * containers, a comparison with nothing to do.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

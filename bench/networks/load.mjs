@@ -1,6 +1,7 @@
 /**
- * Measures from inside a network namespace, where `nsenter` has put it: one JSON request on standard input, one JSON answer on
- * standard output, times in milliseconds. Plain JavaScript, so that nothing but the network is measured.
+ * Measures from inside a network namespace, where `nsenter` has put it: one JSON request on
+ * standard input, one JSON answer on standard output, times in milliseconds. Plain JavaScript, so
+ * that nothing but the network is measured.
  */
 import { randomInt } from 'node:crypto';
 import dgram from 'node:dgram';

@@ -1,4 +1,7 @@
-/** Networks, measured: `npm run bench:networks -- [driver|cluster]`. Prints a table and a JSON line per result. Needs root. */
+/**
+ * Networks, measured: `npm run bench:networks -- [driver|cluster]`. Prints a table and a JSON line
+ * per result. Needs root.
+ */
 import { measureCluster } from './cluster.ts';
 import { measureDriver } from './driver.ts';
 import type { Result } from './result.ts';

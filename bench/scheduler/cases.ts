@@ -1,4 +1,7 @@
-/** What is measured, and what SwarmKit 2.1.0 needed for it (Go 1.19, two shared cores, store but no Raft; recorded). */
+/**
+ * What is measured, and what SwarmKit 2.1.0 needed for it (Go 1.19, two shared cores, store but no
+ * Raft; recorded).
+ */
 
 export interface Case {
   readonly name: string;
@@ -6,7 +9,10 @@ export interface Case {
   readonly tasks: number;
   /** Only every third node will do. */
   readonly constrained: boolean;
-  /** `group`: one service, as users have it. `one-off`: every task is of a service of its own, as SwarmKit's benchmark has it. */
+  /**
+   * `group`: one service, as users have it. `one-off`: every task is of a service of its own, as
+   * SwarmKit's benchmark has it.
+   */
   readonly path: 'group' | 'one-off';
   /** SwarmKit's time, ms. */
   readonly peer?: number;

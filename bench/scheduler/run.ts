@@ -1,4 +1,7 @@
-/** One measurement: from writing the tasks to having seen them all assigned, store transactions included, without Raft. */
+/**
+ * One measurement: from writing the tasks to having seen them all assigned, store transactions
+ * included, without Raft.
+ */
 import { silentLog } from '../../src/lib/log.ts';
 import { realClock } from '../../src/lib/real.ts';
 import { createPlacement } from '../../src/manager/placement/index.ts';

@@ -50,7 +50,7 @@ export interface DaemonStarted {
 }
 
 export interface Context extends World {
-  /** Of the daemon that flags or environment name. */
+  /** A client for the daemon that flags or environment name. */
   client(): Promise<Client>;
   /** Sets the exit code of a command that failed in part. The errors are already on stderr. */
   fail(code: number): void;

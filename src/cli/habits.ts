@@ -1,4 +1,4 @@
-/** Commands of Docker's client that have another place here. */
+/** Commands of Docker's client that have another name here. */
 import { findCommand } from './argv.ts';
 
 /** What to use instead. */

@@ -141,7 +141,10 @@ export class Client {
     return this.#http.json('GET', '/tscluster/recovery');
   }
 
-  /** `secret` opens the file: a join token of managers, or an unlock key. Returns the id of this node. */
+  /**
+   * `secret` opens the file: a join token of managers, or an unlock key. Returns the id of this
+   * node.
+   */
   async restore(
     file: Buffer,
     secret: string,

@@ -207,10 +207,10 @@ export interface ApiVolume {
   readonly Labels?: Labels | null;
   readonly Options?: Labels | null;
   /** Ours: where it is. */
-  readonly Status?: { readonly Nodes?: readonly ApiVolumePlace[] };
+  readonly Status?: { readonly Nodes?: readonly ApiVolumeOnNode[] };
 }
 
-export interface ApiVolumePlace {
+export interface ApiVolumeOnNode {
   readonly Node: string;
   readonly CreatedAt: string;
   /** Tasks that have it now. */
@@ -340,13 +340,13 @@ export interface CreatedAccess {
 }
 
 export interface ApiRecovery {
-  /** Why the cluster must not go on with this manager alone. Empty: it may. */
+  /** Why the cluster must not continue with this manager alone. Empty: it may. */
   readonly Refusal: string;
   readonly Managers: readonly {
     readonly Hostname: string;
     readonly Addr: string;
     readonly Self: boolean;
-    /** Of its newest data. Absent: it does not answer. */
+    /** The time of its newest data. Absent if it does not answer. */
     readonly ChangedAt?: string;
   }[];
   readonly LedUntil?: string;

@@ -1,24 +1,20 @@
 /**
- * The network between the nodes of one process. All of them are on one address, so a packet does
- * not say who sent it: each node has therefore a socket of its own towards each other one, and what
- * passes there can be held back. As on a cut cable, nobody is told: connections stay, silent, and
- * go on when it is healed.
+ * The network between the nodes of one process. All nodes share one address, so a packet does not
+ * identify its sender. Each node therefore has its own socket to every other node, where traffic
+ * can be paused. As with a cut cable, connections stay open and silent, and continue after the
+ * repair.
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { join } from 'node:path';
 import type { Route } from '../rpc/port.ts';
 
 export interface CablesOptions {
-  /**
-   * A folder for the sockets, with a short path: it is part of theirs, which may have 103 bytes on
-   * macOS.
-   */
+  /** The folder of the sockets. It must be short: macOS limits a socket's path to 103 bytes. */
   readonly dir: string;
   /** Names of the nodes by address. */
   readonly names: ReadonlyMap<string, string>;
   /**
-   * Whether anything gets to this node and from it; `changed` tells that the answer may be another
-   * one.
+   * Whether traffic passes to and from this node. `changed` fires when the answer may have changed.
    */
   readonly isConnected: (node: string) => boolean;
 }
@@ -62,7 +58,10 @@ export class Cables {
     }
   }
 
-  /** Gives the socket's path. It listens when this returns: binding a unix socket takes no time. */
+  /**
+   * Returns the socket's path. The socket listens at once, because a unix socket binds
+   * synchronously.
+   */
   #serve(from: string, addr: string): string {
     const path = join(this.#options.dir, String(this.#servers.length));
     const [host = '', port = ''] = addr.split(/:(?=\d+$)/);

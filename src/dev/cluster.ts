@@ -16,12 +16,12 @@ import { answerFor } from './page.ts';
 import { PublishedPorts } from './ports.ts';
 
 export interface DevClusterOptions {
-  /** Everything is kept here; a short path, see `cables.ts`. */
+  /** The folder of all the cluster's files. Its path must be short, see `cables.ts`. */
   readonly dir: string;
   readonly nodes: number;
   readonly clock: Clock;
   readonly random: Random;
-  /** Of one node. */
+  /** Returns the log of a node. */
   readonly logOf: (node: string) => Log;
   readonly onFatal: (error: Error) => void;
 }
@@ -51,10 +51,7 @@ export class DevCluster {
     });
   }
 
-  /**
-   * Resolves when every node is ready. `dir` has to be there, with folders `cables` and one for
-   * each node.
-   */
+  /** Resolves when every node is ready. `dir` must contain `cables` and a folder for each node. */
   static async form(options: DevClusterOptions): Promise<DevCluster> {
     const cluster = new DevCluster(options, await freeAddresses(options.nodes));
     try {
@@ -66,12 +63,12 @@ export class DevCluster {
     return cluster;
   }
 
-  /** Managers first, as long as there are three of them; two could do less than one. */
+  /** The first three nodes, or the first alone: two managers are less available than one. */
   get managers(): readonly DevNode[] {
     return this.nodes.slice(0, this.nodes.length < managersMax ? 1 : managersMax);
   }
 
-  /** Its power fails: nobody hears from it any more, and its tasks end. */
+  /** Cuts the node's power: it stops answering, and its tasks end. */
   async stop(name: string): Promise<void> {
     const node = this.#node(name);
     this.#off.add(name);
@@ -79,7 +76,7 @@ export class DevCluster {
     await node.stop();
   }
 
-  /** It comes back with what it has on disk. */
+  /** Starts the node again from its data directory. */
   async start(name: string): Promise<void> {
     const node = this.#node(name);
     this.#off.delete(name);
@@ -92,7 +89,7 @@ export class DevCluster {
     }
   }
 
-  /** Nothing passes any more between this node and the others. It goes on, and its API answers. */
+  /** Disconnects the node from the others. It keeps running, and its API answers. */
   cut(name: string): void {
     this.#cut.add(this.#node(name).name);
     this.#cables.changed();
@@ -152,8 +149,8 @@ export class DevCluster {
   }
 
   /**
-   * `localhost` is any node that can be reached, `n2.localhost` is n2. One task after the other
-   * answers; when there is none, the connection is closed.
+   * `localhost` is any reachable node, `n2.localhost` is n2. Tasks answer round robin. Without a
+   * task, the connection is closed.
    */
   #answer(port: number, request: IncomingMessage, response: ServerResponse): void {
     const wanted = /^(.+)\.localhost(:|$)/.exec(request.headers.host ?? '')?.[1];
@@ -169,7 +166,7 @@ export class DevCluster {
   }
 }
 
-/** Held together until all are known, so that no two are the same. */
+/** All ports stay open until the last one is known, so that no two are the same. */
 async function freeAddresses(count: number): Promise<readonly string[]> {
   const servers = Array.from({ length: count }, () => createServer());
   try {

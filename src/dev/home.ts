@@ -1,17 +1,17 @@
-/**
- * Where the cluster of this user is, so that other shells find it: one folder, which goes with the
- * cluster.
- */
+/** The folder in which other shells find this user's cluster. It is removed with the cluster. */
 import { mkdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 export const home = join(tmpdir(), `tscluster-dev-${process.getuid?.() ?? ''}`);
 
-/** Takes commands for the cluster; who listens there is the cluster. */
+/** The process that runs the cluster accepts commands on this socket. */
 export const controlSocket = join(home, 'control');
 
-/** Nobody else may read it: keys of the nodes are in there. What a killed run left is removed. */
+/**
+ * Only the owner may read the folder, which has the nodes' keys. Leftovers of a killed run are
+ * removed.
+ */
 export async function makeHome(folders: readonly string[]): Promise<void> {
   await removeHome();
   await mkdir(home, { mode: 0o700 });

@@ -1,7 +1,4 @@
-/**
- * A node's part in the published ports of the cluster: which of them it holds, and which tasks it
- * would lead a request to.
- */
+/** A node's share of the ingress: the published ports that it listens on, and their backends. */
 import type { Cancel, Clock } from '../lib/clock.ts';
 import { messageOf } from '../lib/errors.ts';
 import { emptyNetworkState, type NetworkState } from '../model/network.ts';
@@ -12,7 +9,7 @@ import type { PublishedPorts } from './ports.ts';
 export interface MeshOptions {
   readonly clock: Clock;
   /** The node's name. */
-  readonly holder: string;
+  readonly owner: string;
   readonly ports: PublishedPorts;
   /** What the containers are attached to. */
   readonly networks: NetworkStateDriver | undefined;
@@ -23,10 +20,10 @@ const retryMs = 2_000;
 
 export class Mesh implements NetworkStateDriver {
   readonly #options: MeshOptions;
-  readonly #held = new Set<number>();
+  readonly #listening = new Set<number>();
   #state: NetworkState = emptyNetworkState;
   #problems = '';
-  #tell: (problems: readonly NetworkProblem[]) => void = () => {};
+  #report: (problems: readonly NetworkProblem[]) => void = () => {};
   #cancelRetry: Cancel = () => {};
 
   constructor(options: MeshOptions) {
@@ -39,8 +36,8 @@ export class Mesh implements NetworkStateDriver {
     return this.#publish();
   }
 
-  onProblems(tell: (problems: readonly NetworkProblem[]) => void): void {
-    this.#tell = tell;
+  onProblems(report: (problems: readonly NetworkProblem[]) => void): void {
+    this.#report = report;
   }
 
   async destroy(): Promise<void> {
@@ -57,23 +54,23 @@ export class Mesh implements NetworkStateDriver {
   }
 
   async #publish(): Promise<readonly NetworkProblem[]> {
-    const { ports, holder, clock } = this.#options;
+    const { ports, owner, clock } = this.#options;
     const wanted = [...this.#state.services.values()].flatMap((service) =>
       service.ports.filter(({ protocol }) => protocol === 'tcp').map(({ published }) => ({ service, published })),
     );
-    for (const port of this.#held) {
+    for (const port of this.#listening) {
       if (wanted.some(({ published }) => published === port)) continue;
-      this.#held.delete(port);
-      ports.release(port, holder);
+      this.#listening.delete(port);
+      ports.release(port, owner);
     }
     const problems: NetworkProblem[] = [];
     for (const { service, published } of wanted) {
-      if (this.#held.has(published)) continue;
-      this.#held.add(published);
+      if (this.#listening.has(published)) continue;
+      this.#listening.add(published);
       try {
-        await ports.hold(published, holder);
+        await ports.acquire(published, owner);
       } catch (error) {
-        this.#held.delete(published);
+        this.#listening.delete(published);
         const message = `published port ${published}/tcp of service ${service.name}: ${messageOf(error)}`;
         problems.push({ serviceId: service.id, message });
       }
@@ -87,6 +84,6 @@ export class Mesh implements NetworkStateDriver {
   async #tryAgain(): Promise<void> {
     const before = this.#problems;
     const problems = await this.#publish();
-    if (this.#problems !== before) this.#tell(problems);
+    if (this.#problems !== before) this.#report(problems);
   }
 }

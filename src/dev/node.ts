@@ -1,6 +1,6 @@
 /**
- * One node of the cluster: what `tscluster daemon` is on a host, with the embedded runtime. It
- * outlives its daemon.
+ * One node of the cluster: `tscluster daemon` with the embedded runtime. The object outlives its
+ * daemon.
  */
 import { arch, availableParallelism, release, totalmem } from 'node:os';
 import { join } from 'node:path';
@@ -21,7 +21,7 @@ import { EmbeddedRuntime } from './runtime.ts';
 export interface DevNodeOptions {
   readonly name: string;
   readonly dir: string;
-  /** Where the others reach it: a port of this machine. */
+  /** The address at which other nodes reach it: a port of this machine. */
   readonly addr: string;
   readonly route: Route;
   readonly ports: PublishedPorts;
@@ -46,7 +46,7 @@ export class DevNode {
     this.runtime = new EmbeddedRuntime({ clock, random, ports, description: describe(name) });
   }
 
-  /** Of the API. */
+  /** The path of the API's socket. */
   get socket(): string {
     return join(this.#options.dir, `${this.name}.sock`);
   }
@@ -91,7 +91,7 @@ export class DevNode {
         runtime: { name: 'embedded', version, snapshotter: 'none' },
         ...{ registryMirrors: [], insecureRegistries: [] },
       },
-      // No registry is asked, so there is no digest to pin an image to and no platform to mind.
+      // No registry is asked, so images have neither a digest nor a platform.
       resolveImage: async () => ({ mediaType: '', digest: '', size: 0, platforms: [] }),
       login: () =>
         Promise.reject(new ClusterError('unimplemented', '`tscluster dev` pulls no images and asks no registry')),
@@ -99,7 +99,7 @@ export class DevNode {
   }
 }
 
-/** `linux` whatever the machine has: stack files ask for it. */
+/** Always `linux`, because constraints in stack files ask for it. */
 const platform = { architecture: { x64: 'x86_64', arm64: 'aarch64' }[arch() as string] ?? arch(), os: 'linux' };
 
 /** Each node is as large as the machine. */

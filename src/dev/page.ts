@@ -1,4 +1,6 @@
-/** What a task answers with on its published ports: who it is, and a way to make it fail. */
+/**
+ * The page that a task serves on its published ports: its name, and a button that makes it fail.
+ */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 
 export interface PageOwner {

@@ -1,6 +1,7 @@
 /**
- * Published ports of the whole cluster. Its nodes are one machine, so each port is one listener on
- * 127.0.0.1, for as long as any of its holders wants it. Who answers a request is not decided here.
+ * The published ports of the whole cluster. All nodes share one machine, so each port is one
+ * listener on 127.0.0.1, which stays while any node uses it. `cluster.ts` chooses the task that
+ * answers.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -11,7 +12,7 @@ export type Answer = (port: number, request: IncomingMessage, response: ServerRe
 interface Listener {
   readonly server: Server;
   readonly listening: Promise<number>;
-  readonly holders: Set<string>;
+  readonly owners: Set<string>;
 }
 
 export class PublishedPorts {
@@ -23,20 +24,20 @@ export class PublishedPorts {
   }
 
   /**
-   * Gives the port's number; 0 asks for any that is free. Errors: `failed_precondition`, with the
-   * reason, when it cannot be had.
+   * Returns the port's number; 0 asks for any free port. Errors: `failed_precondition` if it is
+   * unavailable.
    */
-  async hold(port: number, holder: string): Promise<number> {
+  async acquire(port: number, owner: string): Promise<number> {
     const listener = this.#listeners.get(port) ?? this.#listen(port);
-    listener.holders.add(holder);
+    listener.owners.add(owner);
     const bound = await listener.listening;
     if (port === 0) this.#listeners.set(bound, listener);
     return bound;
   }
 
-  release(port: number, holder: string): void {
+  release(port: number, owner: string): void {
     const listener = this.#listeners.get(port);
-    if (listener?.holders.delete(holder) !== true || listener.holders.size > 0) return;
+    if (listener?.owners.delete(owner) !== true || listener.owners.size > 0) return;
     this.#listeners.delete(port);
     listener.server.close();
     listener.server.closeAllConnections();
@@ -53,7 +54,7 @@ export class PublishedPorts {
       });
       server.listen(port, '127.0.0.1', () => resolve((server.address() as AddressInfo).port));
     });
-    const listener = { server, listening, holders: new Set<string>() };
+    const listener = { server, listening, owners: new Set<string>() };
     if (port !== 0) this.#listeners.set(port, listener);
     return listener;
   }

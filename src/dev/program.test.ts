@@ -4,7 +4,10 @@ import { TaskState } from '../model/task-state.ts';
 import { assignedTask } from '../worker/testing/tasks.ts';
 import { runProgram } from './program.ts';
 
-/** What a command line does: its lines, its exit code, and after how long; the code is undefined when it goes on. */
+/**
+ * What a command line does: its lines, its exit code, and after how long; the code is undefined
+ * when it continues.
+ */
 async function play(args: readonly string[], over = {}) {
   const clock = new VirtualClock();
   const ended = new AbortController();

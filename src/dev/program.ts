@@ -1,4 +1,6 @@
-/** What stands in for the program of a container: a script that is known here, or nothing. */
+/**
+ * The stand-in for a container's program. It interprets a few known scripts, and otherwise idles.
+ */
 import type { Clock } from '../lib/clock.ts';
 import type { AssignedTask } from '../model/assignment.ts';
 import { TaskState } from '../model/task-state.ts';
@@ -8,7 +10,7 @@ import { pause, play, stepsOf } from '../worker/executor/script.ts';
 /** A job's program is expected to end. */
 const jobMs = 1_000;
 
-/** Plays the task's command. */
+/** Simulates the task's command. */
 export async function runProgram(task: AssignedTask, process: MemoryProcess, clock: Clock): Promise<void> {
   const steps = stepsOf(commandOf(task)) ?? (task.desired === TaskState.complete ? [pause(jobMs)] : undefined);
   if (steps !== undefined) return play(steps, process, clock);

@@ -13,8 +13,8 @@ import { controlSocket, home, makeHome, removeHome } from './home.ts';
 const endingSignals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 
 /**
- * Resolves when a signal has ended the cluster and nothing of it is left; `onReady` gets it once
- * every node is ready. Errors: `failed_precondition` when this user has one already.
+ * Resolves when a signal has ended the cluster and its files are removed. Calls `onReady` once
+ * every node is ready. Errors: `failed_precondition` if this user already runs a cluster.
  */
 export async function runDevCluster(nodes: number, onReady: (cluster: DevCluster) => void): Promise<void> {
   await assertUnused(controlSocket).catch((cause) => {
@@ -24,7 +24,7 @@ export async function runDevCluster(nodes: number, onReady: (cluster: DevCluster
   });
   const ended = deferred<void>();
   onBrokenInvariant(ended.reject);
-  // More than once: npm passes on a signal that its whole process group got.
+  // A signal may arrive twice: npm forwards what its whole process group received.
   for (const signal of endingSignals) process.on(signal, () => ended.resolve());
   const names = Array.from({ length: nodes }, (_, at) => `n${at + 1}`);
   await makeHome(['cables', ...names]);

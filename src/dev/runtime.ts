@@ -1,7 +1,7 @@
 /**
- * The runtime of a node without containers: tasks live in this process as a page, a log and an exit
- * code. It isolates nothing and runs no image; what managers and agents see of a runtime is as on a
- * real one.
+ * The runtime of a node without containers. A task is a page, a log and an exit code in this
+ * process. No image runs and nothing is isolated, but managers and agents see the behaviour of a
+ * real runtime.
  */
 import { type Clock, sleep } from '../lib/clock.ts';
 import type { Random } from '../lib/random.ts';
@@ -34,7 +34,7 @@ export interface EmbeddedRuntimeOptions {
   readonly ports: PublishedPorts;
 }
 
-/** A health check is said to have passed after this long. */
+/** A simulated health check passes after this time. */
 const healthyMs = 1_000;
 
 export class EmbeddedRuntime implements Executor {
@@ -42,7 +42,7 @@ export class EmbeddedRuntime implements Executor {
   readonly volumes: MemoryVolumes;
   readonly #options: EmbeddedRuntimeOptions;
   readonly #containers: MemoryExecutor;
-  /** Of the tasks that run. */
+  /** The pages of the running tasks. */
   readonly #pages = new Map<string, PageOwner>();
   readonly #hostPorts = new Map<string, PortConfig[]>();
 
@@ -54,7 +54,7 @@ export class EmbeddedRuntime implements Executor {
       program: (task, process) => this.#run(task, process),
     });
     this.volumes = new MemoryVolumes({ clock, description });
-    this.networks = new Mesh({ clock, ports, networks: this.#containers.networks, holder: description.hostname });
+    this.networks = new Mesh({ clock, ports, networks: this.#containers.networks, owner: description.hostname });
   }
 
   describe(): Promise<NodeDescription> {
@@ -116,8 +116,7 @@ export class EmbeddedRuntime implements Executor {
   }
 
   /**
-   * The host loses its power: processes are gone without an exit, what is on disk stays. Stop the
-   * agent first.
+   * Cuts the power: processes vanish without an exit code, and files stay. Stop the agent first.
    */
   async losePower(): Promise<void> {
     this.#containers.reboot();
@@ -129,7 +128,7 @@ export class EmbeddedRuntime implements Executor {
     return this.#pages.get(taskId);
   }
 
-  /** Ids of the tasks that a request to this port of this node may get to. */
+  /** The ids of the tasks that are backends of this port on this node. */
   targetsOf(port: number): readonly string[] {
     const here = [...this.#hostPorts].filter(([, ports]) => ports.some(({ PublishedPort }) => PublishedPort === port));
     return [...here.map(([taskId]) => taskId), ...this.networks.targetsOf(port)];
@@ -164,14 +163,14 @@ export class EmbeddedRuntime implements Executor {
     };
   }
 
-  /** All or none. */
+  /** Reserves all of the task's ports, or none. */
   async #takePorts({ id, endpoint }: AssignedTask): Promise<void> {
     if (this.#hostPorts.has(id)) return;
     const taken: PortConfig[] = [];
     this.#hostPorts.set(id, taken);
     try {
       for (const { port, protocol, target } of hostPortsOf(endpoint)) {
-        const bound = protocol === 'tcp' ? await this.#options.ports.hold(port, id) : port;
+        const bound = protocol === 'tcp' ? await this.#options.ports.acquire(port, id) : port;
         taken.push({ Protocol: protocol, TargetPort: target, PublishedPort: bound, PublishMode: 'host' });
       }
     } catch (error) {

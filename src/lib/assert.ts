@@ -9,7 +9,7 @@ export class InvariantError extends Error {
   override readonly name = 'InvariantError';
 }
 
-/** `process`: what it holds in memory is wrong. `object`: an object in the store is. */
+/** What is corrupt: the memory of this `process`, or an `object` in the store. */
 type Handler = (error: InvariantError, wrong: 'process' | 'object') => void;
 
 let handler: Handler = (error) => {
@@ -22,8 +22,8 @@ export function onBrokenInvariant(handle: Handler): void {
 }
 
 /**
- * Checks what this process holds in memory. Throws {@link InvariantError} unless `condition` holds,
- * and the daemon stops rather than go on with wrong state.
+ * Checks the state in this process's memory. Throws {@link InvariantError} if `condition` is false,
+ * and the daemon stops rather than continue with corrupt state.
  */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw broken(message);
@@ -38,7 +38,7 @@ export function unreachable(value: never): never {
  * Checks what follows from the store alone. Every leader finds the same there: if the daemon
  * stopped, one leader would end after the other. False: leave the object out.
  */
-export function holds(condition: boolean, message: string): boolean {
+export function checkStored(condition: boolean, message: string): boolean {
   if (!condition) handler(new InvariantError(message), 'object');
   return condition;
 }

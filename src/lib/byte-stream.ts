@@ -1,6 +1,6 @@
 /**
  * One end of a stream that carries bytes and messages. A writer waits while the reader is behind,
- * so the two ends together hold no more than the window. Messages overtake bytes.
+ * so the two ends together buffer no more than the window. Messages overtake bytes.
  */
 import { ClusterError, type ErrorKind, toClusterError } from './errors.ts';
 import { Signal } from './signal.ts';

@@ -9,11 +9,11 @@ export class DueQueue<T> {
 
   add(at: number, item: T): void {
     const entries = this.#entries;
-    let place = entries.length;
+    let index = entries.length;
     const last = entries.at(-1);
-    if (last !== undefined && place > this.#head && last.at > at) place = this.#placeFor(at);
-    if (place === entries.length) entries.push({ at, item });
-    else entries.splice(place, 0, { at, item });
+    if (last !== undefined && index > this.#head && last.at > at) index = this.#indexFor(at);
+    if (index === entries.length) entries.push({ at, item });
+    else entries.splice(index, 0, { at, item });
   }
 
   /** When the first one is due. */
@@ -42,8 +42,8 @@ export class DueQueue<T> {
     this.#head = 0;
   }
 
-  /** The place after all entries that are due at the same time or earlier. */
-  #placeFor(at: number): number {
+  /** The index after all entries that are due at the same time or earlier. */
+  #indexFor(at: number): number {
     let low = this.#head;
     let high = this.#entries.length;
     while (low < high) {

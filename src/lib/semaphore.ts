@@ -41,7 +41,7 @@ export class Semaphore {
     });
   }
 
-  /** The place goes to the first that waits: work that comes meanwhile cannot overtake it. */
+  /** The permit goes to the first waiter: work that comes meanwhile cannot overtake it. */
   #release(): void {
     const [next] = this.#waiting;
     if (next === undefined) {

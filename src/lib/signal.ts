@@ -24,11 +24,11 @@ export class Signal {
   }
 
   /**
-   * Resolves once `holds` returns true: asked now and after each `notify`. Rejects with the reason
-   * of `abort`.
+   * Resolves once `condition` returns true: asked now and after each `notify`. Rejects with the
+   * reason of `abort`.
    */
-  async until(holds: () => boolean, abort: AbortSignal): Promise<void> {
-    while (!holds()) {
+  async until(condition: () => boolean, abort: AbortSignal): Promise<void> {
+    while (!condition()) {
       abort.throwIfAborted();
       await this.next(abort);
     }

@@ -52,7 +52,7 @@ const createMethods: ReadonlySet<ControlMethod> = new Set([
   'config.create',
   'network.create',
 ]);
-/** How long reads go on without a leader. An election takes about half of it. */
+/** How long reads continue without a leader. An election takes about half of it. */
 const staleReadsMs = 3_000;
 /** How long a write made elsewhere may take to show here. */
 const appliedWaitMs = 5_000;
@@ -90,8 +90,8 @@ export class Backend implements ManagerBackend {
   }
 
   /**
-   * Reads go on during an election: the copy was fresh a moment ago. A manager that is cut off for
-   * longer refuses them.
+   * Reads continue during an election: the copy was fresh a moment ago. A manager that is cut off
+   * for longer refuses them.
    */
   assertFresh(): void {
     const { consensus, clock } = this.#options;

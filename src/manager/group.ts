@@ -1,8 +1,8 @@
 /**
- * The Raft group of this manager, beside others of the same cluster. A recovery or a restore begins a
- * new group, while managers of the one before may be away, and come back with their old log. Enough of
- * them could elect a leader, and the cluster would be split. So managers of different groups compare
- * them, and the one in the earlier group gives that up and joins the later one.
+ * The Raft group of this manager, beside others of the same cluster. A recovery or a restore begins
+ * a new group, while managers of the one before may be away, and come back with their old log.
+ * Enough of them could elect a leader, and the cluster would be split. So managers of different
+ * groups compare them, and the one in the earlier group gives that up and joins the later one.
  */
 import type { Cancel, Clock } from '../lib/clock.ts';
 import type { NodeRole } from '../model/spec.ts';
@@ -42,9 +42,9 @@ export interface RecallOptions extends GroupOptions {
 }
 
 /**
- * The leader calls who may know another group. Members that Raft does not reach may belong to a later
- * one. After a recovery, managers that are no members may belong to an earlier one, and workers that
- * are down may know no manager any more.
+ * The leader contacts the nodes that may know another group. Members that Raft does not reach may
+ * belong to a later one. After a recovery, managers that are no members may belong to an earlier
+ * one, and workers that are down may know no manager any more.
  */
 export class Recall implements LeaderLoop {
   readonly name = 'recall';

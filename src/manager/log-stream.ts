@@ -11,8 +11,8 @@ import type { LogLine } from '../model/assignment.ts';
 import type { LogsAsk, LogsMessage, LogsRequest } from '../rpc/port.ts';
 
 /**
- * Messages on the way or unread; with the two bounds of a message this is all that either end
- * holds.
+ * Messages in flight or unread. With the size limits of a message, this bounds the memory of both
+ * ends.
  */
 const windowMessages = 8;
 const linesPerMessageMax = 1_000;

@@ -27,7 +27,7 @@ interface Expected {
   arrived(stream: NodeStream, refusal: string | undefined): void;
 }
 
-/** Of this manager, open and expected. */
+/** The most streams, open or expected, that one manager has. */
 const streamsMax = 512;
 /** For a node to open a stream, and for a stream to say which one it is. */
 const answerLimitMs = 5_000;

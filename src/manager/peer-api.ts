@@ -120,8 +120,8 @@ export class PeerApi implements ManagerService {
   }
 
   /**
-   * A node that joined after the backup that the cluster was restored from has a certificate, but no
-   * entry. False: it gets one now, and has to come back. Removed nodes never get here.
+   * A node that joined after the backup that the cluster was restored from has a certificate, but
+   * no entry. False: it gets one now, and has to come back. Removed nodes never get here.
    */
   #takeInAgain({ nodeId, role, validFrom = Number.POSITIVE_INFINITY }: Identity): boolean {
     const { store, recoveredAt = 0 } = this.#options;

@@ -15,7 +15,10 @@ import { createRoles } from './roles/loop.ts';
 import { standingOf } from './standing.ts';
 import { createStore } from './store/store.ts';
 
-/** A leader that gives certificates and makes role changes true, and copies of its store from before. */
+/**
+ * A leader that gives certificates and makes role changes true, and copies of its store from
+ * before.
+ */
 async function leader() {
   const clock = new VirtualClock();
   const random = seededRandom(1);

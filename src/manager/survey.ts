@@ -1,6 +1,6 @@
 /**
- * What a user should know before a cluster that lost the majority of its managers goes on with one of
- * them: which managers answer, which of them has the newest data, and what may be lost.
+ * What a user should know before a cluster that lost the majority of its managers continues with
+ * one of them: which managers answer, which of them has the newest data, and what may be lost.
  */
 import type { RecoveryReport, SurveyedManager } from '../model/control.ts';
 import type { Dialer, GroupState } from '../rpc/port.ts';
@@ -51,7 +51,7 @@ async function describe(
   return { nodeId, hostname, addr, isSelf: nodeId === selfId, ...known };
 }
 
-/** Why the cluster must not go on with this manager alone. Empty: it may. */
+/** Why the cluster must not continue with this manager alone. Empty: it may. */
 function refusalOf(own: GroupState, managers: readonly Found[]): string {
   const answering = managers.flatMap(({ state }) => state ?? []);
   const leader = answering.flatMap((state) => state.leader ?? [])[0];

@@ -83,7 +83,7 @@ export interface ManagerPeer {
   readonly addr: string;
 }
 
-/** A reported status. Of two for one task, the greater state wins. */
+/** A reported status. If a task has two, the greater state wins. */
 export interface TaskReport {
   readonly taskId: string;
   readonly status: TaskStatus;

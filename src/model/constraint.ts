@@ -38,7 +38,7 @@ type Matcher = (node: Node) => boolean;
 /** By the list itself, which belongs to a spec that never changes. */
 const matchers = new WeakMap<readonly string[], Matcher>();
 
-/** Of the constraints of a stored spec, see `readConstraints`; made once for each spec. */
+/** Compiles the constraints of a stored spec once. See `readConstraints`. */
 export function matcherOf(expressions: readonly string[]): Matcher {
   const known = matchers.get(expressions);
   if (known !== undefined) return known;

@@ -22,8 +22,8 @@ import type { ChangeEvent, ClusterView } from './view.ts';
 import type { VolumeList } from './volume.ts';
 
 /**
- * The id of the new object, from the manager that the user asked. A request that is repeated because
- * its outcome was unknown then creates nothing twice.
+ * The id of the new object, from the manager that the user asked. A request that is repeated
+ * because its outcome was unknown then creates nothing twice.
  */
 interface Creating {
   readonly id?: string;
@@ -151,12 +151,14 @@ export interface RaftMemberInfo {
   readonly reachability: 'reachable' | 'unreachable' | 'unknown';
 }
 
-/** What is known before a cluster without a majority goes on with this manager alone. */
+/** What is known before a cluster without a majority continues with this manager alone. */
 export interface RecoveryReport {
   /** Why it must not. Empty: it may. */
   readonly refusal: string;
   readonly managers: readonly SurveyedManager[];
-  /** When this manager last knew a leader, ms since the epoch. Absent: not since its daemon started. */
+  /**
+   * When this manager last knew a leader, ms since the epoch. Absent: not since its daemon started.
+   */
   readonly ledUntil?: number;
   /** All other nodes, and how many of them looked for a leader here lately. */
   readonly otherNodes: number;
@@ -221,8 +223,8 @@ export interface NodeBackend {
   join(request: JoinRequest): Promise<{ nodeId: string }>;
   leave(force: boolean): Promise<void>;
   /**
-   * Goes on with this manager alone, when the majority is lost for good. Containers go on. Errors:
-   * `failed_precondition`, with the refusal of `surveyRecovery`.
+   * Continues with this manager alone, when the majority is lost for good. Containers keep running.
+   * Errors: `failed_precondition`, with the refusal of `surveyRecovery`.
    */
   recover(request: AddressRequest): Promise<{ nodeId: string }>;
   /**

@@ -1,4 +1,4 @@
-/** Durations as Go writes them: `1m30s`, `250ms`. Docker's documents hold them in nanoseconds. */
+/** Durations as Go writes them: `1m30s`, `250ms`. Docker's documents count nanoseconds. */
 import { invalid } from '../lib/errors.ts';
 
 const nanosPerUnit: Readonly<Record<string, number>> = {

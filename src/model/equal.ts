@@ -58,7 +58,7 @@ function isEmpty(value: unknown): boolean {
   return isRecord(value) && Object.values(value).every(isEmpty);
 }
 
-/** Of complete specs, where a default that is not false, 0 or empty is written out. */
+/** Valid only for complete specs, which spell out every default that is not false, 0 or empty. */
 function isNothing(value: unknown): boolean {
   if (value === false || value === 0) return true;
   if (!isRecord(value)) return isEmpty(value);

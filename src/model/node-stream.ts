@@ -29,7 +29,7 @@ export interface ExecRequest {
   readonly size?: TerminalSize;
   /** It gets what the client writes. Otherwise its input is empty. */
   readonly input: boolean;
-  /** False: nobody reads what it writes. */
+  /** False: the command's output is discarded. */
   readonly output: boolean;
 }
 
@@ -53,7 +53,7 @@ export interface Usage {
   /** Ms since the epoch. */
   readonly at: number;
   readonly cpuNs: number;
-  /** Of all processors of the host together, busy or not. */
+  /** The time of all the host's processors together, busy or idle. */
   readonly hostCpuNs: number;
   readonly hostCpus: number;
   readonly memoryBytes: number;
@@ -78,7 +78,7 @@ export type ToNode =
   /** Bytes pass to a port of the container, also one that only the container itself can reach. */
   | { readonly kind: 'forward'; readonly taskId: string; readonly port: number }
   | ({ readonly kind: 'resize' } & TerminalSize)
-  /** The client has left. The command goes on, and nobody reads its output any more. */
+  /** The client has left. The command keeps running, and nobody reads its output any more. */
   | { readonly kind: 'detach' };
 
 /** Node → manager: `hello` first. */

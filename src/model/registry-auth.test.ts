@@ -36,7 +36,7 @@ describe('parseRegistryAuth', () => {
   test('nothing is none', () => expect(parseRegistryAuth('')).toBeUndefined());
 
   test.each(['hunter2', header('hunter2'), header(null), header({ password: 'hunter2'.repeat(2000) })])(
-    'what it can not read is refused and not quoted (%#)',
+    'what it cannot read is refused and not quoted (%#)',
     (text) => {
       expect(() => parseRegistryAuth(text)).toThrow(/^invalid X-Registry-Auth header: [a-zA-Z0-9 ]{1,25}$/);
     },

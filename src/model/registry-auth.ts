@@ -63,13 +63,13 @@ function malformed(why: string): ClusterError {
   return invalid(`invalid X-Registry-Auth header: ${why}`);
 }
 
-type Holder = Pick<Service, 'spec' | 'previousSpec' | 'registryAuth' | 'previousRegistryAuth'>;
+type WithAuth = Pick<Service, 'spec' | 'previousSpec' | 'registryAuth' | 'previousRegistryAuth'>;
 
 /**
  * The service's credentials for the registry of `image`. Credentials are valid for the registry of
  * the image that they came with, and are sent to no other registry.
  */
-export function registryAuthFor(service: Holder, image: string): string | undefined {
+export function registryAuthFor(service: WithAuth, image: string): string | undefined {
   const registry = registryOf(image);
   if (registry === registryOf(service.spec.TaskTemplate.ContainerSpec.Image)) return service.registryAuth;
   const previous = service.previousSpec?.TaskTemplate.ContainerSpec.Image;

@@ -243,8 +243,8 @@ export interface ConfigSpec {
 }
 
 /**
- * A volume that every task of the cluster finds under its name. Each node makes it when a task needs
- * it.
+ * A volume that every task of the cluster finds under its name. Each node makes it when a task
+ * needs it.
  */
 export interface VolumeSpec {
   readonly Name: string;

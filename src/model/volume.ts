@@ -19,7 +19,7 @@ export interface VolumeFacts extends KnownVolume {
   readonly labels: Labels;
   /** `driver_opts`, without passwords. Empty: a plain volume. */
   readonly options: Labels;
-  /** Absent: nobody asked, it would take too long, or the files are elsewhere. */
+  /** Absent if it was not requested, would take too long, or the files are remote. */
   readonly sizeBytes?: number;
 }
 

@@ -22,8 +22,8 @@ export interface ApiIdentityOptions {
 }
 
 /**
- * Gives the same identity until the root or a name is another one, or half of its life is over;
- * undefined while this node is no manager.
+ * Caches the identity until the root or a name changes, or half of its lifetime has passed. It is
+ * undefined on a worker.
  */
 export function apiIdentity({ node, clock, names }: ApiIdentityOptions): () => TlsIdentity | undefined {
   let made: { readonly identity: TlsIdentity; readonly from: string; readonly until: number } | undefined;

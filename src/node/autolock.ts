@@ -1,4 +1,4 @@
-/** Keeps what lies on a manager's disk sealed as the cluster wants it, while the manager runs. */
+/** Keeps a running manager's keys on disk sealed as the cluster's autolock setting demands. */
 import { messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
@@ -36,8 +36,8 @@ export class Autolock {
   }
 
   /**
-   * Asks for what holds now: a manager that comes back sees old states first. None of them undoes a
-   * newer one.
+   * Asks for the current key, because a returning manager replays old states first. An old state
+   * never undoes a newer one.
    */
   async #follow(): Promise<void> {
     const { manager, random, identity, save, renew, serially, log } = this.#options;

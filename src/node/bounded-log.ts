@@ -3,7 +3,10 @@ import type { Log } from '../lib/log.ts';
 
 const linesBetweenLooks = 100;
 
-/** For a process whose standard error may be a file that nobody rotates: it begins again when it is full. */
+/**
+ * For a process whose standard error may be a file that nobody rotates: it begins again when it is
+ * full.
+ */
 export function boundedLog(log: Log, bytesMax: number): Log {
   let lines = 0;
   const look = () => {

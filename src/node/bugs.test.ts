@@ -1,5 +1,5 @@
 import { afterEach, expect, test } from 'vitest';
-import { assert, holds, onBrokenInvariant } from '../lib/assert.ts';
+import { assert, checkStored, onBrokenInvariant } from '../lib/assert.ts';
 import { silentLog } from '../lib/log.ts';
 import { Loop } from '../lib/loop.ts';
 import { VirtualClock } from '../lib/testing/virtual-clock.ts';
@@ -36,7 +36,7 @@ test('a broken invariant ends the daemon, also in a loop that tries again after 
 
 test('what is wrong in the store ends no leader: it is logged once, and the object is left out', () => {
   const { logged, ended } = setUp();
-  const left = ['slot 1', 'slot 2', 'slot 1'].filter((slot) => holds(false, `${slot} would get 2 tasks`));
+  const left = ['slot 1', 'slot 2', 'slot 1'].filter((slot) => checkStored(false, `${slot} would get 2 tasks`));
   expect(left).toEqual([]);
   expect(logged).toHaveLength(2);
   expect(ended).toEqual([]);

@@ -8,7 +8,7 @@ const loggedMax = 1_000;
 
 /**
  * What the daemon does about its own bugs. It stops when its memory may be wrong, whatever catches
- * the error: `end` gets the reason. When an object in the store is wrong, it goes on without the
+ * the error: `end` gets the reason. When an object in the store is wrong, it continues without the
  * object. Returns the handler for errors that nothing caught.
  */
 export function handleBugs(log: Log, end: (failure: Error) => void): (reason: unknown) => void {

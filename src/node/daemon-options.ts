@@ -162,7 +162,10 @@ function flag(text: string, variable: string, fallback: string, help: string, re
   return { flag: name, value, variable, fallback, help, ...(repeatable === true ? { repeatable } : {}) };
 }
 
-/** What flags hold, by setting; several values for repeatable ones. Missing = not given. */
+/**
+ * The values of flags by setting. Repeatable flags have several; flags that were not given have
+ * none.
+ */
 export type DaemonFlagValues = Readonly<Partial<Record<keyof DaemonOptions, string | readonly string[]>>>;
 type Environment = Readonly<Record<string, string | undefined>>;
 

@@ -37,7 +37,7 @@ const logBytesMax = 64 * 1024 * 1024;
 /**
  * Resolves when the daemon has stopped. Errors: `permission_denied` (not root),
  * `failed_precondition` (containerd, address, socket, data directory in use), and whatever else
- * keeps it from starting; nothing that it had started goes on then.
+ * keeps it from starting; nothing that it had started continues then.
  */
 export async function runDaemon(options: DaemonOptions): Promise<void> {
   const log = boundedLog(terminalLog(new Set(options.trace)), logBytesMax);

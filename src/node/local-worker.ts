@@ -55,7 +55,7 @@ export class LocalWorker {
     return this.#agent.start();
   }
 
-  /** Containers go on. */
+  /** Containers keep running. */
   stop(): Promise<void> {
     return this.#agent.stop();
   }

@@ -40,7 +40,7 @@ export interface ManagerRoleOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** The daemon cannot go on: stop the process. */
+  /** The daemon cannot continue: stop the process. */
   readonly onFatal: (error: Error) => void;
 }
 
@@ -128,8 +128,8 @@ export class ManagerRole {
   }
 
   /**
-   * Gives up the Raft group of this manager where the cluster has gone on in a later one (see `Group`).
-   * It joins that one like a node that was just promoted.
+   * Gives up the Raft group of this manager where the cluster has continued in a later one (see
+   * `Group`). It joins that one like a node that was just promoted.
    */
   async leaveEarlierGroup(): Promise<void> {
     const { identity, log } = this.#options;
@@ -147,7 +147,7 @@ export class ManagerRole {
     await identity.save();
   }
 
-  /** The group that this manager gives up may have had newer data than the one that goes on. */
+  /** The group that this manager gives up may have had newer data than the one that continues. */
   async #keepLastState(): Promise<void> {
     const { dataDir, identity, clock, random, log } = this.#options;
     const { raft, advertiseAddr: addr } = identity.current;
@@ -165,7 +165,7 @@ export class ManagerRole {
     }
   }
 
-  /** Stops the manager and keeps its log: it goes on after the next start. */
+  /** Stops the manager and keeps its log: it continues after the next start. */
   async stop(): Promise<void> {
     this.#backups.stop();
     await this.#manager?.stop();

@@ -29,7 +29,7 @@ export interface MembershipOptions {
   readonly worker: WorkerParts;
   /** For nodes whose way to each other can be cut. */
   readonly route?: Route;
-  /** The daemon cannot go on: stop the process. */
+  /** The daemon cannot continue: stop the process. */
   readonly onFatal: (error: Error) => void;
 }
 
@@ -113,8 +113,8 @@ export class Membership {
     if (identity.standing !== 'member') return this.#worker.start();
     await this.#role.leaveEarlierGroup(); // a crash came before
     const { role } = identity.subject;
-    // A promotion that a crash interrupted needs other managers: it goes on below, after the tasks
-    // do.
+    // A promotion that a crash interrupted needs other managers: it continues below, after the
+    // tasks do.
     const isPromotion = role === 'manager' && identity.current.raft === undefined && !isNew;
     if (role === 'manager' && !isPromotion) await this.#role.start(bootstrap);
     if (role === 'worker') await this.#role.remove(); // a demotion that a crash interrupted

@@ -1,6 +1,6 @@
 /**
  * `tscluster names`: the process that answers the names of this node's containers. It loads next to
- * nothing of the program, holds no secrets, and goes on with the last records that it got while the
+ * nothing of the program, has no secrets, and continues with the last records that it got while the
  * daemon is away. The daemon starts and ends it (`worker/network/dns`).
  */
 import { closeSync, writeSync } from 'node:fs';

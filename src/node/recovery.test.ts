@@ -1,4 +1,7 @@
-/** Real nodes lose their managers. The simulator has the same with faults and users (`test/sim/recovery.test.ts`). */
+/**
+ * Real nodes lose their managers. The simulator has the same with faults and users
+ * (`test/sim/recovery.test.ts`).
+ */
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * How a cluster goes on with one manager: from its own copy after the majority was lost, or from a
- * backup. Either begins a Raft group that is later than all others of the cluster.
+ * How a cluster continues with one manager: from its own copy after the majority was lost, or from
+ * a backup. Either begins a Raft group that is later than all others of the cluster.
  */
 import { X509Certificate } from 'node:crypto';
 import { assert } from '../lib/assert.ts';
@@ -20,7 +20,7 @@ import { createRequest, generateKey, subjectOf } from '../pki/certificate.ts';
 import { newDataKey } from '../pki/sealer.ts';
 import type { StoredIdentity } from '../pki/stored-identity.ts';
 
-/** The identity with which a manager goes on alone. */
+/** The identity with which a manager continues alone. */
 export function aloneIdentity({ raft, ...identity }: StoredIdentity, now: number): StoredIdentity {
   assert(raft !== undefined, 'only a manager has a Raft group that it can go on with');
   const { nodeId } = subjectOf(new X509Certificate(identity.certPem));
@@ -34,8 +34,8 @@ export function aloneIdentity({ raft, ...identity }: StoredIdentity, now: number
 }
 
 /**
- * What that manager writes first, whenever it begins to lead. The others keep their entries: they join
- * again by themselves when they are back.
+ * What that manager writes first, whenever it begins to lead. The others keep their entries: they
+ * join again by themselves when they are back.
  */
 export function goOnAlone({ nodeId, raftId, addr }: Member, recoveredAt: number): (store: Store) => Promise<void> {
   return async (store) => {
@@ -58,7 +58,10 @@ export interface Restoring {
   readonly directory: string;
 }
 
-/** A new manager that goes on with a backup. Writes its log. Errors: `invalid` for a damaged backup. */
+/**
+ * A new manager that continues with a backup. Writes its log. Errors: `invalid` for a damaged
+ * backup.
+ */
 export async function restoredManager(
   backup: Pick<OpenedBackup, 'snapshot'>,
   { clock, random, addresses, directory }: Restoring,

@@ -32,7 +32,7 @@ export function ownAddresses(): readonly string[] {
   return [...hostAddresses(), ...global].map(({ address }) => address);
 }
 
-/** Beyond this (a router with the routes of the Internet) nobody asks for them. */
+/** A larger routing table, such as an Internet router's, is not read. */
 const routesBytesMax = 1024 ** 2;
 const routesTimeoutMs = 5000;
 /**

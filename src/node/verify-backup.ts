@@ -20,7 +20,7 @@ export interface VerifiedBackup {
   count(table: TableName): number;
 }
 
-/** Nobody dials it. */
+/** No node dials this address. */
 const nowhere = { listenAddr: '127.0.0.1:2377', advertiseAddr: '127.0.0.1:2377' };
 
 /** `secret`: see `openBackup`. Errors: as there, and whatever keeps a manager from starting. */

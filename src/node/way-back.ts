@@ -1,7 +1,8 @@
 /**
- * How a worker is found whose managers are gone. After a restore on other machines it knows no address
- * that leads anywhere. So while it finds no manager, it listens on the managers' port. Only managers of
- * its cluster are heard there, and all they can do is to say where the managers are now.
+ * How a worker is found whose managers are gone. After a restore on other machines it knows no
+ * address that leads anywhere. So while it finds no manager, it listens on the managers' port. Only
+ * managers of its cluster are heard there, and all they can do is to say where the managers are
+ * now.
  */
 import type { Cancel, Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';

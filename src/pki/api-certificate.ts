@@ -1,7 +1,7 @@
 /**
- * Certificates for the API on other machines. Both are of the cluster's root, as those of nodes
- * are, and none can stand in for another: a holder of access is only ever a client, a manager's API
- * only ever a server, and neither names a node, which is what the port between nodes asks for
+ * Certificates for remote access to the API. The cluster's root signs them like node certificates,
+ * but no kind can replace another. An access certificate is valid for clients only, an API
+ * certificate for servers only. Neither names a node, which the port between nodes requires
  * (`subjectOf`).
  */
 import { X509Certificate } from 'node:crypto';
@@ -16,7 +16,7 @@ interface ApiCertificateRequest {
   readonly lifeMs: number;
 }
 
-/** For whoever is given access. It bears no host name, and nothing that its holder chose. */
+/** A client certificate for a user. It contains no host name, and nothing that the user chose. */
 export function issueAccessCertificate(
   authority: Authority,
   request: ApiCertificateRequest & { readonly id: string },
@@ -31,8 +31,8 @@ export function issueAccessCertificate(
 }
 
 /**
- * For a manager's API. Whoever has such a certificate is taken for a manager by clients: only who
- * holds the root key can make one, and no call between nodes gives one away.
+ * The server certificate of a manager's API. Clients trust its owner as a manager, so issuing one
+ * takes the root key, and no call between nodes returns one.
  */
 export function issueApiCertificate(
   authority: Authority,

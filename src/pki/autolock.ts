@@ -1,8 +1,7 @@
 /**
- * Autolock: with it, a manager's private key and the keys of its log lie on disk sealed with the
- * cluster's unlock key, which is kept in the replicated state and nowhere on disk in clear. A
- * worker's key is never sealed. Pure functions of an identity; `identity-store.ts` writes what
- * `sealIdentity` gives.
+ * Autolock seals a manager's private key and the keys of its log with the cluster's unlock key. The
+ * unlock key is in the replicated state, and never on disk in clear. A worker's key is never
+ * sealed. These functions are pure; `identity-store.ts` writes the result of `sealIdentity`.
  */
 import { randomBytes, X509Certificate } from 'node:crypto';
 import { ClusterError } from '../lib/errors.ts';
@@ -18,10 +17,10 @@ export function newUnlockKey(random: Random): string {
   return prefix + Buffer.from(random.bytes(32)).toString('base64').replaceAll('=', '');
 }
 
-/** As it is written to disk. */
+/** Returns the identity as it is written to disk. */
 export function sealIdentity(identity: StoredIdentity): StoredIdentity {
   const { unlock, keyPem, raft, ...open } = identity;
-  // Nobody will read a worker's log again: its keys go before it does.
+  // A worker never reads its old Raft log again, so the keys are dropped first.
   if (subjectOf(new X509Certificate(identity.certPem)).role === 'worker')
     return { ...open, keyPem, ...(raft === undefined ? {} : { raft: { ...raft, dataKeys: [] } }) };
   if (unlock === undefined || unlock.key === '') return identity;
@@ -31,8 +30,7 @@ export function sealIdentity(identity: StoredIdentity): StoredIdentity {
 }
 
 /**
- * Undoes `sealIdentity`. Errors: `invalid` for what is no unlock key, `unauthenticated` for another
- * one.
+ * Undoes `sealIdentity`. Errors: `invalid` for a malformed key, `unauthenticated` for a wrong one.
  */
 export function unlockIdentity(identity: StoredIdentity, text: string): StoredIdentity {
   const { sealed = '', unlock, ...open } = identity;
@@ -56,10 +54,9 @@ export function unlockIdentity(identity: StoredIdentity, text: string): StoredId
 }
 
 /**
- * The identity once the cluster has this unlock key; the same one when that is no news. When
- * autolock is turned on there is a new data key, since the old one lay readable; it stays beside
- * the new one until no file needs it.
- * Errors: `internal` when one version of the cluster has two keys: nothing is to be changed then.
+ * Returns the identity for this unlock key, or the same object if nothing changes. Turning autolock
+ * on creates a new data key, because the old one was readable on disk. The old one stays until no
+ * file needs it. Errors: `internal` if one version of the cluster has two keys.
  */
 export function followUnlockKey(identity: StoredIdentity, now: UnlockKey, random: Random): StoredIdentity {
   const { raft, unlock: known = { key: '', version: 0 } } = identity;

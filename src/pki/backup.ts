@@ -1,8 +1,8 @@
 /**
- * A backup: the whole state of the cluster in one encrypted file. The first line is JSON, the rest is
- * the packed snapshot, encrypted with a key of its own. The first line has that key, encrypted once
- * for each secret that opens the file: the join token of managers, and the unlock key if there is
- * one. Whoever has one of these could read everything from the cluster itself (`design/backup.md`).
+ * A backup: the whole state of the cluster in one encrypted file. The first line is JSON, the rest
+ * is the packed snapshot, encrypted with a key of its own. The first line has that key, encrypted
+ * once for each secret that opens the file: the join token of managers, and the unlock key if there
+ * is one. Both secrets already give access to the whole cluster (`design/recovery.md`).
  */
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
 import { gunzipSync, gzipSync } from 'node:zlib';
@@ -29,12 +29,12 @@ const formatVersion = 1;
 const algorithm = 'aes-256-gcm';
 const keyLength = 32;
 const tagLength = 16;
-/** Each file has a key of its own, so its only nonce may be any. */
+/** Each key encrypts one file, so a constant nonce is safe. */
 const nonce = Buffer.alloc(12);
 const headBytesMax = 4096;
 const sliceBytes = 1 << 20;
 
-/** `snapshot` is that of the store in which `cluster` is. */
+/** `snapshot` must come from the store that contains `cluster`. */
 export async function* sealBackup(
   { id: clusterId, rootCa, unlockKey }: Cluster,
   snapshot: AsyncIterable<Uint8Array>,
@@ -55,7 +55,8 @@ export async function* sealBackup(
 
 /**
  * `text` has a secret in it that opens the file. It may be a whole `tscluster join` command from
- * somebody's notes. Errors: `invalid` for what is no backup or is damaged, `unauthenticated` for another secret.
+ * somebody's notes. Errors: `invalid` for what is no backup or is damaged, `unauthenticated` for
+ * another secret.
  */
 export function openBackup(file: Uint8Array, text: string): OpenedBackup {
   const { head, line, sealed } = parse(Buffer.from(file.buffer, file.byteOffset, file.byteLength));
@@ -97,7 +98,7 @@ function keyOf({ keys, madeAt }: Head, text: string): Uint8Array {
       try {
         return sealer.open(Buffer.from(sealed, 'base64'));
       } catch {
-        // It is for another secret.
+        // This copy of the key belongs to another secret.
       }
     }
   }

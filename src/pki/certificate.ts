@@ -1,9 +1,11 @@
 /**
- * A node's certificate and how it asks for one. Structures are encoded with node-forge, keys are ECDSA P-256 and every signature
- * is made by node:crypto (RSA in JavaScript would hold the event loop for 19 ms).
+ * Node certificates and their signing requests. Structures are encoded with node-forge, keys are
+ * ECDSA P-256 and every signature is made by node:crypto (RSA in JavaScript would block the event
+ * loop for 19 ms).
  *
- * A node's identity is its certificate's subject: CN = node id, OU = `swarm-manager` or `swarm-worker`, O = cluster id
- * (SwarmKit's scheme), and how often the node was demoted before, if ever. A request's own subject is ignored; only its key is used.
+ * A node's identity is its certificate's subject: CN = node id, OU = `swarm-manager` or
+ * `swarm-worker`, O = cluster id (SwarmKit's scheme), and how often the node was demoted before, if
+ * ever. A request's own subject is ignored; only its key is used.
  */
 import {
   createPrivateKey,
@@ -77,7 +79,7 @@ export function createRequest(keyPem: string): string {
   return pem('CERTIFICATE REQUEST', request);
 }
 
-/** The public key of a request whose signature holds. Errors: `invalid`. */
+/** Verifies a request's signature and returns its public key. Errors: `invalid`. */
 export function requestKey(csrPem: string): KeyObject {
   try {
     const [info, , signature] = children(fromDer(derOf(csrPem)));
@@ -115,15 +117,15 @@ export function issueNodeCertificate(authority: Authority, request: NodeCertific
   });
 }
 
-/** Every certificate under the root; it is valid at most as long as the root. */
+/** A certificate that the root signs. It expires with the root at the latest. */
 export interface LeafRequest {
   readonly csrPem: string;
   readonly clusterId: string;
   readonly unit: string;
   readonly commonName: string;
-  /** Tells it from earlier ones of the same name. */
+  /** Distinguishes the certificate from earlier ones of the same name. */
   readonly qualifier?: string;
-  /** At which end of TLS its holder may be: the other side refuses it at the other end. */
+  /** The ends of a TLS connection at which the certificate is valid. */
   readonly usages: readonly ('serverAuth' | 'clientAuth')[];
   /** Host names and IP addresses under which a dialer accepts it. */
   readonly names: readonly string[];
@@ -171,10 +173,7 @@ export function roleUnit(role: NodeRole): string {
   return role === 'manager' ? 'swarm-manager' : 'swarm-worker';
 }
 
-/**
- * Who a certificate says its holder is. Says nothing about who signed it. Errors:
- * `unauthenticated`.
- */
+/** The node that a certificate names. The signature is not checked. Errors: `unauthenticated`. */
 export function subjectOf(cert: X509Certificate): Subject {
   const fields = new Map(
     cert.subject.split('\n').map((line) => [line.slice(0, line.indexOf('=')), line.slice(line.indexOf('=') + 1)]),

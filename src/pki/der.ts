@@ -26,7 +26,7 @@ const curves: Readonly<Record<string, Scheme>> = {
 };
 const rsa: Scheme = { hash: 'sha256', id: '1.2.840.113549.1.1.11' };
 
-/** How a key signs; undefined: nothing is signed with such a key. */
+/** The signature scheme of a key, or undefined if its type is not supported. */
 export function schemeOf({ asymmetricKeyType: type, asymmetricKeyDetails: details }: KeyObject): Scheme | undefined {
   if (type === 'ec') return curves[details?.namedCurve ?? ''];
   return type === 'rsa' && (details?.modulusLength ?? 0) >= 2048 ? rsa : undefined;
@@ -37,9 +37,7 @@ function algorithm(scheme: Scheme): Asn1 {
   return sequence([objectId(scheme.id), ...parameters]);
 }
 
-/**
- * What `body` makes of the algorithm, with its signature: the frame of certificates and requests.
- */
+/** Signs the result of `body`: the outer structure of certificates and requests. */
 export function signed(key: KeyObject, body: (algorithm: () => Asn1) => Asn1): Buffer {
   const scheme = schemeOf(key);
   if (scheme === undefined) throw new Error('this kind of key signs nothing');
@@ -127,7 +125,7 @@ export function children(value: Asn1 | undefined): Asn1[] {
 }
 
 export function stringValue(value: Asn1 | undefined): string {
-  // A bit string that happens to hold valid DER is decoded by node-forge as a structure; its raw
+  // A bit string that happens to contain valid DER is decoded by node-forge as a structure; its raw
   // bytes are kept beside it.
   const raw = (value as { bitStringContents?: string } | undefined)?.bitStringContents ?? value?.value;
   if (typeof raw !== 'string') throw new Error('not a primitive value');

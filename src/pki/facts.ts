@@ -1,12 +1,12 @@
 /**
- * What certificates say: who signed them, whether a root vouches for them, and what of it nodes
- * report and Docker's API shows.
+ * Reads certificates: their issuer, their chain to a root, and the fields that nodes report and
+ * Docker's API shows.
  */
 import { X509Certificate } from 'node:crypto';
 import type { NodeCertificate } from '../model/objects.ts';
 import { issuerNameOf } from './issue.ts';
 
-/** Whoever signs: DER of the name and of the public key, in base64. */
+/** An issuer's name and public key, as DER in base64. */
 export type Issuer = Pick<NodeCertificate, 'issuerName' | 'issuerKey'>;
 
 /** The single certificates of a PEM text, in their order. */
@@ -21,8 +21,7 @@ export function issuerOfRoot(rootPem: string): Issuer {
 }
 
 /**
- * `certPem`: the node's certificate, then those that lead from it to a root; `caPem`: the roots
- * that the node trusts.
+ * `certPem` is the node's certificate followed by its intermediates. `caPem` has the trusted roots.
  */
 export function certificateFacts({
   certPem,
@@ -48,16 +47,15 @@ function keyOf(certificate: X509Certificate): string {
 }
 
 /**
- * Whether one of `roots` vouches at `now` for the first certificate of `chain`, itself or over one
- * of those that follow it.
+ * Whether the first certificate of `chain` chains to one of `roots` at `now`, directly or through
+ * the others.
  */
 export function isTrusted(chain: string, roots: string, now: number): boolean {
   const isValid = (one: X509Certificate) => Date.parse(one.validFrom) <= now && now < Date.parse(one.validTo);
   const [own, ...between] = certificatesIn(chain).map((pem) => new X509Certificate(pem));
   if (own === undefined || !isValid(own)) return false;
   const trusted = certificatesIn(roots).map((pem) => new X509Certificate(pem));
-  // What vouches for its signer may have run out: a node keeps it beside its certificate after the
-  // roots were changed.
+  // An intermediate may have expired: a node still keeps it after a root rotation.
   const path = [own, ...between.filter((one) => isValid(one) && isSignedBy(own, one))];
   return path.some((one) => trusted.some((root) => isValid(root) && isSignedBy(one, root)));
 }

@@ -1,7 +1,7 @@
 /**
- * This node's identity on disk: root certificate, node certificate and key, and what it needs to
- * find its cluster again. One file, written to the side and renamed, mode 0600, so that no crash
- * leaves a key without its certificate, nor two keys of which one is sealed and the other is not.
+ * This node's identity on disk: the root certificate, the node's certificate and key, and the
+ * addresses of managers. It is one file of mode 0600, replaced atomically. So no crash leaves a key
+ * without its certificate, or only one of two keys sealed.
  */
 import { mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';

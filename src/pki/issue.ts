@@ -1,7 +1,4 @@
-/**
- * Certificates as such: the frame that roots, cross certificates and those of nodes have in common
- * (X.509, RFC 5280).
- */
+/** The structure that root, cross-signed and node certificates share (X.509, RFC 5280). */
 import { createHash, type KeyObject, randomBytes, X509Certificate } from 'node:crypto';
 import {
   type Asn1,
@@ -29,7 +26,7 @@ export interface Authority {
 /** A certificate's name and the id of its key, as others refer to them. */
 export interface Holder {
   readonly name: Asn1;
-  /** Roots of before this was kept have none: then nothing may refer to it. */
+  /** Absent in a root without a subject key identifier. */
   readonly keyId: Buffer | undefined;
 }
 
@@ -44,7 +41,7 @@ export interface Issue {
 }
 
 const oid = { subjectKeyId: '2.5.29.14', authorityKeyId: '2.5.29.35' } as const;
-/** Against clocks that are late. */
+/** A certificate is valid this long before it was issued, for nodes whose clocks are behind. */
 export const backdateMs = 3600_000;
 
 export function issue({ issuer, signer, subject, publicKey, notBefore, notAfter, extensions }: Issue): string {

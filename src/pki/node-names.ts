@@ -1,6 +1,6 @@
 /**
- * Host names that certificates of nodes bear: under such a one a node could pass for a manager's
- * API, or an API for a node.
+ * Whether node certificates use this host name. With such a name, a node and an API could
+ * impersonate each other.
  */
 export function isNodeName(host: string): boolean {
   return /^swarm-(manager|worker|ca)$/i.test(host);

@@ -1,7 +1,7 @@
 /**
- * The cluster's root: made here or brought by a user, and vouching for the next one while it is
- * replaced. Two roots are told apart by their names: OpenSSL takes the first one that has the
- * issuer's, whatever its key.
+ * The cluster's root certificate, generated or supplied by a user. During a rotation it cross-signs
+ * the next one. Two roots need different names, because OpenSSL picks the first root with the
+ * issuer's name, whatever its key.
  */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { ClusterError } from '../lib/errors.ts';
@@ -45,8 +45,8 @@ export function createAuthority(now: number, keyPem = generateKey()): Authority 
 }
 
 /**
- * The root `nextPem`, signed by `current`: who trusts only `current` accepts with it what the next
- * root has signed.
+ * Signs the root `nextPem` with `current`, so that nodes which trust only `current` accept the next
+ * root's certificates.
  */
 export function crossSign(current: Authority, nextPem: string): string {
   const [issuer, next] = [new X509Certificate(current.certPem), new X509Certificate(nextPem)];
@@ -61,10 +61,7 @@ export function crossSign(current: Authority, nextPem: string): string {
   });
 }
 
-/**
- * A root that a user brings, in the form that this cluster keeps. Errors: `invalid`, with what is
- * wrong about it.
- */
+/** Checks and normalises a root that a user supplies. Errors: `invalid`, with the reason. */
 export function readAuthority({ certPem, keyPem }: Authority, now: number): Authority {
   const certificate = readRoot(certPem);
   const key = readKey(keyPem, certificate);
@@ -117,8 +114,8 @@ export function readKey(keyPem: string, certificate: X509Certificate): string {
 }
 
 /**
- * A cross certificate stands between root and node; and nodes are servers and clients with names of
- * their own.
+ * Whether the root's constraints exclude an intermediate, or nodes as servers and clients with
+ * their own names.
  */
 function isLimited(certificate: X509Certificate): boolean {
   const [, pathLength] = children(extensionOf(certificate, oid.basicConstraints) ?? sequence([]));

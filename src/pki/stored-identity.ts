@@ -13,24 +13,28 @@ export interface StoredIdentity {
   readonly certPem: string;
   /** Empty while `sealed` is there. */
   readonly keyPem: string;
-  /** Of a manager that waits for its unlock key: `keyPem` and `raft`. */
+  /** `keyPem` and `raft` in encrypted form, while a manager waits for its unlock key. */
   readonly sealed?: string;
-  /** What seals the two on disk, where the key itself is left out. */
+  /** The key that seals `keyPem` and `raft`. The file omits the key itself. */
   readonly unlock?: UnlockKey;
   readonly listenAddr: string;
   readonly advertiseAddr: string;
   /**
-   * While this node is a manager: its Raft id, the members that it was told of when it joined, and
-   * the keys of its log and snapshots, newest first: more than one while files of an older one are
+   * Present on a manager: its Raft id, the members at the time it joined, and the keys of its log
+   * and snapshots, newest first. There are several keys while files with an older key are being
    * replaced.
    */
   readonly raft?: {
     readonly id: number;
     readonly dataKeys: readonly DataKey[];
     readonly members: readonly { readonly raftId: number; readonly nodeId: string; readonly addr: string }[];
-    /** When the cluster was recovered or restored to this Raft group. Absent: it is the first one. */
+    /**
+     * When the cluster was recovered or restored to this Raft group. Absent: it is the first one.
+     */
     readonly recoveredAt?: number;
-    /** This member is to go on as the only one, because the others are lost. Absent once it does. */
+    /**
+     * This member is to continue as the only one, because the others are lost. Absent once it does.
+     */
     readonly isAlone?: true;
   };
   readonly managers: readonly { readonly nodeId: string; readonly addr: string }[];

@@ -46,7 +46,10 @@ export const rights: Readonly<Record<CallerKind, Rights>> = {
    * thousand nodes may join at once.
    */
   unidentified: { methods: anyone, messageBytesMax: 32 << 10, callsMax: 1, connectionsMax: 1_000, limitMs: 10_000 },
-  /** Gets only that answer, also when it removed itself. It may have led the cluster before a recovery. */
+  /**
+   * Gets only that answer, also when it removed itself. It may have led the cluster before a
+   * recovery.
+   */
   'removed node': { ...worker, methods: ['session', 'withdraw', 'compareGroups'] },
   worker,
   /**

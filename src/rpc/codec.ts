@@ -191,8 +191,8 @@ const managerMessages = new Map<unknown, Check>([
 ]);
 
 /**
- * Managers hold the root key: their messages have the right form, and what a record says is read
- * where it is used.
+ * Managers have the root key, so the form of their messages is trusted. Records are parsed where
+ * they are used.
  */
 export function decodeManagerMessage(document: object): ManagerMessage {
   const { kind } = document as Fields;

@@ -69,7 +69,7 @@ export interface RaftJoinResponse {
   /** 0: the `raftId` of the request is not a member. */
   readonly raftId: number;
   readonly members: readonly { readonly raftId: number; readonly nodeId: string; readonly addr: string }[];
-  /** Of the group. Absent: 0. */
+  /** When the group was recovered. Absent: 0. */
   readonly recoveredAt?: number;
 }
 
@@ -85,7 +85,7 @@ export interface Peer {
   ): Promise<{ response: ControlResponse<M>; version: number }>;
   joinRaft(request: RaftJoinRequest): Promise<RaftJoinResponse>;
   leaveRaft(request: { nodeId: string }): Promise<void>;
-  /** Of two managers in different groups, the one in the earlier group gives that up. */
+  /** If two managers are in different groups, the one in the earlier group leaves it. */
   compareGroups(own: Group): Promise<GroupState>;
   /**
    * Removes the entry of a node whose joining failed after it got its certificate. `redirect`: the
@@ -124,7 +124,10 @@ export interface ManagerService {
   call(method: ControlMethod, request: unknown, caller: Identity): Promise<{ response: unknown; version: number }>;
   joinRaft(request: RaftJoinRequest, caller: Identity): Promise<RaftJoinResponse>;
   leaveRaft(request: { nodeId: string }, caller: Identity): Promise<void>;
-  /** `isManager`: the caller is one now. Only then its group can count for more than that of the callee. */
+  /**
+   * `isManager`: the caller is one now. Only then its group can count for more than that of the
+   * callee.
+   */
   compareGroups(theirs: Group, isManager: boolean): Promise<GroupState>;
   withdraw(caller: Identity): Promise<{ redirect?: string }>;
   logs(stream: Duplex<LogsMessage, LogsAsk>, caller: Identity): void;

@@ -62,7 +62,7 @@ const frames = {
   responseDeserialize: deserializeFrame,
 };
 
-/** Who may call what: `callers.ts`. */
+/** `callers.ts` lists the roles that may call each method. */
 export const managerMethods = {
   rootCa: method('CA/RootCa', false),
   issueCertificate: method('CA/IssueCertificate', false),

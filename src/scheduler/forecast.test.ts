@@ -22,13 +22,13 @@ const updates = (Order: 'stop-first' | 'start-first', Parallelism = 1): { Update
 
 interface Outcome {
   readonly told: Forecast;
-  /** Task → node as foretold, and as it came to be. */
-  readonly foretold: Readonly<Record<string, string>>;
+  /** Task → node as predicted, and as it came to be. */
+  readonly predicted: Readonly<Record<string, string>>;
   readonly real: Readonly<Record<string, string>>;
   readonly stayed: number;
 }
 
-/** Foretells the change of `web`, makes it, and waits for its end. */
+/** Predicts the change of `web`, makes it, and waits for its end. */
 async function compare(world: World, change: Partial<ServiceSpec>): Promise<Outcome> {
   const service = world.get('web');
   if (service === undefined) throw new Error('no service');
@@ -40,7 +40,7 @@ async function compare(world: World, change: Partial<ServiceSpec>): Promise<Outc
   const name = (task: (typeof made)[number]) => `web.${task.pinned === true ? task.nodeId : task.slot}`;
   return {
     told,
-    foretold: Object.fromEntries(told.Created.map((place) => [place.Name, place.Hostname])),
+    predicted: Object.fromEntries(told.Created.map((place) => [place.Name, place.Hostname])),
     real: Object.fromEntries(made.map((task) => [name(task), task.nodeId])),
     stayed: world.running('web').length - made.length,
   };
@@ -63,9 +63,9 @@ describe('forecast of an update', () => {
   test('stop-first: the same takes the place of the old one', async () => {
     const world = await worldOf({});
     await world.spec('web', { TaskTemplate: nginx(cpus(3)), ...updates('stop-first') });
-    const { foretold, real } = await compare(world, { TaskTemplate: again(cpus(3)) });
-    expect(foretold).toEqual({ 'web.1': 'n1' });
-    expect(real).toEqual(foretold);
+    const { predicted, real } = await compare(world, { TaskTemplate: again(cpus(3)) });
+    expect(predicted).toEqual({ 'web.1': 'n1' });
+    expect(real).toEqual(predicted);
   });
 
   test('start-first, with room for one more: all are replaced one by one, not two at a time', async () => {
@@ -80,30 +80,30 @@ describe('forecast of an update', () => {
         Mode: { Replicated: { Replicas: 2 } },
         ...updates('start-first', parallelism),
       });
-      const { told, foretold, real } = await compare(world, { TaskTemplate: again(cpus(2)) });
+      const { told, predicted, real } = await compare(world, { TaskTemplate: again(cpus(2)) });
       expect(told.Created.filter(({ Err }) => Err !== '')).toHaveLength(errs);
-      if (errs === 0) expect(real).toEqual(foretold);
+      if (errs === 0) expect(real).toEqual(predicted);
     }
   });
 
   const orders = ['stop-first', 'start-first'] as const;
   const cases = orders.flatMap((order) => [1, 2, 0].map((parallelism) => ({ order, parallelism })));
-  test.each(cases)('$order, $parallelism at a time: each task comes where it was foretold', async (one) => {
+  test.each(cases)('$order, $parallelism at a time: each task comes where it was predicted', async (one) => {
     const world = await worldOf({}, {}, { Labels: { disk: 'ssd' } }, { Labels: { disk: 'ssd' } });
     await world.service('other', 3, nginx(cpus(1)));
     const { order, parallelism } = one;
     const Mode = { Replicated: { Replicas: 6 } };
     await world.spec('web', { TaskTemplate: nginx(cpus(0.5)), Mode, ...updates(order, parallelism) });
     const image = await compare(world, { TaskTemplate: again(cpus(0.5)) });
-    expect(image.real).toEqual(image.foretold);
+    expect(image.real).toEqual(image.predicted);
     expect(image.told).toMatchObject({ Kept: 0, Replaced: 6, Removed: 0 });
     const Placement = { Constraints: ['node.labels.disk==ssd'] };
     const narrowed = await compare(world, { TaskTemplate: again({ ...cpus(0.5), Placement }) });
-    expect(narrowed.real).toEqual(narrowed.foretold);
+    expect(narrowed.real).toEqual(narrowed.predicted);
     expect(narrowed.stayed).toBe(narrowed.told.Kept);
     expect(narrowed.told.Kept).toBeGreaterThan(0);
     const more = await compare(world, { Mode: { Replicated: { Replicas: 9 } } });
-    expect(more.real).toEqual(more.foretold);
+    expect(more.real).toEqual(more.predicted);
     expect([more.told.Kept, more.stayed]).toEqual([6, 6]);
   });
 
@@ -114,13 +114,13 @@ describe('forecast of an update', () => {
     await world.service('web', 4);
     const nodes = world.running('web').map((task) => task.nodeId);
     expect(nodes).toEqual(['n1', 'n1', 'n1', 'n2']);
-    const { told, foretold, real } = await compare(world, {
+    const { told, predicted, real } = await compare(world, {
       Mode: { Replicated: { Replicas: 2 } },
       TaskTemplate: again(),
     });
-    expect(Object.keys(foretold).sort()).toEqual(['web.1', 'web.4']);
+    expect(Object.keys(predicted).sort()).toEqual(['web.1', 'web.4']);
     expect(told).toMatchObject({ Kept: 0, Replaced: 2, Removed: 2 });
-    expect(real).toEqual(foretold);
+    expect(real).toEqual(predicted);
   });
 
   test('fewer replicas: a task that waits goes before one of a higher number that runs', async () => {
@@ -130,12 +130,12 @@ describe('forecast of an update', () => {
     world.agent = (task) => (task.slot === 1 ? undefined : obedient(task));
     await world.report(first?.id ?? '', TaskState.failed);
     await world.advance(10_000);
-    const { told, foretold, real } = await compare(world, {
+    const { told, predicted, real } = await compare(world, {
       Mode: { Replicated: { Replicas: 2 } },
       TaskTemplate: again(),
     });
-    expect(Object.keys(foretold).sort()).toEqual(['web.2', 'web.3']);
-    expect(real).toEqual(foretold);
+    expect(Object.keys(predicted).sort()).toEqual(['web.2', 'web.3']);
+    expect(real).toEqual(predicted);
     expect(told.Removed).toBe(1);
   });
 
@@ -147,11 +147,11 @@ describe('forecast of an update', () => {
     await world.report(second?.id ?? '', TaskState.failed);
     await world.settle();
     const more = await compare(world, { Mode: { Replicated: { Replicas: 4 } } });
-    expect(more.foretold).toEqual({ 'web.4': expect.any(String) });
-    expect(more.real).toEqual(more.foretold);
+    expect(more.predicted).toEqual({ 'web.4': expect.any(String) });
+    expect(more.real).toEqual(more.predicted);
     const anew = await compare(world, { TaskTemplate: again(once) });
-    expect(Object.keys(anew.foretold).sort()).toEqual(['web.1', 'web.2', 'web.3', 'web.4']);
-    expect(anew.real).toEqual(anew.foretold);
+    expect(Object.keys(anew.predicted).sort()).toEqual(['web.1', 'web.2', 'web.3', 'web.4']);
+    expect(anew.real).toEqual(anew.predicted);
     expect(anew.told).toMatchObject({ Kept: 0, Replaced: 3, Removed: 0 });
   });
 
@@ -160,11 +160,11 @@ describe('forecast of an update', () => {
     const on = (label: string) => ({ Placement: { Constraints: [`node.labels.${label}==1`] } });
     await world.spec('web', { Mode: { Global: {} }, TaskTemplate: nginx(on('a')), ...updates('stop-first') });
     const moved = await compare(world, { TaskTemplate: nginx(on('b')) });
-    expect(moved.real).toEqual(moved.foretold);
+    expect(moved.real).toEqual(moved.predicted);
     expect([moved.told.Kept, moved.told.Removed, moved.stayed]).toEqual([1, 1, 1]);
     const image = await compare(world, { TaskTemplate: again({ ...on('b'), ...cpus(3) }) });
     expect(image.real).toEqual({ 'web.n2': 'n2', 'web.n3': 'n3' });
-    expect(image.real).toEqual(image.foretold);
+    expect(image.real).toEqual(image.predicted);
   });
 
   test('of many replacements those that find no node are among those shown', async () => {

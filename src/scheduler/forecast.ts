@@ -1,7 +1,7 @@
 /**
  * Where the tasks of a service would go if it were created or updated now: the scheduler on a copy
- * of the state, with tasks that nobody creates. The steps of an update follow one another, each
- * beside its old tasks, as the update takes them. That a new task may fail is not foreseen. Pure.
+ * of the state, with hypothetical tasks. The steps of an update follow one another, each beside its
+ * old tasks, as the update takes them. The forecast assumes that no new task fails. Pure.
  */
 
 import { defined } from '../lib/defined.ts';

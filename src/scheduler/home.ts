@@ -101,8 +101,8 @@ function lastNodeOfSlot({ id, serviceId, slot }: Task, name: string, view: Clust
 }
 
 /**
- * Of several nodes with a volume of this name, the one where the slot used it last. A single
- * replica also takes one that was another's.
+ * If several nodes have a volume of this name, the one that the slot used last wins. A single
+ * replica also takes another service's volume.
  */
 function keeperOf(task: Task, name: string, { view, spec }: Pick<HomeContext, 'view' | 'spec'>): Node | undefined {
   const own = displayName(task, undefined);

@@ -38,7 +38,7 @@ export class ServiceCounts {
   }
 }
 
-interface Holding {
+interface Reservation {
   /** What it was computed from: as long as these are the same, so is the rest. */
   readonly spec: Task['spec'];
   readonly endpoint: Task['endpoint'];
@@ -61,7 +61,7 @@ export class NodeInfo {
   memoryBytes = 0;
   /** Active tasks. */
   total = 0;
-  readonly #holdings = new Map<string, Holding>();
+  readonly #reservations = new Map<string, Reservation>();
   readonly #counts: ServiceCounts;
   // Few nodes have any of these.
   #ports: Map<string, number> | undefined;
@@ -133,17 +133,17 @@ export class NodeInfo {
 
   /** The generic resources that the task got. */
   assignedTo(taskId: string): readonly GenericResource[] {
-    return this.#holdings.get(taskId)?.assigned ?? [];
+    return this.#reservations.get(taskId)?.assigned ?? [];
   }
 
   /**
-   * Gives the task to this node. `without`: a task whose resources count as free, because it stops
-   * first.
+   * Assigns the task to this node. `without`: a task whose resources count as free, because it
+   * stops first.
    */
   take(task: Task, without?: string): void {
     const pick = () => this.pickGeneric(task);
     const assigned = without === undefined ? pick() : this.without(without, pick);
-    this.#hold(task.id, holdingOf(task, { superseded: false, assigned }));
+    this.#reserve(task.id, reservationOf(task, { superseded: false, assigned }));
   }
 
   /** Ties break by a hash, never at random. */
@@ -177,54 +177,54 @@ export class NodeInfo {
 
   /** Records the task as it is now. `superseded`: another one is about to take over from it. */
   put(task: Task, superseded = false): void {
-    const before = this.#holdings.get(task.id);
+    const before = this.#reservations.get(task.id);
     if (before !== undefined && isSame(before, task, superseded)) return;
-    this.#hold(task.id, holdingOf(task, { superseded, assigned: task.genericResources ?? noneAssigned }));
+    this.#reserve(task.id, reservationOf(task, { superseded, assigned: task.genericResources ?? noneAssigned }));
   }
 
   /** Another task is about to take over from this one, or no longer is. */
   supersede(taskId: string, superseded: boolean): void {
-    const holding = this.#holdings.get(taskId);
-    if (holding !== undefined) this.#hold(taskId, { ...holding, active: holding.wanted && !superseded });
+    const reservation = this.#reservations.get(taskId);
+    if (reservation !== undefined) this.#reserve(taskId, { ...reservation, active: reservation.wanted && !superseded });
   }
 
   /** What `ask` returns as if the task were not here. */
   without<R>(taskId: string, ask: () => R): R {
-    const holding = this.#holdings.get(taskId);
+    const reservation = this.#reservations.get(taskId);
     this.drop(taskId);
     const answer = ask();
-    if (holding !== undefined) this.#hold(taskId, holding);
+    if (reservation !== undefined) this.#reserve(taskId, reservation);
     return answer;
   }
 
-  #hold(taskId: string, holding: Holding): void {
+  #reserve(taskId: string, reservation: Reservation): void {
     this.drop(taskId);
-    this.#holdings.set(taskId, holding);
-    this.#account(holding, 1);
+    this.#reservations.set(taskId, reservation);
+    this.#account(reservation, 1);
   }
 
   drop(taskId: string): void {
-    const holding = this.#holdings.get(taskId);
-    if (holding === undefined) return;
-    this.#holdings.delete(taskId);
-    this.#account(holding, -1);
+    const reservation = this.#reservations.get(taskId);
+    if (reservation === undefined) return;
+    this.#reservations.delete(taskId);
+    this.#account(reservation, -1);
   }
 
   dropAll(): void {
-    for (const taskId of [...this.#holdings.keys()]) this.drop(taskId);
+    for (const taskId of [...this.#reservations.keys()]) this.drop(taskId);
   }
 
-  #account(holding: Holding, sign: 1 | -1): void {
-    this.nanoCpus += sign * holding.nanoCpus;
-    this.memoryBytes += sign * holding.memoryBytes;
-    for (const [kind, count] of holding.generic) bump((this.#generic ??= new Map()), kind, sign * count);
-    for (const one of holding.assigned)
+  #account(reservation: Reservation, sign: 1 | -1): void {
+    this.nanoCpus += sign * reservation.nanoCpus;
+    this.memoryBytes += sign * reservation.memoryBytes;
+    for (const [kind, count] of reservation.generic) bump((this.#generic ??= new Map()), kind, sign * count);
+    for (const one of reservation.assigned)
       if (one.NamedResourceSpec !== undefined) bump((this.#named ??= new Map()), nameKey(one), sign);
-    for (const port of holding.ports) bump((this.#ports ??= new Map()), port, sign);
-    if (holding.wanted && !holding.active) bump((this.#leaving ??= new Map()), holding.serviceId, sign);
-    if (!holding.active) return;
+    for (const port of reservation.ports) bump((this.#ports ??= new Map()), port, sign);
+    if (reservation.wanted && !reservation.active) bump((this.#leaving ??= new Map()), reservation.serviceId, sign);
+    if (!reservation.active) return;
     this.total += sign;
-    this.#counts.bump(holding.serviceId, this, sign);
+    this.#counts.bump(reservation.serviceId, this, sign);
   }
 
   noteFailure(key: string, now: number): void {
@@ -292,23 +292,23 @@ const noneAssigned: readonly GenericResource[] = [];
  * Specs are shared and never change, so a task that only reports its state reserves the same as
  * before.
  */
-function isSame(holding: Holding, task: Task, superseded: boolean): boolean {
+function isSame(reservation: Reservation, task: Task, superseded: boolean): boolean {
   return (
-    holding.spec === task.spec &&
-    holding.endpoint === task.endpoint &&
-    holding.wanted === isWanted(task) &&
-    holding.active === (holding.wanted && !superseded) &&
-    holding.assigned.length === 0 &&
+    reservation.spec === task.spec &&
+    reservation.endpoint === task.endpoint &&
+    reservation.wanted === isWanted(task) &&
+    reservation.active === (reservation.wanted && !superseded) &&
+    reservation.assigned.length === 0 &&
     task.genericResources === undefined
   );
 }
 
-interface Hold {
+interface ReservationOptions {
   readonly superseded: boolean;
   readonly assigned: readonly GenericResource[];
 }
 
-function holdingOf(task: Task, { superseded, assigned }: Hold): Holding {
+function reservationOf(task: Task, { superseded, assigned }: ReservationOptions): Reservation {
   const reserved = task.spec.Resources?.Reservations;
   const wanted = isWanted(task);
   return {

@@ -350,7 +350,9 @@ describe('accounting', () => {
     expect(cluster.get('n1')?.tasksOf('s0')).toBe(1);
   });
 
-  /** Whatever happens to tasks: the index that was told each change equals one made from the end. */
+  /**
+   * Whatever happens to tasks: the index that was told each change equals one made from the end.
+   */
   test('property: the index is exact under every path', () => {
     const states = [TaskState.pending, TaskState.assigned, TaskState.running, TaskState.failed, TaskState.shutdown];
     const wishes = [
@@ -370,7 +372,10 @@ describe('accounting', () => {
       gone: fc.boolean(),
       nodeGone: fc.constantFrom(undefined, undefined, undefined, 'n1', 'n2'),
     });
-    /** How many changes there were before anybody was told; after how many more each task is read as it is then. */
+    /**
+     * How many changes there were before anybody was told; after how many more each task is read as
+     * it is then.
+     */
     const build = fc.record({ untold: fc.nat(8), reads: fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }) });
     fc.assert(
       fc.property(fc.array(change, { maxLength: 40, size: 'max' }), build, (changes, { untold, reads }) => {
@@ -387,7 +392,8 @@ describe('accounting', () => {
           const id = `t${one.at}`;
           const after: Task | undefined = one.gone ? undefined : taskOf(id, one);
           if (step >= untold) index.changeTask(tasks.get(id), after);
-          // The build lists what there is when it begins, and sees later ones that take an old one's id.
+          // The build lists what there is when it begins, and sees later ones that take an old
+          // one's id.
           if (step >= untold && !tasks.has(id)) found.add(id);
           if (after === undefined) tasks.delete(id);
           else tasks.set(id, after);

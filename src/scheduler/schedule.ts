@@ -87,7 +87,7 @@ export function confirmGroup(index: ClusterIndex, tasks: readonly Task[]): reado
   });
 }
 
-/** Gives the task to this node, unless a filter refuses it. Returns that filter. */
+/** Assigns the task to this node, unless a filter refuses it. Returns that filter. */
 export function placeAt(info: NodeInfo, task: Task, filters = filtersFor(task)): FilterName | undefined {
   const isFree = fits(filters, info);
   const refusal = isFree ? undefined : refusalOver(task, filters, info);
@@ -107,10 +107,10 @@ export function refusalAt(info: NodeInfo, task: Task): FilterName | undefined {
  */
 function refusalOver(task: Task, filters: readonly Filter[], info: NodeInfo): FilterName | undefined {
   const { handover, replaces } = task;
-  const [inPlace, beside] = handover === 'start-first' ? split(filters) : [filters, []];
+  const [withoutOld, beside] = handover === 'start-first' ? split(filters) : [filters, []];
   const refusal = firstRefusal(beside, info);
-  if (refusal !== undefined || replaces === undefined) return refusal ?? firstRefusal(inPlace, info);
-  return info.without(replaces, () => firstRefusal(inPlace, info));
+  if (refusal !== undefined || replaces === undefined) return refusal ?? firstRefusal(withoutOld, info);
+  return info.without(replaces, () => firstRefusal(withoutOld, info));
 }
 
 function fits(filters: readonly Filter[], info: NodeInfo): boolean {
@@ -131,8 +131,8 @@ function placeOver(
   if (handover === undefined || replaces === undefined) return undefined;
   const info = infoOfTask(replaces);
   if (info === undefined) return undefined;
-  const [inPlace, beside] = handover === 'stop-first' ? [filters, []] : split(filters);
-  if (!fits(beside, info) || !info.without(replaces, () => fits(inPlace, info))) return undefined;
+  const [withoutOld, beside] = handover === 'stop-first' ? [filters, []] : split(filters);
+  if (!fits(beside, info) || !info.without(replaces, () => fits(withoutOld, info))) return undefined;
   info.take(task, handover === 'stop-first' ? replaces : undefined);
   return info;
 }

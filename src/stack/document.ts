@@ -202,7 +202,7 @@ export interface FileEntry {
   readonly external?: boolean;
   readonly file?: string;
   readonly content?: string;
-  /** A variable that holds the content. */
+  /** A variable that contains the content. */
   readonly environment?: string;
   readonly labels?: Pairs;
   readonly driver?: string;

@@ -75,7 +75,7 @@ export async function planStack(stack: string, { file, environment, located }: L
   }
 }
 
-/** Adds the place in the file to an error about an object that the managers refuse. */
+/** Adds the file and line to an error about an object that the managers refuse. */
 export function locatedRefusal(stack: string, { file, located }: LoadedStack, error: unknown): unknown {
   const refusal = /^failed to (?:create|update) (service|network|secret|config) (.+?): (.*)$/s.exec(messageOf(error));
   if (refusal === null) return error;

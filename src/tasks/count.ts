@@ -7,12 +7,12 @@ import { isLost, isRunningOn, isWanted } from './task.ts';
 
 export interface TaskCounts {
   readonly running: number;
-  /** Of a job without the completed ones: clients add them for the total. */
+  /** A job's completed tasks are left out: clients add them for the total. */
   readonly desired: number;
   readonly completed: number;
 }
 
-/** Of a job only the current execution counts. */
+/** Only the current execution of a job counts. */
 export function countTasks(view: ClusterView, service: Service): TaskCounts {
   let running = 0;
   let completed = 0;

@@ -37,7 +37,7 @@ export function isPending(task: Task): boolean {
   return isWanted(task) && task.status.state === TaskState.pending;
 }
 
-/** A node has it, and it has not ended: it may run, and holds resources, ports and addresses. */
+/** A node has it, and it has not ended: it may run, and occupies resources, ports and addresses. */
 export function isOnNode({ nodeId, status: { state } }: Task): boolean {
   return nodeId !== '' && state >= TaskState.assigned && !isTerminal(state);
 }

@@ -6,7 +6,7 @@ import type { ClusterView } from '../model/view.ts';
 import { templateContext } from './name.ts';
 
 type Named = Parameters<typeof templateContext>[0] & { readonly spec: TaskSpec };
-type Place = Pick<Node, 'description'>;
+type DescribedNode = Pick<Node, 'description'>;
 type Volumes = Pick<ClusterView, 'get' | 'servicesUsingVolume'>;
 
 export interface TaskVolume {
@@ -18,7 +18,7 @@ export interface TaskVolume {
  * Its named volumes. Without a node, those whose name depends on one are left out. A template that
  * cannot be expanded makes the node refuse the task.
  */
-export function volumesOf(task: Named, node: Place | undefined): readonly TaskVolume[] {
+export function volumesOf(task: Named, node: DescribedNode | undefined): readonly TaskVolume[] {
   const found: TaskVolume[] = [];
   for (const mount of task.spec.ContainerSpec.Mounts ?? []) {
     const { Type: type, Source: source = '' } = mount;
@@ -31,7 +31,7 @@ export function volumesOf(task: Named, node: Place | undefined): readonly TaskVo
 
 const nowhere = { hostname: '', platform: { architecture: '', os: '' } };
 
-function nameOn(source: string, task: Named, node: Place | undefined): string | undefined {
+function nameOn(source: string, task: Named, node: DescribedNode | undefined): string | undefined {
   if (!source.includes('{{')) return source;
   if (node?.description === undefined && source.includes('.Node')) return undefined;
   try {

@@ -1,7 +1,7 @@
 /**
  * The agent: the worker side of a node. It keeps a session with the leader, runs the tasks assigned
  * to this node, and reports their status.
- * It promises: tasks go on without managers; they outlive the agent, and start again after a
+ * It promises: tasks keep running without managers; they outlive the agent, and start again after a
  * restart of the host; a running task never starts twice; nothing is removed before a manager has
  * sent the full set of assignments.
  * Once a manager says that the node was removed, the agent removes everything and asks no manager
@@ -63,8 +63,8 @@ export interface AgentOptions {
   /** The cluster has removed this node. The agent removes the tasks once this has saved it. */
   readonly onRemoved: () => Promise<unknown>;
   /**
-   * `removed`: `onRemoved` has saved it. `alone`: no session is possible, tasks go on. Default:
-   * `member`.
+   * `removed`: `onRemoved` has saved it. `alone`: no session is possible, tasks keep running.
+   * Default: `member`.
    */
   readonly standing?: 'member' | 'removed' | 'alone';
 }
@@ -186,7 +186,7 @@ class NodeAgent implements Agent {
     );
   }
 
-  /** Saves the removal first: a daemon that restarts in the middle goes on with it. */
+  /** Saves the removal first: a daemon that restarts in the middle continues with it. */
   async #removed(): Promise<void> {
     const { log, onRemoved } = this.#options;
     if (!this.#isRunning || this.#isRemoved) return;

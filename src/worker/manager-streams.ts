@@ -146,7 +146,7 @@ export class ManagerStreams {
       if (message.kind === 'detach') leave();
       if (message.kind === 'resize') execution.resize(message).catch(() => {}); // it may have ended
     });
-    // A command that nobody reads goes on. Its output is thrown away slowly, which costs nothing.
+    // A command that nobody reads continues. Its output is thrown away slowly, which costs nothing.
     const forward = async (channel: Channel, output: AsyncIterable<Uint8Array>) => {
       for await (const bytes of output) {
         if (command.isAlone) await sleep(this.#options.clock, discardMs);

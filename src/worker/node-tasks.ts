@@ -1,7 +1,7 @@
 /**
  * The tasks of this node: a task manager for each, and the record on disk with which the next agent
- * goes on. An assignment is on disk before it takes effect. Nothing is removed before a manager has
- * sent the full set of assignments.
+ * continues. An assignment is on disk before it takes effect. Nothing is removed before a manager
+ * has sent the full set of assignments.
  */
 import { assert } from '../lib/assert.ts';
 import type { Clock } from '../lib/clock.ts';
@@ -66,7 +66,7 @@ export class NodeTasks {
     return Math.max(0, ...[...this.#tasks.values()].map(({ task }) => stopGraceMs(task.spec)));
   }
 
-  /** Goes on with the tasks on disk. */
+  /** Continues with the tasks on disk. */
   async resume(): Promise<void> {
     const { executor, db, reporter } = this.#options;
     this.#bootId = (await executor.bootId?.()) ?? '';
@@ -104,7 +104,7 @@ export class NodeTasks {
     this.#dependencies.clear();
   }
 
-  /** Stops managing the tasks. Their containers go on. */
+  /** Stops managing the tasks. Their containers keep running. */
   async detach(): Promise<void> {
     this.ignoreAssignments();
     await Promise.all([...this.#tasks.values()].map((task) => task.stop()));
@@ -248,7 +248,7 @@ export class NodeTasks {
     this.#taskGone.notify();
   }
 
-  /** A disk that fails does not stop the tasks: they go on, and a restart may forget them. */
+  /** A disk that fails does not stop the tasks: they continue, and a restart may forget them. */
   async #write(changes: readonly TaskDbChange[]): Promise<void> {
     if (changes.length === 0 || this.#isDbClosed) return;
     const { db, log } = this.#options;

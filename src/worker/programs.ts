@@ -136,7 +136,7 @@ export interface HostFacts {
 }
 
 /**
- * Gives a line for each program that this host lacks and the daemon can do without. Errors:
+ * Returns a line for each program that this host lacks and the daemon can do without. Errors:
  * `failed_precondition` when it cannot: names all that are missing, and the command that installs
  * them.
  */

@@ -16,9 +16,9 @@ const turns = new Semaphore(atATime);
 const preparedShells = atATime + 3;
 const idle: Shell[] = [];
 
-/** The kernel can hold a program so that nothing ends it. */
-const heldMax = 16;
-let held = 0;
+/** A program in uninterruptible sleep cannot be killed. This bounds their number. */
+const stuckMax = 16;
+let stuck = 0;
 
 export interface RunOptions {
   /** For its standard input. */
@@ -32,7 +32,7 @@ export interface RunOptions {
 export interface Running {
   /** Rejects when the program fails. */
   readonly ended: Promise<void>;
-  /** Gives the program an empty line, for which it ends. */
+  /** Sends the program an empty line, which asks it to exit. */
   end(): void;
 }
 
@@ -58,32 +58,32 @@ export async function run(program: string, args: readonly string[], options: Run
 
 /**
  * The same for a program that waits for a disk or another host: no other program waits for it. The
- * message of an error is what the program said, and nothing else. Errors: `exhausted` while too many
- * programs cannot even be killed.
+ * message of an error is what the program said, and nothing else. Errors: `exhausted` while too
+ * many programs cannot even be killed.
  */
 export async function runApart(program: string, args: readonly string[], options: RunOptions = {}): Promise<string> {
-  if (held < heldMax) return finish([program, ...args], options);
-  throw new ClusterError('exhausted', `${held} programs wait for file systems that do not answer`);
+  if (stuck < stuckMax) return finish([program, ...args], options);
+  throw new ClusterError('exhausted', `${stuck} programs wait for file systems that do not answer`);
 }
 
 /**
- * Starts a program that goes on until it is told to end. It has to end as well when its standard
- * input does, since the daemon is gone then.
+ * Starts a program that runs until `end` is called. It must also exit at the end of its standard
+ * input, which means that the daemon is gone.
  */
 export function start(program: string, args: readonly string[], onLine: (line: string) => void): Running {
   const shell = takeShell();
-  let state: 'runs' | 'is told' | 'is over' = 'runs';
+  let state: 'running' | 'ending' | 'ended' = 'running';
   const follow = async () => {
     const result = await shell.talk([program, ...args], onLine);
-    if (state === 'is told') idle.push(shell);
+    if (state === 'ending') idle.push(shell);
     // What the program has started may still read the shell's input.
     else shell.kill(new ClusterError('cancelled', 'its program ended by itself'));
-    state = 'is over';
+    state = 'ended';
     outputOf(result);
   };
   const end = () => {
-    if (state !== 'runs') return;
-    state = 'is told';
+    if (state !== 'running') return;
+    state = 'ending';
     shell.say('');
   };
   return { ended: follow(), end };
@@ -94,9 +94,9 @@ async function finish(words: readonly string[], options: RunOptions): Promise<st
   const shell = takeShell();
   const cancel = clock.timer(limitMs, () => {
     shell.kill(new ClusterError('deadline', `killed, no answer in ${limitMs / 1000} s`));
-    held += 1;
+    stuck += 1;
     void shell.gone.then(() => {
-      held -= 1;
+      stuck -= 1;
     });
   });
   try {

@@ -25,8 +25,8 @@ export interface SessionOptions {
   readonly random: Random;
   readonly log: Log;
   /**
-   * The last recovery of the cluster that this node knows, ms since the epoch; 0: none. A manager from
-   * before it may come back and not know of it yet: there is no session with that one.
+   * The last recovery of the cluster that this node knows, ms since the epoch; 0: none. A manager
+   * from before it may come back and not know of it yet: there is no session with that one.
    */
   readonly recoveredAt: number;
   /** The managers know of a later recovery. */

@@ -53,7 +53,9 @@ interface Job {
 }
 
 export class Shell {
-  /** Resolves once nothing of it runs any more. The kernel can hold a program that was killed. */
+  /**
+   * Resolves once all its processes are gone. A killed process can stay in uninterruptible sleep.
+   */
   readonly gone: Promise<unknown>;
   readonly #process: ChildProcess;
   readonly #input = openInput();
@@ -80,7 +82,10 @@ export class Shell {
     return this.#isAlive;
   }
 
-  /** Runs a program to its end, with `input` on its standard input. Rejects when the shell ends first. */
+  /**
+   * Runs a program to its end, with `input` on its standard input. Rejects when the shell ends
+   * first.
+   */
   async run(words: readonly string[], input: string): Promise<Result> {
     if (input === '') return this.#start(words, 'file');
     const data = Buffer.from(input);
@@ -93,7 +98,9 @@ export class Shell {
     }
   }
 
-  /** The same for a program that reads what `say` gives it. Its output is passed on, and not kept. */
+  /**
+   * The same for a program that reads what `say` gives it. Its output is passed on, and not kept.
+   */
   talk(words: readonly string[], onLine: (line: string) => void): Promise<Result> {
     return this.#start(words, 'live', onLine);
   }

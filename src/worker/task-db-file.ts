@@ -13,7 +13,7 @@ import { applyTaskDbChange, type StoredTask, type TaskDb, type TaskDbChange } fr
 export interface FileTaskDbOptions {
   readonly path: string;
   readonly log?: Log;
-  /** The journal is rewritten when it is larger than this and than twice what it must hold. */
+  /** The journal is rewritten when it is larger than this and than twice its live content. */
   readonly compactBytes?: number;
 }
 
@@ -40,9 +40,9 @@ class FileTaskDb implements TaskDb {
   readonly #tasks = new Map<string, StoredTask>();
   #file: FileHandle | undefined;
   #size = 0;
-  /** What a rewritten journal would hold, when it was last rewritten. */
+  /** The journal's size after its last rewrite. */
   #compactedSize = 0;
-  /** The file may not hold what is in memory: the next write rewrites it. */
+  /** The file may differ from memory, so the next write rewrites it. */
   #damaged = false;
   #waiting: Waiting[] = [];
   #writing: Promise<void> = Promise.resolve();

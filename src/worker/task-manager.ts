@@ -240,7 +240,7 @@ export class TaskManager {
     await sleep(this.#options.clock, this.#backoff.nextMs(), signal).catch(() => {});
   }
 
-  /** False: it goes on for now, and the step is tried again. */
+  /** False: it continues for now, and the step is tried again. */
   async #stopRest(signal: AbortSignal): Promise<boolean> {
     try {
       await this.#options.controller.shutdown();

@@ -1,7 +1,4 @@
-/**
- * Tells the managers which plain volumes this node has, and carries out what they ask about its
- * volumes.
- */
+/** Reports this node's plain volumes to the managers, and answers their requests about volumes. */
 import type { Clock } from '../lib/clock.ts';
 import { messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';

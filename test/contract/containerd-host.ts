@@ -1,4 +1,7 @@
-/** A private containerd, a registry, and a network of bare namespaces: what the containerd suites run against. */
+/**
+ * A private containerd, a registry, and a network of bare namespaces: what the containerd suites
+ * run against.
+ */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, open, readFile, rm, writeFile } from 'node:fs/promises';

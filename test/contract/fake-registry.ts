@@ -1,4 +1,7 @@
-/** A registry in this process that misbehaves on request: asks for credentials, breaks transfers off, counts what it is asked. */
+/**
+ * A registry in this process that misbehaves on request: asks for credentials, breaks transfers
+ * off, counts what it is asked.
+ */
 
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
@@ -6,7 +9,9 @@ import { createServer, type IncomingMessage, type Server, type ServerResponse } 
 import type { Image } from '../fixtures/images.ts';
 
 export interface FakeRegistryOptions {
-  /** `user:password`; with `token` they are asked for at the token server, else on every request. */
+  /**
+   * `user:password`; with `token` they are asked for at the token server, else on every request.
+   */
   readonly credentials?: string;
   readonly token?: boolean;
   /** Each blob transfer ends after this many bytes. */

@@ -1,4 +1,7 @@
-/** One host of host-network.test.ts: born in the host's namespace, it drives the host's part as it is told, one JSON line at a time. */
+/**
+ * One host of host-network.test.ts: born in the host's namespace, it drives the host's part as it
+ * is told, one JSON line at a time.
+ */
 import { createInterface } from 'node:readline';
 import { messageOf } from '../../src/lib/errors.ts';
 import { silentLog } from '../../src/lib/log.ts';

@@ -1,4 +1,7 @@
-/** The host's part of the network beside other programs, and when tasks and hosts go. Needs root, iproute2, nftables, conntrack, curl. */
+/**
+ * The host's part of the network beside other programs, and when tasks and hosts go. Needs root,
+ * iproute2, nftables, conntrack, curl.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';

@@ -1,4 +1,7 @@
-/** Isolation, repair and neighbours of the host's part of the network. Needs root, iproute2, nftables, conntrack and curl. */
+/**
+ * Isolation, repair and neighbours of the host's part of the network. Needs root, iproute2,
+ * nftables, conntrack and curl.
+ */
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ServiceRecord } from '../../src/model/network.ts';
@@ -89,7 +92,7 @@ describe('a container', () => {
     await ip(['route del 172.28.1.0/24'], 'ext');
   });
 
-  test('can not pretend to be another', async () => {
+  test('cannot pretend to be another', async () => {
     await on('h1', 'sysctl -qw net.ipv4.conf.all.rp_filter=0');
     expect(await get('c1', '172.28.1.1:7000')).toBe(`h1 ${addressOf(c1)}`);
     await ip([`addr add ${addressOf(c4)}/32 dev lo`], 'c1');

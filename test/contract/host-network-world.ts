@@ -1,4 +1,7 @@
-/** Three hosts and an outside client as namespaces on one bridge that lives in a namespace of its own; tasks are plain processes. */
+/**
+ * Three hosts and an outside client as namespaces on one bridge that lives in a namespace of its
+ * own; tasks are plain processes.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface, type Interface } from 'node:readline';
@@ -170,7 +173,10 @@ export function inNetns(where: string, program: string, args: readonly string[])
   return execute('nsenter', [`--net=/run/netns/${netns(where)}`, program, ...args]);
 }
 
-/** What answered, `refused` at once, or `silence`: the kernel takes connections however busy the machine is, the answer may take longer. */
+/**
+ * What answered, `refused` at once, or `silence`: the kernel takes connections however busy the
+ * machine is, the answer may take longer.
+ */
 export async function get(from: string, target: string): Promise<string> {
   const { code, stdout } = await inNetns(from, 'curl', [
     '-s',

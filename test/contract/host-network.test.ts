@@ -1,4 +1,7 @@
-/** The host's part of the network on three hosts that are namespaces. Needs root, iproute2, nftables, conntrack and curl. */
+/**
+ * The host's part of the network on three hosts that are namespaces. Needs root, iproute2,
+ * nftables, conntrack and curl.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ServiceRecord } from '../../src/model/network.ts';
 import type { IngressPort } from '../../src/model/ports.ts';

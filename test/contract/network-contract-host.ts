@@ -1,4 +1,7 @@
-/** Run by network.test.ts in a fresh network namespace: the contract on the real driver; prints what failed as one JSON line. */
+/**
+ * Run by network.test.ts in a fresh network namespace: the contract on the real driver; prints what
+ * failed as one JSON line.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

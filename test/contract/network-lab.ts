@@ -1,6 +1,7 @@
 /**
- * Nodes for tests of the network driver: namespaces on one bridge, in each a child process with a driver of its own, and containers
- * that are namespaces with a small server. Everything carries one prefix and goes at the end.
+ * Nodes for tests of the network driver: namespaces on one bridge, in each a child process with a
+ * driver of its own, and containers that are namespaces with a small server. Everything carries one
+ * prefix and goes at the end.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -145,7 +146,10 @@ export interface LabContainer {
   active: boolean;
 }
 
-/** A cluster in miniature: what the managers would say is computed here from containers and services. */
+/**
+ * A cluster in miniature: what the managers would say is computed here from containers and
+ * services.
+ */
 export class Lab {
   readonly prefix: string;
   readonly nodes: readonly LabNode[];
@@ -227,7 +231,10 @@ export class Lab {
     };
   }
 
-  /** Attaches what was declared on the node and starts a server in it that answers `TASK CLIENT-ADDRESS`. */
+  /**
+   * Attaches what was declared on the node and starts a server in it that answers `TASK
+   * CLIENT-ADDRESS`.
+   */
   async run(taskId: string): Promise<void> {
     const container = this.container(taskId);
     const sandbox = await container.node.attach(taskId, container.attachments);

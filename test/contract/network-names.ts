@@ -1,6 +1,7 @@
 /**
- * Run by network.test.ts in fresh network and mount namespaces: a container without networks asks 127.0.0.11, on a host whose own resolver
- * is on the host's loopback, as systemd-resolved is. Prints one JSON line of findings.
+ * Run by network.test.ts in fresh network and mount namespaces: a container without networks asks
+ * 127.0.0.11, on a host whose own resolver is on the host's loopback, as systemd-resolved is.
+ * Prints one JSON line of findings.
  */
 import { createSocket } from 'node:dgram';
 import { readFileSync, writeFileSync } from 'node:fs';

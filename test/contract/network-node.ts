@@ -1,6 +1,7 @@
 /**
- * One node's network driver, in the network namespace it was started in, driven by lines of JSON on standard input:
- * `{"id":1,"call":"attach","argument":…}` → `{"id":1,"value":…}` or `{"id":1,"error":…}`. Used by overlay.test.ts.
+ * One node's network driver, in the network namespace it was started in, driven by lines of JSON on
+ * standard input: `{"id":1,"call":"attach","argument":…}` → `{"id":1,"value":…}` or
+ * `{"id":1,"error":…}`. Used by overlay.test.ts.
  */
 import { createInterface } from 'node:readline';
 import { messageOf } from '../../src/lib/errors.ts';

@@ -6,7 +6,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 
-/** A process can not change its own network namespace: the checks run in a child that was born in one. */
+/**
+ * A process cannot change its own network namespace: the checks run in a child that was born in
+ * one.
+ */
 async function inNamespace(script: string, ...more: readonly string[]): Promise<unknown> {
   const stateDir = mkdtempSync(join(tmpdir(), 'tsc-net-'));
   const path = fileURLToPath(new URL(script, import.meta.url));

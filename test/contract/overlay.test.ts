@@ -1,4 +1,7 @@
-/** Overlay networks across nodes that are namespaces of this machine. Needs root, iproute2, nftables, conntrack, curl. */
+/**
+ * Overlay networks across nodes that are namespaces of this machine. Needs root, iproute2,
+ * nftables, conntrack, curl.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';

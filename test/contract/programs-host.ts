@@ -1,4 +1,7 @@
-/** Run by programs.test.ts in a fresh network namespace; prints one JSON line of findings, and watches until it is killed. */
+/**
+ * Run by programs.test.ts in a fresh network namespace; prints one JSON line of findings, and
+ * watches until it is killed.
+ */
 
 import { sleep } from '../../src/lib/clock.ts';
 import { messageOf } from '../../src/lib/errors.ts';
@@ -28,7 +31,9 @@ async function notices(watched: Watched, change: () => Promise<unknown>): Promis
   return isNoticed;
 }
 
-/** Whether a comparison that finds nothing changes nothing: or the next one would follow for ever. */
+/**
+ * Whether a comparison that finds nothing changes nothing: or the next one would follow for ever.
+ */
 async function isQuiet(): Promise<boolean> {
   const self = {
     nodeId: 'n1',

@@ -1,4 +1,6 @@
-/** The shells that run the daemon's programs, with the real ones. Needs root, iproute2 and nftables. */
+/**
+ * The shells that run the daemon's programs, with the real ones. Needs root, iproute2 and nftables.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readlinkSync } from 'node:fs';

@@ -1,4 +1,7 @@
-/** Volumes on the real kernel: binds, memory, ext4 on a loop device, and a file system that never answers. Needs root. */
+/**
+ * Volumes on the real kernel: binds, memory, ext4 on a loop device, and a file system that never
+ * answers. Needs root.
+ */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';

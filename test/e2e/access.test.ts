@@ -1,4 +1,7 @@
-/** The API from another machine, as somebody with Docker's client and ours meets it. This process is that machine. */
+/**
+ * The API from another machine, as somebody with Docker's client and ours meets it. This process is
+ * that machine.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, stat } from 'node:fs/promises';

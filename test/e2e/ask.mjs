@@ -1,12 +1,16 @@
-/** One question to one address, from the network namespace that this process is in. Plain JavaScript: see probe.mjs. */
+/**
+ * One question to one address, from the network namespace that this process is in. Plain
+ * JavaScript: see probe.mjs.
+ */
 import { randomInt } from 'node:crypto';
 import dgram from 'node:dgram';
 import http from 'node:http';
 import packet from 'dns-packet';
 
 /**
- * Calls `expired` when the time is over, and `again` some times before. Counts beats instead of looking at a clock: while this process
- * stood still on a busy machine, answers may have come that it has not read yet.
+ * Calls `expired` when the time is over, and `again` some times before. Counts beats instead of
+ * looking at a clock: while this process stood still on a busy machine, answers may have come that
+ * it has not read yet.
  */
 function limit(limitMs, expired, again = () => {}) {
   let left = Math.max(4, Math.round(limitMs / 500));

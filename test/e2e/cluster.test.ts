@@ -1,4 +1,7 @@
-/** The main job on real hosts: the demo's steps and more, on one cluster of three managers and a worker. */
+/**
+ * The main job on real hosts: the demo's steps and more, on one cluster of three managers and a
+ * worker.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import Docker from 'dockerode';
@@ -35,7 +38,9 @@ beforeAll(async () => {
 });
 afterAll(() => hosts?.down());
 
-/** One failure must not look like ten: every test starts with all hosts connected and no service. */
+/**
+ * One failure must not look like ten: every test starts with all hosts connected and no service.
+ */
 afterEach(async () => {
   for (const host of hosts.hosts) {
     await host.heal();

@@ -7,7 +7,10 @@ export const createWeb = [
   ...['--publish', 'mode=host,target=80,published=8080', 'nginx'],
 ];
 
-/** `update` of a cluster whose nodes may be silent for long: on a busy machine a daemon can miss three beats, and its tasks would move. */
+/**
+ * `update` of a cluster whose nodes may be silent for long: on a busy machine a daemon can miss
+ * three beats, and its tasks would move.
+ */
 export const beCalm = ['update', '--node-grace', '1m'];
 /** As by default, for tests of what happens then. */
 export const beQuick = ['update', '--node-grace', '3s'];
@@ -24,7 +27,10 @@ export interface TaskRow {
   readonly error: string;
 }
 
-/** Makes host 1 a cluster and joins `nodes` hosts in all: `managers` become managers, the rest workers. Waits until all are ready. */
+/**
+ * Makes host 1 a cluster and joins `nodes` hosts in all: `managers` become managers, the rest
+ * workers. Waits until all are ready.
+ */
 export async function formCluster(hosts: Hosts, managers: number, nodes = hosts.hosts.length): Promise<void> {
   const first = hosts.host(1);
   const members = hosts.hosts.slice(0, nodes);

@@ -1,4 +1,7 @@
-/** Containers of the whole cluster, seen and touched from one manager, by Docker's own client and by ours. */
+/**
+ * Containers of the whole cluster, seen and touched from one manager, by Docker's own client and by
+ * ours.
+ */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdir, readFile, writeFile } from 'node:fs/promises';

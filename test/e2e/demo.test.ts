@@ -1,4 +1,7 @@
-/** The demo itself, as `npm run demo` starts it once everything is installed: it succeeds, says so, and leaves nothing. */
+/**
+ * The demo itself, as `npm run demo` starts it once everything is installed: it succeeds, says so,
+ * and leaves nothing.
+ */
 import { existsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,7 @@
-/** `tscluster dev` as a process of its own, with a place of its own for temporary files: beside whatever cluster the user has. */
+/**
+ * `tscluster dev` as a process of its own, with a place of its own for temporary files: beside
+ * whatever cluster the user has.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
@@ -70,7 +73,10 @@ export class DevHosts {
     });
   }
 
-  /** Resolves when the cluster is ready. `dir`: that of an earlier one, whose remains are then in the way. */
+  /**
+   * Resolves when the cluster is ready. `dir`: that of an earlier one, whose remains are then in
+   * the way.
+   */
   static async up(count: number, dir?: string): Promise<DevHosts> {
     const place = dir ?? (await mkdtemp(join(tmpdir(), 'tsd-')));
     const child = spawn(process.execPath, [program, 'dev', '--nodes', String(count)], {

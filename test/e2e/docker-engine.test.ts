@@ -1,4 +1,7 @@
-/** A Docker Engine that runs on the same host, before and after: neither breaks the other's networks. */
+/**
+ * A Docker Engine that runs on the same host, before and after: neither breaks the other's
+ * networks.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { openSync } from 'node:fs';
 import { join } from 'node:path';

@@ -1,7 +1,7 @@
 /**
- * Test hosts: network namespaces on one private bridge, all inside this machine. Each host has its own daemon, data
- * directory and containerd namespace; one private containerd serves them all. This process sits on the same bridge and
- * plays the world outside. Needs root.
+ * Test hosts: network namespaces on one private bridge, all inside this machine. Each host has its
+ * own daemon, data directory and containerd namespace; one private containerd serves them all. This
+ * process sits on the same bridge and plays the world outside. Needs root.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, watch, writeFileSync } from 'node:fs';
@@ -92,7 +92,10 @@ function connection(path: string): Promise<true> {
   });
 }
 
-/** Calls `probe` until it gives a value, up to 50 times a second and for at most half of the time. Errors of the last try are part of the message. */
+/**
+ * Calls `probe` until it gives a value, up to 50 times a second and for at most half of the time.
+ * Errors of the last try are part of the message.
+ */
 export async function until<T>(what: string, probe: () => Promise<T | undefined>): Promise<T> {
   const end = performance.now() + hangMs;
   let last: unknown;
@@ -195,15 +198,18 @@ export class Host {
     this.#daemon = undefined;
   }
 
-  /** What a power cut does: daemon and containers end at once, the disk stays. Start again with another `--boot-id`. */
+  /**
+   * What a power cut does: daemon and containers end at once, the disk stays. Start again with
+   * another `--boot-id`.
+   */
   async losePower(): Promise<void> {
     await this.stop('SIGKILL');
     await this.#hosts.loseContainers(this.containerdNamespace);
   }
 
   /**
-   * `tscluster ARGS` against this host's daemon. Runs in this process: starting one takes a hundred times as long, and tests ask often.
-   * Interrupted when it hangs, as by Ctrl-C.
+   * `tscluster ARGS` against this host's daemon. Runs in this process: starting one takes a hundred
+   * times as long, and tests ask often. Interrupted when it hangs, as by Ctrl-C.
    */
   async cli(args: readonly string[], input = ''): Promise<Result> {
     const output = { stdout: [] as Buffer[], stderr: [] as Buffer[] };
@@ -313,7 +319,10 @@ export class Hosts {
     return hosts;
   }
 
-  /** Lets the hosts reach what this machine reaches: forwarding and masquerade, taken back by {@link down}. */
+  /**
+   * Lets the hosts reach what this machine reaches: forwarding and masquerade, taken back by {@link
+   * down}.
+   */
   async openInternet(): Promise<void> {
     const forwarding = '/proc/sys/net/ipv4/ip_forward';
     const before = readFileSync(forwarding, 'utf8').trim();
@@ -328,8 +337,8 @@ export class Hosts {
   }
 
   /**
-   * All network namespaces share the kernel's one table of neighbours, 1024 by default: too few for the containers of several hosts
-   * that all talk to each other. Taken back by {@link down}.
+   * All network namespaces share the kernel's one table of neighbours, 1024 by default: too few for
+   * the containers of several hosts that all talk to each other. Taken back by {@link down}.
    */
   makeRoomForNeighbours(): void {
     for (const family of ['ipv4', 'ipv6']) {
@@ -405,7 +414,10 @@ export class Hosts {
     );
   }
 
-  /** Starts a containerd with its files in `dir`, the folder of all hosts or of one; gives its socket. */
+  /**
+   * Starts a containerd with its files in `dir`, the folder of all hosts or of one; gives its
+   * socket.
+   */
   async startContainerd(dir: string): Promise<string> {
     mkdirSync(dir, { recursive: true, mode: 0o755 });
     const config = join(dir, 'containerd.toml');
@@ -434,7 +446,9 @@ export class Hosts {
     return child.pid;
   }
 
-  /** Ends the processes of a namespace and lets containerd forget that they ran, as after a reboot. */
+  /**
+   * Ends the processes of a namespace and lets containerd forget that they ran, as after a reboot.
+   */
   async loseContainers(namespace: string, socket = this.containerdSocket): Promise<void> {
     const tasks = (await ctr(socket, namespace, 'tasks', 'ls', '-q')).stdout.split('\n').filter(Boolean);
     for (const task of tasks) await ctr(socket, namespace, 'tasks', 'rm', '-f', task);
@@ -461,7 +475,10 @@ function ctr(socket: string, namespace: string, ...args: string[]): Promise<Resu
   return execute('ctr', ['--address', socket, '--namespace', namespace, ...args], { timeoutMs: 20_000 });
 }
 
-/** Kills the processes whose command line (arguments joined by blanks) matches, and waits until they are gone. */
+/**
+ * Kills the processes whose command line (arguments joined by blanks) matches, and waits until they
+ * are gone.
+ */
 async function killAll(matches: (command: string) => boolean): Promise<void> {
   const commandOf = (pid: string) => {
     try {
@@ -481,7 +498,10 @@ async function killAll(matches: (command: string) => boolean): Promise<void> {
   await until('processes gone', async () => (ours.some((pid) => matches(commandOf(pid))) ? undefined : true));
 }
 
-/** What killed daemons and shims could not remove themselves: secrets in memory, runc's state, empty cgroups. */
+/**
+ * What killed daemons and shims could not remove themselves: secrets in memory, runc's state, empty
+ * cgroups.
+ */
 async function removeRemains(host: Host): Promise<void> {
   const folder = memoryFolderName(join(host.dir, 'data/worker'));
   for (const parent of ['/run', '/dev/shm']) rmSync(join(parent, folder), { recursive: true, force: true });

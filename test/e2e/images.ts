@@ -1,4 +1,7 @@
-/** Where the hosts' images come from: Docker Hub, or this machine's own packages in a registry on the hosts' network. */
+/**
+ * Where the hosts' images come from: Docker Hub, or this machine's own packages in a registry on
+ * the hosts' network.
+ */
 
 import { busyboxImage, nginxImage, pushImage, whoamiImage } from '../fixtures/images.ts';
 import { execute, type Hosts } from './hosts.ts';

@@ -1,7 +1,8 @@
 /**
- * Asks the same things over and over from the network namespace that this process is in: the first line of standard input says what,
- * every other one names the phase that begins, its end asks for the report: which questions went wrong or took long. A line with the
- * phase's name tells that each lane has an answer to a question it began in that phase. Plain JavaScript: see probe.mjs.
+ * Asks the same things over and over from the network namespace that this process is in: the first
+ * line of standard input says what, every other one names the phase that begins, its end asks for
+ * the report: which questions went wrong or took long. A line with the phase's name tells that each
+ * lane has an answer to a question it began in that phase. Plain JavaScript: see probe.mjs.
  */
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';

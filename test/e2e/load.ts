@@ -1,11 +1,17 @@
-/** Requests and questions that go on while something changes, from this namespace or from inside a container's. */
+/**
+ * Requests and questions that go on while something changes, from this namespace or from inside a
+ * container's.
+ */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 
 const script = fileURLToPath(new URL('./load.mjs', import.meta.url));
 
-/** `name`: looked up for every request. `expected`: the sorted addresses that every answer must have. */
+/**
+ * `name`: looked up for every request. `expected`: the sorted addresses that every answer must
+ * have.
+ */
 type Lane =
   | { readonly kind: 'http'; readonly host: string; readonly port: number }
   | { readonly kind: 'http'; readonly name: string; readonly port: number }
@@ -24,7 +30,10 @@ export class Load {
   readonly #report: Promise<readonly Odd[]>;
   readonly #answered = new Map<string, () => void>();
 
-  /** `place` is what `nsenter` gets; absent for this process's own namespace. Each lane asks one thing at a time, from the first phase on. */
+  /**
+   * `place` is what `nsenter` gets; absent for this process's own namespace. Each lane asks one
+   * thing at a time, from the first phase on.
+   */
   constructor(place: string | undefined, lanes: readonly Lane[]) {
     const node = [process.execPath, script];
     const [program = '', ...args] = place === undefined ? node : ['nsenter', `--net=${place}`, ...node];
@@ -48,7 +57,10 @@ export class Load {
     child.stdin.write(`${JSON.stringify(lanes)}\n`);
   }
 
-  /** Requests that begin from now on count as of this phase. Resolves once each lane has an answer to one of them. */
+  /**
+   * Requests that begin from now on count as of this phase. Resolves once each lane has an answer
+   * to one of them.
+   */
   phase(name: string): Promise<void> {
     return new Promise((resolve) => {
       this.#answered.set(name, resolve);

@@ -1,6 +1,7 @@
 /**
- * Who can reach whom, as the store implies it, held against what every container, every host and the world outside really get:
- * names, virtual addresses, tasks' own addresses, published ports, what must not be reachable, and what is gone.
+ * Who can reach whom, as the store implies it, held against what every container, every host and
+ * the world outside really get: names, virtual addresses, tasks' own addresses, published ports,
+ * what must not be reachable, and what is gone.
  */
 import { containers } from './cluster.ts';
 import type { Host, Hosts } from './hosts.ts';
@@ -177,7 +178,10 @@ interface Entry {
   readonly address: string;
 }
 
-/** Published ports through `entries`; `client` is who the container must see, where that can be said. */
+/**
+ * Published ports through `entries`; `client` is who the container must see, where that can be
+ * said.
+ */
 function published(now: Truth, seen: Seen, entries: readonly Entry[], client?: string): readonly Expectation[] {
   const { services, endpoints } = now;
   const found = services.flatMap((service) => {
@@ -224,7 +228,7 @@ interface Round {
   readonly probers: Probers;
 }
 
-interface Place {
+interface Location {
   readonly name: string;
   /** For {@link Probers}. */
   readonly place: string | undefined;
@@ -232,10 +236,11 @@ interface Place {
 }
 
 /**
- * Everywhere that is asked from, and what must be seen there now. Containers of a host that are on the same networks share what leads
- * elsewhere: one of them is asked everything, the others for their own service.
+ * Everywhere that is asked from, and what must be seen there now. Containers of a host that are on
+ * the same networks share what leads elsewhere: one of them is asked everything, the others for
+ * their own service.
  */
-async function placesOf({ hosts, ask, alive, seen }: Round): Promise<readonly Place[]> {
+async function placesOf({ hosts, ask, alive, seen }: Round): Promise<readonly Location[]> {
   const now = await truth(ask);
   seen.note(now);
   const entries = alive.map(({ name, address }) => ({ node: name, address }));
@@ -290,8 +295,9 @@ function mismatch({ probe, expected, holds }: Expectation, answer: Answer): read
 }
 
 /**
- * What changed may be seen a moment later than the store says it. The moment is counted in rounds, since those take longer on a
- * busy machine too; each gives answers twice the time of the one before.
+ * What changed may be seen a moment later than the store says it. The moment is counted in rounds,
+ * since those take longer on a busy machine too; each gives answers twice the time of the one
+ * before.
  */
 const roundsMax = 5;
 

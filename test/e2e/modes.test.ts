@@ -1,4 +1,7 @@
-/** Every service mode and what an update may come to, on real hosts, as a user of Docker's client and of ours meets them. */
+/**
+ * Every service mode and what an update may come to, on real hosts, as a user of Docker's client
+ * and of ours meets them.
+ */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { findProgram } from '../../src/worker/programs.ts';
 import { beCalm, beQuick, containers, formCluster, leaderOf, nodeTable, running, taskTable } from './cluster.ts';
@@ -63,7 +66,7 @@ function reaches(service: string, state: string, ask = first): Promise<true> {
 }
 
 /** What `service update --dry-run` says: the counts as given, and `task node` for each new task. */
-async function foretold(counts: string, ...flags: string[]): Promise<readonly string[]> {
+async function predicted(counts: string, ...flags: string[]): Promise<readonly string[]> {
   const text = await first.ok(['service', 'update', '--dry-run', ...flags]);
   expect(text).toContain(counts);
   const rows = text.split('\n').slice(2).filter(Boolean);
@@ -193,7 +196,7 @@ describe('an update', () => {
       const tasks = await running(first, 'web');
       return tasks.length === 2 ? tasks : undefined;
     });
-    const scaled = await foretold('Tasks: 1 new, 0 replaced, 2 kept, 0 removed', '--replicas', '3', 'web');
+    const scaled = await predicted('Tasks: 1 new, 0 replaced, 2 kept, 0 removed', '--replicas', '3', 'web');
     const revisions = async () =>
       (await first.ok(['service', 'history', 'web'])).split('\n').slice(1).filter(Boolean).length;
     expect(await revisions()).toBe(1);
@@ -201,7 +204,7 @@ describe('an update', () => {
     const after = await running(first, 'web');
     expect(placement(after.filter(({ id }) => before.every((task) => task.id !== id)))).toEqual(scaled);
     expect(after).toHaveLength(3);
-    const replaced = await foretold('Tasks: 0 new, 3 replaced, 0 kept, 0 removed', '--env-add', 'B=1', 'web');
+    const replaced = await predicted('Tasks: 0 new, 3 replaced, 0 kept, 0 removed', '--env-add', 'B=1', 'web');
     await first.ok(['service', 'update', '--env-add', 'B=1', 'web']);
     expect(placement(await running(first, 'web'))).toEqual(replaced);
     await first.ok(['service', 'rm', 'web']);

@@ -1,6 +1,7 @@
 /**
- * Networks on four real hosts: after every kind of change the whole matrix of names, addresses and ports is held against the store.
- * Three managers and a worker; the services stay over the whole file, each test changes something and puts it right again.
+ * Networks on four real hosts: after every kind of change the whole matrix of names, addresses and
+ * ports is held against the store. Three managers and a worker; the services stay over the whole
+ * file, each test changes something and puts it right again.
  */
 import { readFileSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
@@ -226,7 +227,10 @@ describe('what is apart stays apart', () => {
   });
 });
 
-/** Requests to `web`: through the published port of two hosts, and from a container, through its name and virtual address. */
+/**
+ * Requests to `web`: through the published port of two hosts, and from a container, through its
+ * name and virtual address.
+ */
 async function loads(entries: readonly Host[], client: (host: Host) => boolean): Promise<readonly Load[]> {
   const [vip = ''] = [
     ...((await truth(first)).services.find(({ name }) => name === 'web')?.vips.values() ?? []),
@@ -315,7 +319,8 @@ describe('no request is lost', () => {
       await victim.heal();
       await first.ok(beCalm);
     }
-    // What had reached the host when it died is lost. What began later is answered, once the host is known to be dead.
+    // What had reached the host when it died is lost. What began later is answered, once the host
+    // is known to be dead.
     const isUnderWay = ({ at, ms }: Odd) => at <= deadAt && at + ms >= cutAt;
     expect(failuresOf(odd.filter((one) => !isUnderWay(one)))).toEqual([]);
     expect(odd.some(({ phase }) => phase === 'dead')).toBe(true); // or nothing was sent to that host

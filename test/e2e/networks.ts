@@ -1,4 +1,7 @@
-/** Four hosts with three overlay networks, and services on them: what the tests of networks change and put right again. */
+/**
+ * Four hosts with three overlay networks, and services on them: what the tests of networks change
+ * and put right again.
+ */
 import { createSocket, type Socket } from 'node:dgram';
 import packet from 'dns-packet';
 import { beCalm, containers, formCluster } from './cluster.ts';

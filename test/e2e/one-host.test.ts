@@ -28,7 +28,10 @@ afterEach(async () => {
   await noContainers();
 });
 
-/** The next test's service may have the same name and port: what still shuts down would answer for it. */
+/**
+ * The next test's service may have the same name and port: what still shuts down would answer for
+ * it.
+ */
 const noContainers = () =>
   until('containers gone', async () => ((await containers(hosts, host)).size === 0 ? true : undefined));
 

@@ -20,8 +20,9 @@ interface Prober {
 }
 
 /**
- * A process for each namespace, which stays for the next questions: starting one takes as much of the machine as a hundred answers. A
- * place is what `nsenter` gets; undefined is this process's own namespace.
+ * A process for each namespace, which stays for the next questions: starting one takes as much of
+ * the machine as a hundred answers. A place is what `nsenter` gets; undefined is this process's own
+ * namespace.
  */
 export class Probers {
   readonly #all = new Map<string | undefined, Prober>();

@@ -1,4 +1,7 @@
-/** The root is replaced under load while a node is off and the leader falls, then once more by Docker's own client. */
+/**
+ * The root is replaced under load while a node is off and the leader falls, then once more by
+ * Docker's own client.
+ */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -23,7 +26,10 @@ beforeAll(async () => {
 });
 afterAll(() => hosts?.down());
 
-/** Nodes by what they have: how many show a certificate of the newest root, how many trust nothing else. */
+/**
+ * Nodes by what they have: how many show a certificate of the newest root, how many trust nothing
+ * else.
+ */
 async function progress() {
   const swarm = await get<ApiSwarm>(hosts.host(1), '/swarm');
   const nodes = await get<ApiNode[]>(hosts.host(1), '/nodes');

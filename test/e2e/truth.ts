@@ -1,4 +1,7 @@
-/** What the store says about names, addresses and ports, as the API shows it; and what it has said before. */
+/**
+ * What the store says about names, addresses and ports, as the API shows it; and what it has said
+ * before.
+ */
 import { request } from 'node:http';
 import type { Host } from './hosts.ts';
 
@@ -143,7 +146,8 @@ function readTask(task: ApiTask, service: string, node: string): Endpoint {
 
 function readService({ Spec, Endpoint: endpoint }: ApiService): Service {
   const vips = new Map<string, string[]>();
-  // `ingress` is no network that tasks are on: it stands for the published ports, which are read below.
+  // `ingress` is no network that tasks are on: it stands for the published ports, which are read
+  // below.
   for (const { NetworkID, Addr } of (endpoint.VirtualIPs ?? []).filter((vip) => vip.NetworkID !== 'ingress'))
     vips.set(NetworkID, [...(vips.get(NetworkID) ?? []), plain(Addr)]);
   return {
@@ -197,11 +201,17 @@ function addressesOn(network: string, now: Truth): readonly string[] {
   ];
 }
 
-/** Each kind: how many of the latest are asked for. A host or a container is asked for all of them every time. */
+/**
+ * Each kind: how many of the latest are asked for. A host or a container is asked for all of them
+ * every time.
+ */
 const namesMax = 8;
 const addressesMax = 8;
 
-/** Whatever the store has ever said, the latest last. What of it the store says no more must not answer. */
+/**
+ * Whatever the store has ever said, the latest last. What of it the store says no more must not
+ * answer.
+ */
 export class Seen {
   readonly #names = new Set<string>();
   /** By network id. */

@@ -1,6 +1,7 @@
 /**
- * Thousands of agents in a process of their own, as far as a manager notices them: they register, beat, take assignments and
- * report what a real agent reports, in the steps and with the batching of a real one. Containers take a moment to start.
+ * Thousands of agents in a process of their own, as far as a manager notices them: they register,
+ * beat, take assignments and report what a real agent reports, in the steps and with the batching
+ * of a real one. Containers take a moment to start.
  */
 
 import { between } from '../../src/lib/random.ts';

@@ -1,6 +1,7 @@
 /**
- * One manager in this process, which is measured; agents in another process. Two more managers, each in its own process, join when
- * they are told to; once the first one is lost, the agents' streams lead to whichever of them is elected.
+ * One manager in this process, which is measured; agents in another process. Two more managers,
+ * each in its own process, join when they are told to; once the first one is lost, the agents'
+ * streams lead to whichever of them is elected.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,7 @@
-/** Streams between the manager's process and the agents' process: the documents of `src/rpc/services.ts`, as bytes of JSON. */
+/**
+ * Streams between the manager's process and the agents' process: the documents of
+ * `src/rpc/services.ts`, as bytes of JSON.
+ */
 import { realClock } from '../../src/lib/real.ts';
 import type { Duplex } from '../../src/lib/stream.ts';
 

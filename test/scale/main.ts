@@ -1,8 +1,10 @@
 /**
- * `npm run scale -- --nodes N --tasks M [--services S] [--idle SECONDS]`: a real manager with its log on disk, and N agents that
- * run nothing. Shows what it costs to bring M tasks up, to be at rest, to lose a node, to update a service, to take in two more
- * managers, and to lose the leader of the three. Prints a table and a JSON line per phase; exits with 1 when the event loop was
- * held for more than 100 ms. What is measured is the leader's process; after the last phase, the new leader's.
+ * `npm run scale -- --nodes N --tasks M [--services S] [--idle SECONDS]`: a real manager with its
+ * log on disk, and N agents that run nothing. Shows what it costs to bring M tasks up, to be at
+ * rest, to lose a node, to update a service, to take in two more managers, and to lose the leader
+ * of the three. Prints a table and a JSON line per phase; exits with 1 when the event loop was held
+ * for more than 100 ms. What is measured is the leader's process; after the last phase, the new
+ * leader's.
  */
 import { parseArgs } from 'node:util';
 import { sleep } from '../../src/lib/clock.ts';

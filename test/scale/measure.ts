@@ -15,7 +15,10 @@ export interface Cost {
   readonly proposals: number;
   readonly delayP99Ms: number;
   readonly delayLongestMs: number;
-  /** The longest without the time in which the process was ready and the host gave its core to another one. */
+  /**
+   * The longest without the time in which the process was ready and the host gave its core to
+   * another one.
+   */
   readonly delayOwnMs: number;
   readonly heapMb: number;
   readonly rssMb: number;

@@ -1,4 +1,7 @@
-/** One real manager: store, Raft with its sealed log on disk and gRPC between the members, control API and all leader loops. */
+/**
+ * One real manager: store, Raft with its sealed log on disk and gRPC between the members, control
+ * API and all leader loops.
+ */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -89,7 +92,10 @@ export class Member {
     this.#server = parts.server;
   }
 
-  /** Falls silent at once, as though its host had lost power: nobody is told, leadership is not handed over. */
+  /**
+   * Falls silent at once, as though its host had lost power: nobody is told, leadership is not
+   * handed over.
+   */
   async close(): Promise<void> {
     this.#server.forceShutdown();
     await this.raft.close({ transfer: false });

@@ -1,4 +1,6 @@
-/** Another manager, in a process of its own: joins the group, follows, and leads when it is elected. */
+/**
+ * Another manager, in a process of its own: joins the group, follows, and leads when it is elected.
+ */
 import type { Parcel } from './link.ts';
 import { type Cost, Meter } from './measure.ts';
 import { freeAddress, Member, type MemberInfo } from './member.ts';

@@ -1,4 +1,7 @@
-/** That nothing which the allocator gives has two owners, at any commit, and that nothing is given again too soon. */
+/**
+ * That nothing which the allocator gives has two owners, at any commit, and that nothing is given
+ * again too soon.
+ */
 import type { Network, Node, Service, Task } from '../../src/model/objects.ts';
 import { isTerminal } from '../../src/model/task-state.ts';
 import type { ChangeEvent } from '../../src/model/view.ts';

@@ -210,7 +210,10 @@ class TaskDisk {
   }
 }
 
-/** The host's runtime as one daemon sees it: what it asked for happens, but a dead daemon hears no answer. */
+/**
+ * The host's runtime as one daemon sees it: what it asked for happens, but a dead daemon hears no
+ * answer.
+ */
 function guarded(executor: Executor, process: ProcessClock): Executor {
   return {
     describe: () => process.outside(() => executor.describe()),

@@ -1,6 +1,7 @@
 /**
- * Certificates of simulated agents: real ones, changed by the real agent code. Only runs that are about them have any: signing takes
- * real time. Managers believe the host's name, as everywhere here; whether they would have is `trouble`.
+ * Certificates of simulated agents: real ones, changed by the real agent code. Only runs that are
+ * about them have any: signing takes real time. Managers believe the host's name, as everywhere
+ * here; whether they would have is `trouble`.
  */
 import { silentLog } from '../../src/lib/log.ts';
 import { between } from '../../src/lib/random.ts';
@@ -60,7 +61,10 @@ export class NodeIdentity {
     return { certificate: () => certificateFacts(identity), onCertificate: (desired) => own.follow(desired) };
   }
 
-  /** Why the managers would not let this node in any more, or the node would not believe a manager that has what it should. */
+  /**
+   * Why the managers would not let this node in any more, or the node would not believe a manager
+   * that has what it should.
+   */
   trouble(root: RootCa, manager: string): string | undefined {
     const now = this.#world.clock.now();
     if (!isTrusted(this.#stored.certPem, desiredCertificate(root).trustRoot, now))

@@ -1,6 +1,7 @@
 /**
- * What must hold at every moment of a simulated run, judged from outside: replicas, acknowledged writes, running
- * containers. Checkers only look; none of them uses the code under test to judge it.
+ * What must hold at every moment of a simulated run, judged from outside: replicas, acknowledged
+ * writes, running containers. Checkers only look; none of them uses the code under test to judge
+ * it.
  */
 
 import type { CommitEvent } from '../../src/manager/store/port.ts';
@@ -15,13 +16,14 @@ import type { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
 
 /**
- * How long two containers of one slot may run at once while everything is well. A returning node needs to find the leader
- * (up to 5 s), the loser its grace to stop (2 s here).
+ * How long two containers of one slot may run at once while everything is well. A returning node
+ * needs to find the leader (up to 5 s), the loser its grace to stop (2 s here).
  */
 const doubleLimitMs = 15_000;
 /**
- * How long a node may be away before the leader must have noticed: it has 6 s to register with a new leader, 3 s between
- * beats, and the news has to be committed over a slow network. A node that said goodbye has 30 s.
+ * How long a node may be away before the leader must have noticed: it has 6 s to register with a
+ * new leader, 3 s between beats, and the news has to be committed over a slow network. A node that
+ * said goodbye has 30 s.
  */
 const awayLimitMs = 12_000;
 const goodbyeLimitMs = 35_000;
@@ -33,7 +35,10 @@ export class Checkers {
   readonly #group: number;
   #steps = 0;
   readonly #termLeaders = new Map<number, string>();
-  /** What each object looked like at each version; the same on every replica, now and after every restart. */
+  /**
+   * What each object looked like at each version; the same on every replica, now and after every
+   * restart.
+   */
   readonly #objects = new Map<string, string>();
   readonly #doubleSince = new Map<string, number>();
   /** Since when an agent is out of the reach of one and the same leader. */
@@ -148,7 +153,10 @@ export class Checkers {
     }
   }
 
-  /** Whoever leads: of one execution of a job no more slots are busy than may be, and no slot that is done. */
+  /**
+   * Whoever leads: of one execution of a job no more slots are busy than may be, and no slot that
+   * is done.
+   */
   #jobsAreBounded(): void {
     const view = this.#world.leader()?.process?.store.view;
     for (const service of view?.list('service') ?? []) {
@@ -191,7 +199,10 @@ export class Checkers {
     }
   }
 
-  /** A slot may run twice while a node is away (nobody can tell it to stop); once all is well it must end. */
+  /**
+   * A slot may run twice while a node is away (nobody can tell it to stop); once all is well it
+   * must end.
+   */
   #noLongDoubles(): void {
     const now = this.#world.clock.monotonic();
     if (!this.#world.calm) return this.#doubleSince.clear();
@@ -214,7 +225,10 @@ function clearsAway(event: ChangeEvent): boolean {
   return event.table === 'network' && event.before !== undefined && event.after !== undefined;
 }
 
-/** Ids and versions stand for the objects: equal versions of an object were compared when they were committed. */
+/**
+ * Ids and versions stand for the objects: equal versions of an object were compared when they were
+ * committed.
+ */
 function contents(view: ClusterView): string {
   return (['cluster', 'node', 'service', 'task', 'secret', 'config', 'network', 'revision'] as const)
     .map((table) => [...view.list(table)].map(({ id, meta }) => `${id}@${meta.version}`).join(' '))

@@ -1,6 +1,7 @@
 /**
- * Users: they change services, configs and nodes through any manager, one after the other, and remember what was
- * acknowledged. An error that may mean "perhaps" makes the outcome unknown; an error that can only mean a bug ends the run.
+ * Users: they change services, configs and nodes through any manager, one after the other, and
+ * remember what was acknowledged. An error that may mean "perhaps" makes the outcome unknown; an
+ * error that can only mean a bug ends the run.
  */
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError, messageOf } from '../../src/lib/errors.ts';
@@ -117,7 +118,7 @@ export class Client {
   }
 
   /** Again until the wish is known. */
-  async wishRole(host: string, role: NodeRole): Promise<void> {
+  async desireRole(host: string, role: NodeRole): Promise<void> {
     for (;;) {
       const node = this.#world.leader()?.process?.store.view.get('node', host);
       if (node?.spec.Role === role || (await this.setRole(host, role))) return;
@@ -214,7 +215,8 @@ export class Client {
     // A published port is taken once per node.
     const isHost = service.spec.EndpointSpec?.Ports?.[0]?.PublishMode === 'host';
     const most = isHost ? this.#world.agents.length : replicasMax;
-    // Global services cannot be scaled, and to scale a job is to run it again: both are changed like any other.
+    // Global services cannot be scaled, and to scale a job is to run it again: both are changed
+    // like any other.
     if (service.spec.Mode.Replicated === undefined) return this.#update(backend, service);
     return this.#change(backend, service, {
       ...service.spec,

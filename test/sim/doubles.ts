@@ -1,7 +1,7 @@
 /**
- * That the next task of a slot starts only once no earlier one runs there any more. Excused are tasks
- * that may run beside the old one (start-first), and those whose predecessor was on a node that was
- * down when they were released, because nobody can tell then.
+ * That the next task of a slot starts only once no earlier one runs there any more. Excused are
+ * tasks that may run beside the old one (start-first), and those whose predecessor was on a node
+ * that was down when they were released, because nobody can tell then.
  */
 import type { Task } from '../../src/model/objects.ts';
 import { TaskState } from '../../src/model/task-state.ts';
@@ -9,7 +9,10 @@ import type { ChangeEvent } from '../../src/model/view.ts';
 import { slotOf } from '../../src/tasks/slot.ts';
 import type { World } from './world.ts';
 
-/** A decision becomes an entry of the log within this time: the leader may have made it while the node was down. */
+/**
+ * A decision becomes an entry of the log within this time: the leader may have made it while the
+ * node was down.
+ */
 const decisionMs = 1_000;
 
 interface Known {

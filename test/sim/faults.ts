@@ -1,4 +1,7 @@
-/** What goes wrong, when and for how long: all of it drawn from the seed. Every fault ends by itself. */
+/**
+ * What goes wrong, when and for how long: all of it drawn from the seed. Every fault ends by
+ * itself.
+ */
 import { between, type Random, seededRandom } from '../../src/lib/random.ts';
 import type { ManagerHost } from './manager-host.ts';
 import type { World } from './world.ts';
@@ -44,7 +47,10 @@ export class Faults {
     });
   }
 
-  /** A write was just acknowledged: now and then the leader dies before its loops have done anything about it. */
+  /**
+   * A write was just acknowledged: now and then the leader dies before its loops have done anything
+   * about it.
+   */
   acknowledged(): void {
     const leader = this.#world.leader();
     if (!this.#active || leader === undefined || between(this.#random, 0, 19) > 0) return;
@@ -132,7 +138,10 @@ export class Faults {
     return [`slow disk of ${host.name}`, () => (host.slowDisk(true), () => host.slowDisk(false))];
   }
 
-  /** Without power it is demoted and promoted again: sooner or later than it comes back, wholly or only in part. */
+  /**
+   * Without power it is demoted and promoted again: sooner or later than it comes back, wholly or
+   * only in part.
+   */
   #demote(manager: ManagerHost): () => void {
     const { clock, client } = this.#world;
     manager.crash();

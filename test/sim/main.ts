@@ -1,4 +1,7 @@
-/** `npm run sim -- --seed N [--trace]` replays one run, `--seeds A..B` a range. Exit code 1: at least one failed. */
+/**
+ * `npm run sim -- --seed N [--trace]` replays one run, `--seeds A..B` a range. Exit code 1: at
+ * least one failed.
+ */
 import { parseArgs } from 'node:util';
 import { realClock } from '../../src/lib/real.ts';
 import { World } from './world.ts';

@@ -1,4 +1,6 @@
-/** A simulated manager: the real manager over the real Raft driver, on a simulated disk and network. */
+/**
+ * A simulated manager: the real manager over the real Raft driver, on a simulated disk and network.
+ */
 import { MemoryLogStore, MemorySnapshotStore } from 'raft-ts/sim';
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError, messageOf } from '../../src/lib/errors.ts';
@@ -192,7 +194,9 @@ export class ManagerHost {
     await this.start();
   }
 
-  /** Its id was taken out of the group: it goes on as another member, with nothing of the old one. */
+  /**
+   * Its id was taken out of the group: it goes on as another member, with nothing of the old one.
+   */
   #startAnew(process: Process): void {
     if (this.#process !== process) return;
     this.#world.trace(`${this.name} is no member any more and joins again`);

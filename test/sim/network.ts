@@ -101,7 +101,10 @@ export class SimNetwork {
     this.#update();
   }
 
-  /** A stream to a service of another host: `accept` gets the far end and the clock of the process that serves it, unless nobody listens. */
+  /**
+   * A stream to a service of another host: `accept` gets the far end and the clock of the process
+   * that serves it, unless nobody listens.
+   */
   open<Out, In>(
     caller: ProcessClock,
     to: string,
@@ -126,7 +129,10 @@ export class SimNetwork {
     return near;
   }
 
-  /** A call that answers, fails, or hangs until its limit when the way is cut meanwhile. `find`: undefined = nobody listens. */
+  /**
+   * A call that answers, fails, or hangs until its limit when the way is cut meanwhile. `find`:
+   * undefined = nobody listens.
+   */
   call<T>(
     caller: ProcessClock,
     to: string,

@@ -1,4 +1,7 @@
-/** That what the allocator gave comes back: told by networks so small that a leak of one address stops everything. */
+/**
+ * That what the allocator gave comes back: told by networks so small that a leak of one address
+ * stops everything.
+ */
 import { expect, test } from 'vitest';
 import { keyNoticeMs, keyUseMs } from '../../src/manager/ca/network-keys.ts';
 import type { ControlMethod, ControlRequest, ControlResponse } from '../../src/model/control.ts';
@@ -6,7 +9,10 @@ import type { ServiceSpec } from '../../src/model/spec.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import { World } from './world.ts';
 
-/** Of the eight addresses of its subnet the network, its gateway and the broadcast have one each; and the service has one. */
+/**
+ * Of the eight addresses of its subnet the network, its gateway and the broadcast have one each;
+ * and the service has one.
+ */
 const replicas = 4;
 const restMs = 61_000;
 
@@ -70,7 +76,7 @@ test.each([1, 2, 3, 4])(
       const { networks, tasks, services, peers } = executor.networks?.state ?? {};
       expect([networks?.size, tasks?.size, services?.size]).toEqual([0, 0, 0]);
       expect(peers?.size).toBe(
-        world.agents.length - 1 + world.managers.filter(({ name }) => hasPlace(world, name)).length,
+        world.agents.length - 1 + world.managers.filter(({ name }) => hasNodeNetwork(world, name)).length,
       );
       expect(executor.networks?.attached.size).toBe(0);
     }
@@ -88,7 +94,9 @@ test('nodes on an encrypted network understand each other while its keys, its no
   const { id: networkId } = await done(world, call(world, 'network.create', { spec }));
   const held = () =>
     world.agents.flatMap(({ executor }) => [executor.networks?.state.networks.get(networkId)?.keys ?? []]);
-  /** Until each of so many nodes has these keys; at any time each accepts what the others encrypt. */
+  /**
+   * Until each of so many nodes has these keys; at any time each accepts what the others encrypt.
+   */
   const reach = (nodes: number, numbers: string) =>
     world.until(() => {
       const keys = held().filter(({ length }) => length > 0);
@@ -115,7 +123,7 @@ test('nodes on an encrypted network understand each other while its keys, its no
 });
 
 /** A manager without an agent is reached by nobody: it has a place, and no address. */
-function hasPlace(world: World, name: string): boolean {
+function hasNodeNetwork(world: World, name: string): boolean {
   const node = world.leader()?.process?.store.view.get('node', name);
   return node?.network !== undefined && node.status.addr !== '';
 }

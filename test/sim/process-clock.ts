@@ -6,8 +6,9 @@ export interface ProcessClockOptions {
 }
 
 /**
- * The clock of one simulated process, and the gate to all that happens in it: after `kill` nothing of that process ever runs
- * again; while it is frozen (a stopped process, a paused machine) everything that comes in waits.
+ * The clock of one simulated process, and the gate to all that happens in it: after `kill` nothing
+ * of that process ever runs again; while it is frozen (a stopped process, a paused machine)
+ * everything that comes in waits.
  */
 export class ProcessClock implements Clock {
   /** Where the process runs. */
@@ -93,7 +94,10 @@ export class ProcessClock implements Clock {
     if (this.#alive) this.#world.defer(() => this.enter(run));
   }
 
-  /** A call to the world outside the process: it happens, but a process that died meanwhile never learns the outcome. */
+  /**
+   * A call to the world outside the process: it happens, but a process that died meanwhile never
+   * learns the outcome.
+   */
   outside<T>(work: () => Promise<T>): Promise<T> {
     if (!this.#alive) return new Promise(() => {});
     return new Promise((resolve, reject) => {

@@ -1,4 +1,7 @@
-/** The loss of most managers, or of all: what went on before is there, and no old manager splits the cluster. */
+/**
+ * The loss of most managers, or of all: what went on before is there, and no old manager splits the
+ * cluster.
+ */
 import { describe, expect, test } from 'vitest';
 import { World } from './world.ts';
 
@@ -67,7 +70,7 @@ describe('managers that were demoted and removed as lost', () => {
     for (const host of lost) host.crash();
     world.run(survivor.recover());
     await world.until(() => (world.leader() === survivor ? undefined : 'it does not lead'), 20_000);
-    for (const { name } of lost) world.run(world.client.wishRole(name, 'worker'));
+    for (const { name } of lost) world.run(world.client.desireRole(name, 'worker'));
     const known = () => lost.map(({ name }) => survivor.process?.store.view.get('node', name));
     await world.until(() => (known().every((node) => node?.role === 'worker') ? undefined : 'not demoted'), 40_000);
     for (const { name } of lost) world.run(world.client.removeNode(name));

@@ -1,4 +1,7 @@
-/** The root is replaced while the leader falls and a node is off: nobody is locked out, and no container notices. */
+/**
+ * The root is replaced while the leader falls and a node is off: nobody is locked out, and no
+ * container notices.
+ */
 import { describe, expect, test } from 'vitest';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import { signerOf } from '../../src/manager/ca/rotation.ts';
@@ -17,7 +20,10 @@ function clusterOf(world: World): Cluster | undefined {
   return world.leader()?.process?.store.view.cluster();
 }
 
-/** Managers have no agent here that would renew their certificates: they show what they would have by now. */
+/**
+ * Managers have no agent here that would renew their certificates: they show what they would have
+ * by now.
+ */
 async function managersFollow(world: World): Promise<void> {
   const { store } = world.leader()?.process ?? expect.fail();
   await store.transact((tx) => {

@@ -1,4 +1,7 @@
-/** Stories with a plot of their own, each under several seeds: what the random faults would meet too seldom, or not survive. */
+/**
+ * Stories with a plot of their own, each under several seeds: what the random faults would meet too
+ * seldom, or not survive.
+ */
 import { describe, expect, test } from 'vitest';
 import { TaskState } from '../../src/model/task-state.ts';
 import { World } from './world.ts';
@@ -21,7 +24,7 @@ describe('a node that was removed by force while nobody could reach it', () => {
     let removed = false;
     world.run(world.client.removeNode(agent.name).then(() => void (removed = true)));
     await world.until(() => (removed ? undefined : 'not removed'), 20_000);
-    expect(agent.executor.running().length).toBeGreaterThan(0); // it can not know yet
+    expect(agent.executor.running().length).toBeGreaterThan(0); // it cannot know yet
     if (seed % 4 === 1) world.leader()?.crash();
     world.network.heal(agent.name);
     if (seed % 2 === 0) {
@@ -90,11 +93,11 @@ describe('a leader that is demoted while it runs', () => {
     if (leader === undefined) throw new Error('nobody leads');
     const before = leader.raftId ?? 0;
     const known = () => world.leader()?.process?.store.view.get('node', leader.name);
-    world.run(world.client.wishRole(leader.name, 'worker'));
+    world.run(world.client.desireRole(leader.name, 'worker'));
     await world.until(() => (known()?.role === 'worker' ? undefined : 'not demoted'), 40_000);
     expect(world.leader()).not.toBe(leader);
     expect(world.leader()?.process?.raft.status().conf.voters).toHaveLength(2);
-    world.run(world.client.wishRole(leader.name, 'manager'));
+    world.run(world.client.desireRole(leader.name, 'manager'));
     await world.until(() => (known()?.role === 'manager' ? undefined : 'not promoted'), 40_000);
     await world.until(() => world.unfinished(), 60_000);
     expect(leader.raftId).toBeGreaterThan(before);
@@ -113,10 +116,10 @@ describe('a manager that was demoted and promoted again while it was down', () =
     manager.crash();
     const others = world.managers.filter((host) => host !== manager);
     const known = () => world.leader()?.process?.store.view.get('node', manager.name);
-    world.run(world.client.wishRole(manager.name, 'worker'));
+    world.run(world.client.desireRole(manager.name, 'worker'));
     await world.until(() => (known()?.role === 'worker' ? undefined : 'not demoted'), 40_000);
     expect(world.leader()?.process?.raft.status().conf.voters).toHaveLength(2);
-    world.run(world.client.wishRole(manager.name, 'manager'));
+    world.run(world.client.desireRole(manager.name, 'manager'));
     await world.until(() => (known()?.role === 'manager' ? undefined : 'not promoted'), 40_000);
     world.run(manager.start());
     await world.until(() => world.unfinished(), 60_000);

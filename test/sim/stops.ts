@@ -1,6 +1,7 @@
 /**
- * That nobody is stopped while another node that the leader has a session with still leads clients to it, unless ten seconds have passed
- * since it was decided. Listens to what managers send; what a node has in place is looked up there.
+ * That nobody is stopped while another node that the leader has a session with still leads clients
+ * to it, unless ten seconds have passed since it was decided. Listens to what managers send; what a
+ * node has in place is looked up there.
  */
 import type { Duplex } from '../../src/lib/stream.ts';
 import type { AgentMessage, AssignedTask, ManagerMessage } from '../../src/model/assignment.ts';
@@ -93,10 +94,12 @@ export class Stops {
     this.checked += 1;
     for (const session of this.#open) {
       const agent = world.agents.find(({ name }) => name === session.host);
-      // The task may have been let go just before a node registered: that node is told so by its first message.
+      // The task may have been let go just before a node registered: that node is told so by its
+      // first message.
       const isKnown = session.leader === leader && (session.welcomedAt ?? now) < now;
       if (session.host === nodeId || !isKnown || agent === undefined) continue;
-      // A node that was away learns with its first message that the port is gone. No client of it is promised an answer.
+      // A node that was away learns with its first message that the port is gone. No client of it
+      // is promised an answer.
       if ((attachments ?? []).length === 0 && (session.welcomedAt ?? now) > unpublishedAt) continue;
       if (agent.executor.networks?.state.tasks.get(id)?.active === true)
         world.fail(`task ${id} is told to stop after ${sinceMs} ms, and ${session.host} leads clients to it`);

@@ -12,8 +12,8 @@ const parallelism = 2;
 type Order = 'stop-first' | 'start-first';
 
 /**
- * One service is updated; at the `at`-th write after that something goes wrong with the managers, never with the agents.
- * `hit`: it did, before the update was over.
+ * One service is updated; at the `at`-th write after that something goes wrong with the managers,
+ * never with the agents. `hit`: it did, before the update was over.
  */
 async function updated(seed: number, { order, at, fault }: Plan): Promise<{ readonly hit: boolean }> {
   const world = new World(seed);
@@ -72,7 +72,10 @@ async function create(world: World, Order: Order, template: Partial<TaskSpec> = 
   await world.until(() => (running().length === replicas ? undefined : 'it does not run yet'), 60_000);
 }
 
-/** Resolves with the version at which the update was acknowledged. `read`: the version that it names, when not the newest. */
+/**
+ * Resolves with the version at which the update was acknowledged. `read`: the version that it
+ * names, when not the newest.
+ */
 async function begin(world: World, image = 'app:2', read?: number): Promise<number> {
   let version: number | undefined;
   const old: Service | undefined = service(world)?.found;
@@ -96,7 +99,10 @@ function containers(world: World): readonly string[] {
     .filter((id) => view?.get('task', id)?.serviceName === 'updated');
 }
 
-/** What runs and is meant to go on is never more than wanted and surge; what runs is never less than wanted without the lanes. */
+/**
+ * What runs and is meant to go on is never more than wanted and surge; what runs is never less than
+ * wanted without the lanes.
+ */
 function checkBounds(world: World, order: Order): void {
   const view = world.leader()?.process?.store.view;
   if (view === undefined) return;
@@ -191,7 +197,10 @@ test.each([1, 2])('updates and a drain keep to stop-first however long container
   expect(longest).toBeGreaterThan(100_000);
 });
 
-/** Why no task of the service may stay: it stands on a node that its constraint or its reservation rules out. */
+/**
+ * Why no task of the service may stay: it stands on a node that its constraint or its reservation
+ * rules out.
+ */
 function misplaced(world: World, isRuledOut: (host: string) => boolean): string | undefined {
   const view = world.leader()?.process?.store.view;
   const stray = containers(world).find((id) => isRuledOut(view?.get('task', id)?.nodeId ?? ''));

@@ -1,6 +1,7 @@
 /**
- * A whole cluster in one process: three managers, five agents, their network, disks and containers, and users, under one
- * virtual clock. Everything that is left to chance comes from the seed, so a run repeats exactly.
+ * A whole cluster in one process: three managers, five agents, their network, disks and containers,
+ * and users, under one virtual clock. Everything that is left to chance comes from the seed, so a
+ * run repeats exactly.
  */
 import { createHash } from 'node:crypto';
 import { MemoryBus, type Parcel } from 'raft-ts/sim';
@@ -131,7 +132,10 @@ export class World {
     this.trace('done');
   }
 
-  /** A run by a script instead of by chance: all set up, then `work`, then all healed, as desired, and at rest. */
+  /**
+   * A run by a script instead of by chance: all set up, then `work`, then all healed, as desired,
+   * and at rest.
+   */
   async script(work: () => Promise<void>): Promise<void> {
     await this.setUp();
     await work();
@@ -167,7 +171,10 @@ export class World {
     return this.checkersOf(this.#group);
   }
 
-  /** The cluster is recovered or restored: from now on only the new group counts. Returns when it began. */
+  /**
+   * The cluster is recovered or restored: from now on only the new group counts. Returns when it
+   * began.
+   */
   newGroup(): number {
     this.#group = this.clock.now();
     return this.#group;

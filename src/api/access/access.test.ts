@@ -142,7 +142,7 @@ describe('rights', () => {
     expect((await world.ask(writer, 'DELETE /services/thing')).status).toBe(200);
   });
 
-  test('a route that nobody decided about can not be made', async () => {
+  test('a route that nobody decided about cannot be made', async () => {
     world = await World.make();
     const other = await TestApi.make();
     expect(() => other.app.get('/tscluster/new', () => 'x')).toThrow('say in src/api/access/rights.ts');

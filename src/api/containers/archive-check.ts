@@ -6,7 +6,7 @@
 import { invalid } from '../../lib/errors.ts';
 
 const blockBytes = 512;
-/** Of a long name, or of further facts of one file. */
+/** The largest long name or extended header of one file. */
 const extensionBytesMax = 1024 * 1024;
 const nameCharsMax = 4096;
 /** All names of links together: an archive may have no end. */

@@ -16,7 +16,7 @@ import { hijack, writeTo } from '../upgrade.ts';
 import { findContainer } from './find.ts';
 
 const leavingSignals = /^(SIG)?(INT|TERM|HUP|QUIT)$|^(2|15|1|3)$/;
-/** Of a program that Ctrl-C has ended. */
+/** The exit code of a program that Ctrl-C has ended. */
 const interruptedCode = 130;
 
 export function attachRoutes(app: FastifyInstance, context: ApiContext): void {

@@ -143,7 +143,7 @@ function convertConfig(view: ClusterView, task: Task) {
     Hostname: Hostname ? expand(Hostname, 'hostname') : task.id.slice(0, 12),
     User: User ?? '',
     Tty: TTY ?? false,
-    /** Nobody can write to the input of a task. */
+    /** The input of a task is never writable. */
     OpenStdin: false,
     Env: (Env ?? []).map((entry) => expand(entry, 'env')),
     Cmd: Args ?? null,
@@ -155,7 +155,7 @@ function convertConfig(view: ClusterView, task: Task) {
   };
 }
 
-/** Ports of its host that lead to the container, and those of every host that lead to its service. */
+/** The container's host-mode ports, and the ingress ports of its service. */
 function portsOf(view: ClusterView, task: Task): readonly PortConfig[] {
   if (stateOf(task) !== 'running') return [];
   const ofService = view.get('service', task.serviceId)?.endpoint?.ports ?? [];

@@ -36,7 +36,7 @@ function existing(task: Task | undefined): Task | undefined {
   return task !== undefined && hasContainer(task) ? task : undefined;
 }
 
-/** Of several the newest that runs, else the newest. */
+/** If several tasks match, the newest running one wins, else the newest. */
 function taskByName(view: ClusterView, name: string): Task | undefined {
   const whole = existing(view.get('task', name.slice(name.lastIndexOf('.') + 1)));
   if (whole !== undefined && taskName(whole) === name) return whole;
@@ -61,7 +61,7 @@ function taskByPrefix(view: ClusterView, prefix: string): Task | undefined {
     const isMeant = task.id.startsWith(prefix) || (task.id >= first && task.id <= last);
     if (isMeant && hasContainer(task)) found.push(task);
   }
-  // Not `invalid`: `docker inspect` would not go on to other objects.
+  // Not `invalid`: `docker inspect` would not try other objects.
   if (found.length > 1) throw new ClusterError('not_found', `Multiple IDs found with provided prefix: ${prefix}`);
   return found[0];
 }

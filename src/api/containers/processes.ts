@@ -9,7 +9,7 @@ const pid: Column = (process) => String(process.pid);
 const parent: Column = ({ parentPid }) => String(parentPid);
 const kilobytes = (bytes: number) => String(Math.round(bytes / 1024));
 const share = ({ cpuMs, startedAt }: ProcessInfo, now: number) => (100 * cpuMs) / Math.max(1, now - startedAt);
-/** Of today the hour, else the day. */
+/** The time of day for processes started today, else the date. */
 const started: Column = ({ startedAt }, now) => {
   const time = new Date(startedAt).toISOString();
   return now - startedAt < 24 * 3600_000 ? time.slice(11, 16) : time.slice(5, 10);

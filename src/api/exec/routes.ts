@@ -54,7 +54,7 @@ const startBody = object<{ readonly Detach: boolean; readonly ConsoleSize: reado
 const keptMs = 5 * 60_000;
 /** The oldest that has ended goes. */
 const execsMax = 1_000;
-/** Of a command line in the log. */
+/** The log shows this much of a command line. */
 const shownCharsMax = 200;
 
 export function execRoutes(app: FastifyInstance, context: ApiContext): void {

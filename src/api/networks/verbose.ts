@@ -60,13 +60,13 @@ function* tasksOn(view: ClusterView, networkId: string): Iterable<Attached> {
   }
 }
 
-interface Place {
+interface Scope {
   readonly view: ClusterView;
   readonly networkId: string;
   readonly attached: readonly Attached[];
 }
 
-function serviceDetails(service: Service, { view, networkId, attached }: Place) {
+function serviceDetails(service: Service, { view, networkId, attached }: Scope) {
   const isHere = (one: NetworkAddresses) => one.networkId === networkId;
   const vip = service.endpoint?.vips.find(isHere)?.addresses[0] ?? '';
   const ports = service.endpoint?.ports ?? [];

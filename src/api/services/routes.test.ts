@@ -157,7 +157,7 @@ describe('registry credentials', () => {
     expect(service()).not.toHaveProperty('registryAuth');
   });
 
-  test('that can not be read are refused, none are fine', async () => {
+  test('that cannot be read are refused, none are fine', async () => {
     const { send } = await withCredentials();
     const bad = await send('/services/create', { ...web(), Name: 'a' }, 'hunter2');
     expect([bad.status, bad.body]).toEqual([400, { message: 'invalid X-Registry-Auth header: no base64 of JSON' }]);

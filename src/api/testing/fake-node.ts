@@ -51,7 +51,7 @@ export class FakeNode implements NodeBackend {
     this.onLogsLeft = resolve;
   });
   commitListeners = 0;
-  /** Of the nodes that answer. */
+  /** The volumes of the nodes that answer. */
   readonly volumes = new Map<string, MemoryVolumes>();
   logLines: LogLine[] = [];
   readonly logQueries: LogQuery[] = [];

@@ -16,12 +16,12 @@ export interface VolumeDocument {
   readonly Options: Labels;
   /** `global`: `volume create` made it, for all nodes. */
   readonly Scope: 'local' | 'global';
-  readonly Status: { readonly Nodes: readonly PlaceDocument[] };
+  readonly Status: { readonly Nodes: readonly NodeDocument[] };
   readonly UsageData: { readonly Size: number; readonly RefCount: number };
 }
 
 /** A volume on one node. */
-export interface PlaceDocument {
+export interface NodeDocument {
   readonly Node: string;
   readonly NodeID: string;
   readonly CreatedAt: string;
@@ -58,7 +58,7 @@ function volumeDocument(view: ClusterView, name: string, found: readonly VolumeO
     Labels: cluster?.spec.Labels ?? first?.labels ?? {},
     Options: cluster === undefined ? (first?.options ?? {}) : (Object.fromEntries(shown) as Labels),
     Scope: cluster === undefined ? 'local' : 'global',
-    Status: { Nodes: found.map(placeDocument) },
+    Status: { Nodes: found.map(nodeDocument) },
     UsageData: {
       Size: sizes.length === 0 ? unknown : sizes.reduce((sum, size) => sum + size, 0),
       RefCount: found.reduce((sum, { tasks }) => sum + tasks.length, 0),
@@ -66,7 +66,7 @@ function volumeDocument(view: ClusterView, name: string, found: readonly VolumeO
   };
 }
 
-function placeDocument({ hostname, nodeId, tasks, createdAt, usedAt, sizeBytes }: VolumeOnNode): PlaceDocument {
+function nodeDocument({ hostname, nodeId, tasks, createdAt, usedAt, sizeBytes }: VolumeOnNode): NodeDocument {
   return {
     Node: hostname,
     NodeID: nodeId,

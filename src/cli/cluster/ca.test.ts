@@ -18,7 +18,10 @@ function tlsInfo(issuer: Authority, trusted = issuer) {
 
 const head = { Version: { Index: 7 }, CreatedAt: '', UpdatedAt: '' };
 
-/** What the daemon says at each look: the swarm's root, then each node's, `away` for one that is down. */
+/**
+ * What the daemon says at each look: the swarm's root, then each node's, `away` for one that is
+ * down.
+ */
 function serve(looks: readonly (readonly [swarm: object, ...nodes: object[]])[]) {
   let at = 0;
   const look = () => looks[Math.min(at, looks.length - 1)] ?? expect.fail();

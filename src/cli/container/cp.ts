@@ -18,13 +18,13 @@ export function define(command: Command, ctx: Context): void {
     .action((source: string, destination: string) => copy(ctx, source, destination));
 }
 
-interface Place {
+interface ContainerPath {
   readonly container: string;
   readonly path: string;
 }
 
 /** Undefined: a path on this machine. */
-function inContainer(text: string): Place | undefined {
+function inContainer(text: string): ContainerPath | undefined {
   const [, container, path] = /^([^:./][^:/]*):(.*)$/s.exec(text) ?? [];
   return container === undefined || path === undefined ? undefined : { container, path: posix.join('/', path) };
 }
@@ -49,7 +49,7 @@ async function download(
   }
   const target = resolve(ctx.cwd, to);
   if (await isDirectory(target)) return tar(['-C', target, '-xf', '-'], archive);
-  // Beside its new place, so that it can be renamed.
+  // Beside its destination, so that it can be renamed.
   const scratch = await mkdtemp(join(dirname(target), '.tscluster-cp-'));
   try {
     await tar(['-C', scratch, '-xf', '-'], archive);
@@ -59,7 +59,11 @@ async function download(
   }
 }
 
-async function upload(ctx: Context, client: Client, { container, path, from }: Place & { readonly from: string }) {
+async function upload(
+  ctx: Context,
+  client: Client,
+  { container, path, from }: ContainerPath & { readonly from: string },
+) {
   const put = (directory: string, archive: Readable) => client.putArchive(container, directory, archive);
   if (from === '-') return put(path, Readable.from(ctx.terminal.read(new AbortController().signal)));
   const source = resolve(ctx.cwd, from);

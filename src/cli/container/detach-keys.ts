@@ -13,7 +13,7 @@ export function parseDetachKeys(text: string): readonly number[] {
   });
 }
 
-/** Passes input on. It holds keys back while they may be the beginning of the sequence. */
+/** Forwards input. Keys that may begin the detach sequence are buffered. */
 export async function* untilDetached(
   input: AsyncIterable<Uint8Array>,
   keys: readonly number[],

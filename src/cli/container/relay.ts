@@ -1,4 +1,4 @@
-/** Connects this terminal, or the files in its place, with a program that runs elsewhere. */
+/** Connects standard input and output with a program that runs on another machine. */
 import type { Socket } from 'node:net';
 import { demultiplex } from '../../client/index.ts';
 import type { TerminalSize } from '../../model/node-stream.ts';

@@ -15,7 +15,7 @@ interface Options {
   readonly trunc: boolean;
 }
 
-/** Of all containers; new ones do not appear. */
+/** The list of containers is read once, so new ones do not appear. */
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS] [CONTAINER...]')

@@ -1,7 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { FakeDaemon } from '../testing/fake-daemon.ts';
 
-/** What `service create` posts, recorded from Docker's own client (28.2.2) with the same flags, empty parts left out. */
+/**
+ * What `service create` posts, recorded from Docker's own client (28.2.2) with the same flags,
+ * empty parts left out.
+ */
 async function posted(line: string[], env: Record<string, string> = {}): Promise<unknown> {
   const daemon = await FakeDaemon.start();
   try {

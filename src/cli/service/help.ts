@@ -13,8 +13,8 @@ const groups: readonly (readonly [heading: string, flags: RegExp])[] = [
 const rest = 'Container';
 
 function placeOf({ long = '' }: Option): number {
-  const place = groups.findIndex(([, flags]) => flags.test(long ?? ''));
-  return place < 0 ? groups.length : place;
+  const index = groups.findIndex(([, flags]) => flags.test(long ?? ''));
+  return index < 0 ? groups.length : index;
 }
 
 /** Call it after the last flag. */

@@ -85,7 +85,7 @@ export function flagLabels(flags: CommonFlags): Labels {
   };
 }
 
-/** Docker's specs have no field for it, but a mount in its place does the same. */
+/** Docker's specs have no field for its size, but a tmpfs on /dev/shm has the same effect. */
 export function sharedMemory({ shmSize }: CommonFlags): readonly Mount[] {
   return shmSize === undefined ? [] : [{ Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: shmSize } }];
 }

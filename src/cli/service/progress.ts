@@ -90,7 +90,10 @@ async function watch(ctx: Context, ref: string, { waker, display, paused }: Watc
   }
 }
 
-/** How long nothing can be read before waiting ends: an election takes seconds, a daemon's restart, too. */
+/**
+ * How long nothing can be read before waiting ends: an election takes seconds, a daemon's restart,
+ * too.
+ */
 const blindLimitMs = 60_000;
 const blindPollMs = 1_000;
 

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { ApiVolume, ApiVolumePlace, Filters } from '../../client/index.ts';
+import type { ApiVolume, ApiVolumeOnNode, Filters } from '../../client/index.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { labelsText } from '../output/objects.ts';
@@ -16,7 +16,7 @@ interface Options {
 /** A volume on one node, or one that no node has yet. */
 interface Row {
   readonly volume: ApiVolume;
-  readonly place: ApiVolumePlace | undefined;
+  readonly onNode: ApiVolumeOnNode | undefined;
 }
 
 export function define(command: Command, ctx: Context): void {
@@ -39,8 +39,8 @@ export function define(command: Command, ctx: Context): void {
 }
 
 function rowsOf(volume: ApiVolume): readonly Row[] {
-  const places = (volume.Status?.Nodes ?? []).toSorted((a, b) => naturally(a.Node, b.Node));
-  return places.length === 0 ? [{ volume, place: undefined }] : places.map((place) => ({ volume, place }));
+  const copies = (volume.Status?.Nodes ?? []).toSorted((a, b) => naturally(a.Node, b.Node));
+  return copies.length === 0 ? [{ volume, onNode: undefined }] : copies.map((onNode) => ({ volume, onNode }));
 }
 
 function columns(now: number): Column<Row>[] {
@@ -50,15 +50,15 @@ function columns(now: number): Column<Row>[] {
   return [
     column('Driver', 'DRIVER', ({ volume }) => volume.Driver ?? '', true),
     column('Name', 'VOLUME NAME', ({ volume }) => volume.Name, true),
-    column('Node', 'NODE', ({ place }) => place?.Node ?? '', true),
+    column('Node', 'NODE', ({ onNode }) => onNode?.Node ?? '', true),
     column(
       'Size',
       'SIZE',
-      ({ place }) => (place === undefined || place.Size < 0 ? 'N/A' : humanSize(place.Size)),
+      ({ onNode }) => (onNode === undefined || onNode.Size < 0 ? 'N/A' : humanSize(onNode.Size)),
       true,
     ),
-    column('CreatedAt', 'CREATED', ({ volume, place }) => ago(place?.CreatedAt ?? volume.CreatedAt, now), true),
-    column('UsedBy', 'USED BY', ({ place }) => (place?.UsedBy ?? []).join(', '), true),
+    column('CreatedAt', 'CREATED', ({ volume, onNode }) => ago(onNode?.CreatedAt ?? volume.CreatedAt, now), true),
+    column('UsedBy', 'USED BY', ({ onNode }) => (onNode?.UsedBy ?? []).join(', '), true),
     column('Scope', 'SCOPE', ({ volume }) => volume.Scope ?? ''),
     column('Labels', 'LABELS', ({ volume }) => labelsText(volume.Labels)),
     column(

@@ -27,8 +27,8 @@ export interface MemoryDuplexPair<A, B> {
 const defaultLimit = 1024;
 
 /**
- * Two ends of a stream in memory. Closing tells both ends' `onClose`, each in a turn of its own;
- * what was sent before arrives first.
+ * Two ends of a stream in memory. A close calls `onClose` at both ends, each in its own turn, after
+ * the messages that were sent before.
  */
 export function memoryDuplex<A, B>(clock: Clock, options: MemoryDuplexOptions = {}): MemoryDuplexPair<A, B> {
   const left = new End<A, B>(clock, options);
@@ -137,7 +137,7 @@ class End<Out, In> implements Duplex<Out, In> {
     if (event === undefined) return;
     if (event.kind === 'close') this.ended(event.error);
     else this.#handle(event.message);
-    // Whatever waited for a handler or for the cable has no turn of its own any more.
+    // Events that waited for a handler or for the cable have used up their timers.
     if (this.#lastDue <= this.#clock.monotonic()) this.#schedule(0);
   }
 

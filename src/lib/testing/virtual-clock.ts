@@ -14,9 +14,9 @@ export interface VirtualClockOptions {
 }
 
 /**
- * A clock that moves only when told to. Deferred calls run before timers, timers in order of (time
- * due, order of setting), and after each single one all microtasks are drained, so that a run is
- * the same every time as long as nobody touches the outside.
+ * A clock that only the test advances. Deferred calls run before timers. Timers run by due time,
+ * then in the order of their creation. All microtasks run after each call, so a run without real
+ * I/O is deterministic.
  */
 export class VirtualClock implements Clock {
   readonly #start: number;
@@ -75,12 +75,12 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Lets time pass until `holds()`; throws when it does not within `limitMs`. Returns the
+   * Lets time pass until `condition()`; throws when it does not within `limitMs`. Returns the
    * milliseconds that passed.
    */
-  async until(holds: () => boolean, limitMs = 60_000): Promise<number> {
+  async until(condition: () => boolean, limitMs = 60_000): Promise<number> {
     const from = this.#elapsed;
-    const held = await this.#drive(from + limitMs, holds);
+    const held = await this.#drive(from + limitMs, condition);
     assert(held, `condition does not hold after ${limitMs} ms of virtual time`);
     return this.#elapsed - from;
   }

@@ -4,7 +4,7 @@
  * replaces the owner's old one, so an event may be recorded twice. The work is per address, never
  * per network or task.
  */
-import { holds } from '../../lib/assert.ts';
+import { checkStored } from '../../lib/assert.ts';
 import { DueQueue } from '../../lib/due.ts';
 import type { Network, NetworkAddresses, NetworkAllocation } from '../../model/objects.ts';
 import { Ring } from './ring.ts';
@@ -84,7 +84,10 @@ export class AddressBook {
     return found.every(({ networkId, addresses }) =>
       addresses.every((address) => {
         const count = this.#ringsOf(networkId).reduce((sum, ring) => sum + ring.count(address), 0);
-        return holds(count === 1, `${owner} would get ${address} of network ${networkId}, reserved ${count} times`);
+        return checkStored(
+          count === 1,
+          `${owner} would get ${address} of network ${networkId}, reserved ${count} times`,
+        );
       }),
     );
   }

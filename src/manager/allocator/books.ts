@@ -1,7 +1,7 @@
 /**
  * The addresses, ports and ids in use. The books are built from the store when a leader begins, and
- * then follow its events. They also tell the backlog which objects lack something, and what became
- * free.
+ * then follow its events. They also record in the backlog which objects lack something, and what
+ * became free.
  */
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
 import { withoutPrefix } from '../../model/ip.ts';

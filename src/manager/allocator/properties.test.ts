@@ -207,7 +207,7 @@ async function removeNetwork({ world }: Run, name: string): Promise<void> {
   await call(world, work);
 }
 
-interface Wish {
+interface Request {
   readonly id: string;
   readonly networks: readonly string[];
   readonly replicas: number;
@@ -215,7 +215,7 @@ interface Wish {
   readonly endpoint: EndpointSpec;
 }
 
-async function put({ world }: Run, { id, networks, replicas, image, endpoint: EndpointSpec }: Wish): Promise<void> {
+async function put({ world }: Run, { id, networks, replicas, image, endpoint: EndpointSpec }: Request): Promise<void> {
   const ids = networks.flatMap((name) => world.store.view.networkByName(name)?.id ?? []);
   const TaskTemplate = nginx({ Networks: ids.map((Target) => ({ Target })) }, `nginx:${image}`);
   await call(world, world.spec(id, { TaskTemplate, Mode: { Replicated: { Replicas: replicas } }, EndpointSpec }));

@@ -91,8 +91,8 @@ export class SubnetBook {
 }
 
 /**
- * Of two overlapping blocks, the larger covers the other. Of two equal ones, that of the lower
- * owner does.
+ * When two blocks overlap, the larger covers the other. Between equal blocks, the lower owner id
+ * wins.
  */
 function covers(one: Owned, other: Owned): boolean {
   if (one.block.prefix !== other.block.prefix) return one.block.prefix < other.block.prefix;

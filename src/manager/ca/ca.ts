@@ -103,9 +103,9 @@ export class CertificateAuthority {
   }
 
   /**
-   * One that ran out counts for a while after the node was missed (all of the cluster may have been
-   * off), and only the last one that the node has shown: what lies in old backups does not come to
-   * life again.
+   * An expired certificate is accepted for a while after the node went down, because the whole
+   * cluster may have been off. Only the node's last certificate qualifies, so those in old backups
+   * stay invalid.
    */
   #counts({ status, description }: Node, { until }: ProvenNode): boolean {
     const now = this.#options.clock.now();

@@ -20,7 +20,9 @@ function shown({ certPem }: Authority): NodeCertificate {
   return { ...issuerOfRoot(certPem), trustRoot: '', validFrom: 0, expiresAt: 0 };
 }
 
-/** Nodes a and b with certificates of the present root, a rotation to the second one, and the loop. */
+/**
+ * Nodes a and b with certificates of the present root, a rotation to the second one, and the loop.
+ */
 async function rotating() {
   const clock = new VirtualClock();
   const store = createStore({ proposer: null, now: () => clock.now(), defer: (run) => clock.defer(run) });

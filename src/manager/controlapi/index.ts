@@ -2,8 +2,8 @@
  * The control API: every change by a user, executed on the leader. Each method checks its request
  * by Docker's rules and in Docker's words, and then makes one transaction. It refuses unsupported
  * options by name (`unimplemented`), so the cluster carries out everything that it accepts. It
- * reads only the store. Of agents it asks what is on their nodes alone: volumes, and a stream for another
- * manager.
+ * reads only the store. It asks agents for what only their nodes have: volumes, and a stream for
+ * another manager.
  */
 import { ClusterError } from '../../lib/errors.ts';
 import type { Control, ControlMethod, ControlRequest, ControlResponse } from '../../model/control.ts';

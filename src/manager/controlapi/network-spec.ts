@@ -71,7 +71,7 @@ function checkKind(spec: NetworkSpec): void {
 
 type Check = (value: string, spec: NetworkSpec) => void;
 
-/** By driver: the options that are supported. Nodes carry them out, and a test holds them to it. */
+/** The supported options of each driver. A test checks that nodes apply every one. */
 export const optionsOf: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
   overlay: {
     [mtuOption]: checkMtu,

@@ -75,7 +75,9 @@ function keptAuth(
 export const rollbackService: Handler<'service.rollback'> = async ({ store }, request) =>
   rollBack(store, request, (tx, service) => revisionOf(tx, service, request.to));
 
-/** Of the earlier spec only the references are checked: since then they may be gone. */
+/**
+ * Only the references of the earlier spec are checked, because their objects may be gone by now.
+ */
 function rollBack(
   store: Store,
   request: { readonly id: string; readonly version: number; readonly registryAuth?: string },

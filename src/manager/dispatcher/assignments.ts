@@ -52,7 +52,7 @@ export class Assignments {
   readonly #configUses = new Map<string, number>();
   #sequence = 0;
 
-  /** `delaysStop`: the task goes on for now, whatever its desired state. */
+  /** `delaysStop`: the task keeps running for now, whatever its desired state. */
   constructor(nodeId: string, delaysStop: (taskId: string) => boolean = () => false) {
     this.#nodeId = nodeId;
     this.#delaysStop = delaysStop;

@@ -26,7 +26,7 @@ test('C12 K20: of 100 nodes at most 30 at a time are told to renew, also when th
   expect(new Set(told)).toEqual(new Set(nodes));
 });
 
-test('a node that registers with the right certificate, or can not say which one it has, is told nothing', async () => {
+test('a node that registers with the right certificate, or cannot say which one it has, is told nothing', async () => {
   const { clock, told, certificates, desired } = telling();
   certificates.registered('right', desired as NodeCertificate);
   certificates.registered('silent', undefined);

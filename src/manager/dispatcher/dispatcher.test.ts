@@ -220,7 +220,8 @@ describe('dispatcher: who is up', () => {
     const cluster = await clusterWithNode();
     const session = rawSession(cluster, 'n1');
     await session.hello();
-    // The process is stopped for ten seconds: its timers fire late, before the beats that wait in the sockets are read.
+    // The process is stopped for ten seconds: its timers fire late, before the beats that wait in
+    // the sockets are read.
     const { clock } = cluster;
     const monotonic = clock.monotonic.bind(clock);
     let lateMs = 0;
@@ -421,7 +422,8 @@ describe('dispatcher: assignments', () => {
     };
     await settled({ status: status(TaskState.preparing) });
     expect(session.sets()).toHaveLength(1);
-    // New ones alone are no news; they come with the next change of the task, which a pull that fails is.
+    // New ones alone are no news; they come with the next change of the task, which a pull that
+    // fails is.
     await cluster.change((tx) => tx.update('service', service('secret-2')));
     await cluster.clock.runUntilIdle();
     expect(session.sets()).toHaveLength(1);

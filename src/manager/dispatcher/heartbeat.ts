@@ -19,7 +19,11 @@ export function heartbeatPeriodMs(view: ClusterView, { nodesPerPeriod, stretchMa
  * The silence after which a node is down: the cluster's setting, but never less than two
  * heartbeats.
  */
-export function heartbeatGraceMs(view: ClusterView, heartbeatMs: number, { missedBeats }: DispatcherLimits): number {
+export function heartbeatGraceMs(
+  view: ClusterView,
+  heartbeatMs: number,
+  { missedHeartbeats }: DispatcherLimits,
+): number {
   const set = nodeGraceMs(view.cluster()?.spec.Labels);
-  return set === undefined ? heartbeatMs * missedBeats : Math.max(set, 2 * heartbeatMs);
+  return set === undefined ? heartbeatMs * missedHeartbeats : Math.max(set, 2 * heartbeatMs);
 }

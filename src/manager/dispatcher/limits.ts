@@ -1,6 +1,6 @@
 export interface DispatcherLimits {
   /** A node is down after this many heartbeat periods of silence. */
-  readonly missedBeats: number;
+  readonly missedHeartbeats: number;
   /** How long nodes have to register with a new leader. */
   readonly registerWindowMs: number;
   /** How long a node may be away after it has announced a stop. */
@@ -25,7 +25,7 @@ export interface DispatcherLimits {
 }
 
 export const defaultDispatcherLimits: DispatcherLimits = {
-  missedBeats: 3,
+  missedHeartbeats: 3,
   registerWindowMs: 6_000,
   leaveGraceMs: 30_000,
   nodesPerPeriod: 500,

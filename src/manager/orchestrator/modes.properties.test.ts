@@ -63,7 +63,10 @@ function live(world: World, id: string): readonly Task[] {
     );
 }
 
-/** One task in each slot, and a second one only while it takes over. Jobs: at most so many slots, never one that is done. */
+/**
+ * One task in each slot, and a second one only while it takes over. Jobs: at most so many slots,
+ * never one that is done.
+ */
 function assertSafe(world: World): void {
   for (const id of ['web', 'each', 'job', 'eachjob']) {
     const own = live(world, id);

@@ -217,7 +217,8 @@ describe('restart policy', () => {
     await world.report(world.running('web')[0]?.id ?? '', TaskState.failed);
     await world.advance(4_900);
     const last = world.running('web')[0] ?? expect.fail();
-    // The leader is away while the task ends: the next one looks at it, and writes, after the window.
+    // The leader is away while the task ends: the next one looks at it, and writes, after the
+    // window.
     await world.stop();
     await world.report(last.id, TaskState.failed);
     await world.advance(60_000);

@@ -1,4 +1,7 @@
-/** Behaviours of Swarm's orchestrators and reaper, row by row, where no other test has them (design/rows.md). */
+/**
+ * Behaviours of Swarm's orchestrators and reaper, row by row, where no other test has them
+ * (design/rows.md).
+ */
 import { describe, expect, test } from 'vitest';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
@@ -214,7 +217,10 @@ describe('the reaper', () => {
 });
 
 describe('two loops at one slot at the same moment', () => {
-  /** What is proposed is applied a little later in the same turn, so both loops decide on the same state. */
+  /**
+   * What is proposed is applied a little later in the same turn, so both loops decide on the same
+   * state.
+   */
   function slowly({ store }: World): void {
     let version = store.view.version;
     store.setProposer({

@@ -243,7 +243,10 @@ class PlacementLoop implements LeaderLoop {
     return items;
   }
 
-  /** Gives back what was not written, and tries again what may have had no node because of it. */
+  /**
+   * Releases the resources of placements that were not written, and retries the tasks that may have
+   * lacked them.
+   */
   #settle(items: readonly (Placement | Refused)[]): void {
     for (const item of items) {
       if ('err' in item) continue;

@@ -39,7 +39,7 @@ export class PendingGroup {
     return this.#untried === 0 && this.#successors === 0;
   }
 
-  /** Of tasks that belong to a node: those to look at after something was freed on these nodes. */
+  /** The preassigned tasks to check again after resources were freed on these nodes. */
   concernedBy(freed: ReadonlySet<string>): readonly Task[] {
     const near = new Set([...freed].flatMap((nodeId) => [...(this.#byNode?.get(nodeId) ?? [])]));
     if (this.isTried) return [...near].flatMap((id) => this.#entries.get(id)?.task ?? []);

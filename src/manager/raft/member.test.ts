@@ -203,7 +203,7 @@ describe('a group of managers', () => {
     expect(first.store.view.get('task', 't1')?.id).toBe('t1');
   });
 
-  test('F4 F15: one that can not be reached is marked so, the others go on; back again it is reachable', async () => {
+  test('F4 F15: one that cannot be reached is marked so, the others go on; back again it is reachable', async () => {
     const world = new World(17);
     const [first, , third] = await world.three();
     const reachability = () => first.raft.members().map((member) => member.reachability);

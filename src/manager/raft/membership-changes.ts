@@ -56,7 +56,9 @@ export class MembershipChanges {
     });
   }
 
-  /** A manager that went on alone may have another address than before. As the leader it says so. */
+  /**
+   * A manager that went on alone may have another address than before. As the leader it says so.
+   */
   async correctAddress(): Promise<void> {
     const { self, members, isLeader, log } = this.#options;
     const known = members.get(self.raftId)?.addr;

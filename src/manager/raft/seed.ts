@@ -5,7 +5,7 @@ import type { Member } from './members.ts';
 import type { RaftStorage } from './storage.ts';
 
 /**
- * The group has one member, `self`, which finds the state as its newest snapshot. Its log goes on
+ * The group has one member, `self`, which finds the state as its newest snapshot. Its log continues
  * behind the version of the state, so that no version of an object is used twice.
  */
 export async function seedGroup({ log, snapshots }: RaftStorage, self: Member, store: MemoryStore): Promise<void> {

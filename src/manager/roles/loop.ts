@@ -16,7 +16,7 @@ export interface Membership {
   members(): readonly { readonly nodeId: string }[];
   /** Errors: `failed_precondition` when the quorum would be lost. */
   remove(nodeId: string): Promise<void>;
-  /** Transfers leadership. The new leader goes on with the work. */
+  /** Transfers leadership. The new leader continues with the work. */
   handOver(): Promise<void>;
 }
 
@@ -118,7 +118,7 @@ class Roles implements LeaderLoop {
 
   /**
    * False: this manager would have to remove itself. It transfers leadership, and the next leader
-   * goes on.
+   * continues.
    */
   async #takeOut(nodeId: string): Promise<boolean> {
     const { membership } = this.#options;

@@ -68,7 +68,7 @@ function namesHold(state: State, events: readonly ChangeEvent[]): boolean {
   const taken = new Set<string>();
   for (const { table, key } of claims) {
     const name = `${table}/${key}`;
-    if (taken.has(name) || (state.holder(table, key) !== undefined && !released.has(name))) return false;
+    if (taken.has(name) || (state.owner(table, key) !== undefined && !released.has(name))) return false;
     taken.add(name);
   }
   return true;

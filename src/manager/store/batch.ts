@@ -7,7 +7,7 @@ import { SizeMeter } from './size.ts';
 import type { State } from './state.ts';
 import { OpenTransaction } from './transaction.ts';
 
-/** SwarmKit's numbers (manager/state/store/memory.go): small enough not to hold up heartbeats. */
+/** SwarmKit's numbers (manager/state/store/memory.go): small enough not to delay heartbeats. */
 export const batchChangesMax = 200;
 export const batchBytesMax = (entryBytesMax * 3) / 4;
 const entriesInFlightMax = 4;
@@ -17,7 +17,7 @@ export interface BatchPort {
   readonly state: State;
   now(): number;
   propose(changes: readonly Change[], now: number): Promise<{ readonly applied: boolean }>;
-  /** Gives others a turn. */
+  /** Yields to the event loop. */
   pause(): Promise<void> | undefined;
   /** One transaction by itself, with retries. */
   transact(build: (tx: Transaction) => void): Promise<void>;

@@ -1,6 +1,6 @@
 /**
- * Log entries as bytes: lines of JSON (JSON text never holds a raw newline). The first line is the
- * header, then one line per shared value, then one line with the changes. What many tasks of a
+ * Log entries as bytes: lines of JSON (JSON text never contains a raw newline). The first line is
+ * the header, then one line per shared value, then one line with the changes. What many tasks of a
  * service have in common (spec, labels, endpoint) is a shared value: written once, and one object
  * again after decoding. An update carries only the fields that differ from the version it expects,
  * which every replica has when it applies the entry.
@@ -12,7 +12,7 @@ import type { Change } from '../../model/view.ts';
 import { deepFreeze } from './freeze.ts';
 import type { Row, State } from './state.ts';
 
-/** SwarmKit's limit on one transaction. A larger entry would hold up heartbeats. */
+/** SwarmKit's limit on one transaction. A larger entry would delay heartbeats. */
 export const entryBytesMax = 1.5 * 1024 * 1024;
 const formatVersion = 1;
 
@@ -47,8 +47,8 @@ export type DecodedChange =
 export type Document = Record<string, unknown>;
 
 /**
- * Fields that are shared between objects of a table; they always hold an object, so a number in
- * their place is a reference.
+ * Fields that objects of a table share. Their value is always an object, so a number there is a
+ * reference.
  */
 const sharedFields: Readonly<Partial<Record<TableName, readonly string[]>>> = {
   task: ['spec', 'serviceLabels', 'endpoint'],

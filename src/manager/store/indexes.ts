@@ -1,8 +1,8 @@
-/** The store's secondary indexes. An update under the same key keeps its place. */
+/** The store's secondary indexes. An update under the same key keeps its position. */
 import type { StoreObject, Task } from '../../model/objects.ts';
 
 /**
- * Where an object is kept, whatever its version. Indexes hold the cell: a new version under the
+ * Where an object is kept, whatever its version. Indexes point to the cell: a new version under the
  * same key costs them nothing.
  */
 export interface Cell<T> {

@@ -2,7 +2,7 @@
  * The whole state as lines: a header, then per line one letter and JSON. `S` a shared value
  * (numbered in order), `T` the table that follows, `O` an object, `E` the end with the count. The
  * capture is an array of references, taken at once; the text is made slice by slice while it is
- * read, so that a large snapshot never holds up the loop.
+ * read, so that a large snapshot never delays the loop.
  */
 import type { TableName } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';

@@ -1,7 +1,7 @@
 /**
- * Delays count from stamps that leaders wrote by their own clocks. Where such a clock was ahead,
- * its stamps lie in the future, and the delay would last as much longer. So a new leader first
- * moves them to its own present: then nothing waits longer than its delay.
+ * Delays count from timestamps that leaders wrote. If a leader's clock was ahead, its timestamps
+ * are in the future, which would lengthen the delays. A new leader therefore first clamps them to
+ * its own time.
  */
 import { defined } from '../../lib/defined.ts';
 import { addressRestMs } from '../../model/network.ts';
@@ -55,10 +55,10 @@ function settledNetwork(network: Network, now: number): Network {
 }
 
 function settledCluster(cluster: Cluster, now: number): Cluster {
-  const places = Object.entries(cluster.restingPlaces ?? {});
-  const settled = places.map(([id, place]) => [id, atMost(place, { until: now + addressRestMs })] as const);
+  const resting = Object.entries(cluster.restingPlaces ?? {});
+  const settled = resting.map(([id, entry]) => [id, atMost(entry, { until: now + addressRestMs })] as const);
   const networkKeys = cluster.networkKeys && atMost(cluster.networkKeys, { changedAt: now });
-  const isSame = networkKeys === cluster.networkKeys && settled.every(([, place], at) => place === places[at]?.[1]);
+  const isSame = networkKeys === cluster.networkKeys && settled.every(([, entry], at) => entry === resting[at]?.[1]);
   return isSame ? cluster : { ...cluster, restingPlaces: Object.fromEntries(settled), ...defined({ networkKeys }) };
 }
 

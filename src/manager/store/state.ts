@@ -94,7 +94,7 @@ export class State implements ClusterView {
   }
 
   /**
-   * Takes over everything `other` holds; readers that keep this object see it from now on. `other`
+   * Takes over the contents of `other`; readers that keep this object see it from now on. `other`
    * must not be used again.
    */
   adopt(other: State): void {
@@ -132,8 +132,8 @@ export class State implements ClusterView {
     return undefined;
   }
 
-  /** The id of the object that holds a unique key. */
-  holder(table: TableName, key: string): string | undefined {
+  /** The id of the object that owns a unique key. */
+  owner(table: TableName, key: string): string | undefined {
     return this.#names[table].get(key);
   }
 
@@ -252,7 +252,7 @@ export class State implements ClusterView {
   }
 
   /**
-   * Within one entry a name may pass from one object to another in any order: only its holder gives
+   * Within one entry a name may pass from one object to another in any order: only its owner gives
    * a name up.
    */
   #indexName(table: TableName, { before, after }: CellChange<Row>): void {

@@ -66,7 +66,10 @@ function local(): MemoryStore {
   return createStore({ proposer: null, now: () => (time += 1) });
 }
 
-/** A proposer whose entries are applied only when the test says so, in the order in which they were proposed. */
+/**
+ * A proposer whose entries are applied only when the test says so, in the order in which they were
+ * proposed.
+ */
 function held(store: MemoryStore) {
   const waiting: (() => void)[] = [];
   let version = 100;

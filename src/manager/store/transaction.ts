@@ -133,8 +133,8 @@ export class OpenTransaction implements Transaction {
 
   #write(table: TableName, draft: Omit<Row, 'meta'>, meta: StoreObject['meta']): void {
     const key = uniqueKey(table, draft);
-    const holder = key === undefined ? undefined : this.#holder(table, key);
-    if (holder !== undefined && holder !== draft.id) {
+    const owner = key === undefined ? undefined : this.#owner(table, key);
+    if (owner !== undefined && owner !== draft.id) {
       throw new ClusterError('already_exists', `name conflicts with an existing object: ${table} already exists`);
     }
     this.#touch(table, draft.id);
@@ -149,10 +149,10 @@ export class OpenTransaction implements Transaction {
     this.#size += 1;
   }
 
-  #holder(table: TableName, key: string): string | undefined {
-    const over = this.#over.holder(table, key);
+  #owner(table: TableName, key: string): string | undefined {
+    const over = this.#over.owner(table, key);
     if (over !== undefined) return over;
-    const base = this.#base.holder(table, key);
+    const base = this.#base.owner(table, key);
     return base === undefined || this.#touched[table].has(base) ? undefined : base;
   }
 
@@ -247,13 +247,13 @@ export class OpenTransaction implements Transaction {
   }
 
   #named<T extends TableName>(table: T, name: string): Tables[T] | undefined {
-    const id = this.#holder(table, name.toLowerCase());
+    const id = this.#owner(table, name.toLowerCase());
     return id === undefined ? undefined : this.get(table, id);
   }
 
   /**
    * A list, not a lazy sequence: callers write while they iterate. Replaced objects keep their
-   * place.
+   * position.
    */
   #merge<T extends StoreObject>(table: TableName, base: Iterable<T>, over: Iterable<T>): readonly T[] {
     const touched = this.#touched[table];

@@ -25,7 +25,7 @@ export interface DeviceUse {
   readonly host: string;
   /** In the container. */
   readonly path: string;
-  /** Of `r`, `w` and `m`. */
+  /** Any of `r`, `w` and `m`. */
   readonly access: string;
 }
 
@@ -137,7 +137,9 @@ export function sameHostAccess(a: Labels, b: Labels): boolean {
 /** What `--allow` may say: `device` for all devices, `device=/dev/dri` for these. */
 export const allowPattern = /^(device(=\/dev\/[^\s,]+)?|gpu|privileged|pid|ipc)$/;
 
-/** What the node's owner would have to allow, in words of `--allow`. Empty: the node gives it all. */
+/**
+ * What the node's owner would have to allow, in words of `--allow`. Empty: the node gives it all.
+ */
 export function missingGrants(access: HostAccess, allowed: readonly string[] = []): readonly string[] {
   const has = (word: string) => allowed.includes(word);
   const hasDevice = (path: string) =>

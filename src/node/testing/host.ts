@@ -21,7 +21,10 @@ export async function freePort(): Promise<number> {
   return address.port;
 }
 
-/** A node with its own directory and port on the loopback interface; `restart` is the daemon started again. */
+/**
+ * A node with its own directory and port on the loopback interface; `restart` is the daemon started
+ * again.
+ */
 export async function host(ip = '127.0.0.1', port?: number) {
   const dataDir = await mkdtemp(join(tmpdir(), 'cluster-node-'));
   const addr = `${ip}:${port ?? (await freePort())}`;

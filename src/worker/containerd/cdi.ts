@@ -26,7 +26,7 @@ export interface CdiDevice {
   readonly name: string;
   /** `nvidia.com/gpu`. */
   readonly kind: string;
-  /** Of all devices in its file, then its own. */
+  /** The edits for all devices of its file, then its own. */
   readonly edits: readonly [Edits, Edits];
 }
 

@@ -12,7 +12,7 @@ import { ContentService, WriteAction, type WriteContentResponse } from './gen/co
 export interface Blob {
   readonly digest: string;
   readonly size: number;
-  /** Name of the write, the key under which an interrupted one goes on. */
+  /** Name of the write, the key under which an interrupted one continues. */
   readonly ref: string;
   readonly labels: Readonly<Record<string, string>>;
   /** The bytes from `offset` on. */
@@ -65,7 +65,8 @@ export class ContentStore {
   }
 
   /**
-   * Stores a blob; present ones only get their labels. Broken transfers go on where they stopped.
+   * Stores a blob; present ones only get their labels. Broken transfers continue where they
+   * stopped.
    */
   write(blob: Blob, options: WriteOptions): Promise<void> {
     return this.#writes.run(blob.digest, () => this.#writeWithRetries(blob, options));

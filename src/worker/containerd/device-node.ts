@@ -3,7 +3,7 @@ import type { OciDevice, OciDeviceRule } from './host-parts.ts';
 
 export interface Found {
   readonly device: OciDevice;
-  /** Of `r`, `w` and `m`. */
+  /** Any of `r`, `w` and `m`. */
   readonly access: string;
 }
 
@@ -11,7 +11,9 @@ export function ruleOf({ device: { type, major, minor }, access }: Found): OciDe
   return { allow: true, type, major, minor, access };
 }
 
-/** Undefined: it is no device. Owner and group are the host's: a program needs that group's number. */
+/**
+ * Undefined: it is no device. Owner and group are the host's: a program needs that group's number.
+ */
 export async function deviceAt(host: string, path: string): Promise<OciDevice | undefined> {
   const stats = await lstat(host);
   if (!stats.isCharacterDevice() && !stats.isBlockDevice()) return undefined;

@@ -53,7 +53,8 @@ async function hostDevices(access: HostAccess): Promise<HostParts> {
 
 async function deviceOrFolder(use: DeviceUse): Promise<readonly Found[]> {
   try {
-    // `/dev/serial/by-id/…` is a link; the container finds the device under the name that was asked for.
+    // `/dev/serial/by-id/…` is a link; the container finds the device under the name that was asked
+    // for.
     const host = await realpath(use.host);
     if (!host.startsWith('/dev/')) throw notADevice(use.host, 'it leads out of /dev');
     if ((await stat(host)).isDirectory()) return await devicesBelow({ ...use, host });

@@ -110,7 +110,7 @@ export interface ContainerdExecutor extends Executor {
   ): Promise<{ readonly digest: string }>;
   /** One of the container's processes; undefined: none is to be seen. */
   processOf(taskId: string): number | undefined;
-  /** Stops watching; containers go on. */
+  /** Stops watching; containers keep running. */
   close(): Promise<void>;
 }
 

@@ -41,7 +41,7 @@ export interface PullRequest {
 
 /** An image that is unpacked here. */
 export interface UnpackedImage {
-  /** The snapshot that holds all layers. */
+  /** The snapshot that contains all layers. */
   readonly chainId: string;
   readonly config: ImageConfig;
 }

@@ -1,7 +1,7 @@
 /**
  * Images on this node. Pulls of the same image are joined. What a pull stores belongs to a lease
- * until the image record holds it: neither a crash nor containerd's garbage collector leaves half
- * an image.
+ * until the image record refers to it: neither a crash nor containerd's garbage collector leaves
+ * half an image.
  */
 import { abortable } from '../../lib/abortable.ts';
 import { BoundedCache } from '../../lib/bounded-cache.ts';

@@ -44,7 +44,7 @@ export class Runtime {
   }
 
   /**
-   * Record, file system, process, in this order: the record holds the snapshot against garbage
+   * Record, file system, process, in this order: the record protects the snapshot from garbage
    * collection even before it exists. Leftovers of an attempt that did not get to the process are
    * replaced.
    */

@@ -49,7 +49,7 @@ export interface SpecInput {
   readonly cgroupsPath: string;
   /** Volumes, binds, secrets, configs, /etc files. */
   readonly mounts: readonly OciMount[];
-  /** Of AppArmor; undefined: this host has none. */
+  /** Undefined if this host has no AppArmor. */
   readonly appArmorProfile?: string | undefined;
   /** Host path of the init program, when asked for. */
   readonly initPath: string | undefined;
@@ -291,8 +291,8 @@ function resourcesOf(task: AssignedTask, host: HostFacts, rules: readonly OciDev
 }
 
 /**
- * Stands for unlimited: JSON numbers from here cannot hold RLIM_INFINITY (2^64 − 1), and nothing
- * reaches this either.
+ * Stands for unlimited: JSON numbers from here cannot represent RLIM_INFINITY (2^64 − 1), and
+ * nothing reaches this either.
  */
 const unlimited = 2 ** 63;
 

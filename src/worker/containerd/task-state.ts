@@ -43,8 +43,8 @@ export class TaskStates {
   }
 
   /**
-   * A pipe that nothing writes to: a program that ends with its input goes on. The runtime opens it
-   * for reading, and waits there.
+   * A pipe without data keeps alive a program that exits at the end of its input. The runtime
+   * blocks until it can open the pipe.
    */
   async openInput(taskId: string): Promise<string> {
     const path = join(this.home(taskId), 'stdin');

@@ -71,7 +71,7 @@ export function usageOf(cgroupsPath: string, at: number): Usage | undefined {
   };
 }
 
-/** Of all interfaces but loopback. */
+/** Sums all interfaces but loopback. */
 function networkBytes(text: string): Pick<Usage, 'receivedBytes' | 'sentBytes'> {
   const lines = text
     .split('\n')

@@ -1,6 +1,6 @@
 /**
- * Who a container's process runs as: Docker's rules over the image's /etc/passwd and /etc/group.
- * Pure.
+ * The user that a container's process runs as: Docker's rules over the image's /etc/passwd and
+ * /etc/group. Pure.
  */
 import { invalid } from '../../lib/errors.ts';
 

@@ -69,8 +69,8 @@ export interface Execution {
   /** As its host numbers processes. */
   readonly pid: number;
   /**
-   * Ends when no process holds it any more: a background process may hold it after the command's
-   * end. The command waits while nobody reads. Read each to its end.
+   * Ends when every process has closed it, which may be after the command's exit. The command
+   * blocks while the stream is unread, so read each to its end.
    */
   readonly stdout: AsyncIterable<Uint8Array>;
   /** Empty with a terminal. */

@@ -1,6 +1,6 @@
 /**
- * All parts as one, in the order in which one needs the other: names come last, since they lead to
- * networks.
+ * Runs all parts in the order of their dependencies. DNS comes last, because its answers point into
+ * the networks.
  */
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
@@ -39,7 +39,7 @@ export class AllParts {
     const { host, overlay, names } = this.#parts;
     const wanted = without(broken, desired);
     const results = await Promise.all([names, overlay, host].map((part) => part.wire(wirable, wanted)));
-    // Of several errors of one task, the host's counts.
+    // If a task has several errors, the host's wins.
     return new Map([unnamed, ...results].flatMap((failed) => [...failed]));
   }
 

@@ -14,7 +14,7 @@ import {
 } from './parts.ts';
 
 export interface NamespacesOptions {
-  /** Of their names. Several daemons on one machine have different ones. */
+  /** The prefix of the namespaces' names. Each daemon on a machine has its own. */
   readonly prefix: string;
   /** A process of the task's container, if it runs. */
   readonly processOf?: (taskId: string) => number | undefined;

@@ -13,7 +13,7 @@ export interface SyncScheduleOptions {
   readonly sync: (full: boolean) => Promise<boolean>;
 }
 
-/** For what no event tells. */
+/** A periodic comparison catches changes that raise no event. */
 const fullSyncEveryMs = 300_000;
 
 export class SyncSchedule {

@@ -1,7 +1,7 @@
 /**
- * File calls that may never return: a server of files that is away holds up whoever touches its
- * files. In this process such a call would keep one of the few threads that read files, so a
- * program of its own makes it, with a time limit.
+ * File calls that may never return, because an unreachable file server blocks every access. In the
+ * daemon, such a call would occupy one of the few file threads. A child process therefore makes it,
+ * with a time limit.
  */
 import { mkdir, stat } from 'node:fs/promises';
 import type { Clock } from '../../lib/clock.ts';

@@ -19,8 +19,8 @@ const linksMax = 64;
 
 /**
  * Gives `work` a directory that shows the mounted file system. A bind is its source; everything
- * else is mounted in a mount namespace of its own, which ends with the program that holds it, and that
- * one with this process: nothing is left behind, whatever happens here.
+ * else is mounted in a mount namespace of its own, which ends with the program that created it, and
+ * that one with this process: nothing is left behind, whatever happens here.
  */
 export async function withRootfs<T>(
   mounts: readonly RootfsMount[],

@@ -104,7 +104,7 @@ function idOf(text: string | undefined, entry: TaskFile): number {
   throw new ClusterError('invalid', `${entry.kind} ${entry.name}: invalid owner "${text ?? ''}"`);
 }
 
-/** The folder on a shared tmpfs that holds a daemon's secrets: one per state directory. */
+/** The folder on a shared tmpfs that contains a daemon's secrets: one per state directory. */
 export function memoryFolderName(stateDir: string): string {
   return `tscluster-${createHash('sha256').update(stateDir).digest('hex').slice(0, 16)}`;
 }

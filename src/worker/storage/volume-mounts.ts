@@ -34,9 +34,11 @@ export interface VolumeMountsOptions {
 
 export class VolumeMounts {
   readonly #options: VolumeMountsOptions;
-  /** A server that does not answer holds up its own volume alone. */
+  /** A server that does not answer delays its own volume alone. */
   readonly #queues = new SerialQueues<string>();
-  /** For the notes which task uses what. They are in memory, and wait for nobody. */
+  /**
+   * Serialises the records of which task uses which mount. They are on tmpfs, so they never block.
+   */
   readonly #notes = new SerialQueue();
 
   constructor(options: VolumeMountsOptions) {
@@ -45,7 +47,7 @@ export class VolumeMounts {
 
   /** Where the file system is, for as long as the task uses it. Repeating it changes nothing. */
   use(taskId: string, name: string, fileSystem: VolumeFileSystem): Promise<string> {
-    // With other options it is another mount: who uses the old one goes on with that.
+    // Other options make another mount, and tasks that use the old one keep it.
     const digest = createHash('sha256').update(describeFileSystem(fileSystem)).digest('hex').slice(0, 12);
     return this.#use(taskId, `${name.slice(0, 200)}-${digest}`, (path) => this.#mount(path, fileSystem));
   }

@@ -29,7 +29,7 @@ export interface VolumeRequest {
   readonly taskId: string;
   /** The slot of the task, `web.1`. */
   readonly slot: string;
-  /** Tells it from the task's other volumes. */
+  /** The volume's index among the task's mounts. */
   readonly at: number;
   /** Goes away with its task. */
   readonly isAnonymous: boolean;
@@ -96,7 +96,9 @@ export class Volumes implements NodeVolumes {
     this.#mounts = new VolumeMounts({ directory: mounts, programs: this.#programs, clock });
   }
 
-  /** Whether a path of the host can be bound; with `create`, it becomes a folder if it is missing. */
+  /**
+   * Whether a path of the host can be bound; with `create`, it becomes a folder if it is missing.
+   */
   hasBindSource(path: string, create: boolean): Promise<boolean> {
     return this.#programs.isThere(path, create);
   }
@@ -208,7 +210,8 @@ export class Volumes implements NodeVolumes {
       throw differs(name, fileSystem);
     }
     const root = await this.#mounts.use(taskId, name, fileSystem);
-    // Also without a copy: a container must not be the first to find out that nobody answers.
+    // Checked even without copy-up, so that a container is not the first to hang on a silent
+    // server.
     const isEmpty = await this.#isEmptyApart(root);
     // Other nodes may fill it at the same time: what is there stays.
     if (copy && isEmpty) await withImage((image) => this.#fill({ image, target, volume: root, how: '-an' }));
@@ -231,7 +234,7 @@ export class Volumes implements NodeVolumes {
     return join(this.#directory, name, '_data');
   }
 
-  /** Somebody may have mounted the files of another machine on the folder. */
+  /** A remote file system may be mounted on the folder. */
   async #isEmpty(folder: string): Promise<boolean> {
     const remote = (await mountTable()).filter(isRemote);
     if (remote.some(({ path }) => path === folder || folder.startsWith(`${path}/`))) return this.#isEmptyApart(folder);

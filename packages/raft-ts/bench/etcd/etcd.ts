@@ -1,7 +1,7 @@
 /** Three processes of etcd with its own defaults, but for a quota that would end the bench. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import type { Child, Workplace } from './processes.ts';
+import type { Child, Sandbox } from './processes.ts';
 import { poll } from './processes.ts';
 import { type Counters, NodeClient, type Subject } from './subject.ts';
 
@@ -17,12 +17,12 @@ export class Etcd implements Subject {
   readonly name = 'etcd';
   readonly title = version();
   readonly nodes: readonly NodeClient[];
-  readonly #workplace: Workplace;
+  readonly #sandbox: Sandbox;
   readonly #options: EtcdOptions;
   readonly #children: Child[] = [];
 
-  constructor(workplace: Workplace, options: EtcdOptions) {
-    this.#workplace = workplace;
+  constructor(sandbox: Sandbox, options: EtcdOptions) {
+    this.#sandbox = sandbox;
     this.#options = options;
     this.nodes = Array.from({ length: size }, (_, at) => new NodeClient(options.firstPort + size + at));
   }
@@ -40,7 +40,7 @@ export class Etcd implements Subject {
     const cluster = Array.from({ length: size }, (_, node) => `n${String(node)}=${peer(node)}`).join(',');
     const args = [
       `--name=n${String(at)}`,
-      `--data-dir=${join(this.#workplace.directory, `etcd-${String(at + 1)}`)}`,
+      `--data-dir=${join(this.#sandbox.directory, `etcd-${String(at + 1)}`)}`,
       `--listen-peer-urls=${peer(at)}`,
       `--initial-advertise-peer-urls=${peer(at)}`,
       `--listen-client-urls=${client}`,
@@ -53,7 +53,7 @@ export class Etcd implements Subject {
       ...(snapshotEveryEntries === undefined ? [] : [`--snapshot-count=${String(snapshotEveryEntries)}`]),
     ];
     const [command, ...rest] = syncDelayMs === 0 ? ['etcd'] : [...slowed(syncDelayMs), 'etcd'];
-    this.#children[at] = this.#workplace.start(command ?? 'etcd', [...rest, ...args]);
+    this.#children[at] = this.#sandbox.start(command ?? 'etcd', [...rest, ...args]);
     this.nodes[at]?.reconnect();
   }
 

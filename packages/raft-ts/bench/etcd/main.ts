@@ -7,7 +7,7 @@ import { Etcd } from './etcd.ts';
 import { failover, recovery } from './interruptions.ts';
 import { BadOption, type Options, parseOptions, usage } from './options.ts';
 import { Ours } from './ours.ts';
-import { checkPorts, Workplace } from './processes.ts';
+import { checkPorts, Sandbox } from './processes.ts';
 import { jsonLines, type Row, table } from './report.ts';
 import type { Subject } from './subject.ts';
 import { Throughput } from './throughput.ts';
@@ -18,29 +18,29 @@ async function main(args: readonly string[]): Promise<void> {
   const options = parseOptions(args);
   const print = (line: string) => options.json || console.error(line);
   await checkPorts(Array.from({ length: 2 * portsPerSide }, (_, at) => options.port + at));
-  const workplace = new Workplace(options.directory);
+  const sandbox = new Sandbox(options.directory);
   try {
-    const subjects = await start(options, workplace);
-    const rows = await measure(options, { subjects, workplace, print });
+    const subjects = await start(options, sandbox);
+    const rows = await measure(options, { subjects, sandbox, print });
     const peer = subjects.find(({ name }) => name === 'etcd')?.title ?? 'etcd';
     if (!options.json) console.log(`${table(rows, peer)}\n`);
     console.log(jsonLines(rows, peer));
     for (const { nodes } of subjects) for (const node of nodes) node.close();
   } catch (error) {
-    for (const output of workplace.ended()) console.error(output);
+    for (const output of sandbox.ended()) console.error(output);
     throw error;
   } finally {
-    await workplace.stopAll();
+    await sandbox.stopAll();
   }
 }
 
-async function start(options: Options, workplace: Workplace): Promise<readonly Subject[]> {
+async function start(options: Options, sandbox: Sandbox): Promise<readonly Subject[]> {
   const { only, port, syncDelayMs, profile } = options;
   // So many that the log of the recovery test is never shortened.
   const keepLog = options.mode === 'recovery' ? { snapshotEveryEntries: 10_000_000 } : {};
   const subjects: Subject[] = [];
   if (only !== 'ours') {
-    const etcd = new Etcd(workplace, { firstPort: port + portsPerSide, syncDelayMs, ...keepLog });
+    const etcd = new Etcd(sandbox, { firstPort: port + portsPerSide, syncDelayMs, ...keepLog });
     try {
       await etcd.start();
       subjects.push(etcd);
@@ -52,7 +52,7 @@ async function start(options: Options, workplace: Workplace): Promise<readonly S
     }
   }
   if (only !== 'etcd') {
-    const ours = new Ours(workplace, { firstPort: port, syncDelayMs, package: options.package, profile, ...keepLog });
+    const ours = new Ours(sandbox, { firstPort: port, syncDelayMs, package: options.package, profile, ...keepLog });
     await ours.start();
     subjects.push(ours);
   }
@@ -61,12 +61,12 @@ async function start(options: Options, workplace: Workplace): Promise<readonly S
 
 interface Bench {
   readonly subjects: readonly Subject[];
-  readonly workplace: Workplace;
+  readonly sandbox: Sandbox;
   readonly print: (line: string) => void;
 }
 
-function measure(options: Options, { subjects, workplace, print }: Bench): Promise<readonly Row[]> {
-  const common = { rounds: options.rounds, folder: workplace.directory, progress: print };
+function measure(options: Options, { subjects, sandbox, print }: Bench): Promise<readonly Row[]> {
+  const common = { rounds: options.rounds, folder: sandbox.directory, progress: print };
   if (options.mode === 'failover') return failover(subjects, common);
   if (options.mode === 'recovery') return recovery(subjects, common);
   const { levels, seconds, syncDelayMs } = options;

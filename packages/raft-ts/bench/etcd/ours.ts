@@ -8,7 +8,7 @@ import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
-import type { Child, Workplace } from './processes.ts';
+import type { Child, Sandbox } from './processes.ts';
 import { poll } from './processes.ts';
 import { statusPath } from './protocol.ts';
 import type { ServerConfig, ServerStatus } from './server.ts';
@@ -30,15 +30,15 @@ export class Ours implements Subject {
   readonly name = 'ours';
   readonly title = 'raft-ts';
   readonly nodes: readonly NodeClient[];
-  readonly #workplace: Workplace;
+  readonly #sandbox: Sandbox;
   readonly #options: OursOptions;
   readonly #program: string;
   readonly #children: Child[] = [];
 
-  constructor(workplace: Workplace, options: OursOptions) {
-    this.#workplace = workplace;
+  constructor(sandbox: Sandbox, options: OursOptions) {
+    this.#sandbox = sandbox;
     this.#options = options;
-    this.#program = install(join(workplace.directory, 'program'), options.package ?? thisPackage);
+    this.#program = install(join(sandbox.directory, 'program'), options.package ?? thisPackage);
     this.nodes = Array.from({ length: host }, (_, at) => new NodeClient(options.firstPort + host + at));
   }
 
@@ -51,14 +51,14 @@ export class Ours implements Subject {
     const { firstPort, syncDelayMs, profile, snapshotEveryEntries } = this.#options;
     const config: ServerConfig = {
       id: at + 1,
-      directory: join(this.#workplace.directory, `ours-${String(at + 1)}`),
+      directory: join(this.#sandbox.directory, `ours-${String(at + 1)}`),
       clientPort: firstPort + host + at,
       raftPorts: Array.from({ length: host }, (_, other) => firstPort + other),
       syncDelayMs,
       ...(snapshotEveryEntries === undefined ? {} : { snapshotEveryEntries }),
     };
     const flags = profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${profile}`];
-    this.#children[at] = this.#workplace.start(process.execPath, [...flags, this.#program, JSON.stringify(config)]);
+    this.#children[at] = this.#sandbox.start(process.execPath, [...flags, this.#program, JSON.stringify(config)]);
     this.nodes[at]?.reconnect();
   }
 

@@ -63,7 +63,7 @@ export class Child {
   }
 }
 
-export class Workplace {
+export class Sandbox {
   readonly directory: string;
   readonly #children = new Set<Child>();
 

@@ -1,6 +1,4 @@
-/**
- * What always holds between the parts of a node's state. Cheap, since it is checked at every tick.
- */
+/** The invariants of a node's state. They must stay cheap, because every tick checks them. */
 import { checkConf, members } from './confchange.ts';
 import type { Progress } from './progress.ts';
 import type { CoreState } from './state.ts';

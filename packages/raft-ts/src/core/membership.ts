@@ -42,7 +42,7 @@ function switchTo(s: CoreState, conf: ConfState, index: Index): void {
   if (s.transferee !== 0 && !s.tracker.conf.voters.includes(s.transferee)) abortTransfer(s);
 }
 
-/** The leader goes on. A joint configuration may have waited for the end of the transfer. */
+/** The leader keeps leading. A joint configuration may have waited for the end of the transfer. */
 export function abortTransfer(s: CoreState): void {
   s.trace('transfer-aborted', { to: s.transferee });
   s.transferee = 0;

@@ -324,7 +324,7 @@ export interface Status {
   readonly commit: Index;
   readonly applied: Index;
   readonly lastIndex: Index;
-  /** Of the entry at `lastIndex`. The greater one of two logs, by term and then index, is newer. */
+  /** The term of the entry at `lastIndex`. Logs compare by this term, then by index. */
   readonly lastTerm: Term;
   readonly firstIndex: Index;
   readonly conf: ConfState;

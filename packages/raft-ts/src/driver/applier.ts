@@ -240,7 +240,7 @@ export class Applier<R> {
  */
 function tookEffect(change: ConfChange, conf: ConfState): boolean {
   if (change.ops.length === 0) return conf.outgoing.length === 0;
-  // Of several operations on one id, the last one counts.
+  // The last operation on an id wins.
   const last = new Map(change.ops.map(({ op, id }) => [id, op]));
   return [...last].every(([id, op]) => {
     if (op === 'voter') return conf.voters.includes(id);

@@ -2,8 +2,8 @@
  * Decides when to take a snapshot, and how much of the log to keep behind it. The leader keeps the
  * entries that a lagging peer needs next, and takes no newer snapshot, while it sends that peer a
  * snapshot and until the peer has caught up. Otherwise a slow peer would get one snapshot after the
- * other for ever, and an interrupted transfer could not go on. This ends when the log has grown to
- * several times its usual size.
+ * other for ever, and an interrupted transfer could not continue. This ends when the log has grown
+ * to several times its usual size.
  */
 import { must } from '../core/errors.ts';
 import type { RaftCore } from '../core/raft.ts';

@@ -16,7 +16,7 @@ import type { RecoveredNode } from './recover.ts';
 import { Ticker } from './ticker.ts';
 import { Turns } from './turns.ts';
 
-/** After so many apply tasks the next turn goes on: a long replay must not delay heartbeats. */
+/** After so many apply tasks the next turn continues: a long replay must not delay heartbeats. */
 const appliesPerTurn = 8;
 
 export class CoreLoop<R> {

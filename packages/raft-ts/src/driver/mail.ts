@@ -1,8 +1,7 @@
 /**
- * The messages of one turn leave in one batch per peer. An append without entries only tells a
- * commit index. It waits a little for a later append to the same peer, which tells the same:
- * followers do not need the commit index at once, and such messages would delay the next
- * proposal's.
+ * The messages of one turn leave in one batch per peer. An append without entries carries only a
+ * commit index, so it waits briefly for a later append to the same peer. Followers do not need the
+ * commit index at once, and extra messages would delay the next proposal.
  */
 import type { Append, Message, NodeId } from '../core/types.ts';
 import type { Metrics } from './metrics.ts';
@@ -78,7 +77,8 @@ export class Mail {
 }
 
 /**
- * Whether `later` tells the follower everything that `earlier` does, and its refusal the leader.
+ * Whether `later` makes `earlier` redundant, both when the follower accepts it and when it rejects
+ * it.
  */
 function supersedes(later: Append, earlier: Append): boolean {
   const isSameSender = later.term === earlier.term && later.epoch === earlier.epoch;

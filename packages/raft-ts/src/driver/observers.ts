@@ -8,7 +8,7 @@ export interface NodeState {
 }
 
 /**
- * Tells the host about changes of role, term and leader, and about the fault that stopped the node.
+ * Notifies the host of changes of role, term and leader, and of the fault that stopped the node.
  */
 export class Observers {
   #state: NodeState;

@@ -68,8 +68,8 @@ export interface RaftNodeOptions<R> {
    */
   readonly checkQuorum?: boolean;
   /**
-   * How long the leader may delay an append without entries, which only tells the commit index. The
-   * next append may tell it as well. 0: not at all.
+   * How long the leader may delay an append without entries, which only carries the commit index.
+   * The next append may carry it as well. 0: not at all.
    */
   readonly commitDelayMs?: number;
   /** The node takes a snapshot after so many applied entries or bytes, whichever comes first. */

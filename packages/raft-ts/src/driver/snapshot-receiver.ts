@@ -40,10 +40,7 @@ export class SnapshotReceiver {
     this.#host = host;
   }
 
-  /**
-   * Stores the snapshot, then steps its message. A later leader's snapshot takes the place of this
-   * one.
-   */
+  /** Stores the snapshot, then steps its message. A later leader's snapshot replaces this one. */
   async receive(message: InstallSnapshot, chunks: IncomingSnapshot): Promise<void> {
     this.#check(message);
     if (this.#isStale(message)) return this.#deliver(message);

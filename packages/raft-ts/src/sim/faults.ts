@@ -12,7 +12,7 @@ import type { World } from './world.ts';
 export interface FaultHost {
   /** May this node be lost for good? */
   expendable(node: SimNode): boolean;
-  /** It has been; someone should take its place. */
+  /** The node is lost for good, and needs a replacement. */
   lost(node: SimNode): void;
   change(): void;
   transfer(): void;

@@ -15,7 +15,7 @@ export type { ReadSegmentHeader };
 export interface ReadWrite {
   /** The segment's header, where the write began with it. */
   readonly header: ReadSegmentHeader | undefined;
-  /** Also those that hold no batches. */
+  /** Includes records without a batch. */
   readonly records: number;
   readonly batches: readonly StoredBatch[];
 }

@@ -51,7 +51,7 @@ export class Schedule {
       if (event.cancelled || event.owner?.dead === true) continue;
       this.#nowMs = event.dueMs;
       if (event.owner?.paused !== true) return event;
-      event.owner.held.push(event);
+      event.owner.postponed.push(event);
     }
   }
 
@@ -100,7 +100,7 @@ export interface ClockOptions {
 /** The Runtime of one process from its start to its end. */
 export class ProcessClock implements Runtime {
   readonly random: RandomSource;
-  readonly held: ScheduledEvent[] = [];
+  readonly postponed: ScheduledEvent[] = [];
   readonly #schedule: Schedule;
   readonly #rate: number;
   #offsetMs: number;
@@ -136,6 +136,6 @@ export class ProcessClock implements Runtime {
 
   resume(): void {
     this.paused = false;
-    for (const event of this.held.splice(0)) this.#schedule.again(event);
+    for (const event of this.postponed.splice(0)) this.#schedule.again(event);
   }
 }

@@ -58,7 +58,7 @@ export class StepLimit extends Error {
   override readonly name = 'StepLimit';
 }
 
-type TraceLine = readonly [atMs: number, step: number, who: string, kind: string, detail: unknown];
+type TraceLine = readonly [atMs: number, step: number, actor: string, kind: string, detail: unknown];
 const traceLines = 400;
 const fullCheckEvery = 64;
 /** Many times what any run takes: beyond it something goes round in circles. */
@@ -157,8 +157,8 @@ export class World implements NodeHost {
     this.coverage.hit(situation);
   }
 
-  note(who: string, kind: string, detail: unknown = ''): void {
-    const line: TraceLine = [this.schedule.nowMs, this.steps, who, kind, detail];
+  note(actor: string, kind: string, detail: unknown = ''): void {
+    const line: TraceLine = [this.schedule.nowMs, this.steps, actor, kind, detail];
     this.#ring[this.#ringAt % traceLines] = line;
     this.#ringAt += 1;
     this.#options.onTrace?.(printLine(line));
@@ -275,7 +275,7 @@ export class World implements NodeHost {
   }
 }
 
-function printLine([atMs, step, who, kind, detail]: TraceLine): string {
+function printLine([atMs, step, actor, kind, detail]: TraceLine): string {
   const text = typeof detail === 'string' ? detail : JSON.stringify(detail);
-  return `${atMs.toFixed(1).padStart(9)} #${step} ${who}: ${kind} ${text}`;
+  return `${atMs.toFixed(1).padStart(9)} #${step} ${actor}: ${kind} ${text}`;
 }

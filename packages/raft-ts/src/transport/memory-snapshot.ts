@@ -29,7 +29,7 @@ type Piece =
   | { readonly number: number; readonly total: { readonly bytes: number; readonly crc: number } };
 
 /** What the receiver says: give me this piece (the first one behind `offset`), or how it ended. */
-type Wish = { readonly want: number; readonly offset: number } | { readonly ended: true; readonly error?: unknown };
+type Request = { readonly want: number; readonly offset: number } | { readonly ended: true; readonly error?: unknown };
 
 const ackBytes = 64;
 
@@ -85,8 +85,8 @@ export class OutgoingSnapshot {
     const handler = end?.snapshotHandler;
     if (this.#receiver !== undefined || end === undefined || handler === undefined) return;
     const { from, to } = this.#message;
-    const say = (wish: Wish) => {
-      const deliver = () => this.#hear(wish);
+    const say = (request: Request) => {
+      const deliver = () => this.#receive(request);
       // A crashed node reaches no other.
       if (end.snapshotHandler === undefined) return;
       this.#way.network({ from: to, to: from, kind: 'snapshot-ack', bytes: ackBytes, messages: [], deliver });
@@ -100,14 +100,14 @@ export class OutgoingSnapshot {
   }
 
   /** Back at the sender. */
-  #hear(wish: Wish): void {
+  #receive(request: Request): void {
     if (this.#over) return;
-    if ('ended' in wish) return this.#settle(wish.error);
-    if (wish.want !== this.#given) return;
+    if ('ended' in request) return this.#settle(request.error);
+    if (request.want !== this.#given) return;
     this.#given += 1;
-    this.#rest ??= behind(this.#chunks, wish.offset, this.#sum);
+    this.#rest ??= behind(this.#chunks, request.offset, this.#sum);
     this.#rest.next().then(
-      (next) => this.#give(wish.want, next.done === true ? undefined : next.value),
+      (next) => this.#give(request.want, next.done === true ? undefined : next.value),
       (error: unknown) => this.#settle(error),
     );
   }

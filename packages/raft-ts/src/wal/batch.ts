@@ -24,7 +24,7 @@ export interface StoredBatch {
 export interface BatchSummary {
   readonly hardState?: HardState;
   readonly snapshot?: EntryId;
-  /** 0 when the batch holds no entries. */
+  /** 0 when the batch contains no entries. */
   readonly first: Index;
   readonly last: Index;
 }

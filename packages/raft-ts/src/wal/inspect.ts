@@ -26,9 +26,9 @@ export interface InspectOptions {
 /** One record: what one write made durable. Numbers of bytes. */
 export interface InspectedRecord {
   readonly segment: number;
-  /** Of the record in the segment's file. */
+  /** The record's offset in the segment's file. */
   readonly position: number;
-  /** Of the record's body as stored. */
+  /** The size of the record's body as stored. */
   readonly bytes: number;
   readonly sequence: number;
   readonly content: 'clear' | 'sealed' | 'end-of-segment';
@@ -41,7 +41,7 @@ export interface InspectedRecord {
 export interface LogReport {
   readonly segments: number;
   readonly records: number;
-  /** Of the log as a node would open it; 0 when it holds no entries. */
+  /** The first index of the log as a node would open it; 0 if it has no entries. */
   readonly firstIndex: Index;
   readonly lastIndex: Index;
   readonly hardState?: HardState;

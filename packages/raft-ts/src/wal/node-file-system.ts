@@ -191,7 +191,7 @@ async function identify(pid: number): Promise<string | undefined> {
   }
   const stat = await readText(`/proc/${String(pid)}/stat`);
   const boot = await readText('/proc/sys/kernel/random/boot_id');
-  // Counted from field 3, behind the command name, which may hold blanks and parentheses.
+  // Counted from field 3, behind the command name, which may contain blanks and parentheses.
   const fields = stat?.slice(stat.lastIndexOf(')') + 2).split(' ');
   const [state = ''] = fields ?? [];
   if (state === 'Z' || state === 'X') return undefined;

@@ -39,13 +39,13 @@ export interface ReadSegmentHeader extends SegmentHeader {
   readonly crc: number;
 }
 
-/** The place of a record in the chain. */
-export interface RecordPlace {
+/** The position of a record in the chain. */
+export interface ChainPosition {
   readonly sequence: number;
   readonly previousCrc: number;
 }
 
-export interface RecordHead extends RecordPlace {
+export interface RecordHead extends ChainPosition {
   readonly length: number;
   readonly mask: number;
   readonly crc: number;
@@ -97,7 +97,7 @@ export function decodeSegmentHeader(bytes: Uint8Array): ReadSegmentHeader | unde
 export function putRecord(
   into: Uint8Array,
   at: number,
-  record: RecordPlace & { readonly body: Uint8Array; readonly segmentCrc: number; readonly position: number },
+  record: ChainPosition & { readonly body: Uint8Array; readonly segmentCrc: number; readonly position: number },
 ): number {
   const { body, segmentCrc, position } = record;
   const view = viewOf(into);
@@ -150,8 +150,8 @@ function isThin(bytes: Uint8Array, from: number, to: number): boolean {
  * A second call undoes the first. The key depends on the log before, so that no payload can be
  * chosen to cancel it.
  */
-function applyMask(body: Uint8Array, mask: number, place: RecordPlace): void {
-  let key = (place.previousCrc ^ Math.imul(place.sequence, 0x9e3779b1) ^ Math.imul(mask, 0x85ebca6b)) | 1;
+function applyMask(body: Uint8Array, mask: number, chain: ChainPosition): void {
+  let key = (chain.previousCrc ^ Math.imul(chain.sequence, 0x9e3779b1) ^ Math.imul(mask, 0x85ebca6b)) | 1;
   for (let at = 0; at < body.length; at++) {
     key ^= key << 13;
     key ^= key >>> 17;
@@ -188,6 +188,6 @@ export function readBody(record: Uint8Array, head: RecordHead, segment: ReadSegm
 }
 
 /** Whether the segment with this header continues the chain at `next`. */
-export function follows(header: ReadSegmentHeader, next: RecordPlace): boolean {
+export function follows(header: ReadSegmentHeader, next: ChainPosition): boolean {
   return header.firstSequence === next.sequence && header.previousCrc === next.previousCrc;
 }

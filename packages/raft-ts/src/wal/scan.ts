@@ -8,7 +8,7 @@
  * else is damage.
  */
 import type { FileHandle } from './file-system.ts';
-import type { ReadSegmentHeader, RecordHead, RecordPlace } from './record.ts';
+import type { ChainPosition, ReadSegmentHeader, RecordHead } from './record.ts';
 import {
   align,
   maxSegmentSize,
@@ -32,8 +32,8 @@ export type Tail =
 export interface Scan {
   /** The end of the last good record. */
   readonly end: number;
-  /** The place of the next record. */
-  readonly next: RecordPlace;
+  /** The position of the next record. */
+  readonly next: ChainPosition;
   readonly last: ScannedRecord | undefined;
   readonly tail: Tail;
 }
@@ -63,7 +63,7 @@ export class Source {
    */
   async read(position: number, length: number): Promise<Uint8Array> {
     if (position >= this.size) return new Uint8Array(0);
-    if (!this.holds(position, length)) {
+    if (!this.contains(position, length)) {
       this.#bytes = await this.#file.read(position, Math.min(Math.max(length, windowBytes), this.size - position));
       this.#start = position;
     }
@@ -71,7 +71,7 @@ export class Source {
     return this.#bytes.subarray(from, from + length);
   }
 
-  holds(position: number, length: number): boolean {
+  contains(position: number, length: number): boolean {
     const end = Math.min(position + length, this.size);
     return position >= this.#start && end <= this.#start + this.#bytes.length;
   }
@@ -105,7 +105,7 @@ export async function scanSegment(
   segment: ReadSegmentHeader,
   visit: (record: ScannedRecord) => boolean,
 ): Promise<Scan> {
-  let next: RecordPlace = { sequence: segment.firstSequence, previousCrc: segment.previousCrc };
+  let next: ChainPosition = { sequence: segment.firstSequence, previousCrc: segment.previousCrc };
   let position = segmentHeaderSize;
   let last: ScannedRecord | undefined;
   for (;;) {
@@ -135,7 +135,7 @@ async function recordAt(
 
 interface Suspect {
   readonly position: number;
-  readonly next: RecordPlace;
+  readonly next: ChainPosition;
   readonly segment: ReadSegmentHeader;
 }
 
@@ -195,7 +195,7 @@ async function laterRecord(source: Source, suspect: Suspect, end: number): Promi
   const { next, segment } = suspect;
   const limit = next.sequence + source.size / recordHeaderSize;
   for (let at = suspect.position; at + recordHeaderSize <= end; at += 8) {
-    if (!source.holds(at, recordHeaderSize)) await source.read(at, windowBytes);
+    if (!source.contains(at, recordHeaderSize)) await source.read(at, windowBytes);
     const head = readHead(await source.read(at, recordHeaderSize), segment);
     if (head !== undefined && head.sequence > next.sequence && head.sequence <= limit) return at;
   }

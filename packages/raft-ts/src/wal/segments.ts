@@ -5,7 +5,7 @@
  */
 import { encodeFollowed } from './batch.ts';
 import type { FileHandle, FileSystem } from './file-system.ts';
-import type { ReadSegmentHeader, RecordPlace } from './record.ts';
+import type { ChainPosition, ReadSegmentHeader } from './record.ts';
 import { align, encodeSegmentHeader, maxBodySize, putRecord, recordHeaderSize, segmentHeaderSize } from './record.ts';
 import type { Scan } from './scan.ts';
 
@@ -49,7 +49,7 @@ export function segmentPath(directory: string, number: number): string {
 export class SegmentWriter {
   readonly #options: SegmentOptions;
   #tail: Tail | undefined;
-  #next: RecordPlace = { sequence: 1, previousCrc: 0 };
+  #next: ChainPosition = { sequence: 1, previousCrc: 0 };
   #spare: Promise<Spare | undefined> | undefined;
 
   constructor(options: SegmentOptions) {
@@ -120,11 +120,11 @@ export class SegmentWriter {
    */
   async rotate(body: Uint8Array): Promise<void> {
     const full = this.#opened();
-    const place = this.#next;
+    const chain = this.#next;
     await this.begin(full.number + 1, body);
     const mark = encodeFollowed(full.number + 1);
     const bytes = new Uint8Array(align(recordHeaderSize + mark.length));
-    putRecord(bytes, 0, { ...place, body: mark, segmentCrc: full.segmentCrc, position: full.position });
+    putRecord(bytes, 0, { ...chain, body: mark, segmentCrc: full.segmentCrc, position: full.position });
     await full.file.write(full.position, bytes);
     await full.file.close();
   }

@@ -3,7 +3,7 @@ import { createServer } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { BadOption, parseOptions } from '../../bench/etcd/options.ts';
 import { Ours } from '../../bench/etcd/ours.ts';
-import { checkPorts, poll, Workplace } from '../../bench/etcd/processes.ts';
+import { checkPorts, poll, Sandbox } from '../../bench/etcd/processes.ts';
 import * as protocol from '../../bench/etcd/protocol.ts';
 import { jsonLines, median, table } from '../../bench/etcd/report.ts';
 import { leaderOf } from '../../bench/etcd/throughput.ts';
@@ -84,9 +84,9 @@ test('a port that is taken is named', async () => {
 });
 
 test('the example server: three processes keep every acknowledged write through kill -9 of the leader', async () => {
-  const workplace = new Workplace(undefined);
-  onTestFinished(() => workplace.stopAll());
-  const ours = new Ours(workplace, {
+  const sandbox = new Sandbox(undefined);
+  onTestFinished(() => sandbox.stopAll());
+  const ours = new Ours(sandbox, {
     firstPort: await freeRange(6),
     syncDelayMs: 0,
     package: undefined,
@@ -106,8 +106,8 @@ test('the example server: three processes keep every acknowledged write through 
     expect(await poll(complete, { limitMs: 10_000, what: 'all nodes hold 21 writes' })).toBe(true);
   }
   expect((await ours.counters(second)).syncs).toBeGreaterThan(0);
-  await workplace.stopAll();
-  expect(existsSync(workplace.directory)).toBe(false);
+  await sandbox.stopAll();
+  expect(existsSync(sandbox.directory)).toBe(false);
 });
 
 /** The first of so many ports in a row that nobody uses now. */

@@ -194,7 +194,7 @@ function forgetsLeader(Core: CoreClass): string | undefined {
     : 'invariant 17: a precandidate refuses others for the sake of a leader that it has given up';
 }
 
-function staleLeaderIsTold(Core: CoreClass): string | undefined {
+function staleLeaderLearns(Core: CoreClass): string | undefined {
   const bench = new Bench(Core, [3], { voters: [1, 2, 3] });
   bench.act(3, (core) => core.step({ type: 'heartbeat', from: 2, to: 3, term: 5, commit: 1, read: 0 }));
   bench.wire = [];
@@ -279,7 +279,7 @@ export const scenarios: Readonly<Record<string, Scenario>> = {
   bothHalvesElect,
   appliesFirst,
   forgetsLeader,
-  staleLeaderIsTold,
+  staleLeaderLearns,
   sameEntryAgain,
   readsAskQuorum,
   earlierAnswer,

@@ -40,7 +40,7 @@ export class Networks {
   readonly #options: NetworksOptions;
   readonly #feed: NetworkFeed;
   readonly #gate: StopGate;
-  /** Of nodes that had some since this manager leads. */
+  /** The problems that nodes have reported to this leader. */
   readonly #problems = new Map<string, Problems>();
   /** Running tasks whose desired state became shutdown since the last push. */
   readonly #stopping = new Set<string>();
@@ -126,7 +126,7 @@ export class Networks {
     this.#note(nodeId, problems);
   }
 
-  /** The task goes on for now, whatever its desired state. */
+  /** The task keeps running for now, whatever its desired state. */
   delaysStop(taskId: string): boolean {
     return this.#gate.delays(taskId);
   }
@@ -137,7 +137,7 @@ export class Networks {
     this.#gate.delay({ taskId, nodeId, drainMs: drainDelayMs(serviceLabels) }, { connected });
   }
 
-  /** Nobody remembers whether a removed service had published ports. */
+  /** The store no longer says whether a removed service had published ports. */
   #mayBeRouted({ status, attachments = [], serviceId }: Task): boolean {
     if (status.state !== TaskState.running) return false;
     const isRemoved = this.#options.view.get('service', serviceId) === undefined;

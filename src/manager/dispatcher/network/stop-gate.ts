@@ -9,7 +9,7 @@ import type { Cancel, Clock } from '../../../lib/clock.ts';
 import type { Withdrawal } from './feed.ts';
 
 /**
- * How long a task waits for nodes: one that cannot change its routes must not hold up the others. A
+ * How long a task waits for nodes: one that cannot change its routes must not delay the others. A
  * node that hangs loses its session before. A busy one may take seconds, and routes to the task
  * until then.
  */

@@ -33,7 +33,7 @@ export class TestCluster {
   readonly hosts = new Map<string, TestHost>();
   readonly managers: ManagerPeer[] = [{ nodeId: 'm1', addr: 'm1:2377' }];
   certificate: DesiredCertificate | undefined;
-  /** Addresses of managers that answer nobody. */
+  /** Addresses of managers that never answer. */
   readonly silentManagers = new Set<string>();
   dispatcher: Dispatcher;
   broker: LogBroker;

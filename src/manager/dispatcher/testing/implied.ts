@@ -31,7 +31,7 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
   const published = new Set(services.filter((service) => ingressPorts(service).length > 0).map(({ id }) => id));
   const nodeOf = (task: Task) => view.get('node', task.nodeId);
   const cluster = view.cluster()?.network;
-  const self = nodes.filter(({ id }) => id === nodeId).flatMap(place)[0];
+  const self = nodes.filter(({ id }) => id === nodeId).flatMap(nodeRecord)[0];
   return {
     self: self && {
       ...self,
@@ -89,10 +89,10 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
 }
 
 /** How the state that a node has in place differs from that; undefined: it does not. */
-export function difference(implied: ImpliedState, { self, ...maps }: NetworkState): string | undefined {
+export function difference(implied: ImpliedState, { self, ...records }: NetworkState): string | undefined {
   if (sorted(self) !== sorted(implied.self)) return `self is ${sorted(self)} instead of ${sorted(implied.self)}`;
   for (const part of ['peers', 'networks', 'tasks', 'services'] as const) {
-    const has = [...maps[part].values()].map(sorted).toSorted();
+    const has = [...records[part].values()].map(sorted).toSorted();
     const needs = implied[part].map(sorted).toSorted();
     const extra = has.find((item) => !needs.includes(item));
     const missing = needs.find((item) => !has.includes(item));
@@ -102,12 +102,12 @@ export function difference(implied: ImpliedState, { self, ...maps }: NetworkStat
   return undefined;
 }
 
-function place({ id, network, status }: Node): readonly Item[] {
+function nodeRecord({ id, network, status }: Node): readonly Item[] {
   return network === undefined || status.addr === '' ? [] : [{ nodeId: id, underlay: status.addr, ...network }];
 }
 
 function peer(node: Node): readonly Item[] {
-  return place(node).map((item) => (node.status.state === 'down' ? { ...item, down: true } : item));
+  return nodeRecord(node).map((item) => (node.status.state === 'down' ? { ...item, down: true } : item));
 }
 
 function active({ status, desired }: Task, node: Node | undefined): boolean {

@@ -48,7 +48,7 @@ export function desire(task: Task, desired: DesiredState): Action {
   return { kind: 'desire', taskId: task.id, desired };
 }
 
-/** The task can go on where it is: it has not ended, and its node is there and keeps it. */
+/** Whether the task can keep running: it has not ended, and its node is up and still suits it. */
 export function canStay(task: Task, { nodeOf }: Pick<SlotContext, 'nodeOf'>): boolean {
   const node = nodeOf(task.nodeId);
   if (isTerminal(task.status.state) || isLost(task, node)) return false;

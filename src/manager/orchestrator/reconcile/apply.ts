@@ -2,7 +2,7 @@
  * Writes what was decided about a slot. The transaction decides again on the state that it reads,
  * so a write that came first changes nothing here.
  */
-import { holds, unreachable } from '../../../lib/assert.ts';
+import { checkStored, unreachable } from '../../../lib/assert.ts';
 import { defined } from '../../../lib/defined.ts';
 import { newId } from '../../../lib/ids.ts';
 import type { Random } from '../../../lib/random.ts';
@@ -24,7 +24,7 @@ export interface SlotItem {
   readonly intent: Intent;
 }
 
-/** Of a service that is gone every task is removed. */
+/** If the service is gone, all tasks of the slot are removed. */
 export function applySlot(tx: Transaction, { serviceId, slot, intent }: SlotItem, random: Random): void {
   const service = tx.get('service', serviceId);
   const tasks = tasksInSlot(tx, serviceId, slot);
@@ -35,7 +35,7 @@ export function applySlot(tx: Transaction, { serviceId, slot, intent }: SlotItem
   const context = { now: tx.now, service, slot, nodeOf: (id: string) => tx.get('node', id) };
   const { actions } = decideSlot(tasks, context, intent);
   const created = actions.filter(({ kind }) => kind === 'create').length;
-  if (!holds(created <= 1, `slot ${slotKey(serviceId, slot)} would get ${created} tasks at once`)) return;
+  if (!checkStored(created <= 1, `slot ${slotKey(serviceId, slot)} would get ${created} tasks at once`)) return;
   for (const action of actions) applyAction(tx, service, { slot, action, random });
 }
 

@@ -18,7 +18,7 @@ function decideJob({ spec, jobStatus }: Service, tasks: readonly Task[]): Readon
   const current: Task[] = [];
   for (const task of tasks) {
     if (task.jobIteration === jobStatus?.iteration) current.push(task);
-    else if (task.desired < TaskState.remove) intents.set(task.slot, 'hold');
+    else if (task.desired < TaskState.remove) intents.set(task.slot, 'pause');
   }
   let active = 0;
   const taken = new Set<number>();

@@ -29,7 +29,7 @@ export function jobSlotOf(tasks: readonly Task[], iteration: number | undefined)
   const current = kept.filter((task) => task.jobIteration === iteration);
   // Tasks of an earlier execution: any decision about the slot removes them.
   const hasOutdated = current.length < kept.length;
-  if (current.length === 0) return { state: 'free', intent: hasOutdated ? 'hold' : undefined };
+  if (current.length === 0) return { state: 'free', intent: hasOutdated ? 'pause' : undefined };
   const isDone = current.some((task) => task.status.state === TaskState.complete);
   const isSettled = isDone && current.length === 1 && !hasOutdated;
   return { state: isDone || isSpent(current) ? 'over' : 'active', intent: isSettled ? undefined : 'keep' };

@@ -58,5 +58,5 @@ export function globalIntent(service: Service, node: Node | undefined): Intent {
   if (node === undefined) return 'remove';
   if (node.spec.Availability === 'drain') return 'stop';
   if (!constraintsMatch(service.spec.TaskTemplate.Placement?.Constraints, node)) return 'stop';
-  return node.status.state === 'ready' && node.spec.Availability === 'active' ? 'keep' : 'hold';
+  return node.status.state === 'ready' && node.spec.Availability === 'active' ? 'keep' : 'pause';
 }

@@ -26,10 +26,10 @@ const standbyMax = 2;
 
 /**
  * What the service needs of the slot. `keep`: one task runs, restarted by the policy, with the spec
- * of the last one. `hold`: what is there goes on, and nothing is created. `stop`: what runs stops
- * and stays as history. `remove`: nothing is left.
+ * of the last one. `pause`: what is there continues, and nothing is created. `stop`: what runs
+ * stops and stays as history. `remove`: nothing is left.
  */
-export type Intent = 'keep' | 'hold' | 'stop' | 'remove';
+export type Intent = 'keep' | 'pause' | 'stop' | 'remove';
 
 /** `tasks`: all of the slot, oldest first. */
 export function decideSlot(tasks: readonly Task[], context: SlotContext, intent: Intent): SlotDecision {
@@ -38,7 +38,7 @@ export function decideSlot(tasks: readonly Task[], context: SlotContext, intent:
     (task) => task.nodeId !== '' && !isTerminal(task.status.state) && nodeOf(task.nodeId) === undefined,
   );
   const kept = tasks.filter(isKept);
-  // Of an earlier execution of a job nothing stays.
+  // Tasks from an earlier execution of a job are removed.
   const outdated = kept.filter((task) => task.jobIteration !== service.jobStatus?.iteration);
   const current = kept.filter((task) => !outdated.includes(task));
   const { actions, wakeAt } = decide(current, tasks, context, intent);
@@ -74,7 +74,7 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
     return { actions: [...others, ...actions], ...defined({ wakeAt }) };
   }
 
-  if (intent === 'hold') return { actions: [] };
+  if (intent === 'pause') return { actions: [] };
 
   const last = wanted.at(-1);
   if (last === undefined) return { actions: fillEmptySlot(kept, context) };
@@ -83,8 +83,8 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
 }
 
 /**
- * Of the tasks that can stay: one that is up to date before others, then one that runs, then the
- * newest.
+ * Chooses among the tasks that can stay. It prefers an up-to-date task, then a running one, then
+ * the newest.
  */
 function pickBest(wanted: readonly Task[], context: SlotContext): Task | undefined {
   const rank = (task: Task) =>
@@ -104,7 +104,7 @@ function stopOthers(wanted: readonly Task[], chosen: Task, context: SlotContext)
   return others.filter((task) => !standby.includes(task)).map((task) => stop(task, context));
 }
 
-/** It ran when its node went down, and could go on if the node returned. */
+/** It ran when its node went down, and could continue if the node returned. */
 function mayReturn(task: Task, { service, nodeOf }: SlotContext): boolean {
   const node = nodeOf(task.nodeId);
   if (node?.status.state !== 'down' || task.status.state !== TaskState.running) return false;
@@ -112,8 +112,8 @@ function mayReturn(task: Task, { service, nodeOf }: SlotContext): boolean {
 }
 
 /**
- * A task that is held back starts after its delay, once every other task of the slot has stopped or
- * has had its time to stop.
+ * A delayed task starts after its delay, once every other task of the slot has stopped or has had
+ * its time to stop.
  */
 function startIfDue(task: Task, tasks: readonly Task[], context: SlotContext): SlotDecision {
   if (task.desired !== TaskState.ready) return { actions: [] };
@@ -139,7 +139,10 @@ function fillEmptySlot(kept: readonly Task[], context: SlotContext): readonly Ac
   return [successor(last, context, mayRunOn(last, context.nodeOf(last.nodeId)) ? { after: last } : {})];
 }
 
-/** The newest wanted task cannot go on: what becomes of it, and what follows it. */
+/**
+ * Decides what happens to the newest wanted task when it cannot continue, and which task replaces
+ * it.
+ */
 function replace(last: Task, context: SlotContext): SlotDecision {
   const { now, service, nodeOf } = context;
   const { notBefore = now } = last;

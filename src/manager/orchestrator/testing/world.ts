@@ -306,8 +306,8 @@ export async function stays(world: World): Promise<void> {
 }
 
 /**
- * Nothing is done however long one waits and whoever leads, and nothing is left when all is
- * stopped. Stops the world.
+ * Checks that neither time nor a new leader causes a write, and that stopping leaks nothing. Stops
+ * the world.
  */
 export async function rests(world: World, ms: number): Promise<void> {
   const before = world.commits;

@@ -1,7 +1,7 @@
 /**
  * Brings the tasks of services to their new spec, a few at a time, and back when that fails. Only
  * this loop moves a slot to another spec and writes `updateStatus`. A changed task costs a look at
- * its slot. What the loop remembers can be built again from the store, so a new leader goes on
+ * its slot. What the loop remembers can be built again from the store, so a new leader continues
  * where the old one stopped.
  */
 import type { Node, Service, Task } from '../../../model/objects.ts';

@@ -1,6 +1,6 @@
 /**
  * One service's update: how far each slot is, and what to do next. It remembers slots, and can be
- * built again from the store at any time, so a new leader goes on where the old one stopped.
+ * built again from the store at any time, so a new leader continues where the old one stopped.
  *
  * As in Swarm, an update has `parallelism` lanes. A lane takes an outdated slot, waits until its
  * new task runs, waits for the delay, and takes the next slot. New tasks that end early are

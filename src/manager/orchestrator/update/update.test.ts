@@ -380,7 +380,7 @@ describe('failures', () => {
     await stays(world);
   });
 
-  test('a task that can not be prepared costs nothing: the old one never stopped', async () => {
+  test('a task that cannot be prepared costs nothing: the old one never stopped', async () => {
     const world = await worldOf(3, 3);
     rejectBad(world);
     const { least } = await bounds(world, async () => {
@@ -400,7 +400,7 @@ describe('failures', () => {
     await stays(world);
   });
 
-  test('action continue with an image that can not be prepared keeps trying, and the old tasks go on meanwhile', async () => {
+  test('action continue with an image that cannot be prepared keeps trying, and the old tasks go on meanwhile', async () => {
     const world = await worldOf(3, 3, { UpdateConfig: { ...quick, FailureAction: 'continue' } });
     rejectBad(world);
     await world.spec('web', change('bad'));
@@ -662,7 +662,9 @@ describe('manual rollback', () => {
 });
 
 describe('a new leader', () => {
-  /** Stops and starts the leader's loops at the n-th commit of `work`, for every n that there is. */
+  /**
+   * Stops and starts the leader's loops at the n-th commit of `work`, for every n that there is.
+   */
   async function atEveryCommit(
     make: () => Promise<World>,
     work: (world: World) => Promise<void>,

@@ -8,7 +8,7 @@ export interface StoredLine {
   /** RFC 3339, nanoseconds, UTC. */
   readonly time: string;
   /**
-   * How far the container's own file is read with this line: where an agent goes on after a
+   * How far the container's own file is read with this line: where an agent continues after a
    * restart.
    */
   readonly end: number;

@@ -1,5 +1,5 @@
 /**
- * Reads a task's stored lines from the oldest file on, and goes on as they are written when
+ * Reads a task's stored lines from the oldest file on, and continues as they are written when
  * following.
  */
 import { closeSync, openSync, read } from 'node:fs';

@@ -1,8 +1,8 @@
 /**
  * One task's log. The container's shim appends to two raw files, with or without a daemon. This
  * class reads them, stamps each line with the time and keeps it in a bounded set of rotated files.
- * How far the raw files are read is part of every stored line, so an agent that was killed goes on
- * exactly where it stopped. Read parts of the raw files are given back to the disk.
+ * How far the raw files are read is part of every stored line, so an agent that was killed
+ * continues exactly where it stopped. Read parts of the raw files are given back to the disk.
  */
 import { closeSync, type FSWatcher, openSync, renameSync, watch } from 'node:fs';
 import { access, type FileHandle, mkdir, open, readFile, truncate } from 'node:fs/promises';
@@ -94,7 +94,7 @@ export class TaskLog {
     return this.#options.filesMax;
   }
 
-  /** Makes the raw files, finds where to go on, and follows them. Idempotent. */
+  /** Makes the raw files, finds where to continue, and follows them. Idempotent. */
   open(): Promise<void> {
     this.#opened ??= this.#open().catch((error: unknown) => {
       this.#opened = undefined;
@@ -112,7 +112,7 @@ export class TaskLog {
     this.#wake();
   }
 
-  /** Stops reading; the files stay and another object can go on. */
+  /** Stops reading; the files stay and another object can continue. */
   async close(): Promise<void> {
     this.#closed = true;
     this.#unwatch();
@@ -249,10 +249,7 @@ export class TaskLog {
     this.#generation += 1;
   }
 
-  /**
-   * Gives back the disk blocks of what was read; the file's length stays, so offsets go on to mean
-   * the same.
-   */
+  /** Frees the disk blocks that were read. The file keeps its length, so offsets stay valid. */
   async #punch(source: Source): Promise<void> {
     const end = source.offset - (source.offset % blockBytes);
     const args = ['-p', '-o', `${source.punched}`, '-l', `${end - source.punched}`, source.path];

@@ -13,8 +13,8 @@ export interface Challenge {
 }
 
 /**
- * Reads `WWW-Authenticate`, which may hold several challenges: `Bearer realm="…",service="…", Basic
- * realm="…"`.
+ * Reads `WWW-Authenticate`, which may contain several challenges: `Bearer realm="…",service="…",
+ * Basic realm="…"`.
  */
 export function parseChallenges(header: string): readonly Challenge[] {
   const challenges: { scheme: string; parameters: Record<string, string> }[] = [];
@@ -57,7 +57,7 @@ export interface Token {
 
 const defaultLifetimeSeconds = 60;
 
-/** Reads a token server's answer; undefined when it holds no token. */
+/** Reads a token server's answer; undefined when it contains no token. */
 export function parseToken(body: string): Token | undefined {
   let answer: unknown;
   try {

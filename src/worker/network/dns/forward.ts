@@ -1,8 +1,8 @@
 /**
- * Passes questions on that are not about the cluster's names. A query goes on as it came, with a
- * new id from a new port, and its answer comes back the same way, so nothing is lost that this
- * server does not understand. An answer counts if it comes from the resolver that was asked, with
- * the id and the question. The next resolver is asked after a refusal, a failure or silence.
+ * Forwards queries that are not about the cluster's names. A query is sent unchanged, with a new id
+ * from a new port, and its answer comes back the same way, so nothing is lost that this server does
+ * not understand. An answer counts if it comes from the resolver that was asked, with the id and
+ * the question. The next resolver is asked after a refusal, a failure or silence.
  */
 import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
@@ -13,7 +13,7 @@ import { answers, isTruncated, type Query, rcode, rcodeOf, withId, withLength } 
 /** As in Docker: three resolvers, four seconds each. */
 const upstreamsMax = 3;
 export const upstreamLimitMs = 4_000;
-/** Open questions of all containers, and of one, so that no container holds up the others. */
+/** Open questions of all containers, and of one, so that no container delays the others. */
 export const forwardLimits = { total: 1_024, perAsker: 256 } as const;
 
 export interface ForwarderOptions {

@@ -93,7 +93,7 @@ export class Link {
     await deadline(this.#clock, helloLimitMs, ended, () => unavailable('it does not end'));
   }
 
-  /** Ends the connection. The process goes on. */
+  /** Ends the connection. The process keeps running. */
   close(): void {
     this.#events = undefined;
     this.#socket.destroy();

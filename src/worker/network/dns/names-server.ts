@@ -1,7 +1,7 @@
 /**
  * What the names process does: it answers containers on the node's gateway address, and takes
- * orders of the daemon on a socket. Without a daemon it goes on with the last records. A new daemon
- * takes over from an older one.
+ * orders of the daemon on a socket. Without a daemon it continues with the last records. A new
+ * daemon takes over from an older one.
  */
 import { chmodSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';

@@ -30,7 +30,7 @@ export interface NamedNetwork {
 }
 
 /** Addresses without prefixes. */
-export interface Place {
+export interface NetworkAddresses {
   readonly networkId: string;
   readonly addresses: readonly string[];
 }
@@ -39,7 +39,7 @@ export interface NamedService {
   readonly id: string;
   readonly name: string;
   readonly mode: 'vip' | 'dnsrr';
-  readonly networks: readonly (Place & { readonly aliases: readonly string[] })[];
+  readonly networks: readonly (NetworkAddresses & { readonly aliases: readonly string[] })[];
 }
 
 export interface NamedEndpoint {
@@ -47,7 +47,7 @@ export interface NamedEndpoint {
   readonly id: string;
   readonly serviceId: string;
   readonly names: readonly string[];
-  readonly networks: readonly Place[];
+  readonly networks: readonly NetworkAddresses[];
   readonly active: boolean;
 }
 

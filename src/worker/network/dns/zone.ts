@@ -239,8 +239,8 @@ class NetworkNames {
   }
 
   /**
-   * With the network's name, so that it leads back to the address for containers on several
-   * networks.
+   * Includes the network's name, so that it resolves to this address even for a container on
+   * several networks.
    */
   nameOf(address: string): string | undefined {
     const [first] = this.#byAddress.get(address);
@@ -311,7 +311,7 @@ function answer(families: readonly Family[], ttlSeconds: number): Addresses {
   };
 }
 
-/** In the only spelling that reverse names lead to. */
+/** Addresses are in canonical form, as reverse lookups produce them. */
 function byFamily(addresses: readonly string[]): Family {
   const parsed = addresses.flatMap((address) => parseAddress(address) ?? []);
   const of = (wanted: 4 | 6) =>

@@ -43,7 +43,7 @@ export function isInternal({ attachments }: SandboxRecord, { networks }: Network
   return known.length > 0 && known.every((network) => network?.internal);
 }
 
-/** What the host's namespace holds of a link. */
+/** The state of a gateway link in the host's namespace. */
 export function linkState({ name, netns, address, gateway, alias }: GatewayLink, mtu: number): NamespaceState {
   const add = `mtu ${mtu} type veth peer name ${containerLink} mtu ${mtu} netns ${netns}`;
   const peer = { netns, device: containerLink };

@@ -49,7 +49,7 @@ export class HostPart implements DriverPart {
   readonly #backends: Backends;
   readonly #tables: Tables;
   /**
-   * What the kernel holds, as far as this process has read or written it. Undefined: it has to be
+   * The kernel's state, as far as this process has read or written it. Undefined: it has to be
    * read.
    */
   #observed: NamespaceState | undefined;

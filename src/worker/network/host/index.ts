@@ -1,7 +1,7 @@
 /**
  * The node's part of networks in the host's own namespace: gateway links of containers, egress,
- * published ports of both kinds, the link between nodes, guards. It compares a plan with what the
- * kernel holds, and changes what differs. It touches nothing that does not carry its names.
+ * published ports of both kinds, the link between nodes, guards. It compares a plan with the
+ * kernel's state, and changes what differs. It touches nothing that does not carry its names.
  * design/network.md
  */
 import type { Clock } from '../../../lib/clock.ts';

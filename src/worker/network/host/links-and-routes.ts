@@ -1,6 +1,6 @@
 /**
- * What the host's namespace must hold besides tables: links, addresses, routes, rules, neighbours,
- * settings. Pure.
+ * The desired state of the host's namespace, apart from nftables: links, addresses, routes, rules,
+ * neighbours, settings. Pure.
  */
 import { defined } from '../../../lib/defined.ts';
 import { formatBlock, macOf, overlaps, parseBlock } from '../../../model/ip.ts';
@@ -102,7 +102,7 @@ function ingressState(
       ...routingRules([...marks.values()], gatewaySubnet),
     ]),
     settings: new Map([
-      // Packets have their clients' addresses, whichever link leads to these.
+      // Packets keep their clients' source addresses, which may be routed through another link.
       [`ipv4/conf/${ingressLink}/rp_filter`, '2'],
       [`ipv4/conf/${ingressLink}/route_localnet`, '1'],
       [`ipv6/conf/${ingressLink}/disable_ipv6`, '1'],

@@ -1,4 +1,4 @@
-/** The host's nftables rules: published ports, egress, and who may reach whom. Pure. */
+/** The host's nftables rules: published ports, egress, and isolation. Pure. */
 import { canonicalAddress, contains, parseBlock } from '../../../model/ip.ts';
 import {
   encryptedPort,
@@ -23,7 +23,7 @@ export interface TableInput {
   readonly macs: ReadonlyMap<string, string>;
   /** Claims (`claimKey`) of published ports that another program has. */
   readonly refused: ReadonlySet<string>;
-  /** What the kernel holds now. */
+  /** The table that the kernel has now. */
   readonly view: TableView | undefined;
 }
 

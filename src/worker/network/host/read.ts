@@ -1,4 +1,7 @@
-/** The host as it is: what its namespace holds of ours, and what of others is in the way. */
+/**
+ * Reads the observed state of the host: our objects in its namespace, and foreign ones that
+ * conflict with them.
+ */
 import { ingressVni, type SelfRecord } from '../../../model/network.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
 import type { Kernel } from '../kernel/kernel.ts';

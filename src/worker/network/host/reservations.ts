@@ -50,10 +50,7 @@ export class Reservations {
     this.#describe = describe;
   }
 
-  /**
-   * Reserves a port. Returns who has it if that is not the owner: another owner of ours, or a
-   * program.
-   */
+  /** Reserves a port. If it is taken, returns its user: another owner of ours, or a program. */
   async take(wanted: Wanted): Promise<string | undefined> {
     const key = bindingKey(wanted);
     const holder = this.#reserved.get(key) ?? this.#overlapping(wanted);

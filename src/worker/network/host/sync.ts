@@ -1,5 +1,6 @@
 /**
- * Makes the host's namespace agree with a plan. What fails alone is reported, and the rest goes on.
+ * Makes the host's namespace agree with a plan. What fails alone is reported, and the rest
+ * continues.
  */
 import { messageOf } from '../../../lib/errors.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
@@ -11,9 +12,9 @@ import type { HostPlan } from './links-and-routes.ts';
 import { ingressLink } from './names.ts';
 
 export interface HostResult {
-  /** What the namespace holds now. */
+  /** The observed state of the namespace. */
   readonly observed: NamespaceState;
-  /** False: some of the changes failed, and it may hold more. */
+  /** False: some changes failed, so the namespace may contain more. */
   readonly isCertain: boolean;
   readonly problems: readonly NetworkProblem[];
 }

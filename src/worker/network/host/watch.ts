@@ -1,7 +1,7 @@
 /**
  * Notices that the host's network has changed, so that it is compared with the records then, and
- * not all the time. It does not tell our own changes from those of others. After the last one
- * comes a comparison that finds nothing.
+ * not all the time. It does not distinguish our own changes from those of others. After the last
+ * one comes a comparison that finds nothing.
  */
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { type Running, start } from '../../run.ts';

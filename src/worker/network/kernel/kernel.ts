@@ -9,7 +9,7 @@ import { netnsPath } from './netns.ts';
 
 export interface Kernel {
   read(program: string, args: readonly string[]): Promise<string>;
-  /** Counts as one change, whatever `input` holds. */
+  /** Counts as one change, whatever `input` contains. */
   change(program: string, args: readonly string[], input?: string): Promise<string>;
   /** A setting in this process's namespace. Undefined: this kernel does not have it. */
   setting(path: string): Promise<string | undefined>;

@@ -1,4 +1,4 @@
-/** What a network namespace holds of ours, read from the tools' JSON. */
+/** Reads our objects in a network namespace from the tools' JSON. */
 import { defined } from '../../../lib/defined.ts';
 import { canonicalAddress } from '../../../model/ip.ts';
 import { type Kernel, type Netns, type Settings, within } from './kernel.ts';

@@ -1,7 +1,7 @@
 /**
- * What a network namespace should hold and what it does hold, in one form. The difference of the
- * two is the work to do. Pure: `read.ts` reads a state from the kernel, `write.ts` carries a
- * difference out.
+ * The desired and the observed state of a network namespace, in one form. The difference of the two
+ * is the work to do. Pure: `read.ts` reads a state from the kernel, `write.ts` carries a difference
+ * out.
  */
 import { canonicalAddress } from '../../../model/ip.ts';
 import type { Settings } from './kernel.ts';

@@ -1,7 +1,7 @@
 /**
  * An nftables table as data: chains that seldom change under a marker that hashes them; sets and
- * maps whose elements change one by one; and branches, small chains that maps lead to. `Tables`
- * makes the kernel agree.
+ * maps whose elements change one by one; and branches, small chains that verdict maps jump to.
+ * `Tables` makes the kernel agree.
  */
 import { isMissing, type Kernel, type Netns, within } from './kernel.ts';
 import { hash8, tableName } from './names.ts';
@@ -20,7 +20,7 @@ export interface TablePlan {
   readonly elements: ReadonlyMap<string, ReadonlyMap<string, string>>;
 }
 
-/** What the kernel holds. */
+/** A table as the kernel has it. */
 export interface TableView {
   readonly sets: ReadonlyMap<string, ReadonlyMap<string, string>>;
   /** How many rules each chain has. */
@@ -106,7 +106,7 @@ export function changeOf(plan: TablePlan, view: TableView | undefined): string {
   return difference(plan, view);
 }
 
-/** The whole table in one transaction. It replaces what was there; connections go on. */
+/** The whole table in one transaction. It replaces what was there; connections continue. */
 export function wholeTable(plan: TablePlan): string {
   const { family } = plan;
   const lines = [
@@ -179,7 +179,7 @@ function addElements({ family }: TablePlan, set: string, elements: ReadonlyMap<s
   return [`add element ${family} ${tableName} ${set} { ${list.join(', ')} }`];
 }
 
-/** What the kernel holds once it has this table. */
+/** The view that the kernel will show once it has this table. */
 export function viewOf(plan: TablePlan): TableView {
   return {
     sets: new Map([...plan.sets.keys()].map((set) => [set, plan.elements.get(set) ?? new Map<string, string>()])),

@@ -1,4 +1,4 @@
-/** Carries out the difference between what a namespace should hold and what it holds. */
+/** Applies the difference between the desired and the observed state of a namespace. */
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
 import { batch, batchAll, deleteAll, type Kernel, type Netns, setUp, within, writeSettings } from './kernel.ts';
 import { type Changes, type Vxlan, vxlanIdentity } from './state.ts';
@@ -48,7 +48,7 @@ export function addByBridge(kernel: Kernel, netns: Netns, { added }: Changes): P
   return batchAll(kernel, netns, 'bridge', added.bridge);
 }
 
-/** Last: nothing leads to it any more. */
+/** Removed last, when nothing refers to them any more. */
 export async function removeEntries(
   kernel: Kernel,
   netns: Netns,

@@ -58,8 +58,8 @@ class OverlayPart implements DriverPart {
   readonly #encryption: Encryption;
   readonly #semaphore = new Semaphore(networksAtATime);
   /**
-   * What the kernel holds by network, as far as this process has read or written it. Absent: it has
-   * to be read.
+   * The kernel's state by network, as far as this process has read or written it. Absent: it has to
+   * be read.
    */
   readonly #observed = new Map<string, Observed>();
   #underlay: Underlay | undefined;
@@ -197,7 +197,7 @@ class OverlayPart implements DriverPart {
     this.#departures.changed(network.id, plan.netns, desired.state);
   }
 
-  /** The namespace of a network, and what it holds. */
+  /** Opens the namespace of a network and reads its state. */
   async #open({ netns, state }: NetworkPlan): Promise<Observed> {
     if (await addNetns(netns)) return { state: emptyNamespace, tables: new Tables(this.#kernel, netns, true) };
     const [observed, settings] = await Promise.all([
@@ -245,7 +245,7 @@ class OverlayPart implements DriverPart {
   }
 
   /**
-   * The VXLAN device goes first: a namespace that something still keeps alive would hold its id.
+   * The VXLAN device goes first: a namespace that something still keeps alive would keep its id.
    */
   async #remove(names: readonly string[], broken: readonly string[]): Promise<void> {
     await this.#each(names, async (name) => {

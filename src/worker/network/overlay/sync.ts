@@ -51,7 +51,7 @@ function setUpContainer(kernel: Kernel, { netns, device, addresses, routes, ipv6
   });
 }
 
-/** Of a container's interface, written while it is down. */
+/** The sysctls of a container's interface, which are written while it is down. */
 export function interfaceSettings(device: string, ipv6: boolean): Settings {
   return new Map([
     [`ipv6/conf/${device}/disable_ipv6`, ipv6 ? '0' : '1'],

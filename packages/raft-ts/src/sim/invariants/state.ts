@@ -111,9 +111,9 @@ export function sameConf(w: Watch, o: Observed, now: Status): void {
 /**
  * 10b. At most one configuration entry is beyond the commit index that the entry's holder knows.
  */
-export function oneUnknownConf(w: Watch, who: string, log: { readonly view: LogView; readonly commit: Index }): void {
+export function oneUnknownConf(w: Watch, actor: string, log: { readonly view: LogView; readonly commit: Index }): void {
   const beyond = log.view.configsAfter(Math.max(log.commit, log.view.snapshotIndex));
-  if (beyond > 1) w.violate(10, `${who}: ${beyond} configuration entries lie beyond its commit index ${log.commit}`);
+  if (beyond > 1) w.violate(10, `${actor}: ${beyond} configuration entries lie beyond its commit index ${log.commit}`);
 }
 
 /**

@@ -10,7 +10,7 @@ export type RegisterInput =
   | { readonly op: 'write'; readonly value: string }
   | { readonly op: 'cas'; readonly from: string; readonly to: string };
 
-/** Of a read the value, of a compare-and-set whether it was done. */
+/** The value that a read returned, or whether a compare-and-set succeeded. */
 export type RegisterOutput = { readonly value: string } | { readonly done: boolean };
 
 /** The register begins as `nil`. A compare-and-set that was refused saw another value. */

@@ -24,7 +24,7 @@ export interface Found<State, Input, Output> {
 interface Taken<State> {
   readonly operation: number;
   readonly before: State;
-  /** Nothing else needs trying in its place. */
+  /** The search need not try alternatives to this step. */
   readonly forced: boolean;
 }
 
@@ -33,7 +33,7 @@ export class Search<State, Input, Output> {
   /** Answered ones first, then the open ones, each group in the order of calls. */
   readonly #operations: readonly Operation<Input, Output>[];
   readonly #answered: number;
-  /** Of an open operation, the one before it that asked for the same. */
+  /** Maps an open operation to the previous one with the same input. */
   readonly #twin: ReadonlyMap<number, number>;
   readonly #timeline: Timeline;
   readonly #visited: Visited;
@@ -135,7 +135,7 @@ export class Search<State, Input, Output> {
     return typeof state === 'object' && state !== null ? JSON.stringify(state) : state;
   }
 
-  /** Gives back the newest operation that has alternatives, and with it the reads taken since. */
+  /** Backtracks to the newest operation that has alternatives, and undoes the reads taken since. */
   #giveBack(): number | undefined {
     for (let taken = this.#taken.pop(); taken !== undefined; taken = this.#taken.pop()) {
       const { operation, before, forced } = taken;
@@ -179,7 +179,7 @@ function twins(operations: readonly Operation<unknown, unknown>[], start: number
   return twin;
 }
 
-/** Whether its JSON tells all about the value. */
+/** Whether JSON represents the value completely. */
 function isPlain(value: unknown): boolean {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return true;
   if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0);

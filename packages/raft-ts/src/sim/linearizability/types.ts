@@ -1,6 +1,6 @@
 /** What a client saw of one operation. */
 export interface Operation<Input, Output> {
-  /** Who asked; only for people: the order is judged by `call` and `return` alone. */
+  /** The calling client, for reports only: `call` and `return` alone determine the order. */
   readonly process: number;
   readonly input: Input;
   /** Undefined where the outcome is unknown. */
@@ -22,7 +22,7 @@ export interface Model<State, Input, Output> {
   readonly init: State;
   /**
    * Whether `output` is what `input` gives in `state`, and the state after it. Never changes
-   * `state` itself. An `output` of undefined is an outcome nobody saw and is always right.
+   * `state` itself. An `output` of undefined is an unknown outcome, which always matches.
    */
   step(state: State, input: Input, output: Output | undefined): { readonly ok: boolean; readonly state: State };
   /**

@@ -1,11 +1,11 @@
 /**
- * The configurations already tried: which operations are in order, and the state they lead to. One
- * that differs from a known one only in having used up more of the operations whose outcome is
- * unknown has nothing left that the other had not, so it counts as tried too.
+ * The configurations already tried: the linearized operations and the resulting state. A
+ * configuration also counts as tried if it differs from a known one only by having used more
+ * operations of unknown outcome, because it has no further options.
  *
- * Compared exactly: a collision of hashes cannot turn a verdict round. Answered operations are
- * taken in nearly the order of their numbers: all words of their set before the first gap are full,
- * all after the last member are empty, and neither is kept.
+ * The comparison is exact, so a hash collision cannot change a verdict. Operations are linearized
+ * almost in order. Their bit set therefore omits its leading full words and its trailing empty
+ * ones.
  */
 interface Configuration {
   readonly from: number;

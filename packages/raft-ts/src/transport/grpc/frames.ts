@@ -12,7 +12,7 @@ export interface Chunk {
   readonly last?: { readonly bytes: number; readonly crc: number };
 }
 
-/** The receiver's first word: go on behind `offset`. Its last one: `done`. */
+/** The receiver first sends the `offset` to resume at, and finally `done`. */
 export type SnapshotAck = { readonly offset: number } | { readonly done: true };
 
 export function asBuffer(bytes: Uint8Array): Buffer {

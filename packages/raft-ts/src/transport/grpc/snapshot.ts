@@ -63,7 +63,7 @@ function write(call: Call, chunk: Chunk): Promise<void> | undefined {
 
 /** What the receiver says. */
 class Acks {
-  /** Where to go on, or that nothing is needed. */
+  /** The offset to resume at, or `done` if the receiver needs nothing. */
   readonly begin: Promise<SnapshotAck>;
   readonly done: Promise<void>;
   #begin: (ack: SnapshotAck) => void = () => {};

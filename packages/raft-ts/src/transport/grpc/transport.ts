@@ -179,7 +179,7 @@ export class GrpcTransport implements Transport {
       // A stream is never repeated, so gRPC need not keep its messages.
       'grpc.enable_http_proxy': 0, // an Internet proxy does not reach the other nodes
       'grpc.enable_retries': 0,
-      // Each client gets a connection of its own, so that a large append does not hold up a
+      // Each client gets a connection of its own, so that a large append does not delay a
       // heartbeat.
       'grpc.use_local_subchannel_pool': 1,
       ...channelOptions,

@@ -51,7 +51,7 @@ export interface Connection {
 
 const closed = () => new ClusterError('unavailable', 'the connection was closed');
 
-/** Datagrams, which vanish if nobody is there. */
+/** Sends datagrams, which are lost if no server listens. */
 export class UdpConnection implements Connection {
   readonly #to: LogAddress;
   readonly #addresses: Addresses;

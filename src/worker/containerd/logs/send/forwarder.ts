@@ -52,7 +52,7 @@ export class Forwarder {
     });
   }
 
-  /** Gives the rest `patienceMs` to arrive. The next forwarder goes on from there. */
+  /** Gives the rest `patienceMs` to arrive. The next forwarder continues from there. */
   async stop(patienceMs = 0): Promise<void> {
     const late = () => new ClusterError('deadline', 'the log server is too slow');
     if (patienceMs > 0) await deadline(this.#options.clock, patienceMs, this.#done, late).catch(() => {});

@@ -34,7 +34,9 @@ export class LogForwarding {
     this.#addresses = new Addresses(options.clock);
   }
 
-  /** From where it stopped. A log without a server, or one that is sent already, changes nothing. */
+  /**
+   * From where it stopped. A log without a server, or one that is sent already, changes nothing.
+   */
   start(task: AssignedTask, log: TaskLog, path: string): void {
     const target = logTarget(task.spec.LogDriver);
     if (target === undefined || this.#forwarders.has(task.id)) return;

@@ -11,8 +11,8 @@ import { EventTime, pack } from './message-pack.ts';
 
 export interface LogSender {
   /**
-   * Resolves when the server has the lines, as far as its protocol tells. Errors: `invalid` if it
-   * will never accept them.
+   * Resolves when the server has the lines, as far as its protocol confirms that. Errors: `invalid`
+   * if it will never accept them.
    */
   send(lines: readonly StoredLine[], signal: AbortSignal): Promise<void>;
   close(): void;
@@ -154,7 +154,9 @@ function compressed(data: Buffer, how: TargetOf<'gelf'>['compression']): Buffer 
   return how === 'gzip' ? gzipSync(data, { level: 1 }) : deflateSync(data, { level: 1 });
 }
 
-/** A message in one datagram, or in numbered chunks. One that needs too many is lost, as in Docker. */
+/**
+ * A message in one datagram, or in numbered chunks. One that needs too many is lost, as in Docker.
+ */
 export function datagrams(data: Buffer, random: Random): readonly Buffer[] {
   if (data.length <= datagramBytesMax) return [data];
   const count = Math.ceil(data.length / chunkBytes);
