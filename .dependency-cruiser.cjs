@@ -11,21 +11,15 @@ module.exports = {
   forbidden: [
     {
       name: 'no-circular',
-      severity: 'error',
-      from: {},
-      to: { circular: true, viaOnly: { dependencyTypesNot: ['type-only'] } },
-    },
-    {
-      name: 'no-type-circle',
       comment: 'a type that two files need from each other has a file of its own',
       severity: 'error',
-      from: { path: '^src/' },
+      from: {},
       to: { circular: true },
     },
     only('lib', [], 'the floor: imports nothing of ours'),
     only('model', ['lib'], 'the vocabulary everyone may import'),
     only('rpc', ['pki', 'model', 'lib'], 'knows peers, not what they do'),
-    only('pki', ['model', 'lib'], 'is told what to sign; never reads the store'),
+    only('pki', ['model', 'lib'], 'signs what it is given; never reads the store'),
     only('tasks', ['model', 'lib'], 'pure: what a task is, for everyone who asks'),
     only('scheduler', ['tasks', 'model', 'lib'], 'pure: placements are a function of values'),
     only('stack', ['model', 'lib'], 'pure: YAML in, specs out'),

@@ -5,7 +5,6 @@ import { SerialQueue } from '../lib/serial-queue.ts';
 import type { DevCluster } from './cluster.ts';
 
 export const devActions = ['stop', 'start', 'cut', 'heal'] as const;
-export type DevAction = (typeof devActions)[number];
 
 /** Requests wait until there is a cluster, and run one after the other. */
 export function controlServer(forming: Promise<DevCluster>): Server {

@@ -15,7 +15,3 @@ export function base36(bytes: Uint8Array, length: number): string {
   for (const byte of bytes) value = (value << 8n) | BigInt(byte);
   return value.toString(36).padStart(length, '0').slice(0, length);
 }
-
-export function isId(text: string): boolean {
-  return /^[0-9a-z]{25}$/.test(text);
-}

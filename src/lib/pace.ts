@@ -1,33 +1,38 @@
 import type { Clock } from './clock.ts';
 
+/** Steps in one turn: enough to keep the log busy, and few enough that heartbeats do not wait. */
+export const stepsPerTurn = 1_000;
+
 /**
- * Cuts long work into pieces, each in a turn of its own: a look at every task of a large cluster
- * must not delay heartbeats and elections. It counts units of work, not time: a simulated run
- * repeats exactly. After a pause the state may have changed: read it again.
+ * Cuts long work into turns of the event loop, so that a walk over a large cluster delays no
+ * heartbeat or election. It counts steps, not time, so a simulated run repeats exactly. The state
+ * may change during a pause.
  */
 export class Pace {
   readonly #clock: Clock;
-  readonly #unitsPerTurn: number;
   #spent = 0;
 
-  constructor(clock: Clock, unitsPerTurn: number) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#unitsPerTurn = unitsPerTurn;
   }
 
-  /** Counts work. Returns a promise of the next turn once this turn has done enough. */
-  spend(units = 1): Promise<void> | undefined {
-    this.#spent += units;
-    if (this.#spent < this.#unitsPerTurn) return undefined;
+  /** Counts steps. True: this turn is full, and the caller should `pause`. */
+  spend(steps = 1): boolean {
+    this.#spent += steps;
+    return this.#spent >= stepsPerTurn;
+  }
+
+  /** Resolves in the next turn. */
+  pause(): Promise<void> {
     this.#spent = 0;
     return new Promise((resolve) => this.#clock.defer(resolve));
   }
 
-  /** Calls `look` for each item of now. It may return how many units of work it was. */
-  async each<T>(items: Iterable<T>, look: (item: T) => number | void): Promise<void> {
+  /** Visits the items that exist now. One visit costs `steps`. */
+  async each<T>(items: Iterable<T>, visit: (item: T) => void, steps = 1): Promise<void> {
     for (const item of [...items]) {
-      const pause = this.spend(look(item) ?? 1);
-      if (pause !== undefined) await pause;
+      visit(item);
+      if (this.spend(steps)) await this.pause();
     }
   }
 }

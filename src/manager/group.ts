@@ -4,7 +4,9 @@
  * Enough of them could elect a leader, and the cluster would be split. So managers of different
  * groups compare them, and the one in the earlier group gives that up and joins the later one.
  */
+
 import type { Cancel, Clock } from '../lib/clock.ts';
+import { defined } from '../lib/defined.ts';
 import type { NodeRole } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Dialer, Group, GroupState } from '../rpc/port.ts';
@@ -27,7 +29,7 @@ export function groupStateOf(options: GroupOptions): GroupState {
   const leader = consensus.leader()?.addr;
   const { term: lastTerm, index: lastIndex } = consensus.logEnd();
   const known = { lastTerm, lastIndex, changedAt: view.changedAt };
-  return { ...groupOf(options), ...(leader === undefined ? {} : { leader }), ...known };
+  return { ...groupOf(options), ...defined({ leader }), ...known };
 }
 
 /** Shorter than the shortest election timeout. */

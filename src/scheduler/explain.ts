@@ -17,10 +17,10 @@ import { displayName, hostnameOf } from '../tasks/name.ts';
 import { currentTask, isGlobal, slotOf, slotsOf, tasksInSlot } from '../tasks/slot.ts';
 import { isOnNode, isPending, isRunningOn, isWanted } from '../tasks/task.ts';
 import { ClusterIndex } from './cluster-index.ts';
-import { homeOf, waitsForHome } from './home.ts';
 import type { FitContext } from './node-fit.ts';
 import { nodeFitOf, nodeFits } from './node-fit.ts';
 import { groupKey, isReady } from './node-info.ts';
+import { homeOf, waitsForHome } from './volume-affinity.ts';
 import { whyThere } from './why-there.ts';
 
 /** Tasks in one answer; running ones are left out first. */
@@ -143,7 +143,7 @@ interface Wait {
 function waitsFor(task: Task, node: Node | undefined, { view, index, now }: Context): Wait {
   const { state, err } = task.status;
   if (isTerminal(state)) return { text: ended(task) };
-  if (task.desired >= TaskState.shutdown) return { text: 'its container to stop' };
+  if (!isWanted(task)) return { text: 'its container to stop' };
   if (state === TaskState.new) return { text: `its addresses: ${err || 'they are being allocated'}` };
   if (state < TaskState.assigned) {
     const until = waitsForHome(task, { view, index, now, spec: view.get('service', task.serviceId)?.spec });

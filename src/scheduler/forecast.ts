@@ -20,11 +20,11 @@ import { slotsOf } from '../tasks/slot.ts';
 import { endedByItself, isLive, isWanted } from '../tasks/task.ts';
 import { meetsSpec } from '../tasks/up-to-date.ts';
 import { ClusterIndex } from './cluster-index.ts';
-import { sendHome } from './home.ts';
 import { nodeFits } from './node-fit.ts';
 import { isReady } from './node-info.ts';
 import { explanation } from './refusal-text.ts';
 import { confirmGroup, scheduleGroup } from './schedule.ts';
+import { sendHome } from './volume-affinity.ts';
 
 const tasksMax = 200;
 

@@ -84,6 +84,11 @@ export function isKept({ desired }: Pick<TaskFacts, 'desired'>): boolean {
   return desired < TaskState.remove;
 }
 
+/** No node has the task, and it was stopped or belongs to a job, whose tasks end by themselves. */
+export function isHistory(task: Task): boolean {
+  return task.desired > TaskState.running && !isOnNode(task);
+}
+
 /** Only a record is left, which keeps its addresses until they may be used again. */
 export function isRemnant(task: Task): boolean {
   return !isKept(task) && isTerminal(task.status.state);

@@ -3,6 +3,7 @@
  * names the step, the controller does it, the observed status follows. A new desired state
  * interrupts the step under way. Stopping the manager leaves the container alone.
  */
+
 import { Backoff } from '../lib/backoff.ts';
 import { type Clock, sleep } from '../lib/clock.ts';
 import { messageOf, toClusterError } from '../lib/errors.ts';
@@ -12,6 +13,7 @@ import { Signal } from '../lib/signal.ts';
 import type { AssignedTask } from '../model/assignment.ts';
 import type { TaskStatus } from '../model/objects.ts';
 import { type DesiredState, isTerminal, TaskState } from '../model/task-state.ts';
+import { isWanted } from '../tasks/task.ts';
 import type { Controller } from './executor/port.ts';
 import { ObservedStatus } from './observed-status.ts';
 import { nextStep, outcome, type Step } from './task-step.ts';
@@ -87,7 +89,7 @@ export class TaskManager {
     const desired = desiredOf(task);
     if (desired <= this.#desired) return;
     this.#desired = desired;
-    if (desired >= TaskState.shutdown) this.#abort();
+    if (!isWanted({ desired })) this.#abort();
     this.#changed.notify();
   }
 
@@ -255,5 +257,5 @@ export class TaskManager {
 
 /** A task that ended for the managers is to stop here, whatever its desired state. */
 function desiredOf(task: AssignedTask): DesiredState {
-  return isTerminal(task.status.state) && task.desired < TaskState.shutdown ? TaskState.shutdown : task.desired;
+  return isTerminal(task.status.state) && isWanted(task) ? TaskState.shutdown : task.desired;
 }

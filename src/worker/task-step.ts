@@ -1,6 +1,8 @@
 /** What to do next for one task. Pure: the task manager carries it out, one step at a time. */
+
 import { assert } from '../lib/assert.ts';
 import { type DesiredState, isTerminal, TaskState } from '../model/task-state.ts';
+import { isWanted } from '../tasks/task.ts';
 import type { Exit } from './executor/port.ts';
 
 export type Step = 'accept' | 'prepare' | 'start' | 'wait' | 'shutdown' | 'remove' | 'idle';
@@ -17,7 +19,7 @@ export interface Situation {
 export function nextStep({ state, desired, unassigned, lost }: Situation): Step {
   if (unassigned) return 'remove';
   if (isTerminal(state)) return 'idle';
-  if (desired >= TaskState.shutdown) return 'shutdown';
+  if (!isWanted({ desired })) return 'shutdown';
   if (lost) return 'prepare';
   if (state < TaskState.accepted) return 'accept';
   if (state < TaskState.ready) return 'prepare';

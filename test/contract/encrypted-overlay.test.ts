@@ -3,6 +3,7 @@
  * for two hosts. The script runs on this kernel if it has IPsec ESP, and else on user-mode Linux, a
  * kernel that is a program. That one has no nftables for IP, so the script leaves them out.
  */
+
 import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -12,7 +13,8 @@ import type { NetworkKey } from '../../src/model/objects.ts';
 import type { Kernel } from '../../src/worker/network/kernel/kernel.ts';
 import { emptyNamespace } from '../../src/worker/network/kernel/state.ts';
 import { Tables } from '../../src/worker/network/kernel/table.ts';
-import { canEncrypt, Encryption } from '../../src/worker/network/overlay/encryption.ts';
+import { canEncrypt } from '../../src/worker/network/kernel/xfrm.ts';
+import { Encryption } from '../../src/worker/network/overlay/encryption.ts';
 import { planNetwork, remoteEntries } from '../../src/worker/network/overlay/plan.ts';
 import { carryOut } from '../../src/worker/network/overlay/sync.ts';
 import { findProgram, notInstalled } from '../../src/worker/programs.ts';

@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { between, seededRandom } from '../../src/lib/random.ts';
-import { canEncrypt } from '../../src/worker/network/overlay/encryption.ts';
+import { canEncrypt } from '../../src/worker/network/kernel/xfrm.ts';
 import { execute, until } from '../e2e/hosts.ts';
 import { Lab } from './network-lab.ts';
 

@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { canEncrypt } from '../../src/worker/network/overlay/encryption.ts';
+import { canEncrypt } from '../../src/worker/network/kernel/xfrm.ts';
 import { formCluster, taskTable } from './cluster.ts';
 import { execute, type Host, Hosts, projectDir, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';

@@ -1,4 +1,5 @@
 /** Tasks as Docker shows the containers of one engine. Pure: managers know all of it. */
+import { defined } from '../../lib/defined.ts';
 import { humanDuration } from '../../model/duration.ts';
 import { macOf, withoutPrefix } from '../../model/ip.ts';
 import type { NetworkAddresses, Task } from '../../model/objects.ts';
@@ -151,7 +152,7 @@ function convertConfig(view: ClusterView, task: Task) {
     Image: Image.split('@')[0],
     WorkingDir: Dir ?? '',
     Labels: containerLabels(task),
-    ...(StopSignal === undefined ? {} : { StopSignal }),
+    ...defined({ StopSignal }),
   };
 }
 

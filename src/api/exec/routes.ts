@@ -1,8 +1,10 @@
 /** `docker exec`, in any container of the cluster. */
+
 import { randomBytes } from 'node:crypto';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { channels } from '../../lib/byte-stream.ts';
 import type { Cancel } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import type { ExecRequest, TerminalSize } from '../../model/node-stream.ts';
 import { boolean, list, object, string, unsigned } from '../../model/rules/types.ts';
@@ -139,7 +141,7 @@ function requestOf(taskId: string, body: CreateBody): ExecRequest {
     terminal: body.Tty,
     input: body.AttachStdin,
     output: body.AttachStdout || body.AttachStderr,
-    ...(size === undefined ? {} : { size }),
+    ...defined({ size }),
   };
 }
 

@@ -1,7 +1,7 @@
 /** The tasks and services on a network, for `network inspect`. */
 import { macOf, withoutPrefix } from '../../model/ip.ts';
 import type { Network, NetworkAddresses, Service, Task } from '../../model/objects.ts';
-import { isTerminal, TaskState } from '../../model/task-state.ts';
+import { isTerminal } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { hostnameOf, taskName } from '../../tasks/name.ts';
@@ -38,7 +38,7 @@ export function networkDetails(view: ClusterView, network: Network) {
 export function containersHere(view: ClusterView, network: Network, nodeId: string) {
   const here = [...tasksOn(view, network.id)].filter(({ task }) => task.nodeId === nodeId);
   const entries = here.flatMap(({ task, addresses }) => {
-    if (task.status.container === undefined || task.status.state > TaskState.running) return [];
+    if (task.status.container === undefined || isTerminal(task.status.state)) return [];
     const [IPv4Address = '', IPv6Address = ''] = addresses;
     const MacAddress = macOf(withoutPrefix(IPv4Address));
     return [

@@ -13,10 +13,17 @@ import { createAccess, removeAccess } from './access.ts';
 import { showUnlockKey, updateCluster } from './cluster.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { dryRunService } from './dry-run.ts';
-import { createConfig, createSecret, removeConfig, removeSecret, updateConfig, updateSecret } from './files.ts';
 import { createNetwork, removeNetwork } from './network.ts';
 import { openStream, readmitNode, removeNode, updateNode } from './node.ts';
 import { checkPlan } from './plan.ts';
+import {
+  createConfig,
+  createSecret,
+  removeConfig,
+  removeSecret,
+  updateConfig,
+  updateSecret,
+} from './secrets-and-configs.ts';
 import { createService, removeService, rollbackService, updateService } from './service.ts';
 import { createVolume, listVolumes, removeVolume } from './volumes.ts';
 

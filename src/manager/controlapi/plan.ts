@@ -7,8 +7,8 @@ import type { PlannedService, PlanRequest } from '../../model/control.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
-import { createConfig, createSecret, updateConfig, updateSecret } from './files.ts';
 import { createNetwork } from './network.ts';
+import { createConfig, createSecret, updateConfig, updateSecret } from './secrets-and-configs.ts';
 import { createService, updateService } from './service.ts';
 
 export const checkPlan: Handler<'plan.check'> = async (options, plan) => {

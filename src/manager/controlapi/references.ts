@@ -5,7 +5,7 @@
 import { invalid } from '../../lib/errors.ts';
 import type { FileTarget, ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { checkPortsFree, resolveNetworks } from './attachments.ts';
+import { checkPortsFree, resolveNetworks } from './service-networking.ts';
 import { checkVolumes } from './volumes.ts';
 
 /** Returns the spec with network ids in place of names. `serviceId` is absent for a new service. */

@@ -7,10 +7,12 @@
  * and never schedules. On stop it sends every agent to another manager. It keeps nothing beyond the
  * store.
  */
+
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
+import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
@@ -80,8 +82,10 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   readonly #updates: Updates;
   readonly #requests: NodeRequests;
   readonly #nodes = new Map<string, RegisteredNode>();
-  readonly #logHandlers = new Set<(nodeId: string, message: LogMessage) => void>();
-  readonly #sessionHandlers = new Set<(change: SessionChange) => void>();
+  readonly #logHandlers = new Listeners<[nodeId: string, message: LogMessage]>();
+  readonly #sessionHandlers = new Listeners<[change: SessionChange]>();
+  readonly onLog = this.#logHandlers.add;
+  readonly onSessions = this.#sessionHandlers.add;
   #running = false;
 
   constructor(options: DispatcherOptions) {
@@ -139,7 +143,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#requests.ended();
     const registered = [...this.#nodes.values()].map((node) => node.session);
     for (const session of [...this.#admission.waiting(), ...registered]) redirect(session);
-    this.#notify({ kind: 'stopped' });
+    this.#sessionHandlers.emit({ kind: 'stopped' });
     await Promise.all([updated, this.#intake.stop(), this.#writer.stop()]);
   }
 
@@ -165,16 +169,6 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     return this.#nodes.get(nodeId)?.session.send(message) ?? false;
   }
 
-  onLog(handle: (nodeId: string, message: LogMessage) => void): () => void {
-    this.#logHandlers.add(handle);
-    return () => this.#logHandlers.delete(handle);
-  }
-
-  onSessions(handle: (change: SessionChange) => void): () => void {
-    this.#sessionHandlers.add(handle);
-    return () => this.#sessionHandlers.delete(handle);
-  }
-
   // What agents send.
 
   hello(session: Session, description: NodeDescription, addr: string): void {
@@ -191,7 +185,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
       ?.session.close(new ClusterError('cancelled', 'replaced by a newer session of the same node'));
     this.#writer.write(nodeId, { state: 'ready', message: '', addr: nodeAddr, description });
     this.#register(session, description);
-    this.#notify({ kind: 'opened', nodeId });
+    this.#sessionHandlers.emit({ kind: 'opened', nodeId });
     log.debug('node registered', { node: nodeId, addr: session.peerAddress });
   }
 
@@ -267,7 +261,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
 
   log(session: Session, message: LogMessage): void {
     if (this.#alive(session) === undefined) return;
-    for (const handle of this.#logHandlers) handle(session.nodeId, message);
+    this.#logHandlers.emit(session.nodeId, message);
   }
 
   closed(session: Session, error: Error | undefined): void {
@@ -278,11 +272,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#networks.left(nodeId);
     this.#requests.ended(nodeId);
     if (error !== undefined) this.#options.log.debug('session ended', { node: nodeId, reason: messageOf(error) });
-    this.#notify({ kind: 'ended', nodeId });
-  }
-
-  #notify(change: SessionChange): void {
-    for (const handle of [...this.#sessionHandlers]) handle(change);
+    this.#sessionHandlers.emit({ kind: 'ended', nodeId });
   }
 
   // Which nodes are up.

@@ -27,8 +27,6 @@ export interface IntakeOptions {
 }
 
 const retryMs = 500;
-/** Reports handled before other work has a turn. */
-const lookedAtPerTurn = 2_000;
 const states: ReadonlySet<number> = new Set(Object.values(TaskState));
 
 /**
@@ -85,7 +83,7 @@ export class StatusIntake {
     if (items.length === 0) return;
     this.#waiting = new Map();
     const { store, log, clock } = this.#options;
-    const pace = new Pace(clock, lookedAtPerTurn);
+    const pace = new Pace(clock);
     let stored = true;
     try {
       const changing: Item[] = [];

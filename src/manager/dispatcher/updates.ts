@@ -23,8 +23,8 @@ export interface UpdatesOptions {
   readonly clusterChanged: (before: Cluster | undefined, after: Cluster | undefined) => void;
 }
 
-/** Nodes that are sent their changes before other work has a turn. */
-const nodesPerTurn = 200;
+/** Sending to a node costs about as much as five steps of a loop. */
+const stepsPerNode = 5;
 const retryMs = 1_000;
 
 /**
@@ -105,7 +105,7 @@ export class Updates {
     if (this.#managersChanged) this.#sendManagers();
     if (this.#networksChanged) networks.push();
     this.#networksChanged = false;
-    await new Pace(clock, nodesPerTurn).each(this.#changedNodes, (nodeId) => this.#sendTo(nodeId));
+    await new Pace(clock).each(this.#changedNodes, (nodeId) => this.#sendTo(nodeId), stepsPerNode);
   }
 
   /** A node that misses a change starts a new session, and gets everything. */

@@ -4,6 +4,7 @@
  * policy decided. A task that had addresses stays until they may be used again, because a new
  * leader learns of them from the task.
  */
+
 import { DueQueue } from '../../lib/due.ts';
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import { addressRestMs } from '../../model/network.ts';
@@ -12,7 +13,7 @@ import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { isUpdating } from '../../model/update.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../tasks/slot.ts';
-import { endedByItself, isKept, isOnNode } from '../../tasks/task.ts';
+import { endedByItself, isHistory, isKept, isOnNode } from '../../tasks/task.ts';
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import type { LeaderLoop } from '../store/port.ts';
@@ -34,9 +35,7 @@ export function decideReap(tasks: readonly Task[], service: Service | undefined,
   if (max < 0) return unwanted;
   const excess = Math.max(0, history.length - max);
   const evidence = evidenceOf(history, service);
-  const old = history
-    .slice(0, -1)
-    .filter((task) => task.desired > TaskState.running && !isOnNode(task) && !evidence.has(task));
+  const old = history.slice(0, -1).filter((task) => isHistory(task) && !evidence.has(task));
   return [...unwanted, ...old.slice(0, excess)];
 }
 

@@ -15,6 +15,7 @@ import type { Clock } from '../../lib/clock.ts';
 import { deadline } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
+import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
 import type { RaftMemberInfo } from '../../model/control.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
@@ -79,9 +80,12 @@ export class RaftMember implements Proposer, Consensus {
   readonly #changes: MembershipChanges;
   readonly #applied: AppliedWaiters;
   readonly #stop = new AbortController();
-  readonly #leadershipHandlers = new Set<(isLeader: boolean, leader: Leader | undefined) => void>();
+  readonly #leadershipHandlers = new Listeners<[isLeader: boolean, leader: Leader | undefined]>();
   readonly #removal = new Removal();
-  readonly #faultHandlers = new Set<(fault: Error) => void>();
+  readonly #faultHandlers = new Listeners<[fault: Error]>();
+  readonly onLeadership = this.#leadershipHandlers.add;
+  /** Subscribes to the failure that stops this member for good. */
+  readonly onFault = this.#faultHandlers.add;
   /** When an impossible message of a member was last reported, in monotonic ms. */
   readonly #reportedMs = new BoundedCache<number, number>(1_000);
   #node: RaftNode<ApplyResult> | undefined;
@@ -170,12 +174,6 @@ export class RaftMember implements Proposer, Consensus {
     return member === undefined || isOutdated ? undefined : { nodeId: member.nodeId, addr: member.addr };
   }
 
-  onLeadership(handle: (isLeader: boolean, leader: Leader | undefined) => void): () => void {
-    const own: typeof handle = (isLeader, leader) => handle(isLeader, leader);
-    this.#leadershipHandlers.add(own);
-    return () => void this.#leadershipHandlers.delete(own);
-  }
-
   /** Calls `handle` when this member learns that the group has removed it. */
   onRemoved(handle: () => void): () => void {
     return this.#removal.onRemoved(handle);
@@ -184,12 +182,6 @@ export class RaftMember implements Proposer, Consensus {
   /** By the last membership entry that this node has applied. */
   isMember(): boolean {
     return isIn(this.#members.conf, this.#options.self.raftId);
-  }
-
-  /** Calls `handle` when a failure has stopped this member for good. */
-  onFault(handle: (fault: Error) => void): () => void {
-    this.#faultHandlers.add(handle);
-    return () => void this.#faultHandlers.delete(handle);
   }
 
   async readBarrier(): Promise<void> {
@@ -309,7 +301,7 @@ export class RaftMember implements Proposer, Consensus {
     const now = JSON.stringify([isLeader, leader]);
     if (now === this.#notified) return;
     this.#notified = now;
-    for (const handle of [...this.#leadershipHandlers]) handle(isLeader, leader);
+    this.#leadershipHandlers.emit(isLeader, leader);
   }
 
   #reportImpossible(raftId: number, why: string): void {
@@ -326,6 +318,6 @@ export class RaftMember implements Proposer, Consensus {
     this.#applied.close(new ClusterError('unavailable', 'this manager has stopped', { cause: fault }));
     this.#state = { role: 'follower', term: this.#state.term, leader: 0 };
     this.#notify();
-    for (const handle of [...this.#faultHandlers]) handle(fault);
+    this.#faultHandlers.emit(fault);
   }
 }

@@ -1,6 +1,7 @@
+import { Listeners } from '../../lib/listeners.ts';
 /** Notices when the group removes this member, and calls its handlers. */
 export class Removal {
-  readonly #handlers = new Set<() => void>();
+  readonly #handlers = new Listeners();
   #wasMember = false;
   #isRemoved = false;
 
@@ -10,8 +11,7 @@ export class Removal {
   }
 
   onRemoved(handle: () => void): () => void {
-    this.#handlers.add(handle);
-    return () => void this.#handlers.delete(handle);
+    return this.#handlers.add(handle);
   }
 
   /** A configuration has come into force. */
@@ -19,6 +19,6 @@ export class Removal {
     const isRemovedNow = this.#wasMember && !isMember;
     this.#wasMember = isMember;
     this.#isRemoved = !isMember && (isRemovedNow || this.#isRemoved);
-    if (isRemovedNow) for (const handle of [...this.#handlers]) handle();
+    if (isRemovedNow) this.#handlers.emit();
   }
 }

@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest';
 import { ClusterError } from '../../lib/errors.ts';
 import { type LogFields, silentLog } from '../../lib/log.ts';
+import { stepsPerTurn } from '../../lib/pace.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
-import { CommitLoop, type CommitLoopOptions, retryMs, stepsPerTurn } from './commit-loop.ts';
+import { CommitLoop, type CommitLoopOptions, retryMs } from './commit-loop.ts';
 import { createStore } from './store.ts';
 
 function setUp(over: Partial<CommitLoopOptions> = {}) {

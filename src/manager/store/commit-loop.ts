@@ -1,15 +1,12 @@
+import { assert } from '../../lib/assert.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
+import { Pace } from '../../lib/pace.ts';
 import type { ChangeEvent } from '../../model/view.ts';
 import type { LeaderLoop, Store, Transaction } from './port.ts';
 
-/**
- * Steps in one turn: enough to keep the log busy, and few enough that heartbeats do not wait. They
- * are counted, not timed, so that a simulated run repeats.
- */
-export const stepsPerTurn = 1_000;
 export const retryMs = 500;
 
 /** Items that a step wants to write; undefined: none. */
@@ -60,7 +57,8 @@ export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
   readonly #loop: Loop;
   #isNew = true;
   #isStopped = false;
-  #steps = 0;
+  #pace: Pace;
+  #isWriting = false;
   /** What to mark when it is time to try again. */
   #retries: (() => void)[] = [];
   #unsubscribe = () => {};
@@ -70,6 +68,7 @@ export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
 
   constructor(options: CommitLoopOptions) {
     this.#options = options;
+    this.#pace = new Pace(options.clock);
     this.#loop = new Loop(
       options.clock,
       () => this.#run(),
@@ -95,6 +94,7 @@ export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
     this.#cancelRetry();
     this.#cancelWake();
     await this.#loop.stop();
+    assert(!this.#isWriting, `${this.#options.doing}: a batch outlives its loop`);
   }
 
   trigger(): void {
@@ -130,23 +130,23 @@ export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
     for (const found of steps) {
       if (this.#isStopped) return;
       for (const item of found ?? []) items.push(item);
-      this.#steps += 1;
-      if (this.#steps < stepsPerTurn) continue;
+      if (!this.#pace.spend()) continue;
       await this.#write(items, writer);
       items = [];
-      await new Promise<void>((resolve) => this.#options.clock.defer(resolve));
-      this.#steps = 0;
+      await this.#pace.pause();
     }
     await this.#write(items, writer);
   }
 
   /** The step under way takes as long as so many others. */
   spend(steps: number): void {
-    this.#steps += steps;
+    this.#pace.spend(steps);
   }
 
   async #write<T>(items: readonly T[], { write, again, written }: Writer<T>): Promise<void> {
     if (items.length === 0 || this.#isStopped) return;
+    assert(!this.#isWriting, `${this.#options.doing}: a batch of ${items.length} overlaps another one`);
+    this.#isWriting = true;
     let isKnown = false;
     try {
       const { refused } = await this.#options.store.batch(items, write);
@@ -154,12 +154,13 @@ export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
       // The store does not say which ones.
       if (refused > 0 && again !== undefined) this.#retryLater(() => items.forEach((item) => again(item)));
     } finally {
+      this.#isWriting = false;
       written?.(items, isKnown);
     }
   }
 
   async #run(): Promise<void> {
-    this.#steps = 0;
+    this.#pace = new Pace(this.#options.clock);
     if (this.#isNew) {
       this.#isNew = false;
       await this.work(this.#options.markAll?.() ?? [], { write: () => {} });

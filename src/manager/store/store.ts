@@ -9,8 +9,10 @@
  * It never makes ids, times or random draws while it applies an entry, reads no disk, and does not
  * know Raft.
  */
+
 import { assert } from '../../lib/assert.ts';
 import { ClusterError } from '../../lib/errors.ts';
+import { Listeners } from '../../lib/listeners.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
 import type { TableName, Tables } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
@@ -45,7 +47,7 @@ export interface MemoryStoreOptions {
 export class MemoryStore implements Store {
   readonly #state = new State();
   readonly #interner = new Interner();
-  readonly #handlers = new Set<(commit: CommitEvent) => void>();
+  readonly #handlers = new Listeners<[commit: CommitEvent]>();
   /**
    * Transactions that met a conflict retry one after the other: at once they would conflict again.
    */
@@ -105,9 +107,7 @@ export class MemoryStore implements Store {
   }
 
   subscribe(handle: (commit: CommitEvent) => void): () => void {
-    const own = (commit: CommitEvent) => handle(commit);
-    this.#handlers.add(own);
-    return () => void this.#handlers.delete(own);
+    return this.#handlers.add(handle);
   }
 
   /**
@@ -155,7 +155,7 @@ export class MemoryStore implements Store {
   }
 
   #emit(commit: CommitEvent): void {
-    for (const handle of [...this.#handlers]) handle(commit);
+    this.#handlers.emit(commit);
   }
 }
 

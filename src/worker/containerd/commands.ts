@@ -2,10 +2,12 @@
  * Commands in containers, with input and output. The kernel's pipes hold back a program whose
  * output nobody reads.
  */
+
 import { constants, openSync } from 'node:fs';
 import { mkdir, readdir } from 'node:fs/promises';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
+import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import type { ExecOptions, Execution } from '../executor/port.ts';
@@ -124,8 +126,8 @@ export class Commands {
       terminal: options.terminal,
       env: mergedEnvironment([...(options.terminal ? ['TERM=xterm'] : []), ...process.env, ...options.env]),
       cwd: options.directory || process.cwd,
-      ...(user === undefined ? {} : { user }),
-      ...(options.size === undefined ? {} : { consoleSize: options.size }),
+      ...defined({ user }),
+      ...defined({ consoleSize: options.size }),
     }));
   }
 

@@ -4,11 +4,13 @@
  * change at a time. Everything is compared at the start, after errors, a minute after the host's
  * network has changed, and every five minutes.
  */
+
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import { SerialQueue, SerialQueues } from '../../lib/serial-queue.ts';
@@ -89,7 +91,7 @@ class Driver implements NetworkDriver {
   #inPlace: NetworkState | undefined;
   #isBehind = false;
   #problems: readonly NetworkProblem[] = [];
-  readonly #problemHandlers = new Set<(problems: readonly NetworkProblem[]) => void>();
+  readonly #problemHandlers = new Listeners<[problems: readonly NetworkProblem[]]>();
   #isClosed = false;
   readonly #log: Log;
 
@@ -277,7 +279,7 @@ class Driver implements NetworkDriver {
   #report(problems: readonly NetworkProblem[], hasCaughtUp: boolean): void {
     if (!hasCaughtUp && JSON.stringify(problems) === JSON.stringify(this.#problems)) return;
     this.#problems = problems;
-    for (const handle of this.#problemHandlers) handle(problems);
+    this.#problemHandlers.emit(problems);
   }
 
   #desired(): Desired {

@@ -2,8 +2,10 @@
  * A network driver in memory, for tests of its users. The object is the host, and `reopen` starts
  * another daemon on it. It passes the same contract as the real driver.
  */
+
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
+import { Listeners } from '../../lib/listeners.ts';
 import { emptyNetworkState, type NetworkState } from '../../model/network.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
 import type { HostPort } from '../../model/ports.ts';
@@ -25,7 +27,7 @@ interface Kept {
 
 export class FakeNetworkDriver implements NetworkDriver {
   readonly #kept: Kept;
-  readonly #handlers = new Set<(problems: readonly NetworkProblem[]) => void>();
+  readonly #handlers = new Listeners<[problems: readonly NetworkProblem[]]>();
   #problems: readonly NetworkProblem[] = [];
   #inPlace: NetworkState | undefined;
   #fails = false;
@@ -54,7 +56,7 @@ export class FakeNetworkDriver implements NetworkDriver {
 
   setProblems(problems: readonly NetworkProblem[]): void {
     this.#problems = problems;
-    for (const handle of this.#handlers) handle(problems);
+    this.#handlers.emit(problems);
   }
 
   /** From now on no state is put in place, or all are again, beginning with the last one. */
@@ -62,7 +64,7 @@ export class FakeNetworkDriver implements NetworkDriver {
     this.#fails = fails;
     if (fails || this.#inPlace === this.#kept.known.current) return;
     this.#inPlace = this.#kept.known.current;
-    for (const handle of this.#handlers) handle(this.#problems);
+    this.#handlers.emit(this.#problems);
   }
 
   async start(): Promise<void> {}

@@ -30,10 +30,6 @@ export function createFileSnapshotStore(options: SnapshotStoreOptions): FileSnap
   return new FileSnapshotStore(options);
 }
 
-export function isSnapshotFile(name: string): boolean {
-  return fileName.test(name);
-}
-
 /** A snapshot being written. With `resumable`, an abort leaves its file for the next transfer. */
 interface Draft {
   readonly path: string;

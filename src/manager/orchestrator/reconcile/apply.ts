@@ -2,6 +2,7 @@
  * Writes what was decided about a slot. The transaction decides again on the state that it reads,
  * so a write that came first changes nothing here.
  */
+
 import { checkStored, unreachable } from '../../../lib/assert.ts';
 import { defined } from '../../../lib/defined.ts';
 import { newId } from '../../../lib/ids.ts';
@@ -11,7 +12,7 @@ import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { slotKey, tasksInSlot } from '../../../tasks/slot.ts';
-import { mayRunOn } from '../../../tasks/task.ts';
+import { isWanted, mayRunOn } from '../../../tasks/task.ts';
 import type { Transaction } from '../../store/port.ts';
 import { newTask, templateOf } from '../task.ts';
 import type { Action, Creation } from './action.ts';
@@ -93,11 +94,11 @@ export function setDesired(tx: Transaction, taskId: string, desired: DesiredStat
   const task = tx.get('task', taskId);
   if (task === undefined || task.desired >= desired) return;
   const { meta: _, ...draft } = task;
-  const ends = task.status.state < TaskState.assigned && desired >= TaskState.shutdown;
+  const ends = task.status.state < TaskState.assigned && !isWanted({ desired });
   const status = ends
     ? { ...task.status, state: TaskState.shutdown, timestamp: tx.now, message: 'never assigned to a node' }
     : task.status;
-  const asked = desired >= TaskState.shutdown && task.stopAskedAt === undefined ? { stopAskedAt: tx.now } : {};
+  const asked = !isWanted({ desired }) && task.stopAskedAt === undefined ? { stopAskedAt: tx.now } : {};
   tx.update('task', { ...draft, desired, status, ...asked, ...(ends ? { endedAt: tx.now } : {}) });
 }
 

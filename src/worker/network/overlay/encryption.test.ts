@@ -2,7 +2,8 @@ import { expect, test } from 'vitest';
 import { emptyNetworkState, type NetworkState, type SelfRecord } from '../../../model/network.ts';
 import type { NetworkKey } from '../../../model/objects.ts';
 import { NotedKernel } from '../kernel/testing/noted-kernel.ts';
-import { Encryption, encryptedMtu, encryptionEntries, parseEncryption } from './encryption.ts';
+import { parseEncryption } from '../kernel/xfrm.ts';
+import { Encryption, encryptedMtu, encryptionEntries } from './encryption.ts';
 
 const node = (at: number): SelfRecord => ({
   nodeId: `n${at}`,

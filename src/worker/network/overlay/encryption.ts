@@ -5,15 +5,14 @@
  * that it may use.
  */
 import { createHmac } from 'node:crypto';
-import { ClusterError, messageOf } from '../../../lib/errors.ts';
+import { ClusterError } from '../../../lib/errors.ts';
 import { canonicalAddress, parseAddress } from '../../../model/ip.ts';
 import { encryptedPort, type NetworkState, type PeerRecord, type SelfRecord } from '../../../model/network.ts';
 import type { NetworkKey } from '../../../model/objects.ts';
-import { batch, createKernel, type Kernel } from '../kernel/kernel.ts';
+import type { Kernel } from '../kernel/kernel.ts';
 import type { Entries, Entry } from '../kernel/state.ts';
+import { aead, canEncrypt, ours, Xfrm } from '../kernel/xfrm.ts';
 
-/** Marks our policies and states. */
-const ours = 'reqid 54500084 mode transport';
 /** ESP's headers, its end and the tag. */
 const espBytes = 34;
 
@@ -58,49 +57,31 @@ function spiOf(keyNumber: number, { ingressAddress }: PeerRecord): string {
   return `0x${(((keyNumber % 0xfff) + 1) * 2 ** 20 + Number(sender)).toString(16).padStart(8, '0')}`;
 }
 
-function aead(key: string): string {
-  return `aead rfc4106(gcm(aes)) 0x${key} 128`;
-}
-
-/** Reads what `ip xfrm state` and `ip xfrm policy` print. */
-export function parseEncryption(text: string): Entries {
-  const blocks = text.split(/\n(?=src )/).map((block) => block.replaceAll(/\s+/g, ' '));
-  return new Map(
-    blocks.flatMap((block): readonly Entry[] => {
-      if (!block.includes(ours)) return [];
-      const [, selector, way] = /^(src \S+ dst \S+ proto udp dport \d+) .*?dir (\w+) /.exec(block) ?? [];
-      if (selector !== undefined) return [[`policy ${selector} dir ${way}`, `tmpl proto esp ${ours}`]];
-      const [, source, id, key] = /^src (\S+) (dst \S+ proto esp spi \S+) .*?(aead \S+ \S+ \d+) /.exec(block) ?? [];
-      // The kernel sends 2^32 packets with one state. One that is half used is made anew.
-      const isWorn = /oseq 0x[89a-f]\w{7}\b/.test(block);
-      return id === undefined ? [] : [[`state ${id}`, isWorn ? '' : `src ${source} ${ours} ${key}`]];
-    }),
-  );
-}
-
 export class Encryption {
   readonly #kernel: Kernel;
-  /** Undefined: it has to be read. */
-  #observed: Entries | undefined;
+  readonly #xfrm: Xfrm;
   #latest: { readonly state: NetworkState; readonly work: Promise<void> } | undefined;
 
   constructor(kernel: Kernel) {
     this.#kernel = kernel;
+    this.#xfrm = new Xfrm(kernel);
   }
 
   /** The next use reads the kernel. */
   forget(): void {
-    this.#observed = undefined;
+    this.#xfrm.forget();
     this.#latest = undefined;
   }
 
   /** Works once for each state. Errors: `failed_precondition` when this kernel has no ESP. */
   bring(self: SelfRecord, state: NetworkState): Promise<void> {
     if (this.#latest?.state !== state) {
-      const work = this.#write((observed) => encryptionEntries(self, state, observed)).catch(async (error: unknown) => {
-        this.forget();
-        throw (await canEncrypt(this.#kernel)) ? error : noEsp(error);
-      });
+      const work = this.#xfrm
+        .write((observed) => encryptionEntries(self, state, observed))
+        .catch(async (error: unknown) => {
+          this.forget();
+          throw (await canEncrypt(this.#kernel)) ? error : noEsp(error);
+        });
       this.#latest = { state, work };
     }
     return this.#latest.work;
@@ -108,48 +89,8 @@ export class Encryption {
 
   async destroy(): Promise<void> {
     this.forget();
-    await this.#write(() => new Map());
+    await this.#xfrm.write(() => new Map());
   }
-
-  async #write(plan: (observed: Entries) => Entries): Promise<void> {
-    const known = this.#observed;
-    const observed = known ?? (await this.#read());
-    const desired = plan(observed);
-    this.#observed = undefined;
-    const changed = [...desired].filter(([key, value]) => observed.get(key) !== value);
-    const gone = [...observed.keys()].filter((key) => !desired.has(key));
-    const line = (verb: string, key: string, value = '') => `xfrm ${key.replace(' ', ` ${verb} `)} ${value}`.trimEnd();
-    const lines = [
-      ...changed.flatMap(([key, value]) => [
-        ...(observed.has(key) ? [line('delete', key)] : []),
-        line('add', key, value),
-      ]),
-      ...gone.map((key) => line('delete', key)),
-    ];
-    try {
-      await batch(this.#kernel, undefined, 'ip', lines);
-      this.#observed = desired;
-    } catch (error) {
-      // Another program may have changed the kernel since it was read.
-      if (known === undefined) throw error;
-      await this.#write(plan);
-    }
-  }
-
-  /** A kernel without IPsec refuses to list anything. */
-  async #read(): Promise<Entries> {
-    return parseEncryption(await this.#kernel.read('sh', ['-c', 'ip xfrm state; ip xfrm policy']).catch(() => ''));
-  }
-}
-
-/** True if this kernel can encrypt networks. The attempt makes the kernel load its modules. */
-export async function canEncrypt(kernel: Kernel = createKernel()): Promise<boolean> {
-  const id = 'dst 127.0.0.1 proto esp spi 0x00100000';
-  const lines = [`xfrm state add ${id} ${ours} ${aead('00'.repeat(20))}`, `xfrm state delete ${id}`];
-  return batch(kernel, undefined, 'ip', lines).then(
-    () => true,
-    (error: unknown) => messageOf(error).includes('File exists'),
-  );
 }
 
 function noEsp(cause: unknown): ClusterError {

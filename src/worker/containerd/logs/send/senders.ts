@@ -1,6 +1,8 @@
 /** How each kind of log server wants to have lines: Docker's messages, without its faults. */
+
 import { deflateSync, gzipSync } from 'node:zlib';
 import { unreachable } from '../../../../lib/assert.ts';
+import { defined } from '../../../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../../../lib/errors.ts';
 import type { Random } from '../../../../lib/random.ts';
 import { expandTag, type LogFacts, type LogTarget } from '../../../../model/log-targets.ts';
@@ -210,7 +212,7 @@ function lokiSender(target: TargetOf<'loki'>, { facts }: SenderOptions, extras: 
   const labels = {
     host: facts.Node.Hostname,
     swarm_service: facts.Service.Name,
-    ...(stack === undefined ? {} : { swarm_stack: stack }),
+    ...defined({ swarm_stack: stack }),
     container_name: facts.Name.replace(/\.[^.]*$/, ''),
     ...Object.fromEntries(named),
     ...target.labels,
