@@ -37,6 +37,7 @@ import { distributionRoutes } from './system/distribution.ts';
 import { systemRoutes } from './system/routes.ts';
 import { taskRoutes } from './tasks/routes.ts';
 import { acceptUpgrades } from './upgrade.ts';
+import { usageRoutes } from './usage/routes.ts';
 import { volumeRoutes } from './volumes/routes.ts';
 
 export { apiLabel } from './access/addresses.ts';
@@ -67,6 +68,7 @@ const nouns = [
   archiveRoutes,
   attachRoutes,
   liveRoutes,
+  usageRoutes,
   execRoutes,
   logRoutes,
   secretRoutes,

@@ -11,6 +11,7 @@ import type { PlanRequest } from '../model/control.ts';
 import type { Forecast, ServiceExplanation, TaskExplanation } from '../model/explain.ts';
 import type { TerminalSize } from '../model/node-stream.ts';
 import type { ClusterSpec, ConfigSpec, NodeSpec, ServiceSpec } from '../model/spec.ts';
+import type { ClusterUsage } from '../model/usage.ts';
 import { type Address, type Endpoint, parseAddress } from './address.ts';
 import { demultiplex, jsonLines, type LogFrame } from './streams.ts';
 import { apiVersion, type Call, type Query, Transport } from './transport.ts';
@@ -53,6 +54,15 @@ export interface LogOptions {
   readonly details?: boolean;
   readonly tail?: string;
   readonly since?: string;
+}
+
+/** Names or ids. Without one, the whole cluster is selected. */
+export interface UsageOptions {
+  readonly service?: string;
+  readonly task?: string;
+  readonly node?: string;
+  /** Adds the last 15 minutes. */
+  readonly history?: boolean;
 }
 
 export interface ServiceUpdateOptions {
@@ -290,6 +300,11 @@ export class Client {
       if (message !== undefined) throw new ClusterError('unavailable', message);
       yield stats as ApiStats;
     }
+  }
+
+  /** Nodes take a sample every `usageStepMs`: asking more often gives the same answer. */
+  usage(options: UsageOptions = {}, signal?: AbortSignal): Promise<ClusterUsage> {
+    return this.#http.json('GET', '/tscluster/usage', { query: { ...options }, signal });
   }
 
   /** A file or folder of a container, as a tar archive. */

@@ -23,6 +23,7 @@ import type {
   Executor,
 } from '../worker/executor/port.ts';
 import { Mesh } from './mesh.ts';
+import { processMeter } from './meter.ts';
 import type { PageOwner } from './page.ts';
 import type { PublishedPorts } from './ports.ts';
 import { commandOf, runProgram } from './program.ts';
@@ -40,6 +41,7 @@ const healthyMs = 1_000;
 export class EmbeddedRuntime implements Executor {
   readonly networks: Mesh;
   readonly volumes: MemoryVolumes;
+  readonly meter = processMeter(() => this.#containers.running());
   readonly #options: EmbeddedRuntimeOptions;
   readonly #containers: MemoryExecutor;
   /** The pages of the running tasks. */

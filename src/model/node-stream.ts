@@ -6,6 +6,7 @@
  * names the request that it answers (`hello`). The manager sends what it wants, once.
  */
 import type { ByteStream } from '../lib/byte-stream.ts';
+import type { NodeUsage, UsageQuery } from './usage.ts';
 
 export interface TerminalSize {
   readonly width: number;
@@ -75,6 +76,8 @@ export type ToNode =
   | { readonly kind: 'top'; readonly taskId: string }
   /** Answered with `usage` each second. Another one replaces the list. */
   | { readonly kind: 'stats'; readonly taskIds: readonly string[] }
+  /** Answered with `rates`. More of them may follow on the same stream. */
+  | { readonly kind: 'queryRates'; readonly query: UsageQuery }
   /** Bytes pass to a port of the container, also one that only the container itself can reach. */
   | { readonly kind: 'forward'; readonly taskId: string; readonly port: number }
   | ({ readonly kind: 'resize' } & TerminalSize)
@@ -90,6 +93,7 @@ export type FromNode =
   | { readonly kind: 'processes'; readonly processes: readonly ProcessInfo[] }
   /** By task. Null: its container does not run. */
   | { readonly kind: 'usage'; readonly usages: Readonly<Record<string, Usage | null>> }
+  | { readonly kind: 'rates'; readonly usage: NodeUsage }
   /** The port of the container has accepted the connection. */
   | { readonly kind: 'connected' };
 

@@ -9,6 +9,7 @@ import { isRecord } from '../lib/record.ts';
 import { type AgentMessage, type ManagerMessage, networkProblemsMax } from '../model/assignment.ts';
 import { parseAddress } from '../model/ip.ts';
 import { type FromNode, processesMax, type ToNode } from '../model/node-stream.ts';
+import { usageStepsMax } from '../model/usage.ts';
 import { knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
 import type { Group, IssueRequest, LogsAsk, LogsMessage, RaftJoinRequest } from './port.ts';
 
@@ -221,12 +222,16 @@ const usage = shape({
   ...{ memoryBytes: total, inactiveFileBytes: total, memoryLimitBytes: total },
   ...{ readBytes: total, writtenBytes: total, receivedBytes: total, sentBytes: total },
 });
+const amount: Check = (value) => typeof value === 'number' && value >= 0 && value < 1e21;
+const rates = shape({ cpus: amount, memoryBytes: amount, receivedBytesPerS: amount, sentBytesPerS: amount });
+const history = list((value) => value === null || rates(value), usageStepsMax);
 const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   hello: shape({ id: short, refusal: optional(short) }),
   started: shape({ pid: whole }),
   exit: shape({ exitCode: whole }),
   processes: shape({ processes: list(processInfo, processesMax) }),
   usage: shape({ usages: dictionary((value) => value === null || usage(value)) }),
+  rates: shape({ usage: shape({ host: rates, tasks: dictionary(rates), history }) }),
   connected: isRecord,
 };
 const isNodeMessage: Check = (value) => {

@@ -22,6 +22,7 @@ import type {
 } from '../model/assignment.ts';
 import type { NodeCertificate, TaskStatus } from '../model/objects.ts';
 import type { NodeRole } from '../model/spec.ts';
+import { TaskState } from '../model/task-state.ts';
 import type { Dialer } from '../rpc/port.ts';
 import { AssignmentInbox } from './assignments.ts';
 import type { Executor } from './executor/port.ts';
@@ -33,6 +34,7 @@ import { NodeTasks } from './node-tasks.ts';
 import { Reporter } from './reporter.ts';
 import { ManagerSession } from './session.ts';
 import type { TaskDb } from './task-db.ts';
+import { UsageHistory } from './usage-history.ts';
 import { VolumeReports } from './volume-reports.ts';
 
 export interface AgentOptions {
@@ -108,6 +110,7 @@ class NodeAgent implements Agent {
   readonly #reporter: Reporter;
   readonly #logs: LogSubscriptions;
   readonly #streams: ManagerStreams;
+  readonly #usage: UsageHistory | undefined;
   readonly #networks: NodeNetworks;
   readonly #tasks: NodeTasks;
   readonly #volumes: VolumeReports;
@@ -124,7 +127,9 @@ class NodeAgent implements Agent {
     this.#tasks = new NodeTasks({ executor, db, reporter: this.#reporter, clock, random, log });
     const send = (message: AgentMessage) => this.#session.send(message);
     this.#logs = new LogSubscriptions({ executor, clock, send });
-    this.#streams = new ManagerStreams({ executor, dialer, clock, log });
+    const running = () => this.tasks().flatMap(({ task, status }) => (status.state === TaskState.running ? task : []));
+    this.#usage = executor.meter && new UsageHistory({ meter: executor.meter, clock, running });
+    this.#streams = new ManagerStreams({ executor, history: this.#usage, dialer, clock, log });
     this.#volumes = new VolumeReports({ volumes: executor.volumes, clock, log, send });
     this.#networks = new NodeNetworks({ driver: options.network, others: executor.forwarding, clock, log, send });
     this.#session = new ManagerSession({
@@ -151,6 +156,7 @@ class NodeAgent implements Agent {
     if (this.#isRemoved) this.#tasks.removeOnly();
     await this.#tasks.resume();
     this.#isRunning = true;
+    this.#usage?.start();
     if (this.#isRemoved) void this.#tasks.removeAll();
     else if (standing === 'member') this.#session.start();
   }
@@ -223,6 +229,7 @@ class NodeAgent implements Agent {
     this.#logs.closeAll();
     this.#streams.closeAll();
     this.#volumes.stop();
+    this.#usage?.stop();
     await this.#bounded(this.#session.stop());
     await this.#reporter.stop();
     await this.#bounded(this.#networks.stop());

@@ -7,11 +7,14 @@ import { type Clock, sleep } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import { type ExecRequest, type ManagerStream, nodeStreamsMax, type ToNode, type Usage } from '../model/node-stream.ts';
+import type { UsageQuery } from '../model/usage.ts';
 import type { Dialer, Peer } from '../rpc/port.ts';
 import type { Execution, Executor } from './executor/port.ts';
+import type { UsageHistory } from './usage-history.ts';
 
 export interface ManagerStreamsOptions {
   readonly executor: Pick<Executor, 'exec' | 'processes' | 'usage' | 'connect'>;
+  readonly history?: UsageHistory | undefined;
   readonly dialer: Dialer;
   readonly clock: Clock;
   readonly log: Log;
@@ -86,6 +89,8 @@ export class ManagerStreams {
         return this.#top(stream, request.taskId);
       case 'stats':
         return this.#stats(stream, request);
+      case 'queryRates':
+        return this.#rates(stream, request.query);
       case 'forward':
         return this.#forward(stream, request);
       case 'resize':
@@ -113,6 +118,14 @@ export class ManagerStreams {
       stream.send({ kind: 'usage', usages });
       await sleep(clock, sampleMs, stream.ended).catch(() => {});
     }
+  }
+
+  async #rates(stream: ManagerStream, first: UsageQuery): Promise<void> {
+    const { history } = this.#options;
+    if (history === undefined) throw new ClusterError('unimplemented', 'the runtime of this node measures no usage');
+    stream.send({ kind: 'rates', usage: await history.query(first) });
+    for await (const message of stream.messages())
+      if (message.kind === 'queryRates') stream.send({ kind: 'rates', usage: await history.query(message.query) });
   }
 
   async #forward(stream: ManagerStream, request: Extract<ToNode, { kind: 'forward' }>): Promise<void> {

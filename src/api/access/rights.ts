@@ -90,6 +90,7 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'GET /tscluster/services/:id/history': 'read',
   'POST /tscluster/services/:id/rollback': 'full',
   'GET /tscluster/tasks/:id/explain': 'read',
+  'GET /tscluster/usage': 'read',
   'GET /version': 'read',
   'GET /volumes': 'read',
   'GET /volumes/:id': 'read',

@@ -54,7 +54,7 @@ import { Runtime } from './runtime.ts';
 import { OciRuntimes } from './runtimes.ts';
 import { chooseSnapshotter } from './snapshotter.ts';
 import { TaskStates } from './task-state.ts';
-import { processesOf, usageOf } from './usage.ts';
+import { cgroupMeter, processesOf, usageOf } from './usage.ts';
 
 export type { ResolvedImage } from './image-store.ts';
 export type { RegistryAuth } from './registry/auth.ts';
@@ -125,6 +125,7 @@ class Driver implements ContainerdExecutor {
   readonly forwarding: LogForwarding;
   readonly #options: ContainerdExecutorOptions;
   readonly #containerd: Containerd;
+  readonly meter = cgroupMeter((taskId) => `${this.#context.cgroupParent}/${taskId}`);
   readonly #context: ExecutorContext;
   readonly #commands: Commands;
   readonly #connections: Connections;

@@ -3,8 +3,9 @@
  * once: asynchronous reads would take seven times as much of the processor.
  */
 import { readFileSync, statSync } from 'node:fs';
-import { availableParallelism, totalmem } from 'node:os';
+import { availableParallelism, freemem, totalmem } from 'node:os';
 import { type ProcessInfo, processesMax, type Usage } from '../../model/node-stream.ts';
+import type { Meter } from '../executor/port.ts';
 import { readCgroup } from './host.ts';
 
 /** The kernel counts time in hundredths of a second for programs. */
@@ -47,28 +48,64 @@ function processInfo(pid: number, bootedAt: number): ProcessInfo {
 
 /** Undefined: the container does not run. */
 export function usageOf(cgroupsPath: string, at: number): Usage | undefined {
+  const counters = countersOf(cgroupsPath);
+  if (counters === undefined) return undefined;
   const file = (controller: string, one: string, two: string) => readCgroup(cgroupsPath, controller, one, two);
-  const [pid] = file('memory', 'cgroup.procs', 'cgroup.procs').split('\n');
-  if (!pid) return undefined;
-  const cpu = file('cpuacct', 'cpuacct.usage', 'cpu.stat');
-  const cpuUs = last(cpu, /^usage_usec (\d+)$/gm);
   const limit = Number(file('memory', 'memory.limit_in_bytes', 'memory.max')) || Number.POSITIVE_INFINITY; // `max`
   const disk = file('blkio', 'blkio.throttle.io_service_bytes_recursive', 'io.stat');
-  const hostCpu = /^cpu +(.*)$/m.exec(read('/proc/stat'))?.[1] ?? '';
-  const hostTicks = hostCpu.split(' ').slice(0, 8);
   return {
     at,
-    cpuNs: cpuUs > 0 ? cpuUs * 1_000 : Number(cpu) || 0,
-    hostCpuNs: sum(hostTicks) * tickMs * 1_000_000,
+    ...counters,
+    hostCpuNs: sum(hostTicks()) * tickMs * 1_000_000,
     hostCpus: availableParallelism(),
-    memoryBytes: Number(file('memory', 'memory.usage_in_bytes', 'memory.current')),
-    inactiveFileBytes: last(file('memory', 'memory.stat', 'memory.stat'), /^(?:total_)?inactive_file (\d+)$/gm),
     memoryLimitBytes: Math.min(limit, totalmem()),
     processes: Number(file('pids', 'pids.current', 'pids.current')),
     readBytes: sum(matches(disk, /(?: Read |rbytes=)(\d+)/g)),
     writtenBytes: sum(matches(disk, /(?: Write |wbytes=)(\d+)/g)),
+  };
+}
+
+/** `pathOf`: the cgroup of a task. */
+export function cgroupMeter(pathOf: (taskId: string) => string): Meter {
+  return {
+    host() {
+      const [user, nice, system, , , irq, softirq] = hostTicks();
+      const cpuNs = sum([user, nice, system, irq, softirq]) * tickMs * 1_000_000;
+      return { cpuNs, workingSetBytes: totalmem() - freemem() };
+    },
+    task(taskId) {
+      const counters = countersOf(pathOf(taskId));
+      if (counters === undefined) return undefined;
+      const { memoryBytes, inactiveFileBytes, ...totals } = counters;
+      return { ...totals, workingSetBytes: Math.max(0, memoryBytes - inactiveFileBytes) };
+    },
+    limitsHit(taskId) {
+      const cpu = readCgroup(pathOf(taskId), 'cpu', 'cpu.stat');
+      const memory = readCgroup(pathOf(taskId), 'memory', 'memory.oom_control', 'memory.events');
+      return {
+        throttledNs: last(cpu, /^throttled_time (\d+)$/gm) + last(cpu, /^throttled_usec (\d+)$/gm) * 1_000,
+        oomKills: last(memory, /^oom_kill (\d+)$/gm),
+      };
+    },
+  };
+}
+
+function countersOf(cgroupsPath: string) {
+  const [pid] = readCgroup(cgroupsPath, 'memory', 'cgroup.procs').split('\n');
+  if (!pid) return undefined;
+  const cpu = readCgroup(cgroupsPath, 'cpuacct', 'cpuacct.usage', 'cpu.stat');
+  const cpuUs = last(cpu, /^usage_usec (\d+)$/gm);
+  return {
+    cpuNs: cpuUs > 0 ? cpuUs * 1_000 : Number(cpu) || 0,
+    memoryBytes: Number(readCgroup(cgroupsPath, 'memory', 'memory.usage_in_bytes', 'memory.current')),
+    inactiveFileBytes: last(readCgroup(cgroupsPath, 'memory', 'memory.stat'), /^(?:total_)?inactive_file (\d+)$/gm),
     ...networkBytes(read(`/proc/${pid}/net/dev`)),
   };
+}
+
+/** Sums over all processors: user, nice, system, idle, iowait, irq, softirq, steal. */
+function hostTicks(): readonly string[] {
+  return (/^cpu +(.*)$/m.exec(read('/proc/stat'))?.[1] ?? '').split(' ').slice(0, 8);
 }
 
 /** Sums all interfaces but loopback. */

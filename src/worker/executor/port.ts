@@ -136,8 +136,28 @@ export interface Executor {
   processes(taskId: string): Promise<readonly ProcessInfo[]>;
   /** Errors: `not_found` when the container does not run. */
   usage(taskId: string): Promise<Usage>;
+  /** Absent: this runtime measures nothing, and the node keeps no history of usage. */
+  readonly meter?: Meter;
   /**
    * Connects from inside the container. Errors: `failed_precondition` when nothing accepts there.
    */
   connect(taskId: string, port: number): Promise<Connection>;
+}
+
+/** Totals since the start, except for the memory. */
+export interface Counters {
+  readonly cpuNs: number;
+  /** Memory in use now, without the cached files that the kernel would give up first. */
+  readonly workingSetBytes: number;
+  readonly receivedBytes: number;
+  readonly sentBytes: number;
+}
+
+/** The few counters that are cheap enough to read all the time. No method throws. */
+export interface Meter {
+  host(): Pick<Counters, 'cpuNs' | 'workingSetBytes'>;
+  /** Undefined: its container does not run. */
+  task(taskId: string): Counters | undefined;
+  /** How long its CPU limit stopped the task, and how many processes its memory limit killed. */
+  limitsHit(taskId: string): { readonly throttledNs: number; readonly oomKills: number };
 }

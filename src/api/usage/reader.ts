@@ -1,0 +1,64 @@
+/**
+ * Asks nodes for their usage. A stream stays open for a while after an answer: clients ask every ten
+ * seconds, and each new stream costs a TLS handshake.
+ */
+import { type Cancel, deadline } from '../../lib/clock.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import { Semaphore } from '../../lib/semaphore.ts';
+import type { NodeStream } from '../../model/node-stream.ts';
+import type { Node } from '../../model/objects.ts';
+import type { NodeUsage, UsageQuery } from '../../model/usage.ts';
+import { hostnameOf } from '../../tasks/name.ts';
+import { answer } from '../containers/node.ts';
+import { type ApiContext, manager } from '../context.ts';
+
+/** With `idleMax`, this leaves 128 of the manager's streams to `exec` and others. */
+const askedMax = 64;
+const idleMax = 320;
+const idleMs = 30_000;
+const answerLimitMs = 3_000;
+
+export class UsageReader {
+  readonly #context: ApiContext;
+  readonly #asked = new Semaphore(askedMax);
+  /** By node. */
+  readonly #idle = new Map<string, { readonly stream: NodeStream; readonly forget: Cancel }>();
+
+  constructor(context: ApiContext) {
+    this.#context = context;
+  }
+
+  /** Errors: `unavailable` for a node that is down, `deadline` for a silent one, the node's own. */
+  async read(node: Node, query: UsageQuery): Promise<NodeUsage> {
+    if (node.status.state === 'down') throw new ClusterError('unavailable', `node ${hostnameOf(node)} is down`);
+    return this.#asked.run(() => this.#ask(node, query));
+  }
+
+  async #ask(node: Node, query: UsageQuery): Promise<NodeUsage> {
+    const idle = this.#idle.get(node.id);
+    idle?.forget();
+    const stream = idle?.stream ?? (await manager(this.#context).openStream(node.id));
+    const silent = () => new ClusterError('deadline', `node ${hostnameOf(node)} does not answer`);
+    try {
+      stream.send({ kind: 'queryRates', query });
+      const { usage } = await deadline(this.#context.clock, answerLimitMs, answer(stream, 'rates'), silent);
+      this.#keep(node.id, stream);
+      return usage;
+    } catch (error) {
+      stream.close();
+      throw error;
+    }
+  }
+
+  #keep(nodeId: string, stream: NodeStream): void {
+    if (stream.ended.aborted || this.#idle.has(nodeId) || this.#idle.size >= idleMax) return stream.close();
+    const cancel = this.#context.clock.timer(idleMs, () => stream.close());
+    const forget = () => {
+      cancel();
+      stream.ended.removeEventListener('abort', forget);
+      this.#idle.delete(nodeId);
+    };
+    stream.ended.addEventListener('abort', forget);
+    this.#idle.set(nodeId, { stream, forget });
+  }
+}

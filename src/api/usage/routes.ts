@@ -1,0 +1,83 @@
+/** `GET /tscluster/usage?service=&task=&node=&history=1`, answered with a `ClusterUsage`. */
+import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { lookup } from '../../model/lookup.ts';
+import type { Node } from '../../model/objects.ts';
+import {
+  addHistories,
+  addUsage,
+  type ClusterUsage,
+  type NodeUsage,
+  noUsage,
+  type UsageQuery,
+  type UsageRates,
+  usageStepMs,
+} from '../../model/usage.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { type ApiContext, freshView } from '../context.ts';
+import { flag, param } from '../query.ts';
+import { UsageReader } from './reader.ts';
+
+const requestsMax = 64;
+
+export function usageRoutes(app: FastifyInstance, context: ApiContext): void {
+  const reader = new UsageReader(context);
+  let requests = 0;
+
+  app.get('/tscluster/usage', async (request, reply) => {
+    const view = freshView(context);
+    const { nodes, query } = selection(view, request);
+    if (requests >= requestsMax)
+      throw new ClusterError('exhausted', `${requestsMax} requests for usage wait at this manager: try again later`);
+    const answers = new Map<string, NodeUsage>();
+    const unreported: Record<string, string> = {};
+    const ask = async (node: Node) => {
+      try {
+        answers.set(node.id, await reader.read(node, query));
+      } catch (error) {
+        unreported[node.id] = messageOf(error);
+      }
+    };
+    requests += 1;
+    await Promise.all(nodes.map(ask));
+    requests -= 1;
+    const history = historyOf([...answers.values()], context.clock.now());
+    return context.respond.json(reply, { ...current(view, answers), unreported, history } satisfies ClusterUsage);
+  });
+}
+
+/** For a service it also selects the nodes of its ended tasks: they have a part of its history. */
+function selection(view: ClusterView, request: FastifyRequest): { nodes: readonly Node[]; query: UsageQuery } {
+  const named = <T extends 'service' | 'task' | 'node'>(table: T) =>
+    param(request, table) === '' ? undefined : lookup(view, table, param(request, table));
+  const [service, task, node] = [named('service'), named('task'), named('node')];
+  const tasks = task === undefined ? service && [...view.tasksOfService(service.id)] : [task];
+  const nodeIds = tasks && new Set(tasks.map(({ nodeId }) => nodeId));
+  return {
+    nodes: (node === undefined ? [...view.list('node')] : [node]).filter(({ id }) => nodeIds?.has(id) ?? true),
+    query: { ...defined({ serviceId: service?.id, taskId: task?.id }), history: flag(request, 'history') },
+  };
+}
+
+function current(view: ClusterView, answers: ReadonlyMap<string, NodeUsage>) {
+  const tasks: Record<string, UsageRates> = {};
+  const services: Record<string, UsageRates> = {};
+  const nodes: Record<string, UsageRates> = {};
+  for (const [nodeId, usage] of answers) {
+    nodes[nodeId] = usage.host;
+    for (const [taskId, rates] of Object.entries(usage.tasks)) {
+      const task = view.get('task', taskId);
+      if (task?.nodeId !== nodeId) continue; // a node reports only its own tasks
+      tasks[taskId] = rates;
+      services[task.serviceId] = addUsage(services[task.serviceId] ?? noUsage, rates);
+    }
+  }
+  return { tasks, services, nodes };
+}
+
+function historyOf(answers: readonly NodeUsage[], now: number): ClusterUsage['history'] {
+  return addHistories(answers.map(({ history }) => history))
+    .flatMap((rates, age) => (rates === null ? [] : [{ at: now - age * usageStepMs, ...rates }]))
+    .reverse();
+}

@@ -1,0 +1,73 @@
+/**
+ * What tasks, services and nodes use. Each node samples its containers and keeps the samples in
+ * memory. Managers ask the nodes when a client asks: usage is never written to Raft.
+ */
+
+/** Between two samples. */
+export const usageStepMs = 10_000;
+/** Samples of a history: 15 minutes. */
+export const usageStepsMax = 90;
+/** Tasks of one node with a history, ended ones included. */
+export const usageTasksMax = 2_000;
+
+/** Rates are averages since the sample before. */
+export interface UsageRates {
+  /** 1 is one busy core. */
+  readonly cpus: number;
+  /** Without the cached files that the kernel would give up first. */
+  readonly memoryBytes: number;
+  readonly receivedBytesPerS: number;
+  readonly sentBytesPerS: number;
+}
+
+/** Selects tasks of a node. Without an id it selects all, and the history is that of the host. */
+export interface UsageQuery {
+  readonly serviceId?: string;
+  readonly taskId?: string;
+  readonly history: boolean;
+}
+
+/** A node's answer to a query. */
+export interface NodeUsage {
+  /** CPU and memory of the whole host. The network rates are the sum of its tasks. */
+  readonly host: UsageRates;
+  /** The selected tasks that run, by id. */
+  readonly tasks: Readonly<Record<string, UsageRates>>;
+  /**
+   * The sum of the selection, newest first and one step apart; null where nothing ran. It has no
+   * times, because the clocks of nodes differ.
+   */
+  readonly history: readonly (UsageRates | null)[];
+}
+
+/** The answer of `GET /tscluster/usage`. Keys are ids. An absent key means unknown, not zero. */
+export interface ClusterUsage {
+  readonly tasks: Readonly<Record<string, UsageRates>>;
+  /** The sums of `tasks`. */
+  readonly services: Readonly<Record<string, UsageRates>>;
+  /** See `NodeUsage.host`. */
+  readonly nodes: Readonly<Record<string, UsageRates>>;
+  /** The nodes that did not answer, with the reason. The sums lack their tasks. */
+  readonly unreported: Readonly<Record<string, string>>;
+  /** The sum of the selection, oldest first. `at`: ms since the epoch. */
+  readonly history: readonly (UsageRates & { readonly at: number })[];
+}
+
+export const noUsage: UsageRates = { cpus: 0, memoryBytes: 0, receivedBytesPerS: 0, sentBytesPerS: 0 };
+
+export function addUsage(a: UsageRates, b: UsageRates): UsageRates {
+  return {
+    cpus: a.cpus + b.cpus,
+    memoryBytes: a.memoryBytes + b.memoryBytes,
+    receivedBytesPerS: a.receivedBytesPerS + b.receivedBytesPerS,
+    sentBytesPerS: a.sentBytesPerS + b.sentBytesPerS,
+  };
+}
+
+/** Adds histories step by step. */
+export function addHistories(histories: readonly NodeUsage['history'][]): NodeUsage['history'] {
+  return Array.from({ length: usageStepsMax }, (_, age) => {
+    const known = histories.flatMap((history) => history[age] ?? []);
+    return known.length === 0 ? null : known.reduce(addUsage, noUsage);
+  });
+}
