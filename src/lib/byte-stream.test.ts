@@ -72,3 +72,12 @@ test('an end that sends without waiting is cut off', async () => {
   await clock.advance(100);
   expect(far.ended.aborted).toBe(true);
 });
+
+test('an end that floods the stream with empty chunks is cut off', async () => {
+  const { clock, far, raw } = pair();
+  for (let count = 0; count < 200; count++) {
+    raw.left.send({ kind: 'chunk', channel: channels.output, bytes: new Uint8Array() });
+    await clock.advance(1);
+  }
+  expect(far.ended.aborted).toBe(true);
+});

@@ -2,6 +2,7 @@
  * One end of a stream that carries bytes and messages. A writer waits while the reader is behind,
  * so the two ends together buffer no more than the window. Messages overtake bytes.
  */
+import { assert } from './assert.ts';
 import { ClusterError, type ErrorKind, toClusterError } from './errors.ts';
 import { Signal } from './signal.ts';
 import type { Duplex } from './stream.ts';
@@ -43,6 +44,8 @@ export class ByteStream<Out extends object, In extends object> {
   /** Received, and not reported as read. */
   #receivedBytes = 0;
   #readBytes = 0;
+  /** Empty chunks do not fill the window, so they have a bound of their own. */
+  #emptyChunks = 0;
   /** Sent, and not reported as read. */
   #unreadBytes = 0;
   #waiting: In[] = [];
@@ -125,7 +128,8 @@ export class ByteStream<Out extends object, In extends object> {
     switch (frame.kind) {
       case 'chunk':
         this.#receivedBytes += frame.bytes.length;
-        if (this.#receivedBytes > unreadBytesMax) return this.close(tooMuch());
+        if (frame.bytes.length === 0) this.#emptyChunks += 1;
+        if (this.#receivedBytes > unreadBytesMax || this.#emptyChunks > waitingMax) return this.close(tooMuch());
         this.#received.push(frame);
         return this.#changed.notify();
       case 'read':
@@ -156,6 +160,7 @@ export class ByteStream<Out extends object, In extends object> {
     if (this.#readBytes < reportedBytesMin) return;
     this.#duplex.send({ kind: 'read', count: this.#readBytes });
     this.#receivedBytes -= this.#readBytes;
+    assert(this.#receivedBytes >= 0, `a stream read ${-this.#receivedBytes} bytes more than it received`);
     this.#readBytes = 0;
   }
 

@@ -43,6 +43,7 @@ export class Semaphore {
 
   /** The permit goes to the first waiter: work that comes meanwhile cannot overtake it. */
   #release(): void {
+    assert(this.#running > 0 && this.#running <= this.#limit, `${this.#running} of ${this.#limit} permits are taken`);
     const [next] = this.#waiting;
     if (next === undefined) {
       this.#running -= 1;

@@ -3,6 +3,7 @@
  * run here and nowhere else. This file only composes: `peer-api.ts` serves other nodes,
  * `backend.ts` the HTTP API.
  */
+import { assert } from '../lib/assert.ts';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
@@ -147,6 +148,7 @@ export class Manager {
     await settleStamps(store, clock.now());
     if (losses !== this.#losses) return; // the next transition looks again
     this.#lossesWhenLed = losses;
+    assert(this.#leadership === undefined, `${this.#loops.length} loops of an earlier term still run`);
     this.#leadership = this.#assemble();
     for (const loop of this.#loops) loop.start();
     this.#watchClock();

@@ -4,9 +4,11 @@
  * connections, the caller with most of them loses its oldest: neither a crowd nor idle connections
  * keep others out.
  */
+
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { createServer, type Server, type TLSSocket } from 'node:tls';
+import { assert } from '../lib/assert.ts';
 import { type Cancel, type Clock, timerAt } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { type CallerKind, rights } from './callers.ts';
@@ -150,6 +152,7 @@ class Groups<T> {
     const group = this.#groups.get(name);
     if (group?.delete(member) !== true) return;
     this.#size -= 1;
+    assert(this.#size >= 0, `${this.#size} connections are counted: the limit would not apply`);
     if (group.size === 0) this.#groups.delete(name);
   }
 

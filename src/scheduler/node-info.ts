@@ -208,6 +208,10 @@ export class NodeInfo {
     if (reservation === undefined) return;
     this.#reservations.delete(taskId);
     this.#account(reservation, -1);
+    assert(
+      this.total <= this.#reservations.size,
+      `node ${this.node.id} counts ${this.total} of ${this.#reservations.size} tasks`,
+    );
   }
 
   dropAll(): void {

@@ -4,6 +4,7 @@
  * interrupts the step under way. Stopping the manager leaves the container alone.
  */
 
+import { assert } from '../lib/assert.ts';
 import { Backoff } from '../lib/backoff.ts';
 import { type Clock, sleep } from '../lib/clock.ts';
 import { messageOf, toClusterError } from '../lib/errors.ts';
@@ -52,7 +53,7 @@ export class TaskManager {
   #detached = false;
   #step: Step = 'idle';
   #interrupt = new AbortController();
-  #done: Promise<void> = Promise.resolve();
+  #done: Promise<void> | undefined;
 
   constructor(options: TaskManagerOptions) {
     this.#options = options;
@@ -81,6 +82,7 @@ export class TaskManager {
   }
 
   start(): void {
+    assert(this.#done === undefined, `task ${this.task.id} is managed twice: its steps would overlap`);
     this.#done = this.#run();
   }
 
@@ -192,6 +194,10 @@ export class TaskManager {
   }
 
   async #start(signal: AbortSignal): Promise<void> {
+    assert(
+      this.#status.state < TaskState.running,
+      `task ${this.task.id} would start again in state ${this.#status.state}`,
+    );
     if (this.#status.state < TaskState.starting) this.#status.reach(TaskState.starting, 'starting');
     await this.#options.controller.start(signal);
     await this.#status.reachWithContainer(TaskState.running, { message: 'started' });

@@ -1,3 +1,4 @@
+import { assert } from '../../lib/assert.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import type { Random } from '../../lib/random.ts';
@@ -201,6 +202,7 @@ export class LogRequest {
 
   #read(subscription: Subscription): void {
     subscription.waiting -= 1;
+    assert(subscription.waiting >= 0, `node ${subscription.nodeId} has ${subscription.waiting} unread log batches`);
     if (!this.#subscriptions.has(subscription.id)) return;
     this.#options.dispatcher.sendTo(subscription.nodeId, {
       kind: 'logAck',

@@ -2,6 +2,7 @@
  * Pending tasks, grouped by what makes them equal to the scheduler, which looks at one of each
  * group.
  */
+import { assert } from '../../lib/assert.ts';
 import type { Task } from '../../model/objects.ts';
 import { groupKey } from '../../scheduler/index.ts';
 
@@ -65,6 +66,10 @@ export class PendingGroup {
     this.#entries.delete(taskId);
     if (!old.isTried) this.#untried -= 1;
     if (old.task.handover !== undefined) this.#successors -= 1;
+    if (this.size === 0) {
+      assert(this.#untried === 0, `an empty group counts ${this.#untried} untried tasks`);
+      assert(this.#successors === 0, `an empty group counts ${this.#successors} successors`);
+    }
     const neighbours = this.#byNode?.get(old.task.nodeId);
     neighbours?.delete(taskId);
     if (neighbours?.size === 0) this.#byNode?.delete(old.task.nodeId);

@@ -1,4 +1,5 @@
 /** Packs many small concerns into few entries, with several entries under way at a time. */
+import { assert } from '../../lib/assert.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { Change } from '../../model/view.ts';
 import { entryBytesMax } from './codec.ts';
@@ -47,6 +48,7 @@ export class Batch<I> {
     }
     while (this.#inFlight.size > 0) await Promise.race(this.#inFlight);
     if (this.#failure !== undefined) throw this.#failure.reason;
+    assert(this.#refused <= this.#items.length, `${this.#refused} of ${this.#items.length} items were refused`);
     return { refused: this.#refused };
   }
 
@@ -60,6 +62,7 @@ export class Batch<I> {
         })
         .finally(() => this.#inFlight.delete(done));
       this.#inFlight.add(done);
+      assert(this.#inFlight.size <= entriesInFlightMax, `a batch has ${this.#inFlight.size} entries in flight`);
     } catch (reason) {
       this.#failure ??= { reason };
     }

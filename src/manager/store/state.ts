@@ -3,6 +3,7 @@
  * transaction.
  */
 
+import { assert } from '../../lib/assert.ts';
 import { networksOf } from '../../model/network.ts';
 import type {
   Access,
@@ -47,6 +48,7 @@ export function uniqueKey(table: TableName, row: Omit<Row, 'meta'>): string | un
 export class State implements ClusterView {
   version = 0;
   changedAt = 0;
+  #isAdopted = false;
   #cells = perTable(() => new Map<string, Cell<Row>>());
   #names = perTable(() => new Map<string, string>());
   #prefixes = perTable(() => new PrefixIndex());
@@ -72,6 +74,7 @@ export class State implements ClusterView {
 
   /** Adds or replaces. The caller has checked that a unique key is free. */
   put(table: TableName, row: Row): void {
+    if (this.#isAdopted) assert(false, `a state was modified after its adoption at version ${this.version}`);
     this.changedAt = Math.max(this.changedAt, row.meta.updatedAt);
     const cells = this.#cells[table];
     const cell = cells.get(row.id);
@@ -98,6 +101,8 @@ export class State implements ClusterView {
    * must not be used again.
    */
   adopt(other: State): void {
+    assert(!other.#isAdopted, `the state of version ${other.version} is adopted twice`);
+    other.#isAdopted = true;
     this.version = other.version;
     this.changedAt = other.changedAt;
     this.#cells = other.#cells;

@@ -164,8 +164,8 @@ export function createStore(options: MemoryStoreOptions): MemoryStore {
 }
 
 const noProposer: Proposer = {
-  propose() {
-    assert(false, 'a change came before the consensus: no other replica would have it');
+  propose(changes) {
+    assert(false, `${changes.length} changes came before Raft was open: no other replica would have them`);
   },
 };
 

@@ -10,6 +10,7 @@
  * Unlike Swarm, a new task that does not run within the progress deadline has failed; slots are
  * judged, not tasks, so a crash loop counts as one; and everything that decides is in the store.
  */
+import { assert } from '../../../lib/assert.ts';
 import { defined } from '../../../lib/defined.ts';
 import type { Service, UpdateStatus } from '../../../model/objects.ts';
 import { progressDeadlineMs } from '../../../model/service-labels.ts';
@@ -107,6 +108,7 @@ export class Rollout {
     if (change !== undefined && !isTolerated(change)) return { begin: [], change };
     const lanes = this.#lanes(now);
     const begin = this.#next(lanes.free);
+    assert(begin.length <= lanes.free, `an update would begin in ${begin.length} slots with ${lanes.free} lanes free`);
     if (begin.length === 0 && this.#outdatedCount === 0 && lanes.busy === 0) return this.#finish(status, now);
     return {
       begin,

@@ -4,8 +4,10 @@
  * not understand. An answer counts if it comes from the resolver that was asked, with the id and
  * the question. The next resolver is asked after a refusal, a failure or silence.
  */
+
 import { createSocket } from 'node:dgram';
 import { connect } from 'node:net';
+import { assert } from '../../../lib/assert.ts';
 import type { Clock } from '../../../lib/clock.ts';
 import type { Random } from '../../../lib/random.ts';
 import { answers, isTruncated, type Query, rcode, rcodeOf, withId, withLength } from './message.ts';
@@ -54,6 +56,7 @@ export class Forwarder {
       return await this.#askAll(request);
     } finally {
       this.#total--;
+      assert(this.#total >= 0, `${this.#total} DNS queries are open`);
       const left = (this.#perAsker.get(asker) ?? 1) - 1;
       if (left > 0) this.#perAsker.set(asker, left);
       else this.#perAsker.delete(asker);
