@@ -86,7 +86,7 @@ module.exports = {
       from: {
         path: '^src/',
         pathNot:
-          '^src/(worker/shell|worker/network/dns/spawn|cli/daemon/start|cli/world|cli/container/cp)\\.ts$|\\.test\\.ts$',
+          '^src/(worker/shell|worker/network/dns/spawn|cli/daemon/start|cli/daemon/systemd|cli/world|cli/container/cp)\\.ts$|\\.test\\.ts$',
       },
       to: { dependencyTypes: ['core'], path: '^(node:)?child_process$' },
     },

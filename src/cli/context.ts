@@ -47,6 +47,8 @@ export interface DaemonStart {
 export interface DaemonStarted {
   readonly pid: number;
   readonly logFile: string;
+  /** Resolves when the daemon has ended. */
+  stop(): Promise<void>;
 }
 
 export interface Context extends World {

@@ -7,6 +7,12 @@ async function main(argv: readonly string[]): Promise<void> {
   }
   if (argv[0] === 'daemon') (await import('../node/v8-flags.ts')).tuneV8();
   const [{ run }, { realWorld }] = await Promise.all([import('./run.ts'), import('./world.ts')]);
+  if (argv[0] === '__complete') {
+    const { complete } = await import('./completion/complete.ts');
+    const lines = await complete(argv.slice(1), realWorld());
+    // A request that got no answer in time must not keep the shell waiting.
+    return void process.stdout.write(lines.map((line) => `${line}\n`).join(''), () => process.exit());
+  }
   process.exitCode = 1; // a command that never finishes must not look successful
   process.exitCode = await run(argv, realWorld());
   // Parts that failed to start may have left something open, which must not keep the process alive.

@@ -164,6 +164,13 @@ export const topVerbs: readonly TopVerb[] = [
     load: () => import('./cluster/recover.ts'),
   },
   {
+    name: 'completion',
+    group: 'This machine',
+    summary: 'Print the completion script for bash, zsh or fish',
+    examples: ['tscluster completion bash > /etc/bash_completion.d/tscluster'],
+    load: () => import('./completion/completion.ts'),
+  },
+  {
     name: 'daemon',
     group: 'This machine',
     summary: 'Run the tscluster daemon on this machine',

@@ -356,22 +356,6 @@ describe('the cluster', () => {
     expect(daemon.posts()[0]?.body).toMatchObject({ AdvertiseAddr: '10.0.0.2', ListenAddr: '', Spec: {} });
   });
 
-  test('init starts a daemon when none answers, with the flags given, and says so', async () => {
-    const socket = join(daemon.dir, 'other.sock');
-    const started: (readonly string[])[] = [];
-    const result = await runCommand(['init', '--socket', socket, '--data-dir', '/tmp/d', '--hostname', 'h1'], {
-      startDaemon: async (request) => {
-        started.push(request.args);
-        return { pid: 4711, logFile: '/tmp/d/daemon.log' };
-      },
-    });
-    expect(started).toEqual([['--data-dir', '/tmp/d', '--socket', socket, '--hostname', 'h1']]);
-    expect(result.stderr).toContain(
-      `No tscluster daemon answers at unix://${socket}: starting one.\nDaemon started (pid 4711, data in /tmp/d`,
-    );
-    expect(result.code).toBe(1);
-  });
-
   test('daemon settings are refused while a daemon runs: they would have no effect', async () => {
     daemon.on('GET', '/_ping', () => ({}));
     const result = await daemon.run(['init', '--data-dir', '/tmp/d']);

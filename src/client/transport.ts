@@ -8,6 +8,7 @@ import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { defined } from '../lib/defined.ts';
 import { messageOf } from '../lib/errors.ts';
+import { isPackaged } from '../lib/installation.ts';
 import { type Address, formatAddress } from './address.ts';
 import { ConnectionError, DaemonError } from './errors.ts';
 
@@ -206,7 +207,7 @@ function notRunning(address: Address, cause: unknown): ConnectionError {
   }
   const reason = code === 'ENOENT' || code === 'ECONNREFUSED' || code === undefined ? '' : ` (${messageOf(cause)})`;
   return new ConnectionError(
-    `Cannot connect to the tscluster daemon at ${where}${reason}. Is it running? Start it with: tscluster daemon. On a new host, tscluster init or join start it.`,
+    `Cannot connect to the tscluster daemon at ${where}${reason}. Is it running? Start it with: ${isPackaged ? 'systemctl start tscluster' : 'tscluster daemon'}. On a new host, tscluster init or join start it.`,
     { sent: false, cause },
   );
 }

@@ -13,8 +13,10 @@ export function installedPath(path: string): string {
   return fileURLToPath(new URL(`../../${path}`, import.meta.url));
 }
 
-export const { version } = JSON.parse(readFileSync(installedPath('package.json'), 'utf8')) as {
+export const { version, isPackaged = false } = JSON.parse(readFileSync(installedPath('package.json'), 'utf8')) as {
   readonly version: string;
+  /** Set by `npm run package`. */
+  readonly isPackaged?: boolean;
 };
 
 /** The arguments with which Node.js runs `tscluster`, in the directory `installedPath('')`. */

@@ -43,7 +43,7 @@ export interface ClusterNodeOptions extends MembershipOptions {
 }
 
 const alreadyMember =
-  'This node is already part of a swarm. Use "tscluster leave" to leave this swarm and join another one.';
+  'This node is already part of a swarm. It keeps running in it, and nothing was changed. "tscluster info" shows its cluster and its role.';
 const lockedLeaveNeedsForce =
   'Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.';
 const workerOnly = 'This node is not a swarm manager: a worker is never locked';

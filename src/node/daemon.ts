@@ -20,7 +20,7 @@ import { type ContainerdExecutor, createContainerdExecutor } from '../worker/con
 import { createNetworkDriver } from '../worker/network/driver.ts';
 import type { NetworkDriver } from '../worker/network/network-driver.ts';
 import { checkPrograms } from '../worker/programs.ts';
-import { prepareShells } from '../worker/run.ts';
+import { prepareShells, run } from '../worker/run.ts';
 import { createFileTaskDb } from '../worker/task-db-file.ts';
 import { apiIdentity, apiNames, shownApiAddr } from './api-identity.ts';
 import { boundedLog } from './bounded-log.ts';
@@ -117,6 +117,9 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
   await node.start();
   await listen(api, options.socket);
   log.info('ready', { socket: options.socket, state: node.info().state });
+  // Node.js has no datagrams on unix sockets, which systemd's protocol needs.
+  if (process.env['NOTIFY_SOCKET'] !== undefined)
+    await run('systemd-notify', ['--ready']).catch((error: unknown) => log.warn('notifying systemd', { error }));
 }
 
 function openRuntime(options: DaemonOptions, network: NetworkDriver, log: Log): ContainerdExecutor {

@@ -17,9 +17,9 @@ export interface Program {
   /**
    * `runtime`: containerd and what it starts, which need not be on this `PATH`; `daemon`: it does
    * not run without; `optional`: it does; `test`: only tests and the demo start it; `peer`: what
-   * tests and benchmarks compare with.
+   * tests and benchmarks compare with; `systemd`: started only on hosts that systemd runs.
    */
-  readonly use: 'runtime' | 'daemon' | 'optional' | 'test' | 'peer';
+  readonly use: 'runtime' | 'daemon' | 'optional' | 'systemd' | 'test' | 'peer';
   /** What does not work without it. */
   readonly without: string;
   /** It is for hosts only that have this path. */
@@ -69,6 +69,15 @@ export const programs: readonly Program[] = [
     without: 'containers run without AppArmor, which this kernel has',
     where: '/sys/module/apparmor',
   },
+  ...['systemctl', 'journalctl', 'systemd-notify'].map(
+    (name): Program => ({
+      name,
+      package: 'systemd',
+      use: 'systemd',
+      without: 'the unit does not start',
+      where: '/run/systemd/system',
+    }),
+  ),
   { name: 'containerd-shim-runc-v2', package: 'containerd', use: 'test', without: noContainers },
   { name: 'ctr', package: 'containerd', use: 'test', without: 'tests cannot look at containers' },
   { name: 'docker-registry', package: 'docker-registry', use: 'test', without: noImages },
@@ -79,6 +88,9 @@ export const programs: readonly Program[] = [
   { name: 'pgrep', package: 'procps', use: 'test', without: 'tests cannot look at processes' },
   { name: 'sysctl', package: 'procps', use: 'test', without: 'tests cannot change settings of the kernel' },
   { name: 'git', package: 'git', use: 'test', without: 'the rules about this repository are not checked' },
+  { name: 'zsh', package: 'zsh', use: 'peer', without: 'its completion is not tried' },
+  { name: 'fish', package: 'fish', use: 'peer', without: 'its completion is not tried' },
+  { name: 'mandoc', package: 'mandoc', use: 'peer', without: 'the man pages are not checked' },
   { name: 'dockerd', package: 'docker.io', use: 'peer', without: 'nothing is compared with Docker Swarm' },
   { name: 'docker', package: 'docker.io', use: 'peer', without: 'nothing is compared with Docker Swarm' },
   { name: 'docker-proxy', package: 'docker.io', use: 'peer', without: 'dockerd publishes no ports' },
@@ -127,7 +139,7 @@ export function notInstalled(name: string): string {
 }
 
 /** The programs of a host that runs the daemon. */
-export const hostPrograms = programs.filter(({ use }) => use !== 'test' && use !== 'peer');
+export const hostPrograms = programs.filter(({ use }) => ['runtime', 'daemon', 'optional'].includes(use));
 
 export interface HostFacts {
   /** containerd's socket is there: its programs are somewhere. */

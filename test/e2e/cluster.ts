@@ -34,7 +34,7 @@ export interface TaskRow {
 export async function formCluster(hosts: Hosts, managers: number, nodes = hosts.hosts.length): Promise<void> {
   const first = hosts.host(1);
   const members = hosts.hosts.slice(0, nodes);
-  await Promise.all(members.map((host) => host.start()));
+  await Promise.all(members.filter((host) => !host.alive).map((host) => host.start()));
   await first.ok(['init']);
   const tokens = {
     manager: (await first.ok(['join-token', 'manager', '-q'])).trim(),

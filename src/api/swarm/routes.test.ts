@@ -210,7 +210,7 @@ describe('init, join, leave', () => {
   test('a member of a swarm founds no other; one that is in none cannot leave', async () => {
     const api = await TestApi.make();
     const text =
-      'This node is already part of a swarm. Use "tscluster leave" to leave this swarm and join another one.';
+      'This node is already part of a swarm. It keeps running in it, and nothing was changed. "tscluster info" shows its cluster and its role.';
     expect(await api.post('/swarm/init', init)).toMatchObject({ status: 503, body: { message: text } });
     const join = { RemoteAddrs: ['10.0.0.1:2377'], JoinToken: 'SWMTKN-1-x-y' };
     api.node.state = 'inactive';

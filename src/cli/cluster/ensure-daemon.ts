@@ -1,43 +1,104 @@
+import { Readable } from 'node:stream';
 import { ConnectionError } from '../../client/errors.ts';
+import type { Client } from '../../client/index.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { type DaemonFlagValues, daemonFlags, parseDaemonOptions } from '../../node/daemon-options.ts';
+import { writeWhole } from '../../node/whole-file.ts';
 import type { Context } from '../context.ts';
 import { daemonArgs } from '../daemon/flags.ts';
+import {
+  changedVariables,
+  hostSettingsPath,
+  readSettings,
+  type Settings,
+  type Variables,
+  withVariables,
+} from '../daemon/settings.ts';
+import { assertRoot } from '../daemon/start.ts';
+import { hasUnit, restartUnit } from '../daemon/systemd.ts';
+
+/** Takes back a start, after the settings file has its old content again. */
+type Undo = () => Promise<void>;
 
 /**
- * Starts a daemon unless one is running. Refuses daemon settings for a running one, because it
- * would ignore them. Addresses are allowed, because they are also part of the request.
+ * Runs `enter`, which makes this node a member, against a daemon that has the `given` settings.
+ * It starts the daemon if needed. Settings are saved only once a daemon has started with them, and
+ * are taken back if the node does not become a member: a wrong flag never outlasts its command.
  */
-export async function ensureDaemon(ctx: Context, given: DaemonFlagValues): Promise<void> {
+export async function withDaemon<T>(ctx: Context, given: DaemonFlagValues, enter: () => Promise<T>): Promise<T> {
   const client = await ctx.client();
+  if (client.address.kind !== 'unix') {
+    refuseIgnored(given, {}, 'Set it on that host');
+    return enter();
+  }
+  const flags = { ...given, socket: client.address.path };
+  const settings = readSettings(flags, ctx.env);
+  const changed = changedVariables(settings.variables, given, ctx.env);
+  const hasChanges = Object.keys(changed).length > 0;
+  const usesUnit = settings.path === hostSettingsPath && hasUnit();
+  if ((await answers(client)) && !(usesUnit && hasChanges && (await isInactive(client)))) {
+    const advice = usesUnit ? `Edit ${settings.path} and run "systemctl restart tscluster"` : 'Stop it first';
+    refuseIgnored(given, settings.variables, advice);
+    return enter();
+  }
+  if (usesUnit) refuseIgnored(given, { ...settings.variables, ...changed }, `Set it in ${settings.path}`);
+  const undo = usesUnit ? startUnit(ctx, changed) : await startInBackground(ctx, flags, settings);
+  if (!hasChanges) return enter();
+  try {
+    await save(settings.path, withVariables(settings.text, changed));
+    const result = await enter();
+    ctx.stderr.write(`The daemon's settings are saved in ${settings.path}.\n`);
+    return result;
+  } catch (error) {
+    if (await isInactive(client).catch(() => true)) await save(settings.path, settings.text).finally(undo);
+    throw error;
+  }
+}
+
+async function answers(client: Client): Promise<boolean> {
   try {
     await client.ping();
+    return true;
   } catch (error) {
-    if (!(error instanceof ConnectionError) || error.sent || client.address.kind !== 'unix') throw error;
-    await start(ctx, given, client.address.path);
-    return;
+    if (error instanceof ConnectionError && !error.sent) return false;
+    throw error;
   }
-  const ignored = Object.keys(given).filter(
-    (key) => key !== 'listenAddr' && key !== 'advertiseAddr',
-  ) as (keyof DaemonFlagValues)[];
-  const first = ignored[0];
-  if (first !== undefined) {
+}
+
+async function isInactive(client: Client): Promise<boolean> {
+  return (await client.info()).Swarm.LocalNodeState === 'inactive';
+}
+
+/** Addresses are part of the request, and `--socket` selects the daemon, so these have an effect. */
+function refuseIgnored(given: DaemonFlagValues, current: Variables, advice: string): void {
+  for (const key of Object.keys(given) as (keyof DaemonFlagValues)[]) {
+    const { flag, variable } = daemonFlags[key];
+    if (['listenAddr', 'advertiseAddr', 'socket'].includes(key)) continue;
+    if ([given[key]].flat().join(',') === (current[variable] ?? '')) continue;
     throw new ClusterError(
       'failed_precondition',
-      `a daemon is running already: ${daemonFlags[first].flag} would have no effect. Stop it first, or leave the flag out`,
+      `a daemon is running already: ${flag} would have no effect. ${advice}, or leave the flag out`,
     );
   }
 }
 
-async function start(ctx: Context, given: DaemonFlagValues, socket: string): Promise<void> {
-  const values: DaemonFlagValues = { ...given, socket };
-  const { dataDir } = parseDaemonOptions(values, ctx.env);
+function save(path: string, text: string): Promise<number> {
+  return writeWhole(path, Readable.from([Buffer.from(text)]));
+}
+
+function startUnit(ctx: Context, changed: Variables): Undo {
+  assertRoot();
+  ctx.stderr.write('Starting tscluster.service (log: journalctl -u tscluster).\n');
+  restartUnit(changed);
+  return async () => restartUnit({});
+}
+
+async function startInBackground(ctx: Context, flags: DaemonFlagValues, { variables }: Settings): Promise<Undo> {
+  const { dataDir, socket } = parseDaemonOptions(flags, { ...variables, ...ctx.env });
   ctx.stderr.write(`No tscluster daemon answers at unix://${socket}: starting one.\n`);
-  const { pid, logFile } = await ctx.startDaemon({
-    args: daemonArgs(values),
-    socket,
-    dataDir,
-    client: await ctx.client(),
-  });
+  const client = await ctx.client();
+  const { pid, logFile, stop } = await ctx.startDaemon({ args: daemonArgs(flags), socket, dataDir, client });
   ctx.stderr.write(`Daemon started (pid ${pid}, data in ${dataDir}, log ${logFile}).\n`);
+  ctx.stderr.write('It does not start at boot: let your init system run "tscluster daemon".\n');
+  return stop;
 }

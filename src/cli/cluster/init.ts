@@ -5,7 +5,7 @@ import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
 import { CliError } from '../failure.ts';
 import { collect, collectList, duration, uint } from '../options.ts';
-import { ensureDaemon } from './ensure-daemon.ts';
+import { withDaemon } from './ensure-daemon.ts';
 import { adoptSocket } from './host-of.ts';
 import { joinCommands } from './join-token.ts';
 import { unlockAdvice } from './unlock-key.ts';
@@ -59,8 +59,7 @@ export function define(command: Command, ctx: Context): void {
   command.action(async (options: Options) => {
     adoptSocket(command);
     checkAvailability(options.availability);
-    await ensureDaemon(ctx, daemonFlagValues({ ...options }));
-    await init(ctx, options);
+    await withDaemon(ctx, daemonFlagValues({ ...options }), () => init(ctx, options));
   });
 }
 

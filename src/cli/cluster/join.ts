@@ -3,7 +3,7 @@ import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
 import { CliError } from '../failure.ts';
 import { printWarnings } from '../output/warnings.ts';
-import { ensureDaemon } from './ensure-daemon.ts';
+import { withDaemon } from './ensure-daemon.ts';
 import { adoptSocket } from './host-of.ts';
 import { checkAvailability } from './init.ts';
 
@@ -27,8 +27,7 @@ export function define(command: Command, ctx: Context): void {
     adoptSocket(command);
     checkAvailability(options.availability);
     const token = checkToken(options.token);
-    await ensureDaemon(ctx, daemonFlagValues({ ...options }));
-    await join(ctx, withPort(address), { ...options, token });
+    await withDaemon(ctx, daemonFlagValues({ ...options }), () => join(ctx, withPort(address), { ...options, token }));
   });
 }
 

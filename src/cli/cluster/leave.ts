@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiInfo } from '../../client/index.ts';
 import type { Context } from '../context.ts';
+import { hasUnit } from '../daemon/systemd.ts';
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -16,6 +17,8 @@ async function leave(ctx: Context, force: boolean): Promise<void> {
   ctx.stdout.write(
     `Node left the cluster. Its containers are removed; images, volumes, logs and backups stay.\n${nextStep(info)}`,
   );
+  const stop = hasUnit() ? 'run: systemctl disable --now tscluster' : 'send SIGTERM to the process "tscluster daemon".';
+  ctx.stdout.write(`The daemon keeps running, with its data in ${String(info['DockerRootDir'])}. To end it, ${stop}\n`);
 }
 
 function nextStep({ Swarm, ...info }: ApiInfo): string {

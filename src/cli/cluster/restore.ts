@@ -4,7 +4,7 @@ import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
 import { readData } from '../read-data.ts';
 import { secretPrompt } from './backup.ts';
-import { ensureDaemon } from './ensure-daemon.ts';
+import { withDaemon } from './ensure-daemon.ts';
 import { adoptSocket } from './host-of.ts';
 import { joinCommands } from './join-token.ts';
 
@@ -21,10 +21,11 @@ export function define(command: Command, ctx: Context): void {
     const bytes = await readData(ctx, file);
     const secret = await ctx.readLine(secretPrompt);
     const { madeAt } = openBackup(bytes, secret); // before a daemon is started
-    await ensureDaemon(ctx, daemonFlagValues({ ...options }));
     const client = await ctx.client();
     const { advertiseAddr: AdvertiseAddr = '', listenAddr: ListenAddr = '' } = options;
-    const nodeId = await client.restore(bytes, secret, { AdvertiseAddr, ListenAddr });
+    const nodeId = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
+      client.restore(bytes, secret, { AdvertiseAddr, ListenAddr }),
+    );
     ctx.stdout.write(`The cluster goes on as of ${new Date(madeAt).toISOString()}, with this node as its only manager.
 
 Nodes that do not find it by themselves need the join command again. Their containers go on:

@@ -1,5 +1,6 @@
 /** Starts the daemon in the background for `init` and `join`. */
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { closeSync, mkdirSync, openSync, readFileSync, watch } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ClusterError } from '../../lib/errors.ts';
@@ -9,13 +10,16 @@ import type { DaemonStart, DaemonStarted } from '../context.ts';
 const startLimitMs = 60_000;
 const logTailBytes = 2_000;
 
+export function assertRoot(): void {
+  if (process.getuid?.() === 0) return;
+  throw new ClusterError(
+    'permission_denied',
+    'no daemon answers, and starting one needs root: run this command as root (sudo)',
+  );
+}
+
 export async function startDaemon(request: DaemonStart): Promise<DaemonStarted> {
-  if (process.getuid?.() !== 0) {
-    throw new ClusterError(
-      'permission_denied',
-      'no daemon answers, and starting one needs root: run this command as root (sudo)',
-    );
-  }
+  assertRoot();
   mkdirSync(request.dataDir, { recursive: true, mode: 0o711 });
   mkdirSync(dirname(request.socket), { recursive: true });
   const logFile = join(request.dataDir, 'daemon.log');
@@ -31,7 +35,11 @@ export async function startDaemon(request: DaemonStart): Promise<DaemonStarted> 
   } finally {
     child.unref();
   }
-  return { pid: child.pid ?? 0, logFile };
+  const stop = async () => {
+    child.ref();
+    if (child.kill()) await once(child, 'exit');
+  };
+  return { pid: child.pid ?? 0, logFile, stop };
 }
 
 function untilAnswers(request: DaemonStart, child: ReturnType<typeof spawn>, logFile: string): Promise<void> {

@@ -1,0 +1,12 @@
+#!/bin/sh
+# Runs after each installation and upgrade, of the Debian package and of the archive.
+set -e
+
+# Not a conffile: "tscluster join" writes to it, and dpkg would then ask questions at upgrades.
+[ -e /etc/tscluster/daemon.env ] ||
+  install -D -m 600 @PREFIX@/lib/tscluster/daemon.env /etc/tscluster/daemon.env
+
+# V8's code cache keeps what the first command compiles, so that should be a typical one.
+rm -rf /var/cache/tscluster
+@PREFIX@/bin/tscluster --host unix:///nonexistent node ls >/dev/null 2>&1 || true
+@PREFIX@/bin/tscluster help daemon >/dev/null

@@ -1,0 +1,15 @@
+#!@PREFIX@/lib/tscluster/node --
+// The packaged `tscluster`: loads the smallest bundle that can run the command.
+const { enableCompileCache, flushCompileCache } = require('node:module');
+
+const args = process.argv.slice(2);
+// The full bundle runs every command, so a service that has one of these names only costs time.
+const needsNode = args.some((word) => ['daemon', 'dev', 'backup', 'restore'].includes(word));
+const bundle = args[0] === 'names' ? 'names' : needsNode ? 'full' : 'client';
+
+const { HOME, XDG_CACHE_HOME = HOME && `${HOME}/.cache` } = process.env;
+const caches = process.getuid() === 0 ? '/var/cache' : XDG_CACHE_HOME;
+if (caches) enableCompileCache(`${caches}/tscluster`);
+require(`./${bundle}.js`);
+// Node.js writes the cache at exit otherwise, which would delay a daemon's stop.
+if (bundle !== 'client') flushCompileCache();

@@ -1,0 +1,57 @@
+/** Bundles the sources and their dependencies. `packaging/launcher.cjs` chooses among the bundles. */
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { build } from 'esbuild';
+import { installedPath } from '../../src/lib/installation.ts';
+
+/** Each bundle is the whole program without these lazily loaded modules. */
+const omitted = {
+  full: [],
+  client: ['*/node/daemon.ts', '*/node/verify-backup.ts', '*/node/names-process.ts', '*/dev/run.ts'],
+  names: ['./src/cli/run.ts', './src/cli/world.ts', './src/cli/completion/complete.ts'],
+};
+
+export interface Bundle {
+  readonly name: string;
+  readonly code: string;
+  /** The files in it, relative to the repository's root. */
+  readonly inputs: readonly string[];
+}
+
+export function bundles(): Promise<readonly Bundle[]> {
+  return Promise.all(Object.entries(omitted).map(([name, external]) => bundle(name, external)));
+}
+
+async function bundle(name: string, external: string[]): Promise<Bundle> {
+  const { outputFiles, metafile } = await build({
+    absWorkingDir: installedPath(''),
+    entryPoints: ['src/cli/main.ts'],
+    bundle: true,
+    external,
+    platform: 'node',
+    target: 'node20',
+    format: 'cjs',
+    conditions: ['source'],
+    supported: { 'dynamic-import': false },
+    // A bundle lies two folders below the root, like src/lib/installation.ts.
+    define: { 'import.meta.url': 'bundleUrl' },
+    banner: { js: `'use strict';\nconst bundleUrl = require('node:url').pathToFileURL(__filename).href;` },
+    legalComments: 'none',
+    metafile: true,
+    write: false,
+  });
+  return { name, code: outputFiles.map(({ text }) => text).join(''), inputs: Object.keys(metafile.inputs) };
+}
+
+/** The licences of the npm packages that these files belong to. */
+export function licences(inputs: readonly string[]): string {
+  const folders = new Set(inputs.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []));
+  return [...folders].sort().map(installedPath).map(licenceOf).join('\n');
+}
+
+function licenceOf(folder: string): string {
+  const read = (file: string) => readFileSync(join(folder, file), 'utf8');
+  const { name, version, license } = JSON.parse(read('package.json'));
+  const files = readdirSync(folder).filter((file) => /^(licen[cs]e|notice)/i.test(file));
+  return [`==== ${name} ${version} (${license})\n`, ...files.sort().map(read)].join('\n');
+}

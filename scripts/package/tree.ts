@@ -1,0 +1,97 @@
+/** The files that both kinds of package install, relative to their prefix. */
+import { mkdirSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
+import { gzipSync } from 'node:zlib';
+import { allCommands, commandTree } from '../../src/cli/command-tree.ts';
+import { completionScripts } from '../../src/cli/completion/completion.ts';
+import { installedPath, version } from '../../src/lib/installation.ts';
+import { daemonFlags } from '../../src/node/daemon-options.ts';
+import { type Bundle, licences } from './bundle.ts';
+import { manPage } from './man.ts';
+import type { Runtime } from './runtime.ts';
+
+/** Folders that the program reads through `installedPath`. */
+const assets: readonly string[] = [];
+
+export const lib = 'lib/tscluster';
+export const commandLink = 'bin/tscluster';
+const launcher = `${lib}/dist/cli/main.js`;
+
+export type Files = Readonly<Record<string, string | Buffer>>;
+
+export interface Content {
+  readonly bundles: readonly Bundle[];
+  readonly runtime: Runtime;
+  /** The time of every file, in seconds since the epoch. */
+  readonly epochS: number;
+}
+
+export async function tree(prefix: string, { bundles, runtime, epochS }: Content): Promise<Files> {
+  const date = new Date(epochS * 1000).toISOString().slice(0, 10);
+  const fill = (name: string) => template(name, { PREFIX: prefix });
+  const zshFolder = prefix === '/usr' ? 'vendor-completions' : 'site-functions';
+  const dependencies = licences(bundles.flatMap(({ inputs }) => inputs));
+  return {
+    [launcher]: fill('launcher.cjs'),
+    [`${lib}/node`]: runtime.program,
+    [`${lib}/package.json`]: `${JSON.stringify({ version, type: 'commonjs', isPackaged: true })}\n`,
+    [`${lib}/daemon.env`]: defaultSettings(),
+    [`${lib}/configure.sh`]: fill('configure.sh'),
+    [`${lib}/removal-note.sh`]: fill('removal-note.sh'),
+    'lib/systemd/system/tscluster.service': fill('tscluster.service'),
+    'share/bash-completion/completions/tscluster': completionScripts.bash,
+    [`share/zsh/${zshFolder}/_tscluster`]: completionScripts.zsh,
+    'share/fish/vendor_completions.d/tscluster.fish': completionScripts.fish,
+    'share/doc/tscluster/copyright': [read('LICENSE'), runtime.licence, dependencies].join('\n'),
+    'share/doc/tscluster/changelog.gz': gzipSync(read('CHANGELOG.md')),
+    ...Object.fromEntries([
+      ...bundles.map(({ name, code }) => [`${lib}/dist/cli/${name}.js`, code]),
+      ...assets.flatMap(filesIn).map((path) => [`${lib}/${path}`, read(path)]),
+      ...allCommands(await commandTree()).map((command) => [
+        `share/man/man1/${command.path.join('-')}.1.gz`,
+        gzipSync(manPage(command, date)),
+      ]),
+    ]),
+  };
+}
+
+/** A file of `packaging/`, with each `@NAME@` replaced. */
+export function template(name: string, values: Readonly<Record<string, string>> = {}): string {
+  return String(read(`packaging/${name}`)).replace(/@([A-Z]+)@/g, (all, key: string) => values[key] ?? all);
+}
+
+/** Scripts and programs become executable. */
+export function writeFiles(folder: string, files: Files): void {
+  for (const [name, content] of Object.entries(files)) {
+    const path = join(folder, name);
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, content, { mode: /^(#!|.ELF)/.test(String(content.slice(0, 4))) ? 0o755 : 0o644 });
+  }
+}
+
+/** Writes the files of a prefix, and links the command. */
+export function writeTree(folder: string, files: Files): void {
+  writeFiles(folder, files);
+  mkdirSync(join(folder, 'bin'));
+  symlinkSync(relative('bin', launcher), join(folder, commandLink));
+}
+
+function read(path: string): Buffer {
+  return readFileSync(installedPath(path));
+}
+
+function filesIn(folder: string): readonly string[] {
+  const paths = readdirSync(installedPath(folder), { recursive: true, encoding: 'utf8' }).map((name) =>
+    join(folder, name),
+  );
+  return paths.filter((path) => statSync(installedPath(path)).isFile());
+}
+
+function defaultSettings(): string {
+  const head = `# Settings of the tscluster daemon. After a change, run: systemctl restart tscluster
+# Commas separate the values of a list. "tscluster init" and "join" add their flags at the end.\n`;
+  const settings = Object.values(daemonFlags).map(
+    ({ help, variable, fallback }) => `# ${help}\n#${variable}=${fallback}\n`,
+  );
+  return [head, ...settings, ''].join('\n');
+}

@@ -1,0 +1,104 @@
+/**
+ * `daemon.env`: the daemon's settings as `VARIABLE=value` lines, in the syntax of systemd's
+ * `EnvironmentFile`. `init`, `join` and `restore` save their flags there. Flags and variables of
+ * the process override it.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { ClusterError } from '../../lib/errors.ts';
+import { isPackaged } from '../../lib/installation.ts';
+import {
+  type DaemonFlagValues,
+  type DaemonOptions,
+  daemonFlags,
+  parseDaemonOptions,
+} from '../../node/daemon-options.ts';
+import type { World } from '../context.ts';
+import { fileError } from '../read-data.ts';
+
+export const hostSettingsPath = '/etc/tscluster/daemon.env';
+
+export type Variables = Readonly<Record<string, string>>;
+type Key = keyof DaemonOptions;
+
+export interface Settings {
+  readonly path: string;
+  /** Empty if there is no file. */
+  readonly text: string;
+  readonly variables: Variables;
+}
+
+/** The node's identity stores its addresses. The other two apply to one run only. */
+const unsaved: readonly Key[] = ['listenAddr', 'advertiseAddr', 'bootId', 'trace'];
+const savedKeys = (Object.keys(daemonFlags) as Key[]).filter((key) => !unsaved.includes(key));
+
+const assignment = /^\s*(\w+)\s*=\s*(.*?)\s*$/;
+
+/** The package's daemon has its file in `/etc`, every other daemon in its data directory. */
+export function readSettings(flags: DaemonFlagValues, env: World['env']): Settings {
+  const { socket, dataDir } = parseDaemonOptions(flags, env);
+  const { variable, fallback } = daemonFlags.socket;
+  const ofHost = isPackaged ? read(hostSettingsPath) : undefined;
+  if (ofHost !== undefined && [fallback, ofHost.variables[variable]].includes(socket)) return ofHost;
+  return read(join(dataDir, 'daemon.env'));
+}
+
+function read(path: string): Settings {
+  try {
+    const text = readFileSync(path, 'utf8');
+    return { path, text, variables: parseVariables(text) };
+  } catch (error) {
+    // Only root can read the file. Other users learn later that a daemon needs root.
+    if (!['ENOENT', 'ENOTDIR', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? ''))
+      throw fileError(path, error);
+    return { path, text: '', variables: {} };
+  }
+}
+
+export function parseVariables(text: string): Variables {
+  const variables: Record<string, string> = {};
+  for (const line of text.split('\n')) {
+    const [, name, value = ''] = assignment.exec(line) ?? [];
+    if (name === undefined) continue;
+    const doubleQuoted = /^"(.*)"$/.exec(value)?.[1]?.replace(/\\(["\\$`])/g, '$1');
+    variables[name] = doubleQuoted ?? value.replace(/^'(.*)'$/, '$1');
+  }
+  return variables;
+}
+
+/** Returns `text` with these variables set. All other lines stay. */
+export function withVariables(text: string, variables: Variables): string {
+  const kept = text.split('\n').filter((line) => !Object.hasOwn(variables, assignment.exec(line)?.[1] ?? ''));
+  if (kept.at(-1) === '') kept.pop();
+  const added = Object.entries(variables).map(([name, value]) => `${name}="${value.replace(/["\\$`]/g, '\\$&')}"`);
+  return [...kept, ...added, ''].join('\n');
+}
+
+/**
+ * The variables to save so that the daemon runs with `flags` and `env` again. Errors: `invalid`
+ * for a value that would be read back as something else.
+ */
+export function changedVariables(saved: Variables, flags: DaemonFlagValues, env: World['env']): Variables {
+  const changed: Record<string, string> = {};
+  for (const key of savedKeys) {
+    const { variable, flag } = daemonFlags[key];
+    const given = flags[key];
+    const value = given === undefined ? env[variable] : [given].flat().join(',');
+    if (value === undefined || value === (saved[variable] ?? '')) continue;
+    changed[variable] = value;
+    if (/[\p{Cc}\p{Zl}\p{Zp}]/u.test(value) || !readsBack(key, value, parseDaemonOptions(flags, env))) {
+      const reason = 'a saved value cannot contain commas or control characters';
+      throw new ClusterError('invalid', `invalid argument ${JSON.stringify(value)} for ${flag}: ${reason}`);
+    }
+  }
+  return changed;
+}
+
+function readsBack(key: Key, value: string, expected: DaemonOptions): boolean {
+  try {
+    return isDeepStrictEqual(parseDaemonOptions({}, { [daemonFlags[key].variable]: value })[key], expected[key]);
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,138 @@
+/** Upgrades a cluster of real hosts from the previous version, node by node and under load. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, expect, test } from 'vitest';
+import { version } from '../../src/lib/installation.ts';
+import { beCalm, containerMap, containers, formCluster, leaderOf, page, running, taskTable } from './cluster.ts';
+import { type Host, Hosts, until } from './hosts.ts';
+import { serveLocalImages, serveWhoami } from './images.ts';
+import { failuresOf, Load } from './load.ts';
+import { buildPrevious, hasPreviousCommit, previousCommit, previousVersion } from './previous-version.ts';
+
+let hosts: Hosts;
+const loads: Load[] = [];
+
+afterAll(async () => {
+  await Promise.allSettled(loads.map((load) => load.stop()));
+  await hosts?.down();
+});
+
+const namesFile = (host: Host, name: string) => readFileSync(join(host.dir, 'data/network/names', name), 'utf8');
+
+async function startPreviousCluster(): Promise<void> {
+  hosts = await Hosts.up({ prefix: 'tsup', network: '10.132.0', count: 5 });
+  const [previous] = await Promise.all([buildPrevious(hosts.dir), serveLocalImages(hosts)]);
+  await serveWhoami(hosts);
+  await Promise.all(
+    hosts.hosts.map((host) => host.startEngine(process.execPath, [previous, 'daemon', ...host.daemonFlags])),
+  );
+  await formCluster(hosts, 3);
+  const first = hosts.host(1);
+  await first.ok(beCalm);
+  await first.ok(['network', 'create', 'shop']);
+  await first.ok('service create -d --name web --mode global --network shop -p 8080:80 whoami'.split(' '));
+  await until('five tasks', async () => (await running(first, 'web')).length === 5 || undefined);
+  for (const host of hosts.hosts) {
+    await isReady(host, previousVersion);
+    await until(`the port on ${host.name}`, () => page(host.address, 8080));
+  }
+}
+
+/** Requests to the published port of every host, and by name from a container on every host. */
+async function startLoad(): Promise<void> {
+  loads.push(
+    new Load(
+      undefined,
+      hosts.hosts.map(({ address }) => ({ kind: 'http', host: address, port: 8080 })),
+    ),
+  );
+  for (const host of hosts.hosts) {
+    const [pid] = (await containers(hosts, host)).values();
+    loads.push(new Load(`/proc/${pid}/ns/net`, [{ kind: 'http', name: 'web', port: 80 }]));
+  }
+}
+
+function isReady(host: Host, expected: string): Promise<true> {
+  const line = ['node', 'ls', '--format', '{{.Hostname}} {{.Status}} {{.EngineVersion}} {{.ManagerStatus}}'];
+  return until(`${host.name} is ready with ${expected}`, async () => {
+    const table = await hosts.host(1).ok(line);
+    return (table.includes(`${host.name} Ready ${expected} `) && !table.includes('Unreachable')) || undefined;
+  });
+}
+
+/** Returns how many ms the daemon took to stop. */
+async function restart(host: Host): Promise<number> {
+  await Promise.all(loads.map((load) => load.phase(`restart of ${host.name}`)));
+  const began = performance.now();
+  await host.stop();
+  const stopMs = Math.round(performance.now() - began);
+  await host.start();
+  await isReady(host, version);
+  return stopMs;
+}
+
+async function upgrade(host: Host): Promise<void> {
+  const names = namesFile(host, 'names.pid');
+  await restart(host);
+  await until('a new names process', async () => namesFile(host, 'names.pid') !== names || undefined);
+}
+
+/** Every manager accepts a write, and every node runs a new task. */
+async function useMixedCluster(name: string): Promise<void> {
+  await hosts.host(1).ok(['secret', 'create', name, '-'], 'hello');
+  await hosts
+    .host(2)
+    .ok([
+      'service',
+      'create',
+      '-q',
+      '--name',
+      name,
+      '--mode',
+      'global-job',
+      '--secret',
+      name,
+      'busybox',
+      'cat',
+      `/run/secrets/${name}`,
+    ]);
+  await until(
+    'five lines',
+    async () => (await hosts.host(3).ok(['service', 'logs', '--raw', name])).match(/hello/g)?.length === 5 || undefined,
+  );
+  await hosts.host(3).ok(['service', 'rm', name]);
+}
+
+test('an upgrade of three managers and two workers loses no request and restarts no container', async (context) => {
+  if (!hasPreviousCommit()) {
+    const note = `The upgrade is NOT tested: it needs commit ${previousCommit}. Use a full clone (git fetch --unshallow).`;
+    process.stderr.write(`${note}\n`);
+    return context.skip(note);
+  }
+  await startPreviousCluster();
+  const before = await containerMap(hosts);
+  await startLoad();
+  const leader = await leaderOf(hosts, hosts.host(1));
+  const followers = hosts.hosts.slice(0, 3).filter((host) => host !== leader);
+  const began = performance.now();
+
+  for (const host of [hosts.host(4), ...followers]) await upgrade(host);
+  await useMixedCluster('old-leader');
+  await upgrade(leader);
+  await useMixedCluster('old-worker');
+  await upgrade(hosts.host(5));
+
+  const seconds = ((performance.now() - began) / 1000).toFixed(1);
+  const stopsMs = [await restart(hosts.host(4)), await restart(await leaderOf(hosts, leader))];
+  await Promise.all(loads.map((load) => load.phase('afterwards')));
+  const odd = (await Promise.all(loads.map((load) => load.stop()))).flat();
+  process.stdout.write(
+    `upgrade: ${seconds} s; slow or lost requests: ${odd.length}; a worker and the leader stop in ${stopsMs.join(' and ')} ms\n`,
+  );
+  expect(failuresOf(odd)).toEqual([]);
+  expect(await containerMap(hosts)).toBe(before);
+  expect(await taskTable(leader, 'web')).toHaveLength(5);
+  // Warnings of Node.js and V8 are the lines that do not begin with our time stamp.
+  const lines = hosts.hosts.flatMap((host) => `${host.logTail(10_000)}\n${namesFile(host, 'names.log')}`.split('\n'));
+  expect(lines.filter((line) => !/^(\d{4}-\d\d-\d\dT|$)/.test(line))).toEqual([]);
+});
