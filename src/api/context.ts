@@ -12,6 +12,8 @@ export interface ApiContext {
   readonly clock: Clock;
   readonly log: Log;
   readonly version: string;
+  /** Cheaper than `node.info()`, for every write. */
+  readonly hostname: () => string;
   readonly respond: Responder;
   readonly cache: AnswerCache;
 }

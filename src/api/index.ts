@@ -92,7 +92,9 @@ export function createApi(options: ApiOptions): FastifyInstance {
     rewriteUrl,
   });
   const respond = new Responder(options.version, options.log);
-  const context: ApiContext = { ...options, respond, cache: new AnswerCache() };
+  let known: string | undefined;
+  const hostname = () => (known ??= options.node.info().hostname);
+  const context: ApiContext = { ...options, hostname, respond, cache: new AnswerCache() };
   app.addHook('onRoute', assertDecided);
   app.addHook('onRequest', async (request) => authorize(context, request));
   acceptAnyContentType(app);

@@ -7,7 +7,10 @@ export function secondsOf(text: string, { flag, now }: { readonly flag: string; 
   const date = Date.parse(text);
   if (/^\d{4}-/.test(text) && !Number.isNaN(date)) return String(date / 1000);
   try {
-    return String((now - parseDuration(text) / 1e6) / 1000);
+    // Go's durations have no days.
+    const [, days = '0', rest = text] = /^(\d+)d(.*)$/.exec(text) ?? [];
+    const ageMs = Number(days) * 86_400_000 + (rest === '' && text !== '' ? 0 : parseDuration(rest) / 1e6);
+    return String(Math.max(1_000, now - ageMs) / 1000);
   } catch {
     throw invalid(`failed to parse value for "${flag}": ${text}`);
   }

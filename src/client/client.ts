@@ -479,8 +479,12 @@ export class Client {
   }
 
   /** `until`: seconds since the epoch. */
-  async *events(filters: Filters, signal: AbortSignal, until?: string): AsyncGenerator<ApiEvent> {
-    const query = { filters: JSON.stringify(filters), until };
+  async *events(
+    filters: Filters,
+    signal: AbortSignal,
+    period: Readonly<Partial<Record<'since' | 'until', string | undefined>>> = {},
+  ): AsyncGenerator<ApiEvent> {
+    const query = { filters: JSON.stringify(filters), ...period };
     const chunks = this.#http.stream('GET', `/v${apiVersion}/events`, { query, signal });
     for await (const event of jsonLines(chunks)) yield event as ApiEvent;
   }

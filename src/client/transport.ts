@@ -9,6 +9,7 @@ import type { Readable } from 'node:stream';
 import { defined } from '../lib/defined.ts';
 import { messageOf } from '../lib/errors.ts';
 import { isPackaged } from '../lib/installation.ts';
+import { userHeader, userPattern } from '../model/event.ts';
 import { type Address, formatAddress } from './address.ts';
 import { ConnectionError, DaemonError } from './errors.ts';
 
@@ -43,9 +44,11 @@ export class Transport {
   readonly address: Address;
   readonly #http: Pick<typeof http, 'Agent' | 'request'>;
   readonly #agent: Agent;
+  readonly #user: string | undefined;
 
   constructor(address: Address) {
     this.address = address;
+    this.#user = address.kind === 'unix' ? localUser() : undefined;
     const tls = address.kind === 'tcp' ? address.tls : undefined;
     // Loading TLS takes a tenth of the time of a command, and most need none.
     this.#http = tls === undefined ? http : process.getBuiltinModule('node:https');
@@ -142,7 +145,7 @@ export class Transport {
       body === undefined
         ? { 'Content-Length': method === 'POST' && call.upload === undefined ? '0' : undefined }
         : { 'Content-Type': 'application/json', 'Content-Length': Buffer.byteLength(body) };
-    const headers = { 'User-Agent': 'tscluster', ...entity, ...call.headers };
+    const headers = { 'User-Agent': 'tscluster', [userHeader]: this.#user, ...entity, ...call.headers };
     return {
       ...('socketPath' in target ? target : { host: target.host, port: target.port }),
       agent: this.#agent,
@@ -217,4 +220,9 @@ function brokenConnection(address: Address, cause: unknown): ConnectionError {
     `The connection to the tscluster daemon at ${formatAddress(address)} broke: ${messageOf(cause)}`,
     { sent: true, cause },
   );
+}
+
+/** For events: the person behind `sudo`, where there is one. */
+function localUser(): string | undefined {
+  return ['SUDO_USER', 'USER', 'LOGNAME'].map((name) => process.env[name]).find((user) => userPattern.test(user ?? ''));
 }

@@ -2,6 +2,7 @@
  * What the HTTP API of a manager uses: it reads the local copy of the store, and writes at the
  * leader.
  */
+
 import { type Clock, sleep } from '../lib/clock.ts';
 import { ClusterError, isKind } from '../lib/errors.ts';
 import { newId } from '../lib/ids.ts';
@@ -15,6 +16,7 @@ import type {
   RaftMemberInfo,
   RecoveryReport,
 } from '../model/control.ts';
+import type { EventSource } from '../model/event.ts';
 import type { NodeStream } from '../model/node-stream.ts';
 import type { ChangeEvent, ClusterView } from '../model/view.ts';
 import { sealBackup } from '../pki/backup.ts';
@@ -32,6 +34,7 @@ export interface BackendOptions {
   readonly consensus: Consensus;
   readonly dialer: Dialer;
   readonly clock: Clock;
+  readonly events?: EventSource;
   readonly streams: NodeStreams;
   readonly random: Random;
   /** Throws `unavailable` unless this manager leads. */
@@ -103,6 +106,12 @@ export class Backend implements ManagerBackend {
 
   onCommit(handle: (events: readonly ChangeEvent[]) => void): () => void {
     return this.#options.store.subscribe(({ events }) => handle(events));
+  }
+
+  get events(): EventSource {
+    const { events } = this.#options;
+    if (events === undefined) throw new ClusterError('unimplemented', 'this manager has no event log');
+    return events;
   }
 
   members(): readonly RaftMemberInfo[] {

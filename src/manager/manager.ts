@@ -4,12 +4,14 @@
  * `backend.ts` the HTTP API.
  */
 import { assert } from '../lib/assert.ts';
+
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
 import type { ManagerPeer } from '../model/assignment.ts';
+import type { EventSource } from '../model/event.ts';
 import { newUnlockKey } from '../pki/autolock.ts';
 import { newJoinToken } from '../pki/join-token.ts';
 import type { Dialer, Group } from '../rpc/port.ts';
@@ -30,6 +32,7 @@ import { createOrchestrators } from './orchestrator/index.ts';
 import { PeerApi } from './peer-api.ts';
 import { createPlacement } from './placement/index.ts';
 import { createRoles } from './roles/loop.ts';
+import { attributed } from './store/attributed.ts';
 import type { LeaderLoop, Store } from './store/port.ts';
 import { settleStamps } from './store/stamps.ts';
 
@@ -37,6 +40,8 @@ export interface ManagerOptions {
   readonly nodeId: string;
   readonly store: Store;
   readonly consensus: Consensus;
+  /** Absent in simulations. */
+  readonly events?: EventSource;
   readonly dialer: Dialer;
   readonly clock: Clock;
   readonly random: Random;
@@ -144,8 +149,8 @@ export class Manager {
     const { consensus, store, clock, bootstrap, log } = this.#options;
     const losses = this.#losses;
     await consensus.readBarrier(); // acting on an old copy would undo what the last leader did
-    await bootstrap?.(store);
-    await settleStamps(store, clock.now());
+    await bootstrap?.(attributed(store, 'leader'));
+    await settleStamps(attributed(store, 'leader'), clock.now());
     if (losses !== this.#losses) return; // the next transition looks again
     this.#lossesWhenLed = losses;
     assert(this.#leadership === undefined, `${this.#loops.length} loops of an earlier term still run`);
@@ -182,7 +187,7 @@ export class Manager {
     const { store, clock, random, log, consensus, nodeId, dialer } = this.#options;
     const { recoveredAt = 0, onLaterGroup = () => {} } = this.#options;
     const dispatcher = createDispatcher({
-      store,
+      store: attributed(store, 'dispatcher'),
       clock,
       random,
       log: log.part('dispatcher'),
@@ -194,7 +199,7 @@ export class Manager {
     });
     const broker = createLogBroker({ store, dispatcher, clock, random, log: log.part('logs') });
     const roles = createRoles({
-      store,
+      store: attributed(store, 'roles'),
       clock,
       log: log.part('roles'),
       membership: {
@@ -208,14 +213,19 @@ export class Manager {
     this.#loops = [
       new Recall({ view: store.view, consensus, dialer, clock, recoveredAt, onLaterGroup }),
       dispatcher,
-      createAllocator({ store, clock, log: log.part('allocator') }),
-      createPlacement({ store, clock, log: log.part('placement') }),
-      ...createOrchestrators({ store, clock, random, log: log.part('orchestrator') }),
+      createAllocator({ store: attributed(store, 'allocator'), clock, log: log.part('allocator') }),
+      createPlacement({ store: attributed(store, 'scheduler'), clock, log: log.part('placement') }),
+      ...createOrchestrators({
+        store: attributed(store, 'orchestrator'),
+        clock,
+        random,
+        log: log.part('orchestrator'),
+      }),
       roles,
-      new Rotation({ store, newToken, clock, log: log.part('rotation') }),
-      new NetworkKeyRotation({ store, clock, random, log: log.part('rotation') }),
+      new Rotation({ store: attributed(store, 'ca'), newToken, clock, log: log.part('rotation') }),
+      new NetworkKeyRotation({ store: attributed(store, 'ca'), clock, random, log: log.part('rotation') }),
     ];
-    const ca = new CertificateAuthority({ store, clock, random });
+    const ca = new CertificateAuthority({ store: attributed(store, 'ca'), clock, random });
     const control = createControlApi({
       store,
       random,

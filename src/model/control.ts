@@ -3,8 +3,10 @@
  * (`manager/controlapi`). Other managers forward them with `Control.Call`. Errors are ClusterErrors
  * with Docker's wording.
  */
+
 import type { LogLine, LogQuery } from './assignment.ts';
 import type { ClusterChanges } from './cluster-spec.ts';
+import type { AuditRecord, EventSource } from './event.ts';
 import type { Forecast } from './explain.ts';
 import type { NodeStream } from './node-stream.ts';
 import type { ClusterNetwork } from './objects.ts';
@@ -85,7 +87,7 @@ export interface ControlMethods {
     response: Record<string, never>;
   };
   /** Empty without autolock. The leader answers, because a follower may have an old key. */
-  'cluster.unlockKey': { request: Record<string, never>; response: { unlockKey: string } };
+  'cluster.unlockKey': { request: object; response: { unlockKey: string } };
   /** A certificate for the key of `csrPem` that opens the API on other machines. */
   'access.create': {
     request: { name: string; readOnly: boolean; csrPem: string };
@@ -98,6 +100,8 @@ export interface ControlMethods {
    * false when the node has no session.
    */
   'node.openStream': { request: { id: string; streamId: string; addr: string }; response: { isAsked: boolean } };
+  /** Makes an event on every manager. Changes no object. */
+  'container.record': { request: { by: string; record: AuditRecord }; response: Record<string, never> };
 }
 
 export interface GivenRoot {
@@ -132,7 +136,8 @@ export interface PlannedService {
 }
 
 export type ControlMethod = keyof ControlMethods;
-export type ControlRequest<M extends ControlMethod> = ControlMethods[M]['request'];
+/** `by`: who asks, see `Origin`. */
+export type ControlRequest<M extends ControlMethod> = ControlMethods[M]['request'] & { readonly by?: string };
 export type ControlResponse<M extends ControlMethod> = ControlMethods[M]['response'];
 
 export interface Control {
@@ -188,6 +193,7 @@ export interface ManagerBackend extends Control {
    * function that unsubscribes.
    */
   onCommit(handle: (events: readonly ChangeEvent[]) => void): () => void;
+  readonly events: EventSource;
   members(): readonly RaftMemberInfo[];
   /**
    * An encrypted copy of the whole state, with everything that was acknowledged before the call

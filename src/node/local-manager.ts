@@ -3,6 +3,7 @@
  * manager composed of them.
  */
 
+import { join } from 'node:path';
 import { GrpcTransport, type RaftCall, raftService } from 'raft-ts/grpc';
 import { type Clock, deadline, sleep } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
@@ -10,6 +11,7 @@ import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
 import { signNode } from '../manager/ca/ca.ts';
+import { EventLog } from '../manager/events/log.ts';
 import { Manager, peersOf } from '../manager/manager.ts';
 import { MembershipGuard } from '../manager/raft/guard.ts';
 import { RaftMember } from '../manager/raft/member.ts';
@@ -28,6 +30,7 @@ import type { GrpcDialer } from '../rpc/client.ts';
 import { clientCredentials, managerServerName } from '../rpc/credentials.ts';
 import type { Group, IssuedCertificate, Route } from '../rpc/port.ts';
 import { RpcServer } from '../rpc/server.ts';
+import { eventFiles } from './event-files.ts';
 import { goOnAlone } from './recovery.ts';
 
 export interface LocalManagerOptions {
@@ -66,11 +69,13 @@ export class LocalManager {
   readonly #server: RpcServer;
   readonly #transport: GrpcTransport;
   readonly #guard: MembershipGuard;
+  readonly #events: EventLog;
   #trustRoot: string;
 
   private constructor(options: LocalManagerOptions, parts: Parts) {
     this.#options = options;
     this.#trustRoot = options.identity.caPem;
+    this.#events = parts.events;
     this.#guard = parts.guard;
     this.#manager = parts.manager;
     this.#raft = parts.raft;
@@ -87,6 +92,7 @@ export class LocalManager {
   static async open(options: LocalManagerOptions): Promise<LocalManager> {
     const { identity, nodeId, clock, random, log, dialer } = options;
     const store = new MemoryStore({ now: () => clock.now(), defer: (run) => clock.defer(run) });
+    const events = await openEventLog(store, options);
     const runtime = raftRuntime(clock, random);
     const late: { server?: RpcServer; raft?: RaftMember } = {};
     const { recoveredAt = 0, isAlone = false } = options.raft;
@@ -122,6 +128,7 @@ export class LocalManager {
     const manager = new Manager({
       nodeId,
       store,
+      events,
       consensus: raft,
       dialer,
       clock,
@@ -140,8 +147,9 @@ export class LocalManager {
       clock,
     });
     late.server = server;
-    store.subscribe(({ events }) => {
-      for (const { table, before } of events) if (table === 'node' && before !== undefined) server.recheck(before.id);
+    store.subscribe((commit) => {
+      for (const { table, before } of commit.events)
+        if (table === 'node' && before !== undefined) server.recheck(before.id);
     });
     const guard = new MembershipGuard({
       raft,
@@ -154,7 +162,7 @@ export class LocalManager {
       obsolete: (later) =>
         later > recoveredAt ? options.onLaterGroup({ recoveredAt: later, managers: [] }) : options.onObsolete(local),
     });
-    const parts = { manager, raft, storage, server, transport, guard };
+    const parts = { manager, raft, storage, server, transport, guard, events };
     const local: LocalManager = new LocalManager(options, parts);
     try {
       await server.listen(identity.listenAddr);
@@ -255,6 +263,7 @@ export class LocalManager {
     await this.#raft.close({ transfer: true });
     await stopped;
     this.#server.close();
+    await this.#events.close();
   }
 
   /** Removes this member from the group where the others can do without it, then stops. */
@@ -290,7 +299,15 @@ export class LocalManager {
   }
 }
 
+/** It lies beside the Raft log and is removed with it, because it counts by that log's indexes. */
+async function openEventLog(store: Store, { dataDir, clock, log }: LocalManagerOptions): Promise<EventLog> {
+  const events = new EventLog({ store, files: eventFiles(join(dataDir, 'events')), clock, log: log.part('events') });
+  await events.open();
+  return events;
+}
+
 interface Parts {
+  readonly events: EventLog;
   readonly manager: Manager;
   readonly raft: RaftMember;
   readonly storage: RaftStorage;

@@ -51,3 +51,11 @@ export function templateContext(
     Task: { ID: task.id, Name: taskName(task), Slot: `${slotOf(task)}` },
   };
 }
+
+/** The attributes by which events of a task name its service and node. */
+export function ownerAttributes(task: Named, node: Node | undefined): Record<string, string> {
+  const attributes: Record<string, string> = { 'service.id': task.serviceId, 'service.name': task.serviceName };
+  if (task.nodeId !== '') attributes['node.id'] = task.nodeId;
+  if (node !== undefined) attributes['node.name'] = hostnameOf(node);
+  return attributes;
+}

@@ -3,12 +3,15 @@
  * on this host and may use every route. Connections from other machines have the rights of their
  * access. These are read for each request, so a revoked or expired access ends at once.
  */
+
 import { TLSSocket } from 'node:tls';
 import type { FastifyRequest } from 'fastify';
 import { assert } from '../../lib/assert.ts';
 import { ClusterError } from '../../lib/errors.ts';
+import type { Control } from '../../model/control.ts';
+import { userHeader, userPattern } from '../../model/event.ts';
 import type { Access, Cluster } from '../../model/objects.ts';
-import { type ApiContext, freshView } from '../context.ts';
+import { type ApiContext, freshView, manager } from '../context.ts';
 
 /**
  * Every route, and whether read-only access may use it. Read-only access changes nothing and sees
@@ -145,10 +148,27 @@ export function authorize(context: ApiContext, request: FastifyRequest): void {
   throw new ClusterError('permission_denied', message);
 }
 
-/** Who sends a request, for records: the name of an access, or `socket`. */
-export function callerOf({ node }: ApiContext, { raw }: FastifyRequest): string {
+/**
+ * Who sends a request, see `Origin`. A client of the socket names its user itself: Node cannot ask
+ * the kernel, and whoever may use the socket has the power of root anyway.
+ */
+export function callerOf({ node, hostname }: ApiContext, { raw, headers }: FastifyRequest): string {
   const id = callers.get(raw.socket);
-  return id === undefined ? 'socket' : (node.manager()?.view.get('access', id)?.name ?? id);
+  if (id !== undefined) return `access:${node.manager()?.view.get('access', id)?.name ?? id}`;
+  const user = headers[userHeader];
+  return `socket${typeof user === 'string' && userPattern.test(user) ? `:${user}` : ''}@${hostname()}`;
+}
+
+/** The control API, whose changes name the sender of `request`. Errors: those of `manager`. */
+export function controlOf(context: ApiContext, request: FastifyRequest): Control {
+  const backend = manager(context);
+  const by = callerOf(context, request);
+  return { call: (method, fields) => backend.call(method, { ...fields, by }) };
+}
+
+export function isReadOnly({ node }: ApiContext, { raw }: FastifyRequest): boolean {
+  const id = callers.get(raw.socket);
+  return id !== undefined && node.manager()?.view.get('access', id)?.readOnly !== false;
 }
 
 /** `rotated`: the cluster has a new root, which did not sign its certificate. */

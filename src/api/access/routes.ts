@@ -4,10 +4,10 @@ import type { Access } from '../../model/objects.ts';
 import { boolean, object, string } from '../../model/rules/types.ts';
 import { decodeBody } from '../body.ts';
 import { time } from '../common.ts';
-import { type ApiContext, freshView, manager } from '../context.ts';
+import { type ApiContext, freshView } from '../context.ts';
 import { pathId } from '../query.ts';
 import { apiHosts } from './addresses.ts';
-import { stateOf } from './rights.ts';
+import { controlOf, stateOf } from './rights.ts';
 
 interface CreateBody {
   readonly Name: string;
@@ -31,19 +31,19 @@ export function accessRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 
   app.post('/tscluster/access/create', async (request, reply) => {
-    const backend = manager(context);
+    const control = controlOf(context, request);
     const { Name: name, ReadOnly: readOnly, SigningRequest: csrPem } = decodeBody(request.body, createBody);
     const hosts = apiHosts(freshView(context), context.node.info());
     if (hosts.length === 0) {
       const advice = 'start the daemon of one with --api-addr, e.g. "tscluster daemon --api-addr 0.0.0.0:2376"';
       throw new ClusterError('failed_precondition', `no manager serves the API to other machines: ${advice}`);
     }
-    const { id, certPem, caPem } = await backend.call('access.create', { name, readOnly, csrPem });
+    const { id, certPem, caPem } = await control.call('access.create', { name, readOnly, csrPem });
     return respond.json(reply, { ID: id, Certificate: certPem, CA: caPem, Hosts: hosts }, 201);
   });
 
   app.delete('/tscluster/access/:id', async (request, reply) => {
-    await manager(context).call('access.remove', { id: pathId(request) });
+    await controlOf(context, request).call('access.remove', { id: pathId(request) });
     return respond.empty(reply, 204);
   });
 }

@@ -2,9 +2,10 @@ import type { FastifyInstance } from 'fastify';
 import { lookup } from '../../model/lookup.ts';
 import type { Config } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { jsonArray, memoJson } from '../cache.ts';
-import { type ApiContext, freshView, manager } from '../context.ts';
+import { type ApiContext, freshView } from '../context.ts';
 import { parseFilters } from '../filters.ts';
 import { param, pathId, versionParam } from '../query.ts';
 import { configSpec } from '../schemas.ts';
@@ -31,22 +32,22 @@ export function configRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 
   app.post('/configs/create', async (request, reply) => {
-    const backend = manager(context);
+    const control = controlOf(context, request);
     const spec = decodeBody(request.body, configSpec);
-    const { id } = await backend.call('config.create', { spec });
+    const { id } = await control.call('config.create', { spec });
     return respond.json(reply, { ID: id }, 201);
   });
 
   app.post('/configs/:id/update', async (request, reply) => {
-    const backend = manager(context);
+    const control = controlOf(context, request);
     const version = versionParam(request, 'config');
     const spec = decodeBody(request.body, configSpec);
-    await backend.call('config.update', { id: pathId(request), version, spec });
+    await control.call('config.update', { id: pathId(request), version, spec });
     return respond.empty(reply);
   });
 
   app.delete('/configs/:id', async (request, reply) => {
-    await manager(context).call('config.remove', { id: pathId(request) });
+    await controlOf(context, request).call('config.remove', { id: pathId(request) });
     return respond.empty(reply, 204);
   });
 }

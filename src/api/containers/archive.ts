@@ -9,28 +9,25 @@ import { channels } from '../../lib/byte-stream.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import type { ExecRequest } from '../../model/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
-import { taskName } from '../../tasks/name.ts';
-import { callerOf } from '../access/rights.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { flag, param, pathId } from '../query.ts';
 import { streamReply } from '../stream.ts';
 import { pass } from '../upgrade.ts';
 import { checkedArchive } from './archive-check.ts';
+import { auditor, shortened } from './audit.ts';
 import { findContainer } from './find.ts';
 import { openStream } from './node.ts';
 
 const errorCharsMax = 500;
 
 export function archiveRoutes(app: FastifyInstance, context: ApiContext): void {
-  const { respond, log } = context;
+  const { respond } = context;
 
   const target = (request: FastifyRequest) => {
     const path = param(request, 'path');
     if (!path.startsWith('/')) throw invalid('bad parameter: path is an absolute path in the container');
     return { task: findContainer(freshView(context), pathId(request)), name: pathId(request), path };
   };
-  const record = (request: FastifyRequest, task: Task, what: object) =>
-    log.info('files of a container are copied', { by: callerOf(context, request), container: taskName(task), ...what });
 
   const head = async (request: FastifyRequest, reply: FastifyReply) => {
     const stat = await statOf(context, target(request));
@@ -41,7 +38,7 @@ export function archiveRoutes(app: FastifyInstance, context: ApiContext): void {
   app.get('/containers/:id/archive', async (request, reply) => {
     const { task, path, name } = target(request);
     const stat = await statOf(context, { task, path, name });
-    record(request, task, { from: path });
+    auditor(context, request, task)('archive-path', { path: shortened(path) });
     const args = ['tar', '-C', posix.dirname(path), '-cf', '-', '--', posix.basename(path) || '.'];
     const archive = await begun(checkedArchive(await run(context, task, args), posix.basename(path) || '.'));
     const headers = { ...respond.common, ...statHeader(stat), 'content-type': 'application/x-tar' };
@@ -56,7 +53,7 @@ export function archiveRoutes(app: FastifyInstance, context: ApiContext): void {
       const { task, path, name } = target(request);
       const { mode } = await statOf(context, { task, path, name }, ['-L']);
       if ((mode & typeMask) !== directoryType) throw invalid('extraction point is not a directory');
-      record(request, task, { to: path });
+      auditor(context, request, task)('extract-to-dir', { path: shortened(path) });
       const owner = flag(request, 'copyUIDGID') ? [] : ['-o'];
       const output = await run(context, task, ['tar', '-C', path, ...owner, '-xf', '-'], request.body as Readable);
       for await (const _ of output);

@@ -3,12 +3,11 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { channels } from '../../lib/byte-stream.ts';
 import { invalid } from '../../lib/errors.ts';
 import type { Task } from '../../model/objects.ts';
-import { taskName } from '../../tasks/name.ts';
-import { callerOf } from '../access/rights.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { flag, param, pathId } from '../query.ts';
 import { streamReply } from '../stream.ts';
 import { hijack, pass, writeTo } from '../upgrade.ts';
+import { forwardRecorder } from './audit.ts';
 import { stateOf } from './convert.ts';
 import { findContainer } from './find.ts';
 import { answer, openStream } from './node.ts';
@@ -17,8 +16,10 @@ import { containerStats } from './stats.ts';
 import { UsageFeeds } from './usage-feeds.ts';
 
 export function liveRoutes(app: FastifyInstance, context: ApiContext): void {
-  const { respond, clock, log } = context;
+  const { respond, clock } = context;
   const feeds = new UsageFeeds(context);
+
+  const recordForward = forwardRecorder(context);
 
   app.get('/containers/:id/top', async (request, reply) => {
     const task = findContainer(freshView(context), pathId(request));
@@ -52,11 +53,7 @@ export function liveRoutes(app: FastifyInstance, context: ApiContext): void {
     try {
       stream.send({ kind: 'forward', taskId: task.id, port });
       await answer(stream, 'connected');
-      log.info('a port of a container is forwarded', {
-        by: callerOf(context, request),
-        container: taskName(task),
-        port,
-      });
+      recordForward(request, task, port);
       const { input, output } = hijack(reply, { 'Content-Type': 'application/octet-stream' });
       output.once('close', () => stream.close());
       if (input !== undefined) void pass(input, (bytes) => stream.write(channels.input, bytes));

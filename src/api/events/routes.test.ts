@@ -1,7 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
+import { parseFilters } from '../filters.ts';
 import { filters, selfId, TestApi, web } from '../testing/fake-node.ts';
+import { filterKeys, selector } from './select.ts';
 
 /** Listens for ten simulated seconds while `act` runs, and returns what was sent. */
 async function events(given: object, act: (api: TestApi) => Promise<unknown>) {
@@ -16,7 +18,7 @@ async function events(given: object, act: (api: TestApi) => Promise<unknown>) {
 }
 
 function isListening(api: TestApi): boolean {
-  return api.node.commitListeners > 0;
+  return api.node.events.listenerCount > 0;
 }
 
 describe('GET /events', () => {
@@ -33,7 +35,10 @@ describe('GET /events', () => {
       expect.objectContaining({ Type: 'service', Action: 'create', scope: 'swarm' }),
       expect.objectContaining({
         Action: 'update',
-        Actor: { ID: expect.any(String), Attributes: { name: 'web', 'replicas.old': '1', 'replicas.new': '4' } },
+        Actor: {
+          ID: expect.any(String),
+          Attributes: { name: 'web', by: 'socket@host-1', 'replicas.old': '1', 'replicas.new': '4' },
+        },
       }),
       expect.objectContaining({ Type: 'service', Action: 'remove' }),
     ]);
@@ -82,7 +87,7 @@ describe('GET /events', () => {
     const seen = await events({ type: ['task'] }, lifeOfTask);
     const own = { name: 'web.1', 'service.id': expect.any(String), 'service.name': 'web' };
     const message = 'pending task scheduling';
-    const there = { ...own, 'node.id': selfId };
+    const there = { ...own, 'node.id': selfId, 'node.name': 'host-n1' };
     const failed = { message: 'started', err: 'task: non-zero exit (3)' };
     expect(actors(seen)).toEqual([
       ['task', 'create', { ...own, 'state.new': 'pending', 'desired.new': 'running', message }],
@@ -105,6 +110,7 @@ describe('GET /events', () => {
     [{ type: ['task', 'service'], service: ['web'] }, 6],
     [{ type: ['task'], service: ['other'] }, 0],
     [{ type: ['task'], node: [selfId] }, 4],
+    [{ type: ['task'], node: ['host-n1'] }, 4],
     [{ task: ['web.1'] }, 6],
     [{ task: ['t1'], event: ['remove'] }, 1],
   ])('with filters %j it reports %i changes of tasks', async (given, count) => {
@@ -155,12 +161,43 @@ describe('GET /events', () => {
     expect(seen).toHaveLength(1);
   });
 
-  test('does not pretend to know the past', async () => {
+  test("Docker's clients see a task as a container that starts and dies", async () => {
+    const seen = await events({ container: ['web.1'] }, async (api) => {
+      await api.node.addTask('t1', await api.service(web()));
+      await api.node.store.transact((tx) => tx.remove('task', 't1'));
+    });
+    expect(seen.map(({ status }) => status)).toEqual(['start', 'die']);
+  });
+
+  test('answers for the past, with the user that a client of the socket names', async () => {
     const api = await TestApi.make();
-    const answer = await api.get('/events?since=1000');
-    expect([answer.status, answer.body]).toEqual([
-      501,
-      { message: 'events of the past (since) are not supported yet' },
-    ]);
+    const start = api.node.clock.now() / 1000;
+    for (const [at, user] of ['ann', 'bob', 'not a, name'].entries()) {
+      const payload = { Name: `s${at}`, Data: 'eA==' };
+      await api.app.inject({ method: 'POST', url: '/secrets/create', headers: { 'x-tscluster-user': user }, payload });
+      await api.node.clock.advance(100_000_000); // a segment each
+    }
+    const users = async (query: string) => (await api.app.inject(`/events?${query}`)).payload.match(/socket[^@]*/g);
+    expect(await users(`since=${start + 1}&until=${start + 300_000}`)).toEqual(['socket:bob', 'socket']);
+    expect(await users(`until=${start + 1}`)).toEqual(['socket:ann']);
+    expect(await users(`tail=2&until=${start + 300_000}`)).toEqual(['socket:bob', 'socket']);
+  });
+
+  test.each(['since=9&until=8', 'since=x', 'tail=-1', 'tail=10001'])('refuses %s', async (query) => {
+    expect((await (await TestApi.make()).get(`/events?${query}`)).status).toBe(400);
+  });
+
+  test('read-only access neither sees nor guesses command lines and names of accesses', () => {
+    const exec = {
+      type: 'container',
+      action: 'exec_start: login pw',
+      id: 'c',
+      at: 1,
+      attributes: { by: 'access:ci' },
+    } as const;
+    const select = (given: object) => selector(parseFilters(JSON.stringify(given), filterKeys), true);
+    expect(select({})(exec)).toEqual({ ...exec, action: 'exec_start', attributes: { by: 'access' } });
+    expect(select({ event: [exec.action] })(exec)).toBeUndefined();
+    expect(select({ type: ['access'] })({ ...exec, type: 'access' })).toBeUndefined();
   });
 });

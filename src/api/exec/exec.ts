@@ -18,6 +18,7 @@ export class Exec {
   readonly id: string;
   readonly request: ExecRequest;
   readonly #stream: NodeStream;
+  readonly #ended = deferred<void>();
   #pid = 0;
   #exitCode: number | null = null;
   #state: 'created' | 'running' | 'exited' = 'created';
@@ -30,6 +31,10 @@ export class Exec {
 
   get state() {
     return this.#state;
+  }
+
+  get ended(): Promise<void> {
+    return this.#ended.promise;
   }
 
   get pid(): number {
@@ -81,6 +86,7 @@ export class Exec {
     this.#exitCode ??= notStarted;
     this.#state = 'exited';
     this.#stream.close();
+    this.#ended.resolve();
   }
 
   async #untilEnd(): Promise<void> {

@@ -113,16 +113,19 @@ describe('a command in a container', () => {
   test('is recorded: who and what, neither input nor environment', async () => {
     const id = await create(['sh', '-c', 'exit 0'], { Env: ['PASSWORD=secret'] });
     await (await start(id)).text();
-    expect(records).toMatchObject([
-      {
-        message: 'a command starts in a container',
-        by: 'socket',
-        container: `web.1.${taskId}`,
-        command: 'sh -c exit 0',
-      },
-      { message: 'a command in a container has ended', exitCode: 0 },
+    const { payload } = await app.inject(`/events?until=${api.node.clock.now() / 1000}`);
+    expect(
+      payload
+        .trim()
+        .split('\n')
+        .slice(-2)
+        .map((line) => JSON.parse(line)),
+    ).toMatchObject([
+      { Action: 'exec_start: sh -c exit 0', Actor: { Attributes: { by: 'socket@host-1', name: 'web.1', execID: id } } },
+      { Action: 'exec_die', Actor: { Attributes: { exitCode: '0' } } },
     ]);
-    expect(JSON.stringify(records)).not.toContain('secret');
+    expect(records).toHaveLength(2);
+    expect(payload + JSON.stringify(records)).not.toContain('secret');
   });
 
   test.each([

@@ -7,11 +7,11 @@ import type { Cancel } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import type { ExecRequest, TerminalSize } from '../../model/node-stream.ts';
+import type { Task } from '../../model/objects.ts';
 import { boolean, list, object, string, unsigned } from '../../model/rules/types.ts';
 import { containerId } from '../../tasks/container-id.ts';
-import { taskName } from '../../tasks/name.ts';
-import { callerOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
+import { auditor, shortened } from '../containers/audit.ts';
 import { findContainer } from '../containers/find.ts';
 import { openStream } from '../containers/node.ts';
 import { type ApiContext, freshView } from '../context.ts';
@@ -56,12 +56,10 @@ const startBody = object<{ readonly Detach: boolean; readonly ConsoleSize: reado
 const keptMs = 5 * 60_000;
 /** The oldest that has ended goes. */
 const execsMax = 1_000;
-/** The log shows this much of a command line. */
-const shownCharsMax = 200;
 
 export function execRoutes(app: FastifyInstance, context: ApiContext): void {
-  const { respond, clock, log } = context;
-  const execs = new Map<string, { readonly exec: Exec; readonly name: string }>();
+  const { respond, clock } = context;
+  const execs = new Map<string, { readonly exec: Exec; readonly task: Task }>();
 
   const known = (request: FastifyRequest) => {
     const found = execs.get(pathId(request));
@@ -70,7 +68,9 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
   };
   /** By id of the command. */
   const timers = new Map<string, Cancel>();
+  let isClosed = false;
   const forgetLater = ({ id, state }: Exec) => {
+    if (isClosed) return;
     timers.get(id)?.();
     const cancel = clock.timer(keptMs, () => {
       timers.delete(id);
@@ -82,6 +82,7 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
     timers.set(id, cancel);
   };
   app.addHook('onClose', async () => {
+    isClosed = true;
     for (const cancel of timers.values()) cancel();
   });
 
@@ -95,27 +96,24 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
       throw new ClusterError('exhausted', `more than ${execsMax} commands run in containers`);
     const stream = await openStream(context, task);
     const exec = new Exec(randomBytes(32).toString('hex'), requestOf(task.id, body), stream);
-    execs.set(exec.id, { exec, name: taskName(task) });
+    execs.set(exec.id, { exec, task });
     forgetLater(exec);
     return respond.json(reply, { Id: exec.id }, 201);
   });
 
   app.post('/exec/:id/start', async (request, reply) => {
-    const { exec, name } = known(request);
+    const { exec, task } = known(request);
     const { Detach, ConsoleSize } = decodeBody(request.body, startBody);
     if (exec.state !== 'created') throw new ClusterError('conflict', `Error: Exec command ${exec.id} has already run`);
-    // What a command is given may be secret: its input and environment are not recorded.
-    const record = { by: callerOf(context, request), container: name, command: shown(exec.request.args) };
-    log.info('a command starts in a container', record);
-    if (Detach) {
-      await exec.runAlone().finally(() => forgetLater(exec));
-      return respond.empty(reply);
-    }
-    const began = clock.monotonic();
-    await attach(exec, { reply, request, size: sizeOf(ConsoleSize) });
-    const seconds = Math.round((clock.monotonic() - began) / 1000);
-    log.info('a command in a container has ended', { ...record, exitCode: exec.exitCode, seconds });
-    forgetLater(exec);
+    const record = auditor(context, request, task);
+    record(`exec_start: ${shortened(exec.request.args.join(' '))}`, detailsOf(exec));
+    void exec.ended.then(() => {
+      record('exec_die', { execID: exec.id, exitCode: String(exec.exitCode) });
+      forgetLater(exec);
+    });
+    if (!Detach) return attach(exec, { reply, request, size: sizeOf(ConsoleSize) });
+    await exec.runAlone();
+    return respond.empty(reply);
   });
 
   app.post('/exec/:id/resize', (request, reply) => {
@@ -154,8 +152,8 @@ function isSize(value: number): boolean {
   return Number.isInteger(value) && value > 0 && value < 65_536;
 }
 
-function shown(args: readonly string[]): string {
-  return args.join(' ').slice(0, shownCharsMax);
+function detailsOf({ id, request: { user, privileged } }: Exec): Record<string, string> {
+  return { execID: id, ...(user !== '' && { user: shortened(user) }), ...(privileged && { privileged: 'true' }) };
 }
 
 interface Attachment {

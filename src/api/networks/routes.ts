@@ -1,10 +1,11 @@
-import type { FastifyInstance } from 'fastify';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { durationMs } from '../../model/duration.ts';
 import { find } from '../../model/lookup.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
-import { type ApiContext, freshView, manager } from '../context.ts';
+import { type ApiContext, freshView } from '../context.ts';
 import { type Filters, parseFilters } from '../filters.ts';
 import { flag, param, parseTime, pathId } from '../query.ts';
 import { networkSpec } from '../schemas.ts';
@@ -35,19 +36,19 @@ export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
   app.post('/networks/create', async (request, reply) => {
     const spec = decodeBody(request.body, networkSpec);
     refuseWorker(context);
-    const backend = manager(context);
-    const { id, warnings } = await backend.call('network.create', { spec });
+    const control = controlOf(context, request);
+    const { id, warnings } = await control.call('network.create', { spec });
     return respond.json(reply, { Id: id, Warning: warnings.join('; ') }, 201);
   });
 
   app.delete('/networks/:id', async (request, reply) => {
-    await manager(context).call('network.remove', { id: pathId(request) });
+    await controlOf(context, request).call('network.remove', { id: pathId(request) });
     return respond.empty(reply, 204);
   });
 
   app.post('/networks/prune', async (request, reply) => {
     const filters = parseFilters(param(request, 'filters'), pruneKeys);
-    return respond.json(reply, { NetworksDeleted: await prune(context, filters) });
+    return respond.json(reply, { NetworksDeleted: await prune(context, request, filters) });
   });
 }
 
@@ -123,8 +124,7 @@ function untilFilter(filters: Filters, now: number): number {
 }
 
 /** Removes unused networks. One that a service has started to use is left. */
-async function prune(context: ApiContext, filters: Filters): Promise<readonly string[]> {
-  const backend = manager(context);
+async function prune(context: ApiContext, request: FastifyRequest, filters: Filters): Promise<readonly string[]> {
   const view = freshView(context);
   const until = untilFilter(filters, context.clock.now());
   const unused = [...view.list('network')].filter(({ id, meta, spec }) => {
@@ -134,7 +134,7 @@ async function prune(context: ApiContext, filters: Filters): Promise<readonly st
   const removed: string[] = [];
   for (const network of unused) {
     try {
-      await backend.call('network.remove', { id: network.id });
+      await controlOf(context, request).call('network.remove', { id: network.id });
       removed.push(network.spec.Name);
     } catch (error) {
       if (!(error instanceof ClusterError) || !['failed_precondition', 'not_found'].includes(error.kind)) throw error;

@@ -4,6 +4,7 @@ import type { RaftMemberInfo } from '../../model/control.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { jsonArray, memoJson, withMember } from '../cache.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
@@ -35,20 +36,20 @@ export function nodeRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 
   app.post('/nodes/:id/update', async (request, reply) => {
-    const backend = manager(context);
+    const control = controlOf(context, request);
     const version = versionParam(request, 'node');
     const spec = decodeBody(request.body, nodeSpec);
-    await backend.call('node.update', { id: pathId(request), version, spec });
+    await control.call('node.update', { id: pathId(request), version, spec });
     return respond.empty(reply);
   });
 
   app.post('/tscluster/nodes/:id/readmit', async (request, reply) => {
-    await manager(context).call('node.readmit', { id: pathId(request) });
+    await controlOf(context, request).call('node.readmit', { id: pathId(request) });
     return respond.empty(reply);
   });
 
   app.delete('/nodes/:id', async (request, reply) => {
-    await manager(context).call('node.remove', { id: pathId(request), force: flag(request, 'force') });
+    await controlOf(context, request).call('node.remove', { id: pathId(request), force: flag(request, 'force') });
     return respond.empty(reply);
   });
 }

@@ -1,4 +1,5 @@
 /** Ours: earlier specs of a service, and the rollback to any of them. */
+
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
@@ -6,8 +7,9 @@ import type { Service } from '../../model/objects.ts';
 import { revisionsOf } from '../../model/revisions.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { controlOf } from '../access/rights.ts';
 import { time } from '../common.ts';
-import { type ApiContext, freshView, manager } from '../context.ts';
+import { type ApiContext, freshView } from '../context.ts';
 import { param, pathId, versionParam } from '../query.ts';
 import { convertServiceSpec } from './convert.ts';
 
@@ -20,9 +22,9 @@ export function serviceHistoryRoutes(app: FastifyInstance, context: ApiContext):
   });
 
   app.post('/tscluster/services/:id/rollback', async (request, reply) => {
-    const backend = manager(context);
+    const control = controlOf(context, request);
     const version = versionParam(request, 'service');
-    const { warnings } = await backend.call('service.rollback', { id: pathId(request), version, to: target(request) });
+    const { warnings } = await control.call('service.rollback', { id: pathId(request), version, to: target(request) });
     return respond.json(reply, { Warnings: warnings.length > 0 ? warnings : null });
   });
 }

@@ -5,9 +5,10 @@ import { lookup } from '../../model/lookup.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { explainService } from '../../scheduler/index.ts';
+import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { jsonArray, memoJson, withMember } from '../cache.ts';
-import { type ApiContext, freshView, manager } from '../context.ts';
+import { type ApiContext, freshView } from '../context.ts';
 import { type Filters, parseFilters } from '../filters.ts';
 import { flag, param, pathId, versionParam } from '../query.ts';
 import { serviceSpec } from '../schemas.ts';
@@ -37,21 +38,21 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 
   app.post('/services/create', async (request, reply) => {
-    const backend = manager(context);
+    const control = controlOf(context, request);
     const spec = decodeBody(request.body, serviceSpec);
-    const { id, warnings } = await backend.call('service.create', { spec, ...credentials(request) });
+    const { id, warnings } = await control.call('service.create', { spec, ...credentials(request) });
     return respond.json(reply, { ID: id, Warnings: warnings.length > 0 ? warnings : null }, 201);
   });
 
   app.post('/services/:id/update', async (request, reply) => {
-    const backend = manager(context);
+    const control = controlOf(context, request);
     const version = versionParam(request, 'service');
     const target = param(request, 'rollback');
     if (target !== '' && target !== 'previous') throw invalid(`unrecognized rollback option ${target}`);
     const rollback = target === 'previous';
     const spec = decodeBody(request.body, serviceSpec);
     const auth = { ...credentials(request), registryAuthFrom: authSource(request) };
-    const { warnings } = await backend.call('service.update', {
+    const { warnings } = await control.call('service.update', {
       id: pathId(request),
       version,
       spec,
@@ -63,10 +64,10 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
 
   // This is a separate path, so that an older daemon does not create the service.
   app.post('/tscluster/services/dry-run', async (request, reply) => {
-    const backend = manager(context);
+    const control = controlOf(context, request);
     const id = param(request, 'service');
     const spec = decodeBody(request.body, serviceSpec);
-    const { warnings, forecast } = await backend.call('service.dryRun', { spec, ...(id === '' ? {} : { id }) });
+    const { warnings, forecast } = await control.call('service.dryRun', { spec, ...(id === '' ? {} : { id }) });
     return respond.json(reply, { Warnings: warnings.length > 0 ? warnings : null, Forecast: forecast });
   });
 
@@ -77,7 +78,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 
   app.delete('/services/:id', async (request, reply) => {
-    await manager(context).call('service.remove', { id: pathId(request) });
+    await controlOf(context, request).call('service.remove', { id: pathId(request) });
     return respond.empty(reply);
   });
 }

@@ -3,6 +3,7 @@ import { ClusterError, invalid } from '../../lib/errors.ts';
 import { checkAddressPlan } from '../../model/address-plan.ts';
 import { type ClusterChanges, mergeClusterSpec } from '../../model/cluster-spec.ts';
 import type { Cluster, ClusterNetwork } from '../../model/objects.ts';
+import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { flag, versionParam } from '../query.ts';
@@ -61,11 +62,11 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 
   app.post('/swarm/update', async (request, reply) => {
-    const backend = manager(context);
+    const control = controlOf(context, request);
     const version = versionParam(request, 'swarm');
     const given = decodeBody(request.body, clusterSpec);
     const { SigningCACert: certPem = '', SigningCAKey: keyPem = '', ...caConfig } = given.CAConfig ?? {};
-    await backend.call('cluster.update', {
+    await control.call('cluster.update', {
       version,
       spec: mergeClusterSpec(requireCluster(context).spec, { ...given, CAConfig: caConfig }),
       rotateWorkerToken: flag(request, 'rotateWorkerToken'),

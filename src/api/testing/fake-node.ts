@@ -9,6 +9,8 @@ import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { CertificateAuthority } from '../../manager/ca/ca.ts';
 import { changedRoot } from '../../manager/ca/rotation.ts';
 import { createControlApi } from '../../manager/controlapi/index.ts';
+import { EventLog } from '../../manager/events/log.ts';
+import { MemoryFiles } from '../../manager/events/testing/memory-files.ts';
 import { MemoryStore } from '../../manager/store/store.ts';
 import type { LogLine, LogQuery } from '../../model/assignment.ts';
 import type {
@@ -65,10 +67,12 @@ export class FakeNode implements NodeBackend {
   readonly ending = new AbortController();
   openStream: ManagerBackend['openStream'] = () =>
     Promise.reject(new ClusterError('deadline', 'node host-1 does not answer'));
+  readonly events: EventLog;
   readonly #backend: ManagerBackend;
 
   constructor(start?: number) {
     this.clock = new VirtualClock(defined({ start }));
+    this.events = new EventLog({ store: this.store, files: new MemoryFiles(), clock: this.clock, log: silentLog });
     this.#backend = backendOf(this);
   }
 
@@ -223,6 +227,7 @@ function backendOf(node: FakeNode): ManagerBackend {
     assertFresh() {
       if (!node.isFresh) throw new ClusterError('unavailable', 'The swarm does not have a leader.');
     },
+    events: node.events,
     onCommit(handle) {
       node.commitListeners++;
       return node.store.subscribe(({ events }) => handle(events));

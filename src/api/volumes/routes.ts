@@ -1,8 +1,10 @@
 /** The volumes of all nodes. Docker's clients see each name once. */
+
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { labels, object, string } from '../../model/rules/types.ts';
 import type { VolumeSpec } from '../../model/spec.ts';
+import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { type Filters, parseFilters } from '../filters.ts';
@@ -34,14 +36,18 @@ export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
     const spec = decodeBody(request.body, volumeSpec);
     volumeSpec.check(spec);
     const own = spec.Name === '' ? { ...spec, Labels: { ...spec.Labels, [anonymousLabel]: '' } } : spec;
-    const { name } = await manager(context).call('volume.create', { spec: own });
+    const { name } = await controlOf(context, request).call('volume.create', { spec: own });
     return respond.json(reply, await findVolume(context, name), 201);
   });
 
   app.delete('/volumes/:id', async (request, reply) => {
     const node = param(request, 'node');
     const only = node === '' ? {} : { node };
-    await manager(context).call('volume.remove', { name: pathId(request), force: flag(request, 'force'), ...only });
+    await controlOf(context, request).call('volume.remove', {
+      name: pathId(request),
+      force: flag(request, 'force'),
+      ...only,
+    });
     return respond.empty(reply, 204);
   });
 
@@ -101,7 +107,7 @@ async function prune(context: ApiContext, request: FastifyRequest, filters: Filt
   const removed: VolumeDocument[] = [];
   for (const volume of unused) {
     try {
-      await manager(context).call('volume.remove', { name: volume.Name, force: false });
+      await controlOf(context, request).call('volume.remove', { name: volume.Name, force: false });
       removed.push(volume);
     } catch (error) {
       // Used again meanwhile, or left on a node that is away.

@@ -43,10 +43,14 @@ describe('events', () => {
     expect(template.stdout).toBe('service web\ntask web.1\n');
   });
 
-  test('what cannot be is said: the past, a worker, and a reader that is too slow', async () => {
-    expect(await daemon.run(['events', '--since', '1h'])).toMatchObject({
-      ...{ code: 1, stderr: 'Error: events of the past (--since) are not supported yet\n' },
-    });
+  test('asks for the past of one service', async () => {
+    await daemon.run(['events', '--since', '2d', '--until', '1d12h', '--service', 'web']);
+    const { since, until } = daemon.requests.at(-1)?.query ?? {};
+    expect([Math.round((Number(until) - Number(since)) / 3600), filters()['service']]).toEqual([12, ['web']]);
+    expect((await daemon.run(['events', '--since', '2days'])).stderr).toContain('failed to parse value for "since"');
+  });
+
+  test('reports a worker, and a reader that is too slow', async () => {
     daemon.on('GET', '/events', () => stream({ message: 'events came faster than they were read' }));
     expect(await daemon.run(['events'])).toMatchObject({
       ...{ code: 1, stderr: 'Error: events came faster than they were read\n' },

@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiEvent, Filters } from '../../client/index.ts';
 import { printable } from '../../lib/text.ts';
+import { eventTypes } from '../../model/event.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { secondsOf } from '../moment.ts';
@@ -11,33 +12,34 @@ import { compileTemplate } from '../output/template.ts';
 interface Options {
   readonly filter?: Filters;
   readonly format?: string;
+  readonly service?: string;
   readonly since?: string;
   readonly until?: string;
 }
-
-/** All types of events in a cluster. Task events are sent only when the filter names them. */
-const types = ['node', 'service', 'network', 'secret', 'config', 'task'];
 
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS]')
     .option('-f, --filter <filter>', 'Filter output: type, event, node, service, task, network, ...', collectFilter)
     .option('--format <format>', `Output format: 'json' or a Go template`)
-    .option('--since <time>', 'Not supported: events are not kept')
-    .option('--until <time>', 'End at this time (2013-01-02T13:23:37Z, or seconds since 1970)')
+    .option('--service <service>', 'Only events of this service, its tasks and its containers')
+    .option('--since <time>', 'Begin at this time (2013-01-02T13:23:37Z) or age (42m, 2d)')
+    .option('--until <time>', 'End at this time or age (0s: do not wait for new events)')
     .action((options: Options) => showEvents(ctx, options));
 }
 
 /** Until it is interrupted. */
-async function showEvents(ctx: Context, { filter = {}, format = '', since, until: end }: Options): Promise<void> {
-  if (since !== undefined) throw new CliError('Error: events of the past (--since) are not supported yet');
+async function showEvents(ctx: Context, { filter = {}, format = '', service, ...times }: Options): Promise<void> {
   const text = lineOf(format);
-  const until = end === undefined ? undefined : secondsOf(end, { flag: 'until', now: ctx.clock.now() });
+  const seconds = (flag: 'since' | 'until') => times[flag] && secondsOf(times[flag], { flag, now: ctx.clock.now() });
+  const period = { since: seconds('since'), until: seconds('until') };
+  const services = service === undefined ? {} : { service: [service, ...(filter['service'] ?? [])] };
+  const filters = { type: [...eventTypes], ...filter, ...services };
   const client = await ctx.client();
   const abort = new AbortController();
   const cancelInterrupt = ctx.onInterrupt(() => abort.abort());
   try {
-    for await (const event of client.events({ type: types, ...filter }, abort.signal, until)) {
+    for await (const event of client.events(filters, abort.signal, period)) {
       if (event.message !== undefined) throw new CliError(`Error: ${event.message}`);
       ctx.stdout.write(`${text(event)}\n`);
     }

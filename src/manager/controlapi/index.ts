@@ -5,10 +5,12 @@
  * reads only the store. It asks agents for what only their nodes have: volumes, and a stream for
  * another manager.
  */
+
 import { ClusterError } from '../../lib/errors.ts';
 import type { Control, ControlMethod, ControlRequest, ControlResponse } from '../../model/control.ts';
 import type { TableName } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { attributed } from '../store/attributed.ts';
 import { createAccess, removeAccess } from './access.ts';
 import { showUnlockKey, updateCluster } from './cluster.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
@@ -55,6 +57,7 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'access.create': createAccess,
   'access.remove': removeAccess,
   'node.openStream': openStream,
+  'container.record': ({ store }, { by, record }) => store.transact(() => ({}), { by, record }),
 };
 
 export function createControlApi(options: ControlApiOptions): Control {
@@ -63,7 +66,11 @@ export function createControlApi(options: ControlApiOptions): Control {
       if (!Object.hasOwn(handlers, method)) throw new ClusterError('unimplemented', `unknown method ${String(method)}`);
       const handler: Handler<M> = handlers[method];
       try {
-        return await handler(options, request);
+        const { by } = request;
+        return await handler(
+          by === undefined ? options : { ...options, store: attributed(options.store, by) },
+          request,
+        );
       } catch (error) {
         if (isDone(options.store.view, method, request)) return { id: request.id, warnings: [] } as ControlResponse<M>;
         throw error;

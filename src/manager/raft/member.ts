@@ -19,6 +19,7 @@ import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
 import type { RaftMemberInfo } from '../../model/control.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
+import type { Origin } from '../../model/event.ts';
 import type { Change } from '../../model/view.ts';
 import type { Consensus, Leader } from '../consensus.ts';
 import type { Proposer } from '../store/port.ts';
@@ -147,9 +148,13 @@ export class RaftMember implements Proposer, Consensus {
     if (voters.length === 1 && voters[0] === self.raftId) node.campaign();
   }
 
-  async propose(changes: readonly Change[], now: number): Promise<{ version: number; applied: boolean }> {
+  async propose(
+    changes: readonly Change[],
+    now: number,
+    origin?: Origin,
+  ): Promise<{ version: number; applied: boolean }> {
     // Before any await: the encoding has the differences to the state now.
-    const data = this.#options.store.encode(changes, now);
+    const data = this.#options.store.encode(changes, now, origin);
     if (this.#proposals >= proposalsMax)
       throw new ClusterError('exhausted', 'too many changes are waiting for a majority of the managers');
     this.#proposals += 1;

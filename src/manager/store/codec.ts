@@ -5,7 +5,9 @@
  * again after decoding. An update carries only the fields that differ from the version it expects,
  * which every replica has when it applies the entry.
  */
+
 import { ClusterError } from '../../lib/errors.ts';
+import type { Origin } from '../../model/event.ts';
 import type { TableName } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
 import type { Change } from '../../model/view.ts';
@@ -18,6 +20,7 @@ const formatVersion = 1;
 
 export interface DecodedEntry {
   readonly now: number;
+  readonly origin?: Origin | undefined;
   readonly changes: readonly DecodedChange[];
 }
 
@@ -142,11 +145,11 @@ const internedCharsMax = 64 * 1024;
 const internedTotalCharsMax = 8 * 1024 * 1024;
 
 /** `state` gives the versions that updates are written against. */
-export function encodeEntry(changes: readonly Change[], now: number, state: State): Uint8Array {
+export function encodeEntry(changes: readonly Change[], now: number, state: State, origin?: Origin): Uint8Array {
   const shared: string[] = [];
   const writer = new SharedWriter((text) => shared.push(text));
   const written = JSON.stringify(changes.map((change) => encodeChange(change, state, writer)));
-  const header = JSON.stringify({ v: formatVersion, now, shared: shared.length });
+  const header = JSON.stringify({ v: formatVersion, now, shared: shared.length, origin });
   const bytes = Buffer.from([header, ...shared, written].join('\n'), 'utf8');
   if (bytes.length > entryBytesMax) throw tooLarge();
   return bytes;
@@ -185,7 +188,7 @@ function difference(base: Document, next: Document): { changed: Document; droppe
 
 export function decodeEntry(bytes: Uint8Array, interner: Interner): DecodedEntry {
   const lines = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('utf8').split('\n');
-  const header = parseObject(lines[0] ?? '') as { v?: unknown; now?: unknown; shared?: unknown };
+  const header = parseObject(lines[0] ?? '') as { v?: unknown; now?: unknown; shared?: unknown; origin?: Origin };
   if (header.v !== formatVersion) throw tooNew(`an entry of format ${String(header.v)}`);
   if (typeof header.now !== 'number' || typeof header.shared !== 'number')
     throw malformed('a header without time or count');
@@ -193,7 +196,7 @@ export function decodeEntry(bytes: Uint8Array, interner: Interner): DecodedEntry
   const shared = lines.slice(1, -1).map((text) => interner.intern(text));
   const rows: unknown = JSON.parse(lines[lines.length - 1] ?? '');
   if (!Array.isArray(rows)) throw malformed('changes that are no list');
-  return { now: header.now, changes: rows.map((row) => decodeChange(row, shared)) };
+  return { now: header.now, origin: header.origin, changes: rows.map((row) => decodeChange(row, shared)) };
 }
 
 function decodeChange(row: unknown, shared: readonly object[]): DecodedChange {

@@ -2,6 +2,7 @@
  * Contract between the store and everything that writes: typed transactions over the ClusterView,
  * proposed to Raft. Loops, dispatcher and control API depend on these types only.
  */
+import type { Origin } from '../../model/event.ts';
 import type { TableName, Tables } from '../../model/objects.ts';
 import type { Change, ChangeEvent, ClusterView } from '../../model/view.ts';
 
@@ -27,6 +28,9 @@ export interface CommitEvent {
   /** Raft index of the entry. */
   readonly version: number;
   readonly events: readonly ChangeEvent[];
+  /** The leader's time of the entry, ms since the epoch. Absent: a snapshot was restored. */
+  readonly at?: number;
+  readonly origin?: Origin | undefined;
 }
 
 export interface Store {
@@ -35,17 +39,21 @@ export interface Store {
    * Runs `build`, proposes its changes as one atomic entry, resolves with its result once they are
    * applied here.
    * When another write got there first (a version differs at apply time), `build` runs again on the
-   * new state, a few times. Nothing is proposed when there are no changes. Transactions are
+   * new state, a few times. Nothing is proposed without changes or a record. Transactions are
    * pipelined: do not await one to start the next. Errors: what `build` throws; `unavailable` (not
    * leader, no quorum); `deadline` (outcome unknown); `conflict` (retries used up).
    */
-  transact<R>(build: (tx: Transaction) => R): Promise<R>;
+  transact<R>(build: (tx: Transaction) => R, origin?: Origin): Promise<R>;
   /**
    * Like many transactions with one concern each: items are packed into entries of bounded size.
    * Each item is built alone; an item that conflicts is retried alone. Resolves when all are
    * applied or refused, with how many were refused.
    */
-  batch<I>(items: readonly I[], build: (tx: Transaction, item: I) => void): Promise<{ refused: number }>;
+  batch<I>(
+    items: readonly I[],
+    build: (tx: Transaction, item: I) => void,
+    origin?: Origin,
+  ): Promise<{ refused: number }>;
   /**
    * Called after each commit (and after a snapshot was restored, with the difference). Must only
    * record.
@@ -64,7 +72,11 @@ export interface Proposer {
    * `applied: false`: every replica refused the entry. An expected version, a unique name or the
    * newest task of a slot did not match.
    */
-  propose(changes: readonly Change[], now: number): Promise<{ readonly version: number; readonly applied: boolean }>;
+  propose(
+    changes: readonly Change[],
+    now: number,
+    origin?: Origin,
+  ): Promise<{ readonly version: number; readonly applied: boolean }>;
 }
 
 /**

@@ -14,6 +14,7 @@ import { assert } from '../../lib/assert.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { Listeners } from '../../lib/listeners.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
+import type { Origin } from '../../model/event.ts';
 import type { TableName, Tables } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
 import type { Change, ChangeEvent, ClusterView } from '../../model/view.ts';
@@ -72,35 +73,42 @@ export class MemoryStore implements Store {
     this.#proposer = proposer;
   }
 
-  async transact<R>(build: (tx: Transaction) => R): Promise<R> {
-    const first = await this.#attempt(build);
-    return first.applied ? first.result : this.#conflictRetries.run(() => this.#attemptAgain(build));
+  async transact<R>(build: (tx: Transaction) => R, origin?: Origin): Promise<R> {
+    const first = await this.#attempt(build, origin);
+    return first.applied ? first.result : this.#conflictRetries.run(() => this.#attemptAgain(build, origin));
   }
 
-  async #attemptAgain<R>(build: (tx: Transaction) => R): Promise<R> {
+  async #attemptAgain<R>(build: (tx: Transaction) => R, origin?: Origin): Promise<R> {
     for (let attempt = 1; attempt < attemptsMax; attempt++) {
-      const { applied, result } = await this.#attempt(build);
+      const { applied, result } = await this.#attempt(build, origin);
       if (applied) return result;
     }
     throw new ClusterError('conflict', 'update out of sequence');
   }
 
-  async #attempt<R>(build: (tx: Transaction) => R): Promise<{ readonly applied: boolean; readonly result: R }> {
+  async #attempt<R>(
+    build: (tx: Transaction) => R,
+    origin?: Origin,
+  ): Promise<{ readonly applied: boolean; readonly result: R }> {
     const now = this.#now();
     const tx = new OpenTransaction(this.#state, now);
     const result = build(tx);
     const changes = tx.changes();
-    if (changes.length === 0) return { applied: true, result };
-    const { applied } = await this.#proposer.propose(changes, now);
+    if (changes.length === 0 && origin?.record === undefined) return { applied: true, result };
+    const { applied } = await this.#proposer.propose(changes, now, origin);
     return { applied, result };
   }
 
-  batch<I>(items: readonly I[], build: (tx: Transaction, item: I) => void): Promise<{ refused: number }> {
+  batch<I>(
+    items: readonly I[],
+    build: (tx: Transaction, item: I) => void,
+    origin?: Origin,
+  ): Promise<{ refused: number }> {
     const port = {
       state: this.#state,
       now: this.#now,
-      propose: (changes: readonly Change[], now: number) => this.#proposer.propose(changes, now),
-      transact: (alone: (tx: Transaction) => void) => this.transact(alone),
+      propose: (changes: readonly Change[], now: number) => this.#proposer.propose(changes, now, origin),
+      transact: (alone: (tx: Transaction) => void) => this.transact(alone, origin),
       pause: () => this.#pause(),
     };
     return new Batch(port, items, build).run();
@@ -114,8 +122,8 @@ export class MemoryStore implements Store {
    * The entry that carries `changes`. Must be made in the same turn as the changes: updates are
    * written as differences.
    */
-  encode(changes: readonly Change[], now: number): Uint8Array {
-    return encodeEntry(changes, now, this.#state);
+  encode(changes: readonly Change[], now: number, origin?: Origin): Uint8Array {
+    return encodeEntry(changes, now, this.#state, origin);
   }
 
   /** Applies one entry, committed at Raft index `version`. Throws when it cannot be read. */
@@ -126,7 +134,7 @@ export class MemoryStore implements Store {
         : { now: entry.now, changes: asDecoded(entry.changes) };
     const events = applyEntry(this.#state, version, decoded);
     if (events === undefined) return false;
-    this.#emit({ version, events });
+    this.#emit({ version, events, at: decoded.now, origin: decoded.origin });
     return true;
   }
 
@@ -144,8 +152,9 @@ export class MemoryStore implements Store {
     // The entries that follow could not apply.
     if (state.version > last) throw malformed(`a snapshot of version ${state.version} that ends with entry ${last}`);
     const events = difference(this.#state, state);
+    const isNewer = state.version > this.#state.version;
     this.#state.adopt(state);
-    if (events.length > 0) this.#emit({ version: this.#state.version, events });
+    if (isNewer || events.length > 0) this.#emit({ version: this.#state.version, events });
     return extra;
   }
 
@@ -173,9 +182,9 @@ const noProposer: Proposer = {
 function localProposer(store: MemoryStore): Proposer {
   let last = 0;
   return {
-    async propose(changes, now) {
+    async propose(changes, now, origin) {
       last = Math.max(last, store.view.version) + 1;
-      return { version: last, applied: store.apply(last, store.encode(changes, now)) };
+      return { version: last, applied: store.apply(last, store.encode(changes, now, origin)) };
     },
   };
 }

@@ -1,38 +1,62 @@
-/** The attributes of events: Docker's own, and the reason where there is one. Pure. */
+/** Turns changes into events, with Docker's attributes and the reason where there is one. Pure. */
+
 import { unreachable } from '../../lib/assert.ts';
 import { replicasOf } from '../../model/defaults.ts';
-import type { Network, Node, Service, Task } from '../../model/objects.ts';
-import { stateName } from '../../model/task-state.ts';
-import type { ChangeEvent, TableEvent } from '../../model/view.ts';
-import { displayName } from '../../tasks/name.ts';
+import type { ClusterEvent } from '../../model/event.ts';
+import type { Network, Service, Task } from '../../model/objects.ts';
+import { isTerminal, stateName } from '../../model/task-state.ts';
+import type { ChangeEvent, ClusterView, TableEvent } from '../../model/view.ts';
+import { displayName, ownerAttributes } from '../../tasks/name.ts';
+import type { CommitEvent } from '../store/port.ts';
 
-/** Docker's clients get events of the first five. Task events need a filter. */
-export const dockerTypes = ['node', 'service', 'network', 'secret', 'config'] as const;
-export const eventTypes = [...dockerTypes, 'task'] as const;
-export type EventType = (typeof eventTypes)[number];
-export type Attributes = Record<string, string>;
+type Attributes = Record<string, string>;
 
-type Change = Extract<ChangeEvent, { table: EventType }>;
+/** The events of one entry. `view` only gives the names of nodes, so it may be a later state. */
+export function eventsOf({ events: changes, origin }: CommitEvent, view: ClusterView, at: number): ClusterEvent[] {
+  const events: ClusterEvent[] = [];
+  for (const change of changes) {
+    if (change.table === 'revision') continue;
+    const { table: type, before, after } = change;
+    const attributes = changeAttributes(change, view);
+    // A user's change is an event even where no attribute shows it.
+    if (attributes === undefined && (type === 'task' || !/^(socket|access)/.test(origin?.by ?? ''))) continue;
+    const all = attributes ?? {};
+    all['name'] = nameOf(change, view);
+    if (origin !== undefined) all['by'] = origin.by;
+    const action = before === undefined ? 'create' : after === undefined ? 'remove' : 'update';
+    events.push({ type, action, id: (after ?? before)?.id ?? '', at, attributes: all });
+  }
+  if (origin?.record !== undefined) {
+    const { action, id, attributes } = origin.record;
+    events.push({ type: 'container', action, id, at, attributes: { ...attributes, by: origin.by } });
+  }
+  return events;
+}
 
-export function nameOf({ table, before, after }: Change, nodeOf: (id: string) => Node | undefined): string {
-  const object = after ?? before;
-  if (object === undefined) return '';
-  if (table === 'node') return (object as Node).description?.hostname ?? '';
-  if (table !== 'task') return (object as Service).spec.Name;
-  return displayName(object as Task, nodeOf((object as Task).nodeId));
+type Change = Exclude<ChangeEvent, { table: 'revision' }>;
+
+function nameOf({ table, before, after }: Change, view: ClusterView): string {
+  if (table === 'node') return (after ?? before)?.description?.hostname ?? '';
+  if (table === 'access') return (after ?? before)?.name ?? '';
+  if (table !== 'task') return (after ?? before)?.spec.Name ?? '';
+  const task = after ?? before;
+  return task === undefined ? '' : displayName(task, view.get('node', task.nodeId));
 }
 
 /** The attributes besides the name. Undefined: no event. */
-export function changeAttributes(change: Change): Attributes | undefined {
+function changeAttributes(change: Change, view: ClusterView): Attributes | undefined {
   switch (change.table) {
     case 'task':
-      return taskAttributes(change);
+      return taskAttributes(change, view);
     case 'node':
       return nodeAttributes(change);
     case 'network':
       return networkAttributes(change);
     case 'service':
       return serviceAttributes(change);
+    case 'cluster':
+    case 'access':
+    case 'volume':
     case 'secret':
     case 'config':
       return {};
@@ -72,7 +96,7 @@ function nodeAttributes({ before, after }: TableEvent<'node'>): Attributes | und
 }
 
 /** A task's transitions: of its state, of its desired state, and of what it waits for. */
-function taskAttributes({ before, after }: TableEvent<'task'>): Attributes | undefined {
+function taskAttributes({ before, after }: TableEvent<'task'>, view: ClusterView): Attributes | undefined {
   const changes: Attributes = {};
   const task = after ?? before;
   if (task === undefined) return undefined;
@@ -81,15 +105,12 @@ function taskAttributes({ before, after }: TableEvent<'task'>): Attributes | und
   change(changes, 'state', state(before), state(after));
   change(changes, 'desired', desired(before), desired(after));
   if (Object.keys(changes).length === 0 && before?.status.err === after?.status.err) return undefined;
-  const { message, err } = task.status;
+  const { message, err, container } = task.status;
   reason(changes, message);
-  return {
-    'service.id': task.serviceId,
-    'service.name': task.serviceName,
-    ...(task.nodeId === '' ? {} : { 'node.id': task.nodeId }),
-    ...changes,
-    ...(err === '' ? {} : { err }),
-  };
+  if (err !== '') changes['err'] = err;
+  const ends = 'state.new' in changes && isTerminal(task.status.state);
+  if (ends && container !== undefined) changes['exitCode'] = String(container.exitCode);
+  return Object.assign(changes, ownerAttributes(task, view.get('node', task.nodeId)));
 }
 
 function reason(attributes: Attributes, message: string): void {

@@ -1,0 +1,85 @@
+/** Which events a client gets, and in which form. Pure. */
+import { defined } from '../../lib/defined.ts';
+import { type ClusterEvent, dockerEventTypes, type EventType, eventTypes } from '../../model/event.ts';
+import { containerId } from '../../tasks/container-id.ts';
+import type { Filters } from '../filters.ts';
+
+/** Docker knows these types, too, but a cluster has no events of them. */
+const otherTypes = ['image', 'daemon', 'plugin'];
+export const filterKeys = new Set([...eventTypes, ...otherTypes, 'type', 'event', 'scope', 'label']);
+
+/** The event as the client gets it. Undefined: it does not. */
+export type Selector = (event: ClusterEvent) => ClusterEvent | undefined;
+
+export function selector(filters: Filters, isReadOnly: boolean): Selector {
+  if (otherTypes.some((type) => filters.has(type))) return () => undefined;
+  const objects = eventTypes.filter((type) => filters.has(type));
+  const types = new Set(filters.has('type') ? filters.get('type') : [...dockerEventTypes, ...objects]);
+  if (isReadOnly) types.delete('access');
+  const wantsTasks = types.has('task') && !filters.has('container');
+  return (kept) => {
+    const whole = kept.type === 'task' && !wantsTasks ? containerEvent(kept) : kept;
+    if (whole === undefined || !types.has(whole.type)) return undefined;
+    if (whole.action === 'gap') return whole; // any filter might have matched the missing events
+    // Before the filters, which would otherwise confirm a guess.
+    const event = isReadOnly ? redacted(whole) : whole;
+    return matches(event, filters) && objects.every((type) => concerns(event, type, filters)) ? event : undefined;
+  };
+}
+
+/** Docker's clients know no task events. `docker stats` adds and removes its rows by these. */
+function containerEvent({ id, at, attributes }: ClusterEvent): ClusterEvent | undefined {
+  const { 'state.old': from, 'state.new': to, name, by, exitCode } = attributes;
+  if (to !== 'running' && from !== 'running' && exitCode === undefined) return undefined;
+  const owners = Object.fromEntries(Object.entries(attributes).filter(([key]) => /^(service|node)\./.test(key)));
+  return {
+    ...{ type: 'container', action: to === 'running' ? 'start' : 'die', id: containerId(id), at },
+    attributes: { ...owners, 'task.id': id, ...defined({ name, by, exitCode }) },
+  };
+}
+
+/** Read-only access sees neither command lines nor the names of accesses, as on other routes. */
+function redacted(event: ClusterEvent): ClusterEvent {
+  const isAccess = event.attributes['by']?.startsWith('access:') === true;
+  return { ...event, action: verbOf(event), attributes: { ...event.attributes, ...(isAccess && { by: 'access' }) } };
+}
+
+/** `exec_start` of `exec_start: sh`. */
+function verbOf({ action }: ClusterEvent): string {
+  return action.split(':', 1)[0] ?? '';
+}
+
+function scopeOf({ type }: ClusterEvent): string {
+  return type === 'container' ? 'local' : 'swarm';
+}
+
+function matches(event: ClusterEvent, filters: Filters): boolean {
+  return (
+    filters.any('event', (wanted) => wanted === event.action || wanted === verbOf(event)) &&
+    filters.exact('scope', scopeOf(event)) &&
+    filters.labels('label', event.attributes)
+  );
+}
+
+/** Events of tasks and containers also match filters for their service and node. */
+function concerns(event: ClusterEvent, type: EventType, filters: Filters): boolean {
+  const { attributes } = event;
+  const isOwn = type === event.type;
+  const id = isOwn ? event.id : attributes[`${type}.id`];
+  const name = attributes[isOwn || (type === 'task' && id !== undefined) ? 'name' : `${type}.name`];
+  const fullName = type === 'container' && isOwn ? `${name}.${attributes['task.id']}` : name;
+  const isShortId = (wanted: string) => wanted.length >= 12 && id?.startsWith(wanted) === true;
+  return filters.any(type, (wanted) => [id, name, fullName].includes(wanted) || isShortId(wanted));
+}
+
+/** One line in Docker's form. */
+export function render(event: ClusterEvent): string {
+  const { type, action, id, at, attributes } = event;
+  const json = JSON.stringify({
+    ...(type === 'container' && { status: action, id }), // older clients read these
+    ...{ Type: type, Action: action, Actor: { ID: id, Attributes: attributes } },
+    ...{ scope: scopeOf(event), time: Math.floor(at / 1000) },
+  });
+  // `timeNano` is beyond the integers of a double.
+  return `${json.slice(0, -1)},"timeNano":${BigInt(Math.floor(at)) * 1_000_000n}}\n`;
+}
