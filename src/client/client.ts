@@ -129,8 +129,9 @@ export class Client {
     await this.#http.json('POST', '/swarm/join', { body });
   }
 
-  async leaveSwarm(force: boolean): Promise<void> {
-    await this.#http.json('POST', '/swarm/leave', { query: { force: force ? 1 : undefined } });
+  /** `Backup`: this manager may have had the last copy of the state, and saved it. */
+  leaveSwarm(force: boolean): Promise<{ readonly Backup?: { readonly File: string; readonly Token: string } }> {
+    return this.#http.json('POST', '/swarm/leave', { query: { force: force ? 1 : undefined } });
   }
 
   async updateSwarm(spec: ClusterSpec, options: SwarmUpdateOptions): Promise<void> {

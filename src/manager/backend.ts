@@ -119,8 +119,13 @@ export class Backend implements ManagerBackend {
   }
 
   async backup(): Promise<AsyncIterable<Uint8Array>> {
-    const { consensus, store, clock } = this.#options;
-    await consensus.readBarrier();
+    await this.#options.consensus.readBarrier();
+    return this.backupOwnCopy();
+  }
+
+  /** Needs no quorum, and may therefore lack the newest changes. */
+  backupOwnCopy(): AsyncIterable<Uint8Array> {
+    const { store, clock } = this.#options;
     const cluster = store.view.cluster();
     if (cluster === undefined) throw new ClusterError('unavailable', 'the cluster is being created');
     return sealBackup(cluster, store.snapshot(), clock.now());

@@ -39,6 +39,7 @@ const workersPerRound = 10;
 export interface RecallOptions extends GroupOptions {
   readonly dialer: Dialer;
   readonly clock: Clock;
+  readonly hasSession: (nodeId: string) => boolean;
   /** The cluster has a later group. */
   readonly onLaterGroup: (group: Group) => void;
 }
@@ -46,7 +47,7 @@ export interface RecallOptions extends GroupOptions {
 /**
  * The leader contacts the nodes that may know another group. Members that Raft does not reach may
  * belong to a later one. After a recovery, managers that are no members may belong to an earlier
- * one, and workers that are down may know no manager any more.
+ * one, and workers without a session may know no manager any more.
  */
 export class Recall implements LeaderLoop {
   readonly name = 'recall';
@@ -95,12 +96,15 @@ export class Recall implements LeaderLoop {
     return [...unreached, ...strangers];
   }
 
-  /** A few of them at a time. They listen on the port of managers (`node/way-back.ts`). */
+  /**
+   * A few of them at a time. They listen on the port of managers (`node/way-back.ts`). The call must
+   * come before a worker counts as down, or its running tasks would be replaced.
+   */
   #workers(): readonly string[] {
-    const { view, consensus, recoveredAt } = this.#options;
+    const { view, consensus, recoveredAt, hasSession } = this.#options;
     if (recoveredAt === 0) return [];
-    const lost = [...view.list('node')].flatMap(({ role, status: { state, addr } }) =>
-      role === 'worker' && state === 'down' && addr !== '' ? [addr] : [],
+    const lost = [...view.list('node')].flatMap(({ id, role, status: { addr } }) =>
+      role === 'worker' && !hasSession(id) && addr !== '' ? [addr] : [],
     );
     const first = this.#turns < lost.length ? this.#turns : 0;
     const called = lost.slice(first, first + workersPerRound);

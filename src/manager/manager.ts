@@ -210,8 +210,9 @@ export class Manager {
       },
     });
     const newToken = (caPem: string) => newJoinToken(caPem, random);
+    const hasSession = (id: string) => dispatcher.hasSession(id);
     this.#loops = [
-      new Recall({ view: store.view, consensus, dialer, clock, recoveredAt, onLaterGroup }),
+      new Recall({ view: store.view, consensus, dialer, clock, recoveredAt, onLaterGroup, hasSession }),
       dispatcher,
       createAllocator({ store: attributed(store, 'allocator'), clock, log: log.part('allocator') }),
       createPlacement({ store: attributed(store, 'scheduler'), clock, log: log.part('placement') }),

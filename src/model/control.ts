@@ -227,7 +227,8 @@ export interface NodeBackend {
   info(): NodeInfo;
   init(request: InitRequest): Promise<{ nodeId: string }>;
   join(request: JoinRequest): Promise<{ nodeId: string }>;
-  leave(force: boolean): Promise<void>;
+  /** A manager whose copy of the state may be the last one backs it up first. */
+  leave(force: boolean): Promise<FinalBackup | undefined>;
   /**
    * Continues with this manager alone, when the majority is lost for good. Containers keep running.
    * Errors: `failed_precondition`, with the refusal of `surveyRecovery`.
@@ -313,4 +314,12 @@ export interface NodeInfo {
   readonly containers: { readonly running: number; readonly stopped: number };
   readonly registryMirrors: readonly string[];
   readonly insecureRegistries: readonly string[];
+}
+
+/** What a manager wrote before it left its cluster. */
+export interface FinalBackup {
+  /** A path on that node. */
+  readonly file: string;
+  /** Opens the file. No cluster is left that could show it. */
+  readonly token: string;
 }

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { silentLog } from '../lib/log.ts';
 import { VirtualClock } from '../lib/testing/virtual-clock.ts';
-import { Backups, isDue } from './backups.ts';
+import { Backups } from './backups.ts';
 
 const hourMs = 3600_000;
 
@@ -12,10 +12,36 @@ async function* chunks(...texts: string[]) {
   for (const text of texts) yield Buffer.from(text);
 }
 
-test('a backup is due twelve hours after the last one, and when that is from the future', () => {
-  const last = ['2026-12-20T01-02-03Z.backup', '2026-12-21T01-02-03Z.backup'];
-  const at = (hours: number) => isDue(last, Date.UTC(2026, 11, 21, 1, 2, 3) + hours * hourMs);
-  expect([at(-1), at(0), at(11), at(12), isDue([], 0)]).toEqual([true, false, false, true, true]);
+async function manager() {
+  const directory = await mkdtemp(join(tmpdir(), 'backups-'));
+  onTestFinished(() => rm(directory, { recursive: true }));
+  const clock = new VirtualClock({ start: Date.UTC(2026, 11, 1) });
+  const cluster = { token: 'first' };
+  const backups = new Backups({
+    directory,
+    clock,
+    log: silentLog,
+    make: async () => chunks(cluster.token),
+    isUsable: (head) => head.toString() === cluster.token,
+  });
+  const countAfter = async (hours: number) => {
+    clock.stepWall(hours * hourMs);
+    await backups.keepIfDue();
+    return (await readdir(directory)).length;
+  };
+  return { cluster, countAfter };
+}
+
+test('a backup is due after twelve hours, and when the present token does not open the last one', async () => {
+  const { cluster, countAfter } = await manager();
+  expect([await countAfter(0), await countAfter(11), await countAfter(1)]).toEqual([1, 1, 2]);
+  cluster.token = 'rotated';
+  expect([await countAfter(1), await countAfter(1)]).toEqual([3, 3]);
+});
+
+test('a backup from the future does not cause a series of new ones that displace the old ones', async () => {
+  const { countAfter } = await manager();
+  expect([await countAfter(1000), await countAfter(-1000), await countAfter(1)]).toEqual([1, 2, 2]);
 });
 
 test('the last fourteen stay, and a failed one leaves nothing behind', async () => {
@@ -23,7 +49,7 @@ test('the last fourteen stay, and a failed one leaves nothing behind', async () 
   onTestFinished(() => rm(directory, { recursive: true }));
   const clock = new VirtualClock({ start: Date.UTC(2026, 11, 1) });
   const make = () => Promise.reject(new Error('not here'));
-  const backups = new Backups({ directory, clock, log: silentLog, make });
+  const backups = new Backups({ directory, clock, log: silentLog, make, isUsable: () => true });
   for (let count = 0; count < 16; count++) {
     await backups.keep(chunks(String(count), '!'));
     clock.stepWall(12 * hourMs);

@@ -2,18 +2,23 @@
  * The backups that every manager keeps by itself, so that one lost disk never takes them all: two a
  * day, for a week. They stay when the node leaves its cluster.
  */
+import { createReadStream } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import type { Cancel, Clock } from '../lib/clock.ts';
 import { messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
+import { headBytesMax } from '../pki/backup.ts';
 import { writeWhole } from './whole-file.ts';
 
 export interface BackupsOptions {
   readonly directory: string;
   readonly clock: Clock;
   readonly log: Log;
+  /** False for the first bytes of a backup of another cluster, or from before a change of keys. */
+  readonly isUsable: (head: Buffer) => boolean;
   /** Errors: `unavailable` while there is no majority. */
   readonly make: () => Promise<AsyncIterable<Uint8Array>>;
 }
@@ -53,8 +58,13 @@ export class Backups {
   }
 
   async #look(): Promise<void> {
-    await this.#writes.run(() => this.#keepIfDue()).catch((error) => this.#failed(error));
+    await this.keepIfDue();
     if (this.#isRunning) this.start();
+  }
+
+  /** A failure becomes the `problem`. */
+  keepIfDue(): Promise<void> {
+    return this.#writes.run(() => this.#writeIfDue()).catch((error) => this.#failed(error));
   }
 
   /** Returns the path of the new backup. */
@@ -62,9 +72,10 @@ export class Backups {
     return this.#writes.run(() => this.#write(chunks));
   }
 
-  async #keepIfDue(): Promise<void> {
-    const { clock, make } = this.#options;
-    if (!isDue(await this.#names(), clock.now())) return;
+  async #writeIfDue(): Promise<void> {
+    const { directory, clock, isUsable, make } = this.#options;
+    const recent = (await this.#names()).findLast((name) => isRecent(name, clock.now()));
+    if (recent !== undefined && isUsable(await readHead(join(directory, recent)))) return;
     await this.#write(await make());
     this.#problem = '';
   }
@@ -75,7 +86,9 @@ export class Backups {
     const stamp = new Date(clock.now()).toISOString().slice(0, 19).replaceAll(':', '-');
     const path = join(directory, `${stamp}Z.backup`);
     await writeWhole(path, chunks);
-    for (const name of (await this.#names()).slice(0, -keptMax)) await rm(join(directory, name), { force: true });
+    // After the clock was set back, the new file has the earliest name.
+    const others = (await this.#names()).filter((name) => !name.startsWith(stamp));
+    for (const name of others.slice(0, 1 - keptMax)) await rm(join(directory, name), { force: true });
     return path;
   }
 
@@ -95,10 +108,13 @@ export class Backups {
   }
 }
 
-/** `names`: of the backups that there are, oldest first. */
-export function isDue(names: readonly string[], now: number): boolean {
-  const [, hour, minute, second] = namePattern.exec(names.at(-1) ?? '') ?? [];
-  const newest = Date.parse(`${hour}:${minute}:${second}Z`);
-  // One from the future is the work of a clock that was wrong.
-  return !(newest <= now && now < newest + everyMs);
+/** A backup from the future is not recent: the clock was wrong when it was written. */
+function isRecent(name: string, now: number): boolean {
+  const [, hour, minute, second] = namePattern.exec(name) ?? [];
+  const madeAt = Date.parse(`${hour}:${minute}:${second}Z`);
+  return madeAt <= now && now < madeAt + everyMs;
+}
+
+function readHead(path: string): Promise<Buffer> {
+  return buffer(createReadStream(path, { end: headBytesMax }));
 }

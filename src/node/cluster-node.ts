@@ -11,6 +11,7 @@ import { availabilityOf } from '../manager/ca/ca.ts';
 import { type HostNetwork, planAddresses } from '../model/address-plan.ts';
 import type {
   AddressRequest,
+  FinalBackup,
   InitRequest,
   JoinRequest,
   ManagerBackend,
@@ -22,15 +23,16 @@ import { unlockIdentity } from '../pki/autolock.ts';
 import { openBackup } from '../pki/backup.ts';
 import { createRequest, generateKey } from '../pki/certificate.ts';
 import { certificatesIn, isTrusted } from '../pki/facts.ts';
-import { IdentityStore } from '../pki/identity-store.ts';
+import { IdentityStore, lostIdentityAdvice } from '../pki/identity-store.ts';
 import { caDigest, parseJoinToken } from '../pki/join-token.ts';
 import type { StoredIdentity } from '../pki/stored-identity.ts';
+import { GrpcDialer } from '../rpc/client.ts';
 import { admission, withdraw } from './admission.ts';
 import { newCluster } from './founding.ts';
 import { type Bootstrap, raftPath, removeRaftFiles } from './manager-role.ts';
 import { MemberIdentity } from './member-identity.ts';
 import { lockedMessage, type MemberInfo, Membership, type MembershipOptions } from './membership.ts';
-import { aloneIdentity, restoredManager } from './recovery.ts';
+import { aloneIdentity, refuseLiveCluster, restoredManager } from './recovery.ts';
 import { advertiseAddress, assertFree, hostAddresses, hostRoutes, listenAddress, remoteAddress } from './system.ts';
 
 export interface ClusterNodeOptions extends MembershipOptions {
@@ -45,7 +47,7 @@ export interface ClusterNodeOptions extends MembershipOptions {
 const alreadyMember =
   'This node is already part of a swarm. It keeps running in it, and nothing was changed. "tscluster info" shows its cluster and its role.';
 const lockedLeaveNeedsForce =
-  'Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.';
+  'Swarm is encrypted and locked. Please unlock it first (tscluster unlock). With `--force`, this manager deletes its copy of the state and cannot back it up.';
 const workerOnly = 'This node is not a swarm manager: a worker is never locked';
 const busy = 'This node is joining or leaving a swarm: try again when that is done';
 const notMember = 'This node is not part of a swarm';
@@ -83,7 +85,7 @@ export class ClusterNode implements NodeBackend {
     if (!isTrusted(identity.certPem, identity.caPem, expiryOf(identity) - 1)) {
       throw new ClusterError(
         'failed_precondition',
-        `the certificate in ${this.#options.dataDir} is not of its own root: remove the data directory and join again`,
+        `the certificate in ${this.#options.dataDir} is not of its own root: ${lostIdentityAdvice}`,
       );
     }
     await this.#run(identity, { isNew: false });
@@ -167,27 +169,32 @@ export class ClusterNode implements NodeBackend {
   }: AddressRequest & { readonly file: Uint8Array; readonly secret: string }): Promise<{ nodeId: string }> {
     this.#assertNoMember();
     return this.#exclusively(async () => {
-      const { clock, random, dataDir } = this.#options;
+      const { clock, random, dataDir, route } = this.#options;
       const backup = openBackup(file, secret);
       const addresses = this.#addresses(request);
       await assertFree(addresses.listenAddr);
       await this.#forget();
       const directory = raftPath(dataDir);
-      const { nodeId, identity } = await restoredManager(backup, { clock, random, addresses, directory });
+      const { nodeId, identity, nodes } = await restoredManager(backup, { clock, random, addresses, directory });
+      await refuseLiveCluster(nodes, new GrpcDialer(identity, clock, route));
       await this.#begin(identity, { isAlone: true });
       return { nodeId };
     });
   }
 
-  async leave(force: boolean): Promise<void> {
+  async leave(force: boolean): Promise<FinalBackup | undefined> {
     const member = this.#member;
     if (member === undefined) throw new ClusterError('unavailable', notMember);
     if (this.#isBusy) throw new ClusterError('unavailable', busy);
     if (member.identity.standing === 'locked' && !force) throw new ClusterError('unavailable', lockedLeaveNeedsForce);
     if (member.manager !== undefined && !force) throw new ClusterError('unavailable', leaveNeedsForce);
-    this.#member = undefined;
     // An `init` or `join` meanwhile would lose its identity to the last step.
-    await this.#exclusively(() => member.leave().finally(() => this.#forget()));
+    return this.#exclusively(async () => {
+      const backup = await member.finalBackup();
+      this.#member = undefined;
+      await member.leave().finally(() => this.#forget());
+      return backup;
+    });
   }
 
   /**

@@ -196,6 +196,15 @@ export class LocalManager {
     return this.backend.view.cluster();
   }
 
+  /** A backup of this manager's copy of the state. Undefined: a quorum with other managers has it. */
+  async backupIfLast(): Promise<AsyncIterable<Uint8Array> | undefined> {
+    const hasQuorum = await this.#raft.readBarrier().then(
+      () => true,
+      () => false,
+    );
+    return hasQuorum && this.#raft.members().length > 1 ? undefined : this.#manager.backend.backupOwnCopy();
+  }
+
   /** Resolves when no file of log and snapshots needs an earlier key any more. */
   async changeDataKey(key: DataKey): Promise<void> {
     await this.#raft.replaceFiles(await this.#storage.changeKey(key));

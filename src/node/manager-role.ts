@@ -14,8 +14,9 @@ import type { Random } from '../lib/random.ts';
 import { openAlone } from '../manager/raft/alone.ts';
 import { joinGroup } from '../manager/raft/join.ts';
 import type { Store } from '../manager/store/port.ts';
+import type { FinalBackup } from '../model/control.ts';
 import type { NodeRole } from '../model/spec.ts';
-import { sealBackup } from '../pki/backup.ts';
+import { hasCurrentKeys, sealBackup } from '../pki/backup.ts';
 import { newDataKey } from '../pki/sealer.ts';
 import type { GrpcDialer } from '../rpc/client.ts';
 import type { Group, RaftJoinResponse, Route } from '../rpc/port.ts';
@@ -62,6 +63,10 @@ export class ManagerRole {
     this.#backups = new Backups({
       ...options,
       directory: join(options.dataDir, 'backups'),
+      isUsable: (head) => {
+        const cluster = this.#manager?.backend.view.cluster();
+        return cluster === undefined || hasCurrentKeys(head, cluster);
+      },
       make: () => {
         if (this.#manager === undefined) throw new ClusterError('unavailable', 'this node is no manager');
         return this.#manager.backend.backup();
@@ -163,6 +168,26 @@ export class ManagerRole {
     } finally {
       await close();
     }
+  }
+
+  /** Errors: `failed_precondition` when the file cannot be written. */
+  async finalBackup(): Promise<FinalBackup | undefined> {
+    const token = this.#manager?.backend.view.cluster()?.rootCa.joinTokens.manager;
+    if (token === undefined) return undefined;
+    const chunks = await this.#manager?.backupIfLast();
+    if (chunks === undefined) return undefined;
+    try {
+      return { file: await this.#backups.keep(chunks), token };
+    } catch (cause) {
+      const message = `this node stays in its cluster, because it cannot back up the last copy of the state: ${messageOf(cause)}`;
+      throw new ClusterError('failed_precondition', message, { cause });
+    }
+  }
+
+  /** Takes the manager out of the Raft group and stops it. */
+  async leave(): Promise<void> {
+    this.#backups.stop();
+    await this.#manager?.leave();
   }
 
   /** Stops the manager and keeps its log: it continues after the next start. */

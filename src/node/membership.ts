@@ -9,7 +9,7 @@ import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
 import type { ManagerPeer } from '../model/assignment.ts';
-import type { NodeInfo } from '../model/control.ts';
+import type { FinalBackup, NodeInfo } from '../model/control.ts';
 import { certificateFacts } from '../pki/facts.ts';
 import { GrpcDialer } from '../rpc/client.ts';
 import type { TlsIdentity } from '../rpc/credentials.ts';
@@ -158,6 +158,10 @@ export class Membership {
     await this.#role.stop();
   }
 
+  finalBackup(): Promise<FinalBackup | undefined> {
+    return this.#role.finalBackup();
+  }
+
   /** Stops and removes the containers, and takes the manager out of the Raft group. */
   async leave(): Promise<void> {
     this.#finish();
@@ -165,7 +169,7 @@ export class Membership {
       await this.#changes.idle();
       await this.#worker.leave();
     } finally {
-      await this.manager?.leave().catch((error) => this.#options.log.warn('leaving', { reason: messageOf(error) }));
+      await this.#role.leave().catch((error) => this.#options.log.warn('leaving', { reason: messageOf(error) }));
     }
   }
 

@@ -2,7 +2,7 @@
  * Real nodes lose their managers. The simulator has the same with faults and users
  * (`test/sim/recovery.test.ts`).
  */
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import type { ClusterNode } from './cluster-node.ts';
@@ -72,8 +72,9 @@ test('a backup starts the cluster on another machine, and a worker is back when 
   const late = await host();
   const { nodeId: lateId } = await late.join(old, 'worker');
   expect((await verifyBackup(file, token)).count('node')).toBe(2);
-  await old.node.stop();
   const restore = (secret: string) => machine.node.restore({ ...addresses, file, secret });
+  await expect(restore(token)).rejects.toThrow(`still has a running manager (${old.addr})`);
+  await old.node.stop();
   await expect(restore('SWMTKN-1-x')).rejects.toMatchObject({ kind: 'invalid' });
   expect(machine.node.info().state).toBe('inactive');
   const restored = await restore(`tscluster join --token ${token} ${old.addr}`);
@@ -100,6 +101,20 @@ test('a worker that finds no manager is found by one at an address that it never
   const [file, secret] = [await backupOf(old.node), tokenOf(old)];
   await old.node.stop();
   await machine.node.restore({ ...addresses, file, secret });
-  await until(() => stateOf(machine) === 'down');
-  await until(() => stateOf(machine) === 'ready');
+  const states = new Set([stateOf(machine)]);
+  machine.node.manager()?.onCommit(() => states.add(stateOf(machine)));
+  await until(() => worker.node.info().managers.some(({ addr }) => addr === machine.addr));
+  expect([...states]).toEqual(['ready']); // the tasks of a node that is down are replaced
+});
+
+test('the last manager leaves only once it has saved the state', async () => {
+  const last = await host();
+  await last.init();
+  await write(last, 'newest');
+  await writeFile(join(last.dataDir, 'backups'), 'in the way');
+  await expect(last.node.leave(true)).rejects.toThrow('this node stays in its cluster');
+  await rm(join(last.dataDir, 'backups'));
+  const { file = '', token = '' } = (await last.node.leave(true)) ?? {};
+  await last.node.restore({ ...addresses, file: await readFile(file), secret: token });
+  expect(has(last, 'newest')).toBe(true);
 });

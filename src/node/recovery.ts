@@ -6,7 +6,7 @@ import { X509Certificate } from 'node:crypto';
 import { assert } from '../lib/assert.ts';
 import type { Clock } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
-import { invalid } from '../lib/errors.ts';
+import { ClusterError, invalid } from '../lib/errors.ts';
 import { newId } from '../lib/ids.ts';
 import type { Random } from '../lib/random.ts';
 import { newNode, signNode } from '../manager/ca/ca.ts';
@@ -15,10 +15,12 @@ import { seedGroup } from '../manager/raft/seed.ts';
 import { openRaftStorage } from '../manager/raft/storage.ts';
 import type { Store } from '../manager/store/port.ts';
 import { MemoryStore } from '../manager/store/store.ts';
+import type { Node } from '../model/objects.ts';
 import type { OpenedBackup } from '../pki/backup.ts';
 import { createRequest, generateKey, subjectOf } from '../pki/certificate.ts';
 import { newDataKey } from '../pki/sealer.ts';
 import type { StoredIdentity } from '../pki/stored-identity.ts';
+import type { Dialer } from '../rpc/port.ts';
 
 /** The identity with which a manager continues alone. */
 export function aloneIdentity({ raft, ...identity }: StoredIdentity, now: number): StoredIdentity {
@@ -58,14 +60,18 @@ export interface Restoring {
   readonly directory: string;
 }
 
-/**
- * A new manager that continues with a backup. Writes its log. Errors: `invalid` for a damaged
- * backup.
- */
+export interface RestoredManager {
+  readonly nodeId: string;
+  readonly identity: StoredIdentity;
+  /** The nodes that the backup lists. */
+  readonly nodes: readonly Node[];
+}
+
+/** Writes the log of a new manager from a backup. Errors: `invalid` for a damaged backup. */
 export async function restoredManager(
   backup: Pick<OpenedBackup, 'snapshot'>,
   { clock, random, addresses, directory }: Restoring,
-): Promise<{ readonly nodeId: string; readonly identity: StoredIdentity }> {
+): Promise<RestoredManager> {
   const store = new MemoryStore({ now: () => clock.now() });
   await store.restore(backup.snapshot());
   const cluster = store.view.cluster();
@@ -81,5 +87,40 @@ export async function restoredManager(
   };
   const self = { raftId: raft.id, nodeId, addr: addresses.advertiseAddr };
   await seedGroup(openRaftStorage({ directory, random, dataKeys: raft.dataKeys }), self, store);
-  return { nodeId, identity: aloneIdentity(identity, clock.now()) };
+  return { nodeId, identity: aloneIdentity(identity, clock.now()), nodes: [...store.view.list('node')] };
+}
+
+/**
+ * A restored manager takes over every node that it reaches. A trial restore beside the live cluster
+ * would therefore undo all changes since the backup. Errors: `failed_precondition` when a manager
+ * among `nodes` answers.
+ */
+export async function refuseLiveCluster(nodes: readonly Node[], dialer: Dialer): Promise<void> {
+  const addrs = [...new Set(nodes.flatMap(({ manager }) => manager?.addr ?? []))];
+  const answers = await Promise.all(addrs.map((addr) => isAnswering(dialer, addr)));
+  const alive = addrs.filter((_, at) => answers[at]);
+  if (alive.length === 0) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `the cluster of this backup still has a running manager (${alive.join(', ')}), and a restore would undo every change since the backup. ` +
+      'To test the file, run "tscluster backup verify". If that manager has lost its quorum, run "tscluster recover" there. ' +
+      'To go back to the backup on purpose, stop the daemons of all managers first',
+  );
+}
+
+/** One call may time out on a busy manager. */
+const callsMax = 3;
+
+async function isAnswering(dialer: Dialer, addr: string): Promise<boolean> {
+  const peer = dialer.dial(addr);
+  try {
+    for (let calls = 0; calls < callsMax; calls++) {
+      // No manager gives up its group for the earliest one, so this call changes nothing.
+      const answer = await peer.compareGroups({ recoveredAt: 0, managers: [] }).catch(() => undefined);
+      if (answer !== undefined) return true;
+    }
+    return false;
+  } finally {
+    peer.close();
+  }
 }

@@ -22,8 +22,8 @@ export interface WayBackOptions {
 }
 
 const lookMs = 5_000;
-/** Longer than an election, or the restart of a manager. */
-const patienceMs = 30_000;
+/** Longer than an election, and well within the time that a restored leader waits for workers. */
+const patienceMs = 4_000;
 
 export class WayBack {
   readonly #options: WayBackOptions;

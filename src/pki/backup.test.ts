@@ -56,7 +56,7 @@ test('a file that was cut, changed or is none says so', async () => {
   for (const damaged of [file.subarray(0, -1), file.subarray(0, file.length / 2), changed, renamed])
     expect(() => openBackup(damaged, token('m'))).toThrow('this backup is damaged');
   for (const other of ['', '{}\n', 'some text', '{"tscluster":"context"}\n'])
-    expect(() => openBackup(Buffer.from(other), token('m'))).toThrow('this file is no backup');
+    expect(() => openBackup(Buffer.from(other), token('m'))).toThrow('this file is not a tscluster backup');
   const later = Buffer.from(file.toString('latin1').replace('"format":1', '"format":2'), 'latin1');
   expect(() => openBackup(later, token('m'))).toThrow('use a newer tscluster');
 });

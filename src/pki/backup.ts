@@ -31,19 +31,18 @@ const keyLength = 32;
 const tagLength = 16;
 /** Each key encrypts one file, so a constant nonce is safe. */
 const nonce = Buffer.alloc(12);
-const headBytesMax = 4096;
+export const headBytesMax = 4096;
 const sliceBytes = 1 << 20;
 
 /** `snapshot` must come from the store that contains `cluster`. */
 export async function* sealBackup(
-  { id: clusterId, rootCa, unlockKey }: Cluster,
+  cluster: Cluster,
   snapshot: AsyncIterable<Uint8Array>,
   now: number,
 ): AsyncGenerator<Uint8Array> {
   const key = randomBytes(keyLength);
-  const secrets = [rootCa.joinTokens.manager, ...(unlockKey === undefined ? [] : [unlockKey])];
-  const keys = secrets.map((secret) => Buffer.from(sealerOf(secret).seal(key)).toString('base64'));
-  const head: Head = { tscluster: 'backup', format: formatVersion, clusterId, madeAt: now, keys };
+  const keys = secretsOf(cluster).map((secret) => Buffer.from(sealerOf(secret).seal(key)).toString('base64'));
+  const head: Head = { tscluster: 'backup', format: formatVersion, clusterId: cluster.id, madeAt: now, keys };
   const line = Buffer.from(`${JSON.stringify(head)}\n`);
   const cipher = createCipheriv(algorithm, key, nonce);
   cipher.setAAD(line);
@@ -65,10 +64,29 @@ export function openBackup(file: Uint8Array, text: string): OpenedBackup {
   return { clusterId: head.clusterId, madeAt: head.madeAt, snapshot: () => slices(gunzipSync(packed)) };
 }
 
+/** What can be checked without a secret. Errors: `invalid` for what is no backup. */
+export function checkBackupFormat(file: Buffer): void {
+  parse(file);
+}
+
+/** Whether each secret that `cluster` has now opens the backup that begins with these bytes. */
+export function hasCurrentKeys(start: Buffer, cluster: Cluster): boolean {
+  try {
+    for (const secret of secretsOf(cluster)) keyOf(parse(start).head, secret);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function secretsOf({ rootCa, unlockKey }: Cluster): readonly string[] {
+  return [rootCa.joinTokens.manager, ...(unlockKey ? [unlockKey] : [])];
+}
+
 function parse(file: Buffer): { readonly head: Head; readonly line: Buffer; readonly sealed: Buffer } {
   const end = file.subarray(0, headBytesMax).indexOf('\n') + 1;
   const head = headOf(file.toString('utf8', 0, end));
-  if (head === undefined) throw invalid('this file is no backup of a cluster');
+  if (head === undefined) throw invalid('this file is not a tscluster backup');
   if (head.format !== formatVersion)
     throw invalid(
       `this backup has format ${head.format}, and this version reads ${formatVersion}: use a newer tscluster`,
@@ -79,10 +97,14 @@ function parse(file: Buffer): { readonly head: Head; readonly line: Buffer; read
 function headOf(line: string): Head | undefined {
   try {
     const head = JSON.parse(line) as Partial<Head> | null;
-    return head?.tscluster === 'backup' && Array.isArray(head.keys) ? (head as Head) : undefined;
+    return head?.tscluster === 'backup' && Array.isArray(head.keys) && isTime(head.madeAt) ? (head as Head) : undefined;
   } catch {
     return undefined;
   }
+}
+
+function isTime(ms: unknown): boolean {
+  return typeof ms === 'number' && !Number.isNaN(new Date(ms).getTime());
 }
 
 const secretPattern = /SWMTKN-1-[0-9a-z]{50}-[0-9a-z]{25}|SWMKEY-1-[A-Za-z0-9+/]{43}/g;

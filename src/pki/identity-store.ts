@@ -10,6 +10,9 @@ import { SerialQueue } from '../lib/serial-queue.ts';
 import { sealIdentity } from './autolock.ts';
 import type { StoredIdentity } from './stored-identity.ts';
 
+export const lostIdentityAdvice =
+  'move identity.json aside and join again, or run "tscluster restore" if this was the only manager. Keep the rest of the data directory: it contains volumes and backups';
+
 export class IdentityStore {
   readonly #path: string;
   /** One write after the other, in the order of the calls. */
@@ -35,7 +38,7 @@ export class IdentityStore {
     if (parsed?.format !== 1 || (parsed.raft !== undefined && !Array.isArray(parsed.raft.dataKeys))) {
       throw new ClusterError(
         'failed_precondition',
-        `${this.#path} is damaged or from another version: restore it, or remove the data directory and join again`,
+        `${this.#path} is damaged or from another version: ${lostIdentityAdvice}`,
       );
     }
     return parsed;

@@ -2,6 +2,7 @@ import type { FastifyInstance } from 'fastify';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { checkAddressPlan } from '../../model/address-plan.ts';
 import { type ClusterChanges, mergeClusterSpec } from '../../model/cluster-spec.ts';
+import type { RaftMemberInfo } from '../../model/control.ts';
 import type { Cluster, ClusterNetwork } from '../../model/objects.ts';
 import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
@@ -57,8 +58,9 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
   app.post('/swarm/leave', async (request, reply) => {
     const force = flag(request, 'force');
     checkLeave(context, force);
-    await node.leave(force);
-    return respond.empty(reply);
+    const backup = await node.leave(force);
+    if (backup === undefined) return respond.empty(reply);
+    return respond.json(reply, { Backup: { File: backup.file, Token: backup.token } });
   });
 
   app.post('/swarm/update', async (request, reply) => {
@@ -142,7 +144,7 @@ function checkJoin(body: SwarmJoinBody): void {
 
 function checkAvailability(availability: string): string {
   if (!['', 'active', 'pause', 'drain'].includes(availability)) {
-    throw invalid(`invalid Availability: "${availability}"`);
+    throw invalid(`invalid Availability: "${availability}", only active, pause and drain are supported`);
   }
   return availability || 'active';
 }
@@ -154,20 +156,15 @@ function checkLeave(context: ApiContext, force: boolean): void {
   const backend = context.node.manager();
   if (backend === undefined || force) return;
   const text = 'You are attempting to leave the swarm on a node that is participating as a manager. ';
-  const members = backend.members();
-  if (members.length <= 1) {
-    const last =
-      'Removing the last manager erases all current state of the swarm. Use `--force` to ignore this message. ';
-    throw new ClusterError('unavailable', text + last);
-  }
-  const left = members.filter((member) => member.leader || member.reachability === 'reachable').length - 1;
-  const quorum = Math.floor(members.length / 2) + 1;
-  const consequence =
-    left >= quorum
-      ? ''
-      : `Removing this node leaves ${left} managers out of ${members.length}. Without a Raft quorum your swarm will be inaccessible. ` +
-        'Demote this node first: `tscluster node demote`. ';
-  throw new ClusterError('unavailable', `${text}${consequence}Use \`--force\` to suppress this message.`);
+  throw new ClusterError('unavailable', text + leaveAdvice(backend.members()));
+}
+
+function leaveAdvice(members: readonly RaftMemberInfo[]): string {
+  if (members.length <= 1)
+    return 'Removing the last manager erases all current state of the swarm. To keep it, promote another node first. To erase it, use `--force`.';
+  if (!members.some(({ leader }) => leader))
+    return 'There is no leader, so this node may have the last copy of the state. Start the other managers, or run `tscluster recover` here. `--force` deletes this copy.';
+  return 'Demote this node first (`tscluster node demote self`), which checks that the other managers keep their quorum. `--force` skips this check.';
 }
 
 /** Docker's client sends it beside the spec. */

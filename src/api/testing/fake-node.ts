@@ -118,6 +118,7 @@ export class FakeNode implements NodeBackend {
 
   async leave(force: boolean) {
     this.leaves.push(force);
+    return undefined;
   }
 
   async unlock(key: string) {

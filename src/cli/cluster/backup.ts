@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 import { isKind } from '../../lib/errors.ts';
+import { checkBackupFormat } from '../../pki/backup.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { fileError, readData } from '../read-data.ts';
@@ -21,6 +22,8 @@ with the unlock key. Managers also keep the backups of the last seven days, in t
 of their data directory. "verify" starts a manager from a backup, without a network, to prove it.`,
     )
     .action((file: string, verified: string | undefined) => {
+      if (file === 'verify' && verified === undefined)
+        throw new CliError('Error: the file is missing: tscluster backup verify FILE');
       if (verified === undefined) return backup(ctx, file);
       if (file === 'verify') return verify(ctx, verified);
       throw new CliError(`Error: unknown command "${file}": use tscluster backup FILE or tscluster backup verify FILE`);
@@ -48,8 +51,17 @@ async function orUnlockKey(client: Client): Promise<string> {
   return (await client.unlockKey()) === '' ? '' : ', or the unlock key';
 }
 
-async function verify(ctx: Context, file: string): Promise<void> {
+/** Refuses a file that is no backup, before anybody has to look for its secret. */
+export async function readBackup(ctx: Context, file: string): Promise<Buffer> {
+  if (file === '-')
+    throw new CliError('Error: standard input is needed for the token: save the backup to a file first');
   const bytes = await readData(ctx, file);
+  checkBackupFormat(bytes);
+  return bytes;
+}
+
+async function verify(ctx: Context, file: string): Promise<void> {
+  const bytes = await readBackup(ctx, file);
   const { verifyBackup } = await import('../../node/verify-backup.ts');
   const { clusterId, madeAt, count } = await withSecret(ctx, (secret) => verifyBackup(bytes, secret));
   const counts = (['service', 'task', 'network', 'secret', 'config', 'node'] as const)

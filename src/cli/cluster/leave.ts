@@ -13,18 +13,30 @@ export function define(command: Command, ctx: Context): void {
 async function leave(ctx: Context, force: boolean): Promise<void> {
   const client = await ctx.client();
   const info = await client.info();
-  await client.leaveSwarm(force);
+  const { Backup } = await client.leaveSwarm(force);
+  const advice = Backup === undefined ? nextStep(info) : wayBack(Backup.File, Backup.Token);
   ctx.stdout.write(
-    `Node left the cluster. Its containers are removed; images, volumes, logs and backups stay.\n${nextStep(info)}`,
+    `Node left the cluster. Its containers are removed; images, volumes, logs and backups stay.\n${advice}`,
   );
   const stop = hasUnit() ? 'run: systemctl disable --now tscluster' : 'send SIGTERM to the process "tscluster daemon".';
   ctx.stdout.write(`The daemon keeps running, with its data in ${String(info['DockerRootDir'])}. To end it, ${stop}\n`);
 }
 
-function nextStep({ Swarm, ...info }: ApiInfo): string {
-  const { LocalNodeState: state, ControlAvailable: isManager, Managers, NodeID } = Swarm;
+function wayBack(file: string, token: string): string {
+  return `No other manager confirmed that it has the state, so this node saved it. To bring the cluster back:
+
+    tscluster restore ${file}
+
+The file opens with this token, which cannot be shown again:
+
+    ${token}
+
+`;
+}
+
+function nextStep({ Swarm }: ApiInfo): string {
+  const { LocalNodeState: state, ControlAvailable: isManager, NodeID } = Swarm;
   if (state !== 'active') return '';
-  if (isManager && Managers === 1)
-    return `It was the last manager. To bring the cluster back: tscluster restore ${String(info['DockerRootDir'])}/backups/FILE\n`;
-  return `The other nodes list it as down. To end that, run on a manager: tscluster node rm ${NodeID}\n`;
+  const demote = isManager ? `tscluster node demote ${NodeID} && ` : '';
+  return `The other nodes list it as down. To end that, run on a manager: ${demote}tscluster node rm ${NodeID}\n`;
 }

@@ -27,6 +27,8 @@ async function recover(ctx: Context, force: boolean): Promise<void> {
   ctx.stdout.write(`The cluster goes on, with this node as its only manager. Add others before you rely on it:
 
     tscluster join-token manager
+
+Managers that come back join by themselves. Remove the others with "node demote" and "node rm".
 `);
 }
 
@@ -36,6 +38,7 @@ function describe({ Managers, LedUntil, OtherNodes, SearchingNodes }: ApiRecover
     const state = ChangedAt === undefined ? 'no answer' : `newest data ${ago(ChangedAt, now)}`;
     return `  ${Hostname} (${Addr}${Self ? ', this node' : ''}): ${state}\n`;
   });
+  const silent = Managers.filter(({ ChangedAt }) => ChangedAt === undefined);
   const since = LedUntil ?? own?.ChangedAt ?? '';
   const event = LedUntil === undefined ? 'made its newest change' : 'last had a leader';
   return `Managers:
@@ -44,15 +47,15 @@ This node would become the only manager. Containers go on. Changes after ${since
 this node ${event}, are lost if only the other managers have them. Managers that come back
 join again by themselves.
 
-${elsewhere(OtherNodes, SearchingNodes)}`;
+${elsewhere(OtherNodes, SearchingNodes, silent.length)}`;
 }
 
 /** Nodes that have a leader do not look for one. */
-function elsewhere(others: number, searching: number): string {
+function elsewhere(others: number, searching: number, silentManagers: number): string {
   if (others === 0) return '';
-  if (searching > 0)
-    return `${searching} of ${others} other nodes look for a leader here, so none leads them elsewhere.\n`;
-  return `WARNING: none of the ${others} other nodes looks for a leader here. They are off, or they have a leader that
-this node does not reach. In that case, mend the network instead: this command would undo their work.
+  const count = `${searching} of the ${others} other nodes ask this manager for a leader.`;
+  if (searching >= others - silentManagers && searching > 0) return `${count}\n`;
+  return `WARNING: ${count} The rest are off, or follow a leader
+that this node cannot reach. In that case repair the network: a recovery would undo their changes.
 `;
 }

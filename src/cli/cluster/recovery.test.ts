@@ -61,7 +61,7 @@ test('recover says what would happen, and does it when it is forced', async () =
     this node last had a leader, are lost if only the other managers have them. Managers that come back
     join again by themselves.
 
-    3 of 4 other nodes look for a leader here, so none leads them elsewhere.
+    3 of the 4 other nodes ask this manager for a leader.
     ",
     }
   `);
@@ -71,9 +71,9 @@ test('recover says what would happen, and does it when it is forced', async () =
 });
 
 test('recover warns when the other nodes may have a leader, and does nothing where it must not', async () => {
-  daemon.on('GET', '/tscluster/recovery', () => ({ ...report, SearchingNodes: 0 }));
+  daemon.on('GET', '/tscluster/recovery', () => ({ ...report, SearchingNodes: 1 }));
   expect((await daemon.run(['recover'])).stdout).toContain(
-    'WARNING: none of the 4 other nodes looks for a leader here.',
+    'WARNING: 1 of the 4 other nodes ask this manager for a leader.',
   );
   daemon.on('GET', '/tscluster/recovery', () => ({ ...report, Refusal: 'h2 has newer data' }));
   expect(await daemon.run(['recover', '--force'])).toMatchObject({ code: 1, stderr: 'Error: h2 has newer data\n' });
@@ -101,6 +101,19 @@ test('restore sends the backup and the secret that opens it, and prints the ways
   const { code, stdout } = await daemon.run(line, { stdin: `${token}\n` });
   expect([code, stdout]).toEqual([0, expect.stringContaining('tscluster join --token SWMTKN-1-w 10.0.0.9:2377')]);
   expect(daemon.posts()).toMatchObject([{ path: '/tscluster/restore', query: { advertiseAddr: '10.0.0.9' } }]);
+});
+
+test.each([[['restore']], [['backup', 'verify']]])('%j refuses another file before it asks for a key', async (line) => {
+  writeFileSync(join(daemon.dir, 'notes'), 'hello\n');
+  const readLine = () => expect.fail('it asked');
+  expect((await daemon.run([...line, 'notes'], { readLine })).stderr).toBe(
+    'Error: this file is not a tscluster backup\n',
+  );
+});
+
+test('"backup verify" without a file writes no backup of that name', async () => {
+  expect((await daemon.run(['backup', 'verify'])).stderr).toContain('the file is missing');
+  expect(daemon.requests).toEqual([]);
 });
 
 async function* nothing(): AsyncGenerator<Uint8Array> {}

@@ -2,8 +2,7 @@ import type { Command } from 'commander';
 import { openBackup } from '../../pki/backup.ts';
 import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
-import { readData } from '../read-data.ts';
-import { secretPrompt } from './backup.ts';
+import { readBackup, secretPrompt } from './backup.ts';
 import { withDaemon } from './ensure-daemon.ts';
 import { adoptSocket } from './host-of.ts';
 import { joinCommands } from './join-token.ts';
@@ -18,7 +17,7 @@ export function define(command: Command, ctx: Context): void {
   addDaemonFlags(command, []);
   command.action(async (file: string, options: Options) => {
     adoptSocket(command);
-    const bytes = await readData(ctx, file);
+    const bytes = await readBackup(ctx, file);
     const secret = await ctx.readLine(secretPrompt);
     const { madeAt } = openBackup(bytes, secret); // before a daemon is started
     const client = await ctx.client();

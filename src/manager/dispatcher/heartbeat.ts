@@ -27,3 +27,17 @@ export function heartbeatGraceMs(
   const set = nodeGraceMs(view.cluster()?.spec.Labels);
   return set === undefined ? heartbeatMs * missedHeartbeats : Math.max(set, 2 * heartbeatMs);
 }
+
+const recoveryWindowMinMs = 30_000;
+const recoveryWindowPerNodeMs = 200;
+
+/**
+ * How much longer workers have to register after a recovery or restore; 0 once that time is over.
+ * They may not know the leader's address until it calls them, and it calls ten per second.
+ */
+export function recoveryWindowMs(view: ClusterView, now: number): number {
+  const recoveredAt = view.cluster()?.recoveredAt;
+  if (recoveredAt === undefined) return 0;
+  const windowMs = recoveryWindowMinMs + recoveryWindowPerNodeMs * view.count('node');
+  return Math.max(0, windowMs - Math.max(0, now - recoveredAt));
+}

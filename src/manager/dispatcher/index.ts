@@ -33,7 +33,7 @@ import type { LeaderLoop, Store } from '../store/port.ts';
 import { Admission } from './admission.ts';
 import { Assignments } from './assignments.ts';
 import { Certificates } from './certificates.ts';
-import { heartbeatGraceMs, heartbeatPeriodMs } from './heartbeat.ts';
+import { heartbeatGraceMs, heartbeatPeriodMs, recoveryWindowMs } from './heartbeat.ts';
 import { StatusIntake } from './intake.ts';
 import { type DispatcherLimits, defaultDispatcherLimits } from './limits.ts';
 import { Liveness } from './liveness.ts';
@@ -61,6 +61,7 @@ export interface Dispatcher extends LeaderLoop, NodeSessions {
   /** A new stream from an authenticated node. */
   accept(stream: Duplex<ManagerMessage, AgentMessage>, identity: Identity, peerAddress: string): void;
   sessionCount(): number;
+  hasSession(nodeId: string): boolean;
   /** Undefined: the node is away, or does not answer. */
   ask(nodeId: string, request: NodeRequest): Promise<NodeReply | undefined>;
 }
@@ -128,8 +129,10 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#networks.start();
     // The sessions ended with the last leader: nodes have one short window to register here.
     const windowMs = Math.max(this.#limits.registerWindowMs, this.#graceMs(this.#periodMs()));
-    for (const { id, status } of this.#options.store.view.list('node')) {
-      if (status.state === 'ready') this.#liveness.watch(id, windowMs);
+    const { store, clock } = this.#options;
+    const workerWindowMs = Math.max(windowMs, recoveryWindowMs(store.view, clock.now()));
+    for (const { id, role, status } of store.view.list('node')) {
+      if (status.state === 'ready') this.#liveness.watch(id, role === 'worker' ? workerWindowMs : windowMs);
       else if (status.state === 'disconnected') this.#liveness.watch(id, this.#limits.leaveGraceMs);
     }
   }
@@ -155,6 +158,10 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     if (refusal !== undefined) return stream.close(refusal);
     const { helloLimitMs } = this.#limits;
     this.#admission.opened(new Session({ stream, identity, peerAddress, clock, helloLimitMs, events: this }));
+  }
+
+  hasSession(nodeId: string): boolean {
+    return this.#nodes.has(nodeId);
   }
 
   sessionCount(): number {
