@@ -3,7 +3,7 @@ const instead: Readonly<Record<string, string>> = {
   containers: 'containers are those of services; create, change and remove these',
   exec: 'commands in running tasks cannot be run from here',
   images: 'nodes pull the images of their tasks by themselves; use `ctr images` on the node',
-  volumes: 'a volume does not change; remove it and create another one',
+  volumes: 'a volume does not change; create another one and copy the files',
   networks: 'containers join the networks of their service; change them with `tscluster service update --network-add`',
   build: 'build images elsewhere and push them to a registry',
   session: 'build images elsewhere and push them to a registry',

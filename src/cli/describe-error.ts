@@ -5,11 +5,18 @@ import { printableLines } from '../lib/text.ts';
 /** The text of an error. Messages from the daemon are marked, like in Docker's client. */
 export function describeError(error: unknown): string {
   const message = printableLines(messageOf(error));
-  if (error instanceof DaemonError) return `Error response from daemon: ${message}`;
+  if (error instanceof DaemonError) return `Error response from daemon: ${sayCluster(message)}`;
   return /^(Cannot connect to|permission denied while)/.test(message) ? message : `Error: ${message}`;
 }
 
 /** The same inside a sentence, e.g. behind `failed to update config x: `. */
 export function causeText(error: unknown): string {
-  return error instanceof DaemonError ? `Error response from daemon: ${error.message}` : messageOf(error);
+  return error instanceof DaemonError ? `Error response from daemon: ${sayCluster(error.message)}` : messageOf(error);
+}
+
+/** The API keeps Docker's sentences, because clients match them. This client says "cluster". */
+function sayCluster(message: string): string {
+  return message
+    .replace(/\b(a|[Tt]he|this|your|node to) swarm(?=[ .,:]|$)/g, '$1 cluster')
+    .replace(/^swarm (?=is |could )/i, 'The cluster ');
 }

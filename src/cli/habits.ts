@@ -4,13 +4,16 @@ import { findCommand } from './argv.ts';
 /** What to use instead. */
 const substitutes: Readonly<Record<string, string>> = {
   compose: 'stack deploy -c FILE STACK',
-  kill: 'service rm',
+  kill: 'service scale SERVICE=0',
   restart: 'service update --force',
   rm: 'service rm',
   run: 'service create',
   start: 'service scale SERVICE=1',
   stop: 'service scale SERVICE=0',
 };
+
+/** Their verbs are top-level commands here. */
+const omittedNouns = ['swarm', 'container', 'system'];
 
 /** `swarm init` becomes `init`, and `help service ls` becomes `service ls --help`. */
 export function translate(argv: readonly string[], isKnown: (word: string) => boolean): readonly string[] {
@@ -19,7 +22,8 @@ export function translate(argv: readonly string[], isKnown: (word: string) => bo
   const [before, after] = [argv.slice(0, at), argv.slice(at + 1)];
   if (isKnown(word)) return argv;
   if (word === 'help') return [...before, ...after, '--help'];
-  return word === 'swarm' ? [...before, ...after] : argv;
+  if (word === 'container' && ['ls', 'list'].includes(after[0] ?? '')) return [...before, 'ps', ...after.slice(1)];
+  return omittedNouns.includes(word) ? [...before, ...after] : argv;
 }
 
 export function substituteFor(word: string): string | undefined {

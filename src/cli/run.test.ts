@@ -232,6 +232,28 @@ describe('changes', () => {
     ]);
   });
 
+  test('waiting outlasts an election; without a leader for good it says that the change is stored', async () => {
+    let failures = 5;
+    daemon.on('POST', /\/update$/, () => ({ Warnings: null }));
+    daemon.on('GET', '/tasks', () =>
+      failures-- > 0
+        ? fail(503, 'The swarm does not have a leader.')
+        : ['a', 'b', 'c'].map((name, at) => task(name, at + 1, 'running')),
+    );
+    expect(await daemon.run(['service', 'scale', 'web=3'])).toMatchObject({ code: 0 });
+    failures = Infinity;
+    const { code, stderr } = await daemon.run(['service', 'scale', 'web=3']);
+    expect([code, stderr]).toEqual([1, expect.stringMatching(/change is stored.*The cluster does not have a leader/)]);
+  });
+
+  test('an image that the registry does not have is named as that', async () => {
+    daemon.on('GET', /^\/distribution/, () => fail(404, 'No such image: nginx:nope'));
+    daemon.on('POST', '/services/create', () => ({ ID: 'new' }));
+    expect((await daemon.run(['service', 'create', '-d', 'nginx:nope'])).stderr).toContain(
+      'No such image: nginx:nope\nTasks will fail',
+    );
+  });
+
   test('waiting ends when all tasks ran for the monitor time', async () => {
     let reads = 0;
     daemon.on('POST', /\/update$/, () => ({ Warnings: null }));
@@ -246,6 +268,8 @@ describe('changes', () => {
       2/3: running
       3/3: starting
       overall progress: 3 out of 3 tasks
+      1/3: running
+      2/3: running
       3/3: running
       verify: Waiting 5 seconds to verify that tasks are stable...
       verify: Service web converged
@@ -321,7 +345,7 @@ describe('changes', () => {
       node('n', 'h2', { Spec: { Labels: { a: 'b' }, Role: 'manager', Availability: 'active' } }),
     );
     expect((await daemon.run(['node', 'promote', 'h2'])).stderr).toBe('Node h2 is already a manager.\n');
-    expect((await daemon.run(['node', 'demote', 'h2'])).stdout).toBe('Manager h2 demoted in the swarm.\n');
+    expect((await daemon.run(['node', 'demote', 'h2'])).stdout).toBe('Manager h2 demoted in the cluster.\n');
     expect(
       (await daemon.run(['node', 'update', '--label-add', 'x=y', '--label-rm', 'a', '--availability', 'drain', 'h2']))
         .stdout,
@@ -377,8 +401,8 @@ describe('the cluster', () => {
     test('A25 A26: unlock sends one line of its input, trimmed, and asks nothing where nothing is locked', async () => {
       daemon.on('POST', '/swarm/unlock', () => ({}));
       for (const [state, text] of [
-        ['inactive', 'Error: This node is not part of a swarm\n'],
-        ['active', 'Error: swarm is not locked\n'],
+        ['inactive', 'Error: This node is not part of a cluster\n'],
+        ['active', 'Error: this node is not locked\n'],
       ] as const) {
         inState(state);
         expect(await daemon.run(['unlock'], { stdin: key })).toMatchObject({ code: 1, stderr: text });
@@ -649,7 +673,7 @@ secrets:
     );
     daemon.on('GET', /^\/(services|secrets)$/, () => []);
     expect(await daemon.run(['stack', 'rm', 'app'])).toEqual({
-      code: 0,
+      code: 1,
       stdout: '',
       stderr: 'Nothing found in stack: app\n',
     });

@@ -151,15 +151,17 @@ export class Backend implements ManagerBackend {
     const creates = createMethods.has(method);
     const sent = creates ? { id: newId(random), ...request } : request;
     const end = clock.monotonic() + (creates ? createWaitMs : leaderWaitMs);
+    let mayBeStored = false;
     for (;;) {
-      const leader = await this.#leader(end - clock.monotonic());
       try {
+        const leader = await this.#leader(end - clock.monotonic());
         return await this.#callLeader(leader, method, sent);
       } catch (error) {
         // `unavailable` says that nothing was done. After `deadline` the outcome is unknown: only a
         // create can be repeated, because its object has an id.
         if (!isKind(error, 'unavailable') && !(creates && isKind(error, 'deadline'))) throw error;
-        if (clock.monotonic() + retryMs > end) throw new ClusterError('unavailable', noLeaderMessage, { cause: error });
+        mayBeStored ||= isKind(error, 'deadline');
+        if (clock.monotonic() + retryMs > end) throw noLeaderError(mayBeStored, error);
         await sleep(clock, retryMs);
       }
     }
@@ -252,4 +254,10 @@ export class Backend implements ManagerBackend {
       });
     });
   }
+}
+
+function noLeaderError(mayBeStored: boolean, cause: unknown): ClusterError {
+  if (!mayBeStored) return new ClusterError('unavailable', noLeaderMessage, { cause });
+  const unknown = 'The object may have been created: look for it before you create it again.';
+  return new ClusterError('deadline', `${noLeaderMessage} ${unknown}`, { cause });
 }

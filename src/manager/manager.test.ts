@@ -120,6 +120,21 @@ test('a kept connection whose certificate ran out is made anew, and the call goe
   await manager.stop();
 });
 
+test('a create whose outcome is unknown is repeated, and never reported as not done', async () => {
+  let failures = 1;
+  const { manager, clock, lead } = setUp(async () => {
+    if (failures-- > 0) throw new ClusterError('deadline', 'no answer');
+    return { response: { id: 'c' }, version: 1 };
+  });
+  const create = () =>
+    clock.settle(manager.backend.call('config.create', { spec: { Name: 'c', Labels: {}, Data: 'eA==' } }));
+  lead(other);
+  expect(await create()).toEqual({ id: 'c' });
+  failures = Infinity;
+  await expect(create()).rejects.toMatchObject({ kind: 'deadline', message: expect.stringContaining('may have been') });
+  await manager.stop();
+});
+
 test('V7: a node may ask any manager for its next certificate: its proof goes on to the leader', async () => {
   const passedOn: unknown[] = [];
   const issued = { nodeId: 'm3', role: 'worker', certPem: 'new', caPem: '' };

@@ -37,6 +37,14 @@ export function parseAddress(text: string): { readonly family: 4 | 6; readonly v
   return { family: parsed.kind() === 'ipv4' ? 4 : 6, value };
 }
 
+/** Undefined for loopback and other special addresses, and for text that is no address. */
+export function scopeOf(text: string): 'public' | 'private' | undefined {
+  if (parseAddress(text) === undefined) return undefined;
+  const range = ipaddr.parse(text).range();
+  if (range === 'unicast') return 'public';
+  return ['private', 'carrierGradeNat', 'uniqueLocal'].includes(range) ? 'private' : undefined;
+}
+
 const ipv4Text = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/;
 
 /**

@@ -87,7 +87,7 @@ describe('a volume with options', () => {
     const attempt = () => volumes.use(request('data', 'two', { fileSystem: memory }), noImage);
     writeFileSync(join(path, 'x'), '');
     await expect(attempt()).rejects.toThrow(
-      'volume "data" has files of its own on this node, and the service asks for another file system (type=tmpfs, device=tmpfs, o=size=1m,mode=700): use another name, or remove the volume',
+      'volume "data" has files of its own on this node, and the service asks for another file system (type=tmpfs, device=tmpfs, o=size=1m,mode=700): use another name, or remove the volume, which deletes these files',
     );
     rmSync(join(path, 'x'));
     expect(await attempt()).not.toBe(path);

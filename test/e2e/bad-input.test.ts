@@ -50,10 +50,10 @@ describe('joining', () => {
   });
 
   test('twice, or leaving outside a cluster, is refused', async () => {
-    await refused(first, ['init'], 'already part of a swarm');
-    await refused(stranger, ['leave'], 'not part of a swarm');
+    await refused(first, ['init'], 'already part of a cluster');
+    await refused(stranger, ['leave'], 'not part of a cluster');
     await refused(first, ['leave'], '--force');
-    await refused(hosts.host(2), ['service', 'ls'], 'not a swarm manager');
+    await refused(hosts.host(2), ['service', 'ls'], 'not a cluster manager');
   });
 });
 
@@ -269,7 +269,7 @@ describe('the daemon', () => {
     await stranger.stop();
     await stranger.start();
     const token = (await first.ok(['join-token', 'worker', '-q'])).trim();
-    await refused(stranger, ['join', '--token', token, `${first.address}:2377`], 'already part of a swarm');
+    await refused(stranger, ['join', '--token', token, `${first.address}:2377`], 'already part of a cluster');
     expect((await stranger.ok(['node', 'ls', '-q'])).trim().split('\n').length).toBe(1);
   });
 });

@@ -338,7 +338,7 @@ test('a manager is demoted and promoted while it runs', async () => {
     (await nodeTable(first)).find((node) => node.hostname === 'n3')?.manager === '' ? true : undefined,
   );
   await until('its API says so', async () =>
-    (await hosts.host(3).cli(['node', 'ls'])).stderr.includes('not a swarm manager') ? true : undefined,
+    (await hosts.host(3).cli(['node', 'ls'])).stderr.includes('not a cluster manager') ? true : undefined,
   );
   await first.ok(['node', 'promote', 'n3']);
   await until('manager', async () =>

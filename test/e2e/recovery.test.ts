@@ -56,21 +56,24 @@ test('a backup taken under load restores every acknowledged write on a new host,
 
 const withDocker = test.skipIf(findProgram('docker') === undefined);
 
-withDocker("an old manager joins the restored cluster, and Docker's --force-new-cluster recovers from its loss", async () => {
-  const [old, manager] = [hosts.host(2), hosts.host(5)];
-  await old.start(['--boot-id', 'third']);
-  await untilManagers(manager, 2);
-  expect((await manager.cli(['node', 'ls'])).stderr).toContain('with two managers');
-  await until('both managers vote', () => old.ok(['config', 'create', 'both', '-'], 'x'));
-  await old.losePower();
-  await recoveryReport(manager);
-  const forced = await execute('docker', ['-H', `unix://${manager.socket}`, 'swarm', 'init', '--force-new-cluster']);
-  expect(forced).toMatchObject({ code: 0 });
-  await manager.ok(['node', 'demote', 'n1', 'n2', 'n3']);
-  for (const name of ['n1', 'n2', 'n3'])
-    await until('it is demoted', () => manager.ok(['node', 'rm', '--force', name]));
-  expect((await nodeTable(manager)).map(({ hostname }) => hostname)).toEqual(['n4', 'n5']);
-});
+withDocker(
+  "an old manager joins the restored cluster, and Docker's --force-new-cluster recovers from its loss",
+  async () => {
+    const [old, manager] = [hosts.host(2), hosts.host(5)];
+    await old.start(['--boot-id', 'third']);
+    await untilManagers(manager, 2);
+    expect((await manager.cli(['node', 'ls'])).stderr).toContain('with two managers');
+    await until('both managers vote', () => old.ok(['config', 'create', 'both', '-'], 'x'));
+    await old.losePower();
+    await recoveryReport(manager);
+    const forced = await execute('docker', ['-H', `unix://${manager.socket}`, 'swarm', 'init', '--force-new-cluster']);
+    expect(forced).toMatchObject({ code: 0 });
+    await manager.ok(['node', 'demote', 'n1', 'n2', 'n3']);
+    for (const name of ['n1', 'n2', 'n3'])
+      await until('it is demoted', () => manager.ok(['node', 'rm', '--force', name]));
+    expect((await nodeTable(manager)).map(({ hostname }) => hostname)).toEqual(['n4', 'n5']);
+  },
+);
 
 test('what the last manager prints when it leaves brings the cluster back, with its newest write', async () => {
   const manager = hosts.host(5);

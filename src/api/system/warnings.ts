@@ -1,4 +1,6 @@
-/** Warnings about certificates that will expire. */
+/** Warnings about certificates that will expire, and addresses that others may not reach. */
+import type { NodeInfo } from '../../model/control.ts';
+import { scopeOf } from '../../model/ip.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { validityOf } from '../../pki/renewal.ts';
@@ -33,4 +35,13 @@ function nodeWarning({ id, description }: Node, now: number): string[] {
 
 function day(ms: number): string {
   return new Date(ms).toISOString().slice(0, 10);
+}
+
+/** A node behind NAT joins and looks healthy, because it dials the managers. Overlays then fail. */
+export function natWarnings({ nodeAddr, managers }: Pick<NodeInfo, 'nodeAddr' | 'managers'>): readonly string[] {
+  const hasPublicManager = managers.some(({ addr }) => scopeOf(addr.replace(/:\d+$/, '')) === 'public');
+  if (!hasPublicManager || scopeOf(nodeAddr) !== 'private') return [];
+  return [
+    `this node advertises the private address ${nodeAddr}, and a manager has a public one: overlay networks and published ports need UDP between the advertised addresses in both directions; behind NAT, connect the nodes with a VPN`,
+  ];
 }

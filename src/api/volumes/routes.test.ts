@@ -99,7 +99,7 @@ describe('a volume that was created', () => {
     const other = await api.post('/volumes/create', { Name: 'share', DriverOpts: { ...nfs, device: 'nas:/new' } });
     expect([other.status, other.body['message']]).toEqual([
       409,
-      'volume "share" is type=nfs, device=nas:/srv, o=nfsvers=4,password=******** for the cluster, not type=nfs, device=nas:/new, o=nfsvers=4,password=********: use another name, or remove the volume first',
+      'volume "share" is type=nfs, device=nas:/srv, o=nfsvers=4,password=******** for the cluster, not type=nfs, device=nas:/new, o=nfsvers=4,password=********: use another name, or remove the volume first, which deletes its files',
     ]);
   });
 
@@ -119,7 +119,10 @@ describe('a volume that was created', () => {
 
   test('hides no files of a plain volume', async () => {
     const { status, body } = await api.post('/volumes/create', { Name: 'old', DriverOpts: nfs });
-    expect([status, body['message']]).toEqual([409, 'volume "old" has files on host-n3: remove it first']);
+    expect([status, body['message']]).toEqual([
+      409,
+      'volume "old" has files on host-n3: use another name, or remove it first, which deletes them',
+    ]);
   });
 
   test.each([

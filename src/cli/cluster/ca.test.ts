@@ -138,6 +138,7 @@ describe('ca', () => {
       '  rotated CA certificates:   0/2 nodes',
       'waiting for nodes that are down: host1 (start them, or remove them for good)',
       '  rotated TLS certificates:  2/2 nodes',
+      '  rotated TLS certificates:  2/2 nodes',
       '  rotated CA certificates:   1/2 nodes',
       '  rotated CA certificates:   2/2 nodes',
       '',

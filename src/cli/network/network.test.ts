@@ -155,3 +155,11 @@ test('network prune removes only when it is told to', async () => {
   expect(done.stdout).toBe('Deleted Networks:\na\n\n');
   expect(daemon.posts().at(-1)?.query).toEqual({ filters: '{"label!":{"keep":true}}' });
 });
+
+test('network prune says when there is nothing to remove', async () => {
+  daemon.on('POST', '/networks/prune', () => ({ NetworksDeleted: null }));
+  expect(await daemon.run(['network', 'prune', '-f'])).toMatchObject({
+    code: 0,
+    stderr: 'No unused networks to remove.\n',
+  });
+});

@@ -9,6 +9,8 @@ interface Options {
   readonly force?: boolean;
 }
 
+const nothingToPrune = 'No unused networks to remove.\n';
+
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS]')
@@ -26,7 +28,7 @@ async function prune(ctx: Context, { filter, force = false }: Options): Promise<
   const client = await ctx.client();
   if (!force) {
     const unused = await client.networks({ dangling: ['true'] });
-    if (unused.length === 0) return;
+    if (unused.length === 0) return void ctx.stderr.write(nothingToPrune);
     // Networks cannot be listed by all of prune's filters, so their names are not printed.
     if (filter !== undefined) {
       throw new CliError(
@@ -39,4 +41,5 @@ async function prune(ctx: Context, { filter, force = false }: Options): Promise<
   }
   const { NetworksDeleted: names } = await client.pruneNetworks(filter);
   if ((names ?? []).length > 0) ctx.stdout.write(`Deleted Networks:\n${(names ?? []).join('\n')}\n\n`);
+  else ctx.stderr.write(nothingToPrune);
 }

@@ -12,7 +12,7 @@ export function defineRoleChange(command: Command, ctx: Context, role: NodeRole)
     .argument('<nodes...>')
     .action(async (nodes: string[]) => {
       const client = await ctx.client();
-      const done = role === 'manager' ? 'promoted to a manager in the swarm' : 'demoted in the swarm';
+      const done = role === 'manager' ? 'promoted to a manager in the cluster' : 'demoted in the cluster';
       await forEach(ctx, nodes, async (name) => {
         const id = await resolveNode(client, name);
         const changed = await changeNode(client, id, (spec) =>

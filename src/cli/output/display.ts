@@ -1,6 +1,9 @@
 import type { Context } from '../context.ts';
 
-/** Shows progress on standard error: changed lines only, or a redrawn block on a terminal. */
+/**
+ * Shows progress on standard error. A terminal gets a redrawn block. A log gets the whole block when
+ * its first line changes, and the changed lines in between.
+ */
 export class Display {
   readonly #ctx: Context;
   readonly #quiet: boolean;
@@ -27,7 +30,7 @@ export class Display {
     if (changed.length === 0 && lines.length === this.#last.size) return;
     this.#last = new Map(lines);
     if (this.#redraws) this.#redraw(lines.map(([, text]) => text));
-    else for (const [, text] of changed) this.#ctx.stderr.write(`${text}\n`);
+    else for (const [, text] of changed[0] === lines[0] ? lines : changed) this.#ctx.stderr.write(`${text}\n`);
   }
 
   #redraw(lines: readonly string[]): void {

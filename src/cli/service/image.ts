@@ -1,6 +1,8 @@
 import { ConnectionError } from '../../client/errors.ts';
 import type { Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
+import { isKind, messageOf } from '../../lib/errors.ts';
+import { printableLines } from '../../lib/text.ts';
 import type { Platform, ServiceSpec } from '../../model/spec.ts';
 
 /** `nginx` → `nginx:latest`; references with a tag or digest stay. */
@@ -14,7 +16,7 @@ const digestPattern = /^sha256:[0-9a-f]{64}$/;
 
 /**
  * Pins the image to the current digest of its tag and records its platforms. If the registry does
- * not answer, each node resolves the tag itself, and `warn` gets Docker's notice.
+ * not answer, each node resolves the tag itself, and `warn` gets the reason.
  */
 export async function pinImage(
   client: Client,
@@ -33,12 +35,18 @@ export async function pinImage(
     return withImage(spec, `${image}@${digest}`, platforms);
   } catch (error) {
     if (error instanceof ConnectionError) throw error;
-    warn(
-      `image ${image} could not be accessed on a registry to record\nits digest. Each node will access ${image} independently,\n` +
-        'possibly leading to different nodes running different\nversions of the image.\n\n',
-    );
+    warn(unpinnedWarning(image, error));
     return spec;
   }
+}
+
+/** Not an error: other nodes may have the image already, or reach its registry. */
+function unpinnedWarning(image: string, error: unknown): string {
+  const isRefused = isKind(error, 'not_found') || isKind(error, 'permission_denied');
+  const consequence = isRefused
+    ? 'Tasks will fail on nodes that do not have the image already.'
+    : 'Each node looks it up by itself, so nodes may run different versions.';
+  return `WARNING: cannot look up ${image}: ${printableLines(messageOf(error))}\n${consequence}\n`;
 }
 
 /**

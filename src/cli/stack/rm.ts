@@ -35,6 +35,7 @@ async function removeStack(ctx: Context, stack: string, { detach, volumes = fals
   const removals = [...(await find(client, stack)), ...(volumes ? await findVolumes(client, stack) : [])];
   if (removals.length === 0) {
     ctx.stderr.write(`Nothing found in stack: ${stack}\n`);
+    ctx.fail(1);
     return;
   }
   for (const { kind, name, remove } of removals) {

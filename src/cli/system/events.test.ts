@@ -57,6 +57,6 @@ describe('events', () => {
     });
     daemon.on('GET', '/events', () => fail(503, 'This node is not a swarm manager.'));
     const { code, stderr } = await daemon.run(['events']);
-    expect([code, stderr]).toEqual([1, expect.stringContaining('This node is not a swarm manager.')]);
+    expect([code, stderr]).toEqual([1, expect.stringContaining('This node is not a cluster manager.')]);
   });
 });

@@ -46,7 +46,7 @@ function describe({ driver, options }: Pick<VolumeDefinition, 'driver' | 'option
 function differs(name: string, { by, ...known }: VolumeDefinition, wanted: string): ClusterError {
   return new ClusterError(
     'conflict',
-    `volume "${name}" is ${describe(known)} for ${by}, not ${wanted}: use another name, or remove the volume first`,
+    `volume "${name}" is ${describe(known)} for ${by}, not ${wanted}: use another name, or remove the volume first, which deletes its files`,
   );
 }
 
@@ -54,7 +54,10 @@ function differs(name: string, { by, ...known }: VolumeDefinition, wanted: strin
 function refuseFiles(view: ClusterView, name: string): void {
   const hosts = [...view.list('node')].filter((node) => node.volumes?.some((one) => one.name === name)).map(hostnameOf);
   if (hosts.length === 0) return;
-  throw new ClusterError('conflict', `volume "${name}" has files on ${hosts.join(', ')}: remove it first`);
+  throw new ClusterError(
+    'conflict',
+    `volume "${name}" has files on ${hosts.join(', ')}: use another name, or remove it first, which deletes them`,
+  );
 }
 
 /** The volumes that a service describes. The services of a stack change one after the other. */

@@ -310,6 +310,6 @@ function parsed<T>(text: string | undefined): T | undefined {
 function differs(name: string, fileSystem: VolumeFileSystem): ClusterError {
   return new ClusterError(
     'failed_precondition',
-    `volume "${name}" has files of its own on this node, and the service asks for another file system (${describeFileSystem(fileSystem)}): use another name, or remove the volume`,
+    `volume "${name}" has files of its own on this node, and the service asks for another file system (${describeFileSystem(fileSystem)}): use another name, or remove the volume, which deletes these files`,
   );
 }
