@@ -31,8 +31,9 @@ import { admission, withdraw } from './admission.ts';
 import { newCluster } from './founding.ts';
 import { type Bootstrap, raftPath, removeRaftFiles } from './manager-role.ts';
 import { MemberIdentity } from './member-identity.ts';
-import { lockedMessage, type MemberInfo, Membership, type MembershipOptions } from './membership.ts';
+import { lockedMessage, type MemberInfo, Membership, type MembershipOptions, noMember } from './membership.ts';
 import { aloneIdentity, refuseLiveCluster, restoredManager } from './recovery.ts';
+import { refused } from './refusals.ts';
 import { advertiseAddress, assertFree, hostAddresses, hostRoutes, listenAddress, remoteAddress } from './system.ts';
 
 export interface ClusterNodeOptions extends MembershipOptions {
@@ -43,28 +44,6 @@ export interface ClusterNodeOptions extends MembershipOptions {
   readonly resolveImage: (reference: string, auth: string | undefined) => Promise<ResolvedImage>;
   readonly login: (host: string, auth: string) => Promise<void>;
 }
-
-const alreadyMember =
-  'This node is already part of a swarm. It keeps running in it, and nothing was changed. "tscluster info" shows its cluster and its role.';
-const lockedLeaveNeedsForce =
-  'Swarm is encrypted and locked. Please unlock it first (tscluster unlock). With `--force`, this manager deletes its copy of the state and cannot back it up.';
-const workerOnly = 'This node is not a swarm manager: a worker is never locked';
-const busy = 'This node is joining or leaving a swarm: try again when that is done';
-const notMember = 'This node is not part of a swarm';
-const recoverNeedsManager =
-  'This node is a worker and has no copy of the state: run this on a manager that is left. If none is, restore a backup on another machine (tscluster restore)';
-const leaveNeedsForce =
-  'You are attempting to leave the swarm on a node that is participating as a manager. Removing this node may leave the cluster without a quorum: demote it first (tscluster node demote), or use `--force` to leave anyway.';
-const noMember: MemberInfo = {
-  nodeId: '',
-  nodeAddr: '',
-  role: undefined,
-  error: '',
-  warnings: [],
-  managers: [],
-  clusterId: '',
-  containers: { running: 0, stopped: 0 },
-};
 
 export class ClusterNode implements NodeBackend {
   readonly #options: ClusterNodeOptions;
@@ -147,17 +126,28 @@ export class ClusterNode implements NodeBackend {
 
   async recover(request: AddressRequest): Promise<{ nodeId: string }> {
     const member = this.#member;
-    if (member === undefined) throw new ClusterError('unavailable', notMember);
+    if (member === undefined) throw refused('notMember');
     if (member.identity.standing === 'locked') throw new ClusterError('unavailable', lockedMessage);
-    if (member.manager === undefined) throw new ClusterError('unavailable', recoverNeedsManager);
+    if (member.manager === undefined) throw refused('recoverNeedsManager');
     const { refusal, managers } = await member.manager.backend.surveyRecovery();
     // A single manager does it to change its address.
     if (refusal !== '' && managers.length > 1) throw new ClusterError('failed_precondition', refusal);
     return this.#exclusively(async () => {
-      const known = member.identity.current;
-      const addresses = { ...known, ...(request.advertiseAddr === '' ? {} : this.#addresses(request)) };
+      // The node may have left or been demoted during the survey.
+      if (member !== this.#member) throw refused('notMember');
+      const addresses = request.advertiseAddr === '' ? {} : this.#addresses(request);
       await member.stop();
-      await this.#run(aloneIdentity(addresses, this.#options.clock.now()), { isNew: true });
+      const known = member.identity.current;
+      const next = { ...known, ...addresses };
+      try {
+        if (known.raft === undefined) throw refused('recoverNeedsManager');
+        // The new address is saved before it is used, so a wrong one would stop every later start.
+        if (next.listenAddr !== known.listenAddr) await assertFree(next.listenAddr);
+      } catch (error) {
+        await this.#run(known, { isNew: false });
+        throw error;
+      }
+      await this.#run(aloneIdentity(next, this.#options.clock.now()), { isNew: true });
       return { nodeId: member.identity.subject.nodeId };
     });
   }
@@ -184,10 +174,10 @@ export class ClusterNode implements NodeBackend {
 
   async leave(force: boolean): Promise<FinalBackup | undefined> {
     const member = this.#member;
-    if (member === undefined) throw new ClusterError('unavailable', notMember);
-    if (this.#isBusy) throw new ClusterError('unavailable', busy);
-    if (member.identity.standing === 'locked' && !force) throw new ClusterError('unavailable', lockedLeaveNeedsForce);
-    if (member.manager !== undefined && !force) throw new ClusterError('unavailable', leaveNeedsForce);
+    if (member === undefined) throw refused('notMember');
+    if (this.#isBusy) throw refused('busy');
+    if (member.identity.standing === 'locked' && !force) throw refused('lockedLeaveNeedsForce');
+    if (member.manager !== undefined && !force) throw refused('leaveNeedsForce');
     // An `init` or `join` meanwhile would lose its identity to the last step.
     return this.#exclusively(async () => {
       const backup = await member.finalBackup();
@@ -203,8 +193,8 @@ export class ClusterNode implements NodeBackend {
    */
   async unlock(key: string): Promise<void> {
     const member = this.#member;
-    if (member === undefined) throw new ClusterError('unavailable', notMember);
-    if (member.identity.subject.role === 'worker') throw new ClusterError('unavailable', workerOnly);
+    if (member === undefined) throw refused('notMember');
+    if (member.identity.subject.role === 'worker') throw refused('workerOnly');
     if (member.identity.standing !== 'locked') throw new ClusterError('conflict', 'swarm is not locked');
     await this.#exclusively(async () => {
       const locked = member.identity.current;
@@ -292,11 +282,11 @@ export class ClusterNode implements NodeBackend {
   }
 
   #assertNoMember(): void {
-    if (this.#member !== undefined) throw new ClusterError('unavailable', alreadyMember);
+    if (this.#member !== undefined) throw refused('alreadyMember');
   }
 
   async #exclusively<T>(work: () => Promise<T>): Promise<T> {
-    if (this.#isBusy) throw new ClusterError('unavailable', busy);
+    if (this.#isBusy) throw refused('busy');
     this.#isBusy = true;
     try {
       return await work();

@@ -38,6 +38,17 @@ export type MemberInfo = Pick<
   'nodeId' | 'nodeAddr' | 'role' | 'error' | 'warnings' | 'managers' | 'clusterId' | 'containers'
 >;
 
+export const noMember: MemberInfo = {
+  nodeId: '',
+  nodeAddr: '',
+  role: undefined,
+  error: '',
+  warnings: [],
+  managers: [],
+  clusterId: '',
+  containers: { running: 0, stopped: 0 },
+};
+
 const removedMessage =
   'this node was removed from the cluster, its containers were stopped: run "tscluster leave --force" here, then join again with a join token';
 export const lockedMessage =

@@ -118,3 +118,12 @@ test('the last manager leaves only once it has saved the state', async () => {
   await last.node.restore({ ...addresses, file: await readFile(file), secret: token });
   expect(has(last, 'newest')).toBe(true);
 });
+
+test('a recovery with an address that is taken leaves the manager as it was', async () => {
+  const [manager, other] = [await host(), await host()];
+  await Promise.all([manager.init(), other.init()]);
+  await expect(manager.node.recover({ listenAddr: other.addr, advertiseAddr: other.addr })).rejects.toThrow(other.addr);
+  await write(manager, 'after');
+  await manager.restart();
+  await until(() => has(manager, 'after'));
+});
