@@ -8,15 +8,13 @@ import { type Client, defaultHost, type Endpoint, formatAddress } from '../clien
 import { findCommand, normalizeFlags } from './argv.ts';
 import type { Context, World } from './context.ts';
 import { describeError } from './describe-error.ts';
-import { CliError } from './failure.ts';
+import { CliError, exitCodes } from './failure.ts';
 import { substituteFor, translate } from './habits.ts';
 import { matches, type Noun, nouns, topVerbs, type Verb } from './program.ts';
 import { rootCommand } from './root-command.ts';
 import { argumentError, suggestion, usageHint } from './usage.ts';
 
 export type ExitCode = number;
-
-const flagErrorCode = 125;
 
 export async function run(argv: readonly string[], world: World): Promise<ExitCode> {
   const session = new Session(world);
@@ -184,7 +182,7 @@ class Session {
     const isArgumentCount = error.code === 'commander.missingArgument' || error.code === 'commander.excessArguments';
     const message = isArgumentCount ? argumentError(this.#command) : flagError(error);
     stderr.write(`${message}\n\n${usageHint(this.#command)}\n`);
-    return isArgumentCount ? 1 : flagErrorCode;
+    return isArgumentCount ? exitCodes.failure : exitCodes.flag;
   }
 }
 

@@ -1,9 +1,7 @@
 import type { Command } from 'commander';
 import type { Context } from '../context.ts';
+import { exitCodes } from '../failure.ts';
 import { showContainerLogs } from './logs.ts';
-
-/** Docker's exit code after Ctrl-C. */
-const interruptedCode = 130;
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -14,6 +12,6 @@ export function define(command: Command, ctx: Context): void {
       // signals.
       const hasEnded = await showContainerLogs(ctx, name, { follow: true, tail: '0' });
       const exitCode = async () => (await (await ctx.client()).container(name)).State.ExitCode;
-      ctx.fail(hasEnded ? await exitCode() : interruptedCode);
+      ctx.fail(hasEnded ? await exitCode() : exitCodes.interrupted);
     });
 }

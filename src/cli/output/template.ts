@@ -3,7 +3,7 @@ import { messageOf } from '../../lib/errors.ts';
 import { builtins, goText, truthy } from '../../lib/go-functions.ts';
 import { type Expr, type Node, parseTemplate } from '../../lib/go-template.ts';
 import { isRecord } from '../../lib/record.ts';
-import { CliError } from '../failure.ts';
+import { CliError, exitCodes } from '../failure.ts';
 
 export interface Template {
   render(data: unknown): string;
@@ -172,7 +172,7 @@ function count(value: unknown): number {
 }
 
 function parseError(detail: string): CliError {
-  return new CliError(`template parsing error: ${detail}`, 64);
+  return new CliError(`template parsing error: ${detail}`, exitCodes.template);
 }
 
 function failure(detail: string): CliError {
