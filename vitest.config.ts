@@ -25,6 +25,7 @@ const more = {
     'src/manager/log-stream.test.ts',
     'src/node/{cluster-node,autolock,recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',
+    'test/package.test.ts',
     'test/{clients,crowd,demo}.test.ts',
   ],
   sim: ['test/sim/{seeds-*,networks,updates,recovery}.test.ts'],

@@ -133,13 +133,20 @@ async function joinAndReboot(): Promise<void> {
   assert.match(await root.ok(line), /back in its cluster/);
 }
 
+async function wrongUnit(): Promise<void> {
+  const journal = await root.ok(`systemctl stop tscluster
+    systemd-run -q -u own -p Type=notify -p NotifyAccess=all -p PrivateTmp=yes -p SyslogIdentifier=own tscluster daemon
+    systemctl stop own; systemctl start tscluster; journalctl --sync; journalctl -t own`);
+  assert.match(journal, /hides the daemon's mounts/);
+}
+
 async function remove(): Promise<void> {
   assert.match(await root.ok(way.remove), /still in a cluster/);
   assert.equal(await root.ok(`find /usr /etc /var/cache -name '*tscluster*'`), '');
   await root.ok('test -e /var/lib/tscluster/identity.json; ! systemctl is-active tscluster');
   const journal = await root.ok('journalctl -qt tscluster -ocat');
   assert.match(journal, /daemon: ready/);
-  assert.doesNotMatch(journal, /\(node:\d+\)|unrecognized flag/);
+  assert.doesNotMatch(journal, /\(node:\d+\)|unrecognized flag|hides the daemon/);
   console.log(['warnings in the journal:', ...(journal.match(/^\S+ (warn|error) .*/gm) ?? ['none'])].join('\n  '));
 }
 
@@ -147,7 +154,7 @@ try {
   await serveLocalImages(hosts);
   cpSync(join(projectDir, 'release'), join(root.folder, 'root'), { recursive: true });
   await root.boot();
-  for (const step of [install, commands, upgrade, reboot, wrongFlags, joinAndReboot, remove]) await step();
+  for (const step of [install, commands, upgrade, reboot, wrongFlags, joinAndReboot, wrongUnit, remove]) await step();
   console.log('Every check passed.');
 } catch (error) {
   console.error(error);

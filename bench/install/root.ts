@@ -26,7 +26,10 @@ export function prepareRoot(tarball: string, packages: string): string {
   writeFileSync(join(draft, 'etc/resolv.conf'), readFileSync('/etc/resolv.conf'));
   const script = `apt-get -qq update; ${aptInstall} systemd systemd-sysv; systemctl -q mask ${masked}
     apt-get clean; ${aptInstall} --download-only ${packages}`;
-  execFileSync('unshare', ['--pid', '--fork', '--mount-proc', `--root=${draft}`, 'sh', '-ec', script], { env });
+  execFileSync('unshare', ['--pid', '--fork', '--mount-proc', `--root=${draft}`, 'sh', '-ec', script], {
+    env,
+    stdio: 'pipe',
+  });
   renameSync(draft, folder);
   return folder;
 }
@@ -71,8 +74,9 @@ export class Root {
     const unshare = ['unshare', '--mount', '--pid', '--uts', '--ipc', '--cgroup', '--kill-child'];
     this.#unshare = spawn('sh', [...enter, ...unshare, 'sh', '-ec', bootScript, 'boot', this.folder], {
       env,
-      stdio: ['ignore', 'ignore', 'inherit'],
+      stdio: ['ignore', 'ignore', 'pipe'],
     });
+    this.#unshare.stderr?.pipe(process.stderr);
     await until('systemd', async () => readFileSync(`/proc/${this.#pid()}/comm`, 'utf8') === 'systemd\n' || undefined);
     await until('boot', () => this.ok('systemctl is-active basic.target'));
   }
@@ -81,6 +85,7 @@ export class Root {
   async halt(how: 'orderly' | 'power cut'): Promise<void> {
     if (this.#unshare === undefined || this.#unshare.exitCode !== null) return;
     const ended = once(this.#unshare, 'exit');
+    this.#unshare.stderr?.unpipe().resume(); // unshare complains when its child is killed
     if (how === 'orderly') await this.run('systemctl start --no-block poweroff.target');
     else process.kill(this.#pid(), 'SIGKILL');
     await ended;

@@ -20,7 +20,7 @@ import { type ContainerdExecutor, createContainerdExecutor } from '../worker/con
 import { createNetworkDriver } from '../worker/network/driver.ts';
 import type { NetworkDriver } from '../worker/network/network-driver.ts';
 import { checkPrograms } from '../worker/programs.ts';
-import { prepareShells, run } from '../worker/run.ts';
+import { prepareShells } from '../worker/run.ts';
 import { createFileTaskDb } from '../worker/task-db-file.ts';
 import { apiIdentity, apiNames, shownApiAddr } from './api-identity.ts';
 import { boundedLog } from './bounded-log.ts';
@@ -28,8 +28,9 @@ import { handleBugs } from './bugs.ts';
 import { ClusterNode } from './cluster-node.ts';
 import type { DaemonOptions } from './daemon-options.ts';
 import { lockDataDir } from './data-dir.ts';
+import { listenOptionally } from './optional-listener.ts';
 import { type Parts, runParts } from './parts.ts';
-import { hostOf, portOf } from './system.ts';
+import { notifyReady, warnOfPrivateMounts } from './systemd.ts';
 
 /** Of a daemon that `init` or `join` started: an init system keeps the log otherwise. */
 const logBytesMax = 64 * 1024 * 1024;
@@ -67,6 +68,7 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
   await mkdir(options.dataDir, { recursive: true, mode: 0o711 });
   parts.add(await lockDataDir(options.dataDir));
   for (const line of checkPrograms({ hasContainerd: existsSync(options.containerd) })) log.warn(line);
+  await warnOfPrivateMounts(log);
   prepareShells();
   await mkdir(dirname(options.socket), { recursive: true });
   const workerDir = join(options.dataDir, 'worker');
@@ -108,18 +110,16 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
   const api = createApi({ node, clock: realClock, log: log.part('api'), version });
   parts.add(() => api.close());
   parts.add(() => node.stop());
+  await node.start();
+  const optional = { isMember: node.info().state !== 'inactive', clock: realClock, log };
   if (options.apiAddr !== undefined) {
     const identity = apiIdentity({ node, clock: realClock, names: () => apiNames(options) });
-    const remote = new RemoteListener({ app: api, node, clock: realClock, identity });
-    parts.add(async () => remote.close());
-    await remote.listen(hostOf(options.apiAddr), portOf(options.apiAddr) ?? 0);
+    const remote = () => new RemoteListener({ app: api, node, clock: realClock, identity });
+    parts.add(await listenOptionally(options.apiAddr, remote, optional));
   }
-  await node.start();
   await listen(api, options.socket);
   log.info('ready', { socket: options.socket, state: node.info().state });
-  // Node.js has no datagrams on unix sockets, which systemd's protocol needs.
-  if (process.env['NOTIFY_SOCKET'] !== undefined)
-    await run('systemd-notify', ['--ready']).catch((error: unknown) => log.warn('notifying systemd', { error }));
+  await notifyReady(log);
 }
 
 function openRuntime(options: DaemonOptions, network: NetworkDriver, log: Log): ContainerdExecutor {

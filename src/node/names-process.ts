@@ -9,6 +9,7 @@ import { version } from '../lib/installation.ts';
 import { seededRandom } from '../lib/random.ts';
 import { realClock, realRandom, terminalLog } from '../lib/real.ts';
 import { NamesServer } from '../worker/network/dns/names-server.ts';
+import { killStale } from '../worker/network/dns/spawn.ts';
 import { boundedLog } from './bounded-log.ts';
 
 const logBytesMax = 1024 * 1024;
@@ -44,6 +45,8 @@ export async function runNames(args: readonly string[]): Promise<void> {
     log.error('this is a bug; the daemon starts the process again', { error, stack: error.stack });
     process.exit(1);
   });
+  // As late as possible, because nobody answers from here until the daemon has sent the records.
+  if (killStale({ socket: socketPath, pid: pidPath })) log.info('ended the previous names process');
   await server.start();
   sayReady();
   log.info('taking orders', { socket: socketPath, pid: process.pid });

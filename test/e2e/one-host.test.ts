@@ -1,6 +1,7 @@
 /** One host alone: what its daemon gets over, and updates that have no other host to go to. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
@@ -65,6 +66,18 @@ describe('a daemon that cannot start', () => {
     expect(await page(host.address, 8080)).toBeDefined();
     expect(await running(host, 'web')).toHaveLength(1);
   });
+});
+
+test('a member starts although the port of a saved --api-addr is taken, and listens once it is free', async () => {
+  const settings = join(host.dir, 'data/daemon.env');
+  await host.stop();
+  const other = await listener(2376);
+  writeFileSync(settings, 'TSCLUSTER_API_ADDR=0.0.0.0:2376\n');
+  await host.start().finally(() => rmSync(settings));
+  expect(host.logTail()).toMatch(/Cannot listen on 0.0.0.0:2376.*tries again/);
+  other.kill();
+  const listeners = () => host.run('ss', ['-Hltnp', 'sport = 2376']);
+  await until('the port', async () => (await listeners()).stdout.includes(`pid=${host.pid},`) || undefined);
 });
 
 test('a daemon that is told to stop while it starts ends at once, at every moment', async () => {

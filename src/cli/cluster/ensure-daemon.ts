@@ -41,16 +41,24 @@ export async function withDaemon<T>(ctx: Context, given: DaemonFlagValues, enter
     refuseIgnored(given, settings.variables, advice);
     return enter();
   }
-  if (usesUnit) refuseIgnored(given, { ...settings.variables, ...changed }, `Set it in ${settings.path}`);
+  if (usesUnit)
+    refuseIgnored(
+      given,
+      { ...settings.variables, ...changed },
+      `Set it in ${settings.path}`,
+      'systemd starts the daemon',
+    );
   const undo = usesUnit ? startUnit(ctx, changed) : await startInBackground(ctx, flags, settings);
   if (!hasChanges) return enter();
+  const wasMember = !(await isInactive(client));
   try {
     await save(settings.path, withVariables(settings.text, changed));
     const result = await enter();
     ctx.stderr.write(`The daemon's settings are saved in ${settings.path}.\n`);
     return result;
   } catch (error) {
-    if (await isInactive(client).catch(() => true)) await save(settings.path, settings.text).finally(undo);
+    if (wasMember || (await isInactive(client).catch(() => true)))
+      await save(settings.path, settings.text).finally(undo);
     throw error;
   }
 }
@@ -70,14 +78,19 @@ async function isInactive(client: Client): Promise<boolean> {
 }
 
 /** Addresses are part of the request, and `--socket` selects the daemon, so these have an effect. */
-function refuseIgnored(given: DaemonFlagValues, current: Variables, advice: string): void {
+function refuseIgnored(
+  given: DaemonFlagValues,
+  current: Variables,
+  advice: string,
+  reason = 'a daemon is running already',
+): void {
   for (const key of Object.keys(given) as (keyof DaemonFlagValues)[]) {
     const { flag, variable } = daemonFlags[key];
     if (['listenAddr', 'advertiseAddr', 'socket'].includes(key)) continue;
     if ([given[key]].flat().join(',') === (current[variable] ?? '')) continue;
     throw new ClusterError(
       'failed_precondition',
-      `a daemon is running already: ${flag} would have no effect. ${advice}, or leave the flag out`,
+      `${reason}: ${flag} would have no effect. ${advice}, or leave the flag out`,
     );
   }
 }

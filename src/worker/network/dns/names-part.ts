@@ -244,13 +244,12 @@ class NamesPart implements DriverPart {
       return link;
     }
     log.info('replacing the names process of another version', { pid, version });
-    await link.end().catch(() => link.close());
+    link.close(); // it keeps answering until its successor has loaded and ends it
     return undefined;
   }
 
   async #start(): Promise<Link> {
     const { clock, command = defaultCommand(), log } = this.#options;
-    if (killStale(this.#paths)) log.warn('killed a names process that did not answer');
     await startProcess(command, this.#paths, clock);
     const link = await Link.open(this.#paths.socket, clock);
     log.info('names are answered by a process of their own', { pid: link.hello.pid });

@@ -78,10 +78,11 @@ export async function startProcess(command: readonly string[], paths: NamesPaths
 }
 
 /** Kills the process of the pid file, if it is still a names process of this socket. */
-export function killStale(paths: NamesPaths): boolean {
+export function killStale(paths: Pick<NamesPaths, 'pid' | 'socket'>): boolean {
   try {
     const pid = Number(readFileSync(paths.pid, 'utf8'));
-    if (!Number.isSafeInteger(pid) || pid <= 1) return false;
+    // After a reboot, the caller itself may have the pid in the file.
+    if (!Number.isSafeInteger(pid) || pid <= 1 || pid === process.pid) return false;
     const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
     if (!words.includes(paths.socket)) return false;
     process.kill(pid, 'SIGKILL');

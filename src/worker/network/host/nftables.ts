@@ -137,6 +137,15 @@ function chainsOf(self: SelfRecord): TablePlan['chains'] {
       ],
     ],
     ['output', ['type nat hook output priority -100;', 'fib daddr type local jump published']],
+    [
+      'dns_gap',
+      [
+        // While the names process is replaced, "port unreachable" would fail a lookup at once.
+        // Without any answer, the resolver repeats its query.
+        'type filter hook output priority filter;',
+        `icmp type destination-unreachable ct original ip daddr 127.0.0.11 oifname ${links} drop`,
+      ],
+    ],
     ['input', inputChain(gateway, self.managerPort)],
     ['forward', forwardChain()],
     ['postrouting', postroutingChain(self)],
