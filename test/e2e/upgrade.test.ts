@@ -10,6 +10,7 @@ import { failuresOf, Load } from './load.ts';
 import { buildPrevious, hasPreviousCommit, previousCommit, previousVersion } from './previous-version.ts';
 
 let hosts: Hosts;
+let previous: string;
 const loads: Load[] = [];
 
 afterAll(async () => {
@@ -17,15 +18,14 @@ afterAll(async () => {
   await hosts?.down();
 });
 
+const startPrevious = (host: Host) => host.startEngine(process.execPath, [previous, 'daemon', ...host.daemonFlags]);
 const namesFile = (host: Host, name: string) => readFileSync(join(host.dir, 'data/network/names', name), 'utf8');
 
 async function startPreviousCluster(): Promise<void> {
   hosts = await Hosts.up({ prefix: 'tsup', network: '10.132.0', count: 5 });
-  const [previous] = await Promise.all([buildPrevious(hosts.dir), serveLocalImages(hosts)]);
+  [previous] = await Promise.all([buildPrevious(hosts.dir), serveLocalImages(hosts)]);
   await serveWhoami(hosts);
-  await Promise.all(
-    hosts.hosts.map((host) => host.startEngine(process.execPath, [previous, 'daemon', ...host.daemonFlags])),
-  );
+  await Promise.all(hosts.hosts.map(startPrevious));
   await formCluster(hosts, 3);
   const first = hosts.host(1);
   await first.ok(beCalm);
@@ -130,6 +130,15 @@ test('an upgrade of three managers and two workers loses no request and restarts
     `upgrade: ${seconds} s; slow or lost requests: ${odd.length}; a worker and the leader stop in ${stopsMs.join(' and ')} ms\n`,
   );
   expect(failuresOf(odd)).toEqual([]);
+
+  // A manager can go back: the previous version reads the files that this one wrote.
+  await leader.stop();
+  await startPrevious(leader);
+  await isReady(leader, previousVersion);
+  await until(
+    'the end of the jobs',
+    async () => (await leader.ok(['service', 'ls', '--format', '{{.Name}}'])) === 'web\n' || undefined,
+  );
   expect(await containerMap(hosts)).toBe(before);
   expect(await taskTable(leader, 'web')).toHaveLength(5);
   // Warnings of Node.js and V8 are the lines that do not begin with our time stamp.
