@@ -7,20 +7,15 @@ import { failureWindowMs, groupKey, NodeInfo, ServiceCounts } from './node-info.
 export class ClusterIndex {
   readonly #infos = new Map<string, NodeInfo>();
   readonly #counts = new ServiceCounts();
-  /** The infos as a list, until a node is added or removed. */
+  /** Cached result of `infos`. Adding or removing a node invalidates it. */
   #list: readonly NodeInfo[] | undefined;
   /** Tasks whose node is not known yet, by node. */
   readonly #strays = new Map<string, Map<string, Task>>();
   /** The node of each task that reserves something. */
   readonly #where = new Map<string, string>();
-  /**
-   * How many tasks are about to take over from a task: a second one may come before the first has
-   * ended.
-   */
+  /** The number of live successors per task. A second may appear before the first terminates. */
   readonly #superseded = new Map<string, number>();
-  /**
-   * The task that each successor counts for. A task may be reported twice, or first by a change.
-   */
+  /** Successor id → predecessor id. Keeps `#superseded` correct when a task is recorded twice. */
   readonly #successors = new Map<string, string>();
 
   /** The index of the current state, with its recent failures. */
@@ -79,13 +74,13 @@ export class ClusterIndex {
     this.#strays.set(after.nodeId, strays);
   }
 
-  /** The node of a task that another one takes over from. */
+  /** The node on which the task has its reservation. */
   infoOfTask(taskId: string): NodeInfo | undefined {
     const nodeId = this.#where.get(taskId);
     return nodeId === undefined ? undefined : this.#infos.get(nodeId);
   }
 
-  /** Counts a failed task against its node. A task that belongs to its node has no other. */
+  /** Counts a failure against the task's node. Preassigned tasks are exempt: they cannot move. */
   noteFailure(task: Task, at: number): void {
     if (!endedByItself(task) || task.status.state === TaskState.complete || task.pinned === true) return;
     this.#infos.get(task.nodeId)?.noteFailure(groupKey(task), at);

@@ -1,6 +1,6 @@
 /**
- * Why a service and its tasks are as they are. The state alone says it, so every manager can
- * answer. It reads everything once: it is for people, not for loops. Pure.
+ * Explains the state of a service and its tasks. It needs only the store, so any manager can
+ * answer. It scans all nodes and tasks: do not call it from a control loop. Pure.
  */
 
 import { defined } from '../lib/defined.ts';
@@ -23,14 +23,11 @@ import { groupKey, isReady } from './node-info.ts';
 import { homeOf, waitsForHome } from './volume-affinity.ts';
 import { whyThere } from './why-there.ts';
 
-/** Tasks in one answer; running ones are left out first. */
+/** The most tasks in one answer. Running tasks are omitted first. */
 const tasksMax = 200;
-/**
- * For so many specs of a service the first task without a node comes with an explanation of each
- * node.
- */
+/** The most spec versions whose first pending task gets a per-node explanation. */
 const fitsMax = 10;
-/** Nodes in the explanation why a global service has no task there. */
+/** The most nodes listed as having no task of a global service. */
 const nodesMax = 200;
 
 export function explainService(view: ClusterView, service: Service, now: number): ServiceExplanation {
@@ -76,7 +73,7 @@ function emptyNodes(
   return { Nodes: empty.slice(0, nodesMax), ...(more > 0 ? { MoreNodes: more } : {}) };
 }
 
-/** What a new task of the service would ask of a node. */
+/** A hypothetical new task of the service, to run the filters on. */
 function asTask({ id, spec, specVersion }: Service, { view, now }: FitContext): Task {
   return {
     id: '',
@@ -162,7 +159,7 @@ function waitsFor(task: Task, node: Node | undefined, { view, index, now }: Cont
   return { text: '' };
 }
 
-/** Its node is down. */
+/** Explains a task whose node is down. */
 function lost(task: Task, node: Node, view: ClusterView, now: number): Wait {
   const replacedAt = node.status.since + failoverDelayMs(view.get('service', task.serviceId)?.spec.Labels);
   if (task.pinned !== true && replacedAt > now) {
@@ -176,7 +173,7 @@ function preparing(task: Task, host: string): string {
   return `the agent on ${host} to prepare its image and container${task.status.err === '' ? '' : `: ${task.status.err}`}`;
 }
 
-/** It is prepared and may not start yet. */
+/** Explains a task that is prepared but may not start yet. */
 function held(task: Task, view: ClusterView, now: number): Wait {
   if (task.notBefore !== undefined && task.notBefore > now) {
     const failures = task.failures ?? 0;
@@ -225,7 +222,7 @@ function findings(view: ClusterView, service: Service, { current, troubled, desi
     found.push(`update ${updateStatus.state}: ${updateStatus.message}`);
   }
   const givenUp = troubled.filter(
-    (task) => isTerminal(task.status.state) && !isWanted(task) && !isSentAway(task, service, view),
+    (task) => isTerminal(task.status.state) && !isWanted(task) && !isOnIneligibleNode(task, service, view),
   );
   if (givenUp.length > 0) found.push(givenUpText(service, givenUp));
   const looping = troubled.filter((task) => (task.failures ?? 0) > 1 && isWanted(task));
@@ -243,8 +240,8 @@ function findings(view: ClusterView, service: Service, { current, troubled, desi
   return [...found, ...networkFindings(view, service)];
 }
 
-/** A task of a global service whose node takes none any more. */
-function isSentAway(task: Task, { spec }: Service, view: ClusterView): boolean {
+/** Whether this is a global task whose node is no longer eligible. */
+function isOnIneligibleNode(task: Task, { spec }: Service, view: ClusterView): boolean {
   if (task.pinned !== true) return false;
   const node = view.get('node', task.nodeId);
   return node === undefined || !isReady(node) || !constraintsMatch(spec.TaskTemplate.Placement?.Constraints, node);
@@ -252,7 +249,7 @@ function isSentAway(task: Task, { spec }: Service, view: ClusterView): boolean {
 
 const networkFindingsMax = 20;
 
-/** Networks without addresses, and what nodes could not do for the service. */
+/** Allocation errors of the service's networks, and related network problems reported by nodes. */
 function networkFindings(view: ClusterView, service: Service): readonly string[] {
   const ids = networksOf(service.spec.TaskTemplate);
   const found = ids.flatMap((id) => {

@@ -1,6 +1,6 @@
 /**
- * What a node must offer to a task, in Swarm's order and words. The first filter that refuses a
- * node is the reason.
+ * Node filters, in SwarmKit's order. The first filter that rejects a node is reported as the
+ * reason.
  */
 
 import { matcherOf } from '../model/constraint.ts';
@@ -31,8 +31,8 @@ export interface Filter {
 /**
  * The filters that matter to this task, and to all tasks of its group.
  *
- * A new filter is added here. The compiler then asks for its name and its two texts. What nodes do
- * not report yet also needs `NodeDescription`, `describeHost` and `rpc/codec.ts`.
+ * A new filter is added here. The compiler then asks for its name and its two texts. A new node
+ * property also needs `NodeDescription`, `describeHost` and `rpc/codec.ts`.
  */
 export function filtersFor(task: Task): readonly Filter[] {
   const access = hostAccess(task.serviceLabels);
@@ -74,7 +74,7 @@ function resourceFilter(task: Task): readonly Filter[] {
   return [{ name: 'resources', passes }];
 }
 
-/** Whether enough is left on the node for what the task reserves. */
+/** Whether the node has enough free resources for the task's reservations. */
 export function hasRoom(info: NodeInfo, task: Task): boolean {
   return resourceFilter(task).every((filter) => filter.passes(info));
 }
@@ -117,7 +117,7 @@ function encryptionFilter({ encrypted }: Task): readonly Filter[] {
   return encrypted === true ? [{ name: 'encryption', passes: ({ node }) => hasPlugin(node, encryptionPlugin) }] : [];
 }
 
-/** What the node's owner would have to allow first. */
+/** The `--allow` grants that the task needs and the node lacks. */
 export function grantsMissing({ serviceLabels }: Task, { description }: Node): readonly string[] {
   return missingGrants(hostAccess(serviceLabels), description?.allows);
 }

@@ -11,10 +11,7 @@ export function hashOf(text: string): number {
   return hash >>> 0;
 }
 
-/**
- * One hash of two, different for every `one` under the same `other` (the last steps of
- * MurmurHash3).
- */
+/** Combines two hashes with MurmurHash3's finaliser. Injective in `one` for a fixed `other`. */
 export function mixed(one: number, other: number): number {
   let hash = one ^ other;
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);

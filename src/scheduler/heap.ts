@@ -25,7 +25,6 @@ export class Heap<T> {
     return this.#items[0];
   }
 
-  /** Replaces the top by `item`. */
   replaceTop(item: T): void {
     this.#items[0] = item;
     this.#sink(0);

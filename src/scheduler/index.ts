@@ -1,7 +1,7 @@
 /**
- * The scheduler: nodes, what is reserved on them, and tasks go in; a node for each task, or the
- * reason why there is none, comes out. Its caller (`manager/placement`) feeds it change events, so
- * its work grows with the tasks that need a node, not with nodes × tasks.
+ * The scheduler: it chooses a node for each task, or says why none fits. Its caller
+ * (`manager/placement`) feeds it change events, so its work grows with the tasks that need a node,
+ * not with nodes × tasks.
  *
  * Pure: equal input gives equal output. It never writes to the store.
  */

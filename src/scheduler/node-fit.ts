@@ -35,7 +35,7 @@ export function nodeFits(task: Task, context: FitContext): readonly NodeFit[] {
   return all.sort((one, other) => rank(one) - rank(other) || (hostOf(one) < hostOf(other) ? -1 : 1));
 }
 
-/** The same for one node; undefined: there is no such node. */
+/** `nodeFits` for one node. Undefined if the node does not exist. */
 export function nodeFitOf(nodeId: string, task: Task, context: FitContext): NodeFit | undefined {
   const info = context.index.get(nodeId);
   return info === undefined ? undefined : fitOf(info, task, { ...context, filters: filtersFor(task) });

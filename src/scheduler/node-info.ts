@@ -39,7 +39,7 @@ export class ServiceCounts {
 }
 
 interface Reservation {
-  /** What it was computed from: as long as these are the same, so is the rest. */
+  /** The inputs of the reservation, kept to detect changes by identity. */
   readonly spec: Task['spec'];
   readonly endpoint: Task['endpoint'];
   readonly serviceId: string;
@@ -63,12 +63,12 @@ export class NodeInfo {
   total = 0;
   readonly #reservations = new Map<string, Reservation>();
   readonly #counts: ServiceCounts;
-  // Few nodes have any of these.
+  // These maps are created lazily, because few nodes need them.
   #ports: Map<string, number> | undefined;
   #generic: Map<string, number> | undefined;
   /** `kind=name` of the generic resources that have names. */
   #named: Map<string, number> | undefined;
-  /** By service: wanted tasks that another one is about to take over from. */
+  /** The number of wanted but superseded tasks, by service. */
   #leaving: Map<string, number> | undefined;
   #failures: BoundedCache<string, readonly number[]> | undefined;
   #idHash: number | undefined;
@@ -101,12 +101,12 @@ export class NodeInfo {
     return this.#counts.of(serviceId)?.get(this) ?? 0;
   }
 
-  /** The same with tasks that another one is about to take over from: until then they are here. */
+  /** `tasksOf` plus the superseded tasks, which stay until their handover completes. */
   presentOf(serviceId: string): number {
     return this.tasksOf(serviceId) + (this.#leaving?.get(serviceId) ?? 0);
   }
 
-  /** The same for all nodes of the index. */
+  /** `tasksOf` for every node of the index. */
   countsOf(serviceId: string): ReadonlyMap<NodeInfo, number> | undefined {
     return this.#counts.of(serviceId);
   }
@@ -119,7 +119,7 @@ export class NodeInfo {
     return this.#generic?.get(kind) ?? 0;
   }
 
-  /** The generic resources that the task would get; of named ones the first that are free. */
+  /** Picks generic resources for the task. For a named kind it takes the first free ones. */
   pickGeneric(task: Task): readonly GenericResource[] {
     const reserved = task.spec.Resources?.Reservations;
     if (reserved?.GenericResources === undefined) return noneAssigned;
@@ -165,7 +165,7 @@ export class NodeInfo {
     return Math.max(cpu, memory);
   }
 
-  /** The same in tenths: a finer difference does not outweigh the number of tasks. */
+  /** `reservedShare` in tenths, so that small differences do not outweigh the task count. */
   get reservedTenths(): number {
     return tenthsOf(this.reservedShare);
   }
@@ -188,7 +188,7 @@ export class NodeInfo {
     if (reservation !== undefined) this.#reserve(taskId, { ...reservation, active: reservation.wanted && !superseded });
   }
 
-  /** What `ask` returns as if the task were not here. */
+  /** Evaluates `ask` with the task's reservation temporarily removed. */
   without<R>(taskId: string, ask: () => R): R {
     const reservation = this.#reservations.get(taskId);
     this.drop(taskId);

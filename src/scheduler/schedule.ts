@@ -23,7 +23,7 @@ export interface Placement {
   readonly generic: readonly GenericResource[];
 }
 
-/** Without refusals: confirmed. */
+/** The node is confirmed if `refusals` is absent. */
 export interface Confirmation {
   readonly task: Task;
   readonly refusals?: Refusals;
@@ -38,8 +38,8 @@ export interface GroupResult {
 }
 
 /**
- * `tasks` share service and spec version, `infos` their index, which records each task at once.
- * `infoOfTask` returns the node of a task that one of `tasks` takes over from.
+ * `tasks` must share a service and spec version, and `infos` must belong to one index. Each
+ * placement is reserved there at once. `infoOfTask` finds a predecessor's node.
  */
 export function scheduleGroup(
   infos: Iterable<NodeInfo>,
@@ -71,9 +71,7 @@ export function scheduleGroup(
   return { placed, unplaced, refusals: unplaced.length === 0 ? new Map() : countRefusals(filters, nodes) };
 }
 
-/**
- * Confirms or refuses the nodes of tasks that belong to them; all of one service and spec version.
- */
+/** Validates the nodes of preassigned tasks, which must share a service and spec version. */
 export function confirmGroup(index: ClusterIndex, tasks: readonly Task[]): readonly Confirmation[] {
   const [sample] = tasks;
   if (sample === undefined) return [];
@@ -96,14 +94,15 @@ export function placeAt(info: NodeInfo, task: Task, filters = filtersFor(task)):
   return undefined;
 }
 
-/** The same without giving it the task. */
+/** Like `placeAt`, but reserves nothing. */
 export function refusalAt(info: NodeInfo, task: Task): FilterName | undefined {
   const filters = filtersFor(task);
   return fits(filters, info) ? undefined : refusalOver(task, filters, info);
 }
 
 /**
- * As if the task that it takes over from were gone, as far as it is gone before this one starts.
+ * Runs the filters without the predecessor's reservation. With start-first both tasks run at once,
+ * so only `maxReplicas` ignores the predecessor.
  */
 function refusalOver(task: Task, filters: readonly Filter[], info: NodeInfo): FilterName | undefined {
   const { handover, replaces } = task;
@@ -151,7 +150,7 @@ function countRefusals(filters: readonly Filter[], nodes: readonly NodeInfo[]): 
   return counts;
 }
 
-/** A node with everything that it is compared by, read once because there are many comparisons. */
+/** A node with its sort keys, cached because there are many comparisons. */
 interface Candidate {
   info: NodeInfo;
   fits: boolean;
@@ -192,7 +191,7 @@ function read(one: Candidate, { serviceHash, key, now, counts }: Criteria): Cand
   return one;
 }
 
-/** Reads it again after the node got another task. */
+/** Refreshes the sort keys after the node got another task. */
 function readAgain(one: Candidate, serviceId: string): Candidate {
   one.own = one.info.tasksOf(serviceId);
   one.share = one.info.reservedShare;
@@ -247,7 +246,7 @@ function better(one: Candidate, other: Candidate): boolean {
 interface Branch {
   /** Tasks of the service in it. */
   readonly count: number;
-  /** Undefined: full. */
+  /** Returns undefined if no node of the branch fits. */
   place(task: Task, filters: readonly Filter[]): NodeInfo | undefined;
 }
 

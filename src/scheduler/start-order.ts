@@ -4,9 +4,9 @@ import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 
 /**
- * The service that has to start first, in words; undefined: `task` may start. Only the first tasks
- * of a service wait: once it has run, a failure of a service that it depends on must not keep it
- * down.
+ * A message naming the dependency that blocks `task`; undefined: `task` may start. Only the first
+ * tasks of a service wait: once it has run, a failure of a service that it depends on must not keep
+ * it down.
  */
 export function comesFirst(view: ClusterView, { serviceId, serviceLabels }: Task): string | undefined {
   const dependencies = dependenciesOf(serviceLabels);
@@ -20,7 +20,7 @@ export function comesFirst(view: ClusterView, { serviceId, serviceLabels }: Task
 
 const fulfils: Readonly<Record<StartCondition, (task: Task) => boolean>> = {
   service_started: hasStarted,
-  // A task with a health check runs from when it is healthy.
+  // A task with a health check reaches `running` only once it is healthy.
   service_healthy: ({ status: { state } }) => state === TaskState.running || state === TaskState.complete,
   service_completed_successfully: ({ status }) => status.state === TaskState.complete,
 };

@@ -1,6 +1,6 @@
 /**
- * A task returns to its data: a plain volume is a folder of one node, and anywhere else the task
- * would find an empty one. Global services have their data wherever they run. Pure.
+ * Volume affinity: a task is scheduled on the node that has its local volume, because anywhere else
+ * it would get an empty one. Global tasks never move and need no affinity. Pure.
  */
 import { replicasOf } from '../model/defaults.ts';
 import type { Node, Task } from '../model/objects.ts';
@@ -16,14 +16,14 @@ import { type Placement, placeAt, refusalAt } from './schedule.ts';
 
 export interface Home {
   readonly node: Node;
-  /** The volume that is there. */
+  /** The name of the volume on that node. */
   readonly volume: string;
 }
 
 export interface Waiting {
   readonly task: Task;
   readonly err: string;
-  /** Ms since the epoch. Infinite: its node is about to return, or to be down. */
+  /** End of the wait, in ms since the epoch. Infinity while the node is neither ready nor down. */
   readonly until: number;
 }
 
@@ -74,24 +74,24 @@ function mayHaveData(task: Task): boolean {
   return task.pinned !== true && isSticky(task.serviceLabels) && mounts.some(({ Type }) => Type === 'volume');
 }
 
-/** The node of the first plain volume that is known. Undefined: the task has no data yet. */
+/** The node of the task's first existing local volume. Undefined: the task has no data yet. */
 export function homeOf(task: Task, context: Pick<HomeContext, 'view' | 'spec'>): Home | undefined {
   if (!mayHaveData(task)) return undefined;
   for (const { name, mount } of volumesOf(task, undefined)) {
-    if (isDefined(mount) || isElsewhere(context.view, name)) continue;
+    if (isDefined(mount) || isRemote(context.view, name)) continue;
     const node = lastNodeOfSlot(task, name, context.view) ?? keeperOf(task, name, context);
     if (node !== undefined) return { node, volume: name };
   }
   return undefined;
 }
 
-/** It is a file system of its own, which every node can mount. */
-function isElsewhere(view: ClusterView, name: string): boolean {
+/** Whether the volume has a driver or mount options, and so is not tied to a node. */
+function isRemote(view: ClusterView, name: string): boolean {
   const definition = definitionOf(view, name);
   return definition !== undefined && (definition.driver !== 'local' || Object.keys(definition.options).length > 0);
 }
 
-/** The history of the slot is newer than what nodes report. */
+/** Takes precedence over the nodes' volume reports, which may lag behind the slot's history. */
 function lastNodeOfSlot({ id, serviceId, slot }: Task, name: string, view: ClusterView): Node | undefined {
   const earlier = view
     .tasksOfSlot(serviceId, slot)
@@ -116,19 +116,19 @@ function keeperOf(task: Task, name: string, { view, spec }: Pick<HomeContext, 'v
   return keeper?.node;
 }
 
-/** Reasons that pass by themselves. */
+/** Filters whose refusal is usually temporary. */
 const passing: readonly FilterName[] = ['ready', 'resources', 'hostPort'];
 
 /** Undefined: the task does not wait for this node. */
 function waitsUntil(task: Task, { spec, status }: Node, refusal: FilterName): number | undefined {
-  // A user who drains a node sends its tasks away from their data.
+  // Draining or pausing a node overrides volume affinity.
   if (spec.Availability !== 'active' || !passing.includes(refusal)) return undefined;
   if (refusal === 'ready' && status.state !== 'down') return Number.POSITIVE_INFINITY;
   const since = refusal === 'ready' ? status.since : task.meta.createdAt;
   return since + failoverDelayMs(task.serviceLabels);
 }
 
-/** Until when a task without a node waits for the one with its data. Undefined: it does not. */
+/** The end of a pending task's wait for its volume's node. Undefined if it is not waiting. */
 export function waitsForHome(task: Task, context: HomeContext): number | undefined {
   const home = homeOf(task, context);
   const info = home && context.index.get(home.node.id);

@@ -1,6 +1,6 @@
 /**
- * Docker's clients know containers by hexadecimal ids. Ours follow from the ids of their tasks, so
- * that every manager knows them and none keeps them. Pure.
+ * Docker clients expect hexadecimal container ids. Ours are derived from task ids, so no manager
+ * has to store them. Pure.
  */
 
 const taskIdDigits = 25;
@@ -9,7 +9,7 @@ const taskIdMax = 36n ** BigInt(taskIdDigits) - 1n;
 const digits = 33;
 const filledDigits = 64;
 
-/** The task's id as a number, filled up with zeros at the end. */
+/** The task id in hexadecimal, right-padded with zeros. */
 export function containerId(taskId: string): string {
   let value = 0n;
   for (const digit of taskId) value = value * 36n + BigInt(Number.parseInt(digit, 36));
@@ -17,8 +17,8 @@ export function containerId(taskId: string): string {
 }
 
 /**
- * The first and the last task id whose container id begins with `prefix`. Undefined: it is no
- * beginning of a container id.
+ * The first and the last task id whose container id begins with `prefix`. Undefined: the prefix is
+ * invalid.
  */
 export function taskIdRange(prefix: string): readonly [first: string, last: string] | undefined {
   if (!/^[0-9a-f]{1,33}0*$/.test(prefix)) return undefined;

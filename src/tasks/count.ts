@@ -29,10 +29,7 @@ export function countTasks(view: ClusterView, service: Service): TaskCounts {
   return { running, desired: desiredTasks(service, filled), completed };
 }
 
-/**
- * A global service should have as many tasks as slots are filled: only nodes that may run it have
- * one.
- */
+/** For a global service this is the number of filled slots, since only eligible nodes have one. */
 function desiredTasks({ spec }: Service, filled: number): number {
   if (spec.Mode.Replicated !== undefined) return replicasOf(spec);
   return spec.Mode.ReplicatedJob === undefined ? filled : jobSizeOf(spec).maxConcurrent;

@@ -1,4 +1,4 @@
-/** What a task is called, by people and by programs. Pure. */
+/** Names, labels and template variables of a task. Pure. */
 import type { Node, NodeDescription, Task } from '../model/objects.ts';
 import type { Labels, TaskSpec } from '../model/spec.ts';
 import type { TemplateContext } from '../model/template.ts';
@@ -36,7 +36,7 @@ export function containerLabels(task: Named & { readonly spec: TaskSpec }): Labe
   };
 }
 
-/** What the templates of a task on this node may name. */
+/** The variables available to the task's templates on this node. */
 export function templateContext(
   task: Named,
   { hostname, platform }: Pick<NodeDescription, 'hostname' | 'platform'>,

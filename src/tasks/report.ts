@@ -1,7 +1,7 @@
 import type { Task, TaskStatus } from '../model/objects.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
 
-/** The task once its node has reported `status`; `now`: by the leader's clock. */
+/** Applies a status report to the task. `now` is the leader's time. */
 export function reported(task: Task, status: TaskStatus, now: number): Task {
   const starts = status.state === TaskState.running && task.status.state < TaskState.running;
   const ends = isTerminal(status.state) && !isTerminal(task.status.state);
@@ -10,6 +10,6 @@ export function reported(task: Task, status: TaskStatus, now: number): Task {
   return { ...task, status: isEvicted ? { ...status, ...evicted } : status, ...stamps };
 }
 
-/** Docker's words for the end of a task whose node no longer fits it. */
+/** Docker's message for an evicted task. */
 const message = 'assigned node no longer meets constraints';
 const evicted = { state: TaskState.rejected, message, err: message };

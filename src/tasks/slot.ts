@@ -1,6 +1,6 @@
 /**
  * The slots of a service, and the tasks in them: one task fills a slot at a time, the others are
- * its past. Pure.
+ * its history. Pure.
  */
 import { isJobSpec } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
@@ -38,7 +38,6 @@ export function parseSlotKey(key: string): { readonly serviceId: string; readonl
   return { serviceId: key.slice(0, at), slot: key[at + 1] === '#' ? Number(slot) : slot };
 }
 
-/** Each node is a slot. */
 export function isGlobal({ spec: { Mode } }: Pick<Service, 'spec'>): boolean {
   return Mode.Global !== undefined || Mode.GlobalJob !== undefined;
 }
@@ -51,7 +50,7 @@ export interface SlotTasks<T = Task> {
   readonly slot: Slot;
   /** Without those marked for removal, oldest first. */
   readonly tasks: readonly T[];
-  /** The newest that runs. */
+  /** The newest running task. */
   readonly running: T | undefined;
   /** The node of the newest live task; empty: there is none. */
   readonly nodeId: string;
@@ -77,7 +76,7 @@ export function slotsOf<T extends TaskFacts>(
   });
 }
 
-/** The task that stands for its slot: the newest that is wanted, else the newest. */
+/** The slot's newest wanted task, or else its newest task. */
 export function currentTask<T extends Pick<TaskFacts, 'desired'>>(tasks: readonly T[]): T | undefined {
   return tasks.findLast(isWanted) ?? tasks.at(-1);
 }

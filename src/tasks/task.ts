@@ -1,15 +1,13 @@
 /**
- * What a task is: one home for what managers, agents and clients ask about a task. This file says
- * how far a task is; the others know its slot, its name, whether it is up to date, and how many
- * tasks of a service run. So a forecast, the API and the orchestrator cannot disagree.
+ * Task predicates shared by managers, agents and clients, so that they cannot disagree. This file
+ * covers the lifecycle; its siblings cover slots, names, counts and spec comparison.
  *
- * Pure: tasks, services and nodes in, answers out. It never writes, and it never decides what
- * happens to a task.
+ * Pure. The folder only describes tasks; the orchestrator decides what happens to them.
  */
 import type { Node, Task } from '../model/objects.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
 
-/** What most questions need to know of a task. The tasks of the API have it, too. */
+/** The task fields that most predicates need. The API's tasks can supply them too. */
 export interface TaskFacts {
   readonly slot: number;
   readonly pinned?: true;
@@ -32,12 +30,14 @@ export function isLive(task: Pick<TaskFacts, 'desired' | 'status'>): boolean {
   return isWanted(task) && !isTerminal(task.status.state);
 }
 
-/** It waits for the scheduler, which chooses its node, or confirms the one that it belongs to. */
+/** The task waits for the scheduler to choose a node or confirm its preassigned one. */
 export function isPending(task: Task): boolean {
   return isWanted(task) && task.status.state === TaskState.pending;
 }
 
-/** A node has it, and it has not ended: it may run, and occupies resources, ports and addresses. */
+/**
+ * Assigned and not terminal: the task may be running, and occupies resources, ports and addresses.
+ */
 export function isOnNode({ nodeId, status: { state } }: Task): boolean {
   return nodeId !== '' && state >= TaskState.assigned && !isTerminal(state);
 }
@@ -47,17 +47,17 @@ export function hasContainer({ nodeId, status: { state } }: Task): boolean {
   return nodeId !== '' && state >= TaskState.starting && state !== TaskState.rejected;
 }
 
-/** Its node is down or removed. A node that is `unknown` or `disconnected` has lost nothing yet. */
+/** The task's node is down or removed. `unknown` and `disconnected` do not count. */
 export function isLost({ nodeId }: Pick<TaskFacts, 'nodeId'>, node: NodeFacts | undefined): boolean {
   return nodeId !== '' && (node === undefined || node.status.state === 'down');
 }
 
-/** Its node has it, and is not lost. Nothing waits for a task on a lost node. */
+/** `isOnNode` and not lost. Nothing waits for a lost task to stop. */
 export function mayRunOn(task: Task, node: Node | undefined): boolean {
   return isOnNode(task) && !isLost(task, node);
 }
 
-/** Live, and its node is not lost: a task on a lost node may run or not. */
+/** Live and not lost. */
 export function isLiveOn(task: TaskFacts, node: NodeFacts | undefined): boolean {
   return isLive(task) && !isLost(task, node);
 }
@@ -72,7 +72,7 @@ export function endedByItself({ status: { state }, evictedAt }: Task): boolean {
   return state === TaskState.complete || state === TaskState.failed || state === TaskState.rejected;
 }
 
-/** Since when it has to leave its node, which drains or evicted it; undefined: it may stay. */
+/** When the task was evicted or its node began to drain. Undefined if it may stay. */
 export function leavingSince({ evictedAt }: Task, node: Node | undefined): number | undefined {
   if (evictedAt !== undefined || node?.spec.Availability !== 'drain') return evictedAt;
   // Nodes drained by an older version have no `drainedAt`.
@@ -84,12 +84,12 @@ export function isKept({ desired }: Pick<TaskFacts, 'desired'>): boolean {
   return desired < TaskState.remove;
 }
 
-/** No node has the task, and it was stopped or belongs to a job, whose tasks end by themselves. */
+/** The task is not active on a node, and was either stopped or belongs to a job. */
 export function isHistory(task: Task): boolean {
   return task.desired > TaskState.running && !isOnNode(task);
 }
 
-/** Only a record is left, which keeps its addresses until they may be used again. */
+/** A removed, terminal task. It is stored only until its address quarantine expires. */
 export function isRemnant(task: Task): boolean {
   return !isKept(task) && isTerminal(task.status.state);
 }

@@ -21,10 +21,7 @@ export function meetsSpec(task: Task, spec: ServiceSpec, view: Nodes): boolean {
   return matches(task, spec, view.get('node', task.nodeId)) && !exceedsLimit(task, spec, view);
 }
 
-/**
- * Like `meetsSpec`, the other way round and without the limit per node, which takes a look at the
- * node's tasks.
- */
+/** The negation of `meetsSpec`, without the `MaxReplicas` check, which scans the node's tasks. */
 export function isOutdated(task: Task, service: Service, node: Node | undefined): boolean {
   return task.specVersion !== service.specVersion && !matches(task, service.spec, node);
 }
@@ -38,24 +35,23 @@ function matches(task: Task, spec: ServiceSpec, node: Node | undefined): boolean
   if (!sameEndpoint(task.endpoint, spec.EndpointSpec)) return false;
   if (!sameHostAccess(task.serviceLabels, spec.Labels)) return false;
   if (sameTaskSpec(task.spec, desired)) return true;
-  if (node === undefined || !isSameElsewhere(task.spec, desired)) return false;
+  if (node === undefined || !isSameExceptPlacement(task.spec, desired)) return false;
   return constraintsMatch(desired.Placement?.Constraints, node);
 }
 
 /**
- * No update is going to replace it: the task has the service's spec, or an update is over that
- * changed the placement alone and left the task where it is.
+ * Whether no update will replace the task: it has the service's spec, or a completed placement-only
+ * update kept it.
  */
 export function isSettled(task: Task, service: Service): boolean {
   if (task.specVersion === service.specVersion) return true;
   const desired = service.spec.TaskTemplate;
   if (!sameEndpoint(task.endpoint, service.spec.EndpointSpec)) return false;
   if (!sameHostAccess(task.serviceLabels, service.spec.Labels)) return false;
-  return sameTaskSpec(task.spec, desired) || (isUpdated(service) && isSameElsewhere(task.spec, desired));
+  return sameTaskSpec(task.spec, desired) || (isUpdated(service) && isSameExceptPlacement(task.spec, desired));
 }
 
-/** The same but for the placement. */
-function isSameElsewhere(one: TaskSpec, other: TaskSpec): boolean {
+function isSameExceptPlacement(one: TaskSpec, other: TaskSpec): boolean {
   const [{ Placement: _, ...rest }, { Placement: __, ...otherRest }] = [one, other];
   return sameTaskSpec(rest, otherRest);
 }
@@ -70,10 +66,7 @@ export function maxPerNode({ Placement }: TaskSpec): number {
   return Placement?.MaxReplicas ?? 0;
 }
 
-/**
- * A new limit of replicas per node keeps the oldest tasks of the service there, and this is none of
- * them.
- */
+/** Whether the task is surplus under a changed `MaxReplicas`. The node's oldest tasks stay. */
 export function exceedsLimit(task: Task, spec: ServiceSpec, view: Pick<ClusterView, 'tasksOfNode'>): boolean {
   const max = maxPerNode(spec.TaskTemplate);
   if (max === 0 || !hasOtherLimit(task, spec) || task.nodeId === '' || !isLive(task)) return false;

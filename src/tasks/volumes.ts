@@ -1,4 +1,4 @@
-/** Which volumes a task has, and what they are in this cluster. Pure. */
+/** Resolves a task's volumes and their definitions. Pure. */
 import type { Node, Task } from '../model/objects.ts';
 import type { Labels, Mount, TaskSpec } from '../model/spec.ts';
 import { expandTemplate } from '../model/template.ts';
@@ -41,18 +41,17 @@ function nameOn(source: string, task: Named, node: DescribedNode | undefined): s
   }
 }
 
-/** What says which driver and options a volume has. */
 export interface VolumeDefinition {
   readonly driver: string;
   readonly options: Labels;
   readonly labels: Labels;
-  /** For messages: `the cluster`, or a service. */
+  /** The definition's source, for messages: `the cluster` or `service NAME`. */
   readonly by: string;
 }
 
 /**
- * What the volume of this name is where a mount only names it. So a task never gets an empty folder
- * on one node, and the files of a server on another.
+ * The definition for mounts that give only the volume's name. Without it, the same name could mean
+ * an empty directory on one node and a network share on another.
  */
 export function definitionOf(view: Volumes, name: string): VolumeDefinition | undefined {
   const spec = view.get('volume', name)?.spec;
@@ -67,7 +66,7 @@ export function definitionOf(view: Volumes, name: string): VolumeDefinition | un
   return undefined;
 }
 
-/** The mount says itself what the volume is. */
+/** Whether the mount specifies a driver or driver options itself. */
 export function isDefined({ VolumeOptions: volume }: Mount): boolean {
   const { Name: name = '', Options: options = {} } = volume?.DriverConfig ?? {};
   return !['', 'local'].includes(name) || Object.keys(options).length > 0;
@@ -78,7 +77,7 @@ export function definedBy({ VolumeOptions: volume }: Mount): Omit<VolumeDefiniti
   return { driver: name || 'local', options, labels: volume?.Labels ?? {} };
 }
 
-/** The spec with which a node can make the task's volumes. */
+/** The task's spec with volume definitions filled in, so that its node can create the volumes. */
 export function withDefinitions(view: Volumes, task: Task): TaskSpec {
   const undefinedOnes = volumesOf(task, view.get('node', task.nodeId)).filter(({ mount }) => !isDefined(mount));
   const found = new Map(

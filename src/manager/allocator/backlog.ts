@@ -2,7 +2,7 @@
  * The objects that the allocator has to decide on, and those that wait until something becomes free
  * or another object changes.
  */
-import type { AddressBook } from './address-book.ts';
+import type { AddressPool } from './address-pool.ts';
 import { type Decision, keyOf } from './decisions.ts';
 import { Waiting } from './waiting.ts';
 
@@ -23,9 +23,8 @@ export class Backlog {
     service: new Set(),
     task: new Set(),
   };
-  /** Networks and nodes for which nothing was free. */
+  /** Networks and nodes whose allocation failed. */
   readonly #unserved: Readonly<Record<'network' | 'node', Set<string>>> = { network: new Set(), node: new Set() };
-  /** Services and tasks that wait. */
   readonly #waiting = new Waiting();
   /** Causes that changed since their waiters were last woken. */
   readonly #changed = new Set<string>();
@@ -44,7 +43,7 @@ export class Backlog {
     this.#dirty[table].add(id);
   }
 
-  /** The object is gone, or has what it needs. */
+  /** Call when the object is deleted or fully allocated. */
   remove(table: Kind, id: string): void {
     this.#dirty[table].delete(id);
     if (table === 'network' || table === 'node') this.#unserved[table].delete(id);
@@ -59,7 +58,7 @@ export class Backlog {
     }
   }
 
-  /** Nothing was free for this network or node. It waits for the next `retry`. */
+  /** Parks a network or node whose allocation failed until the next `retry`. */
   addUnserved(table: 'network' | 'node', id: string): void {
     this.#unserved[table].add(id);
   }
@@ -72,7 +71,7 @@ export class Backlog {
     return this.#unserved[table].size > 0;
   }
 
-  /** Something that networks or nodes need became free. */
+  /** Requeues the parked networks or nodes. */
   retry(table: 'network' | 'node'): void {
     for (const id of this.#unserved[table]) this.add(table, id);
     this.#unserved[table].clear();
@@ -83,20 +82,20 @@ export class Backlog {
     this.#waiting.add(keyOf({ table, id }), cause);
   }
 
-  /** `wake` then tries the waiters of this cause again. */
+  /** Marks the cause as changed, so that the next `wake` requeues its waiters. */
   change(cause: string): void {
     this.#changed.add(cause);
   }
 
-  /** Adds those whose cause has changed. They come before objects that were added later. */
-  wake(addresses: AddressBook): void {
+  /** Moves the waiters of all changed causes to the front of the queue. */
+  wake(addresses: AddressPool): void {
     const changed = [...this.#changed];
     this.#changed.clear();
     for (const cause of changed) this.#wakeWaiters(cause, addresses);
   }
 
-  /** Some waiters lacked something else, too. The next ones can use what they left. */
-  wakeNext(addresses: AddressBook): void {
+  /** Wakes more waiters where addresses remain because the woken ones failed for another reason. */
+  wakeNext(addresses: AddressPool): void {
     for (const cause of this.#woken) {
       const isLeft = (addresses.free(parseCause(cause).id) ?? 0) > 0;
       if (isLeft && this.#waiting.first(cause, 1).length > 0) this.#changed.add(cause);
@@ -104,10 +103,10 @@ export class Backlog {
     this.#woken.clear();
   }
 
-  #wakeWaiters(cause: string, addresses: AddressBook): void {
+  #wakeWaiters(cause: string, addresses: AddressPool): void {
     const { kind, id } = parseCause(cause);
     if (kind === 'network') this.#woken.add(cause);
-    // As many as there are addresses: thousands may wait for one.
+    // Wake only one waiter per free address: thousands may be waiting.
     const limit = kind === 'network' ? addresses.free(id) : undefined;
     const woken = this.#waiting.first(cause, limit ?? Number.POSITIVE_INFINITY);
     for (const table of ['service', 'task'] as const) {

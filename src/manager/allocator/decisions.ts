@@ -12,9 +12,9 @@ import type { ClusterView } from '../../model/view.ts';
 import { isWanted } from '../../tasks/task.ts';
 import type { Transaction } from '../store/port.ts';
 import { restAddresses } from '../store/resting.ts';
-import { fits, isServed, needsEndpoint } from './endpoint.ts';
+import { fits, isAllocated, needsEndpoint } from './endpoint.ts';
 
-/** What one object gets, or why it gets nothing (`err`). */
+/** The allocation for one object, or the reason why it failed (`err`). */
 export type Decision =
   | { readonly table: 'network'; readonly id: string; readonly allocation: NetworkAllocation }
   | { readonly table: 'network'; readonly id: string; readonly err: string }
@@ -38,7 +38,7 @@ export function isWaiting(task: Task): boolean {
   return task.status.state === TaskState.new && isWanted(task);
 }
 
-/** True when nothing is left to decide: the object has what it needs, or is gone. */
+/** Whether the object is fully allocated or deleted. */
 export function isSettled(view: ClusterView, { table, id }: Pick<Decision, 'table' | 'id'>): boolean {
   switch (table) {
     case 'network':
@@ -47,7 +47,7 @@ export function isSettled(view: ClusterView, { table, id }: Pick<Decision, 'tabl
       return view.get('node', id)?.network !== undefined || view.get('node', id) === undefined;
     case 'service': {
       const service = view.get('service', id);
-      return service === undefined || isServed(service, (network) => view.get('network', network));
+      return service === undefined || isAllocated(service, (network) => view.get('network', network));
     }
     case 'task': {
       const task = view.get('task', id);
@@ -57,8 +57,8 @@ export function isSettled(view: ClusterView, { table, id }: Pick<Decision, 'tabl
 }
 
 /**
- * False: the object has what it needs, or says already why not. Throws a conflict when the decision
- * no longer fits the object.
+ * Returns false if the object is already allocated or already has this error. Throws a conflict if
+ * the decision is stale.
  */
 export function write(tx: Transaction, decision: Decision): boolean {
   if (isSettled(tx, decision)) return false;
@@ -140,7 +140,7 @@ function outdated(decision: Decision): ClusterError {
   return new ClusterError('conflict', `${keyOf(decision)} has changed since it was allocated something`);
 }
 
-/** True when the object already says why it gets nothing. */
+/** Whether the decision's error is already stored on the object. */
 export function isReported(view: ClusterView, decision: Decision): boolean {
   if (!('err' in decision)) return false;
   const { table, id, err } = decision;

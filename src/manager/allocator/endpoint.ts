@@ -1,21 +1,21 @@
-/** What a service gets: all virtual IPs and published ports that its spec asks for, or none. */
+/** Allocates a service's virtual IPs and published ports, all or nothing. */
 import { sameSpec } from '../../model/equal.ts';
 import { dynamicPorts, hasIngressPorts, networksOf } from '../../model/network.ts';
 import type { Network, NetworkAddresses, Service, ServiceEndpoint } from '../../model/objects.ts';
 import { portInUse, portKey, publishMode } from '../../model/ports.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
-import type { AddressBook } from './address-book.ts';
-import type { PortBook } from './port-book.ts';
+import type { AddressPool } from './address-pool.ts';
+import type { PortPool } from './port-pool.ts';
 
-export interface EndpointBooks {
-  readonly addresses: AddressBook;
-  readonly ports: PortBook;
+export interface EndpointPools {
+  readonly addresses: AddressPool;
+  readonly ports: PortPool;
   network(id: string): Network | undefined;
   service(id: string): Service | undefined;
 }
 
-/** Why there is none, and the network that has to change first, if any. */
-export interface Lack {
+/** Why an allocation failed, and the network that blocks it, if any. */
+export interface AllocationFailure {
   readonly err: string;
   readonly networkId?: string;
 }
@@ -36,7 +36,7 @@ function vipNetworks(spec: ServiceSpec, network: LookUp): readonly string[] {
 }
 
 /** True when the service has exactly what its spec asks for. */
-export function isServed(service: Service, network: LookUp): boolean {
+export function isAllocated(service: Service, network: LookUp): boolean {
   if (!needsEndpoint(service, network)) return service.endpoint === undefined && service.endpointError === undefined;
   const { endpoint } = service;
   return (
@@ -67,42 +67,42 @@ export function fits({ spec }: Pick<Service, 'spec'>, endpoint: ServiceEndpoint,
   });
 }
 
-/** `old`: the current endpoint. The service keeps what its spec still asks for. */
+/** Reuses the addresses and ports of the current endpoint `old` that the spec still needs. */
 export function decideEndpoint(
   service: Service,
   old: ServiceEndpoint | undefined,
-  books: EndpointBooks,
-): ServiceEndpoint | Lack {
+  pools: EndpointPools,
+): ServiceEndpoint | AllocationFailure {
   const vips: NetworkAddresses[] = [];
-  for (const networkId of vipNetworks(service.spec, books.network)) {
-    const vip = decideVip(service, networkId, { old, books });
+  for (const networkId of vipNetworks(service.spec, pools.network)) {
+    const vip = decideVip(service, networkId, { old, pools });
     if ('err' in vip) return vip;
     vips.push(vip);
   }
-  const ports = decidePorts(service, old?.ports ?? [], books);
+  const ports = decidePorts(service, old?.ports ?? [], pools);
   return 'err' in ports ? ports : { specVersion: service.specVersion, vips, ports };
 }
 
 function decideVip(
   service: Service,
   networkId: string,
-  { old, books }: { readonly old: ServiceEndpoint | undefined; readonly books: EndpointBooks },
-): NetworkAddresses | Lack {
+  { old, pools }: { readonly old: ServiceEndpoint | undefined; readonly pools: EndpointPools },
+): NetworkAddresses | AllocationFailure {
   const kept = old?.vips.find((vip) => vip.networkId === networkId);
   if (kept !== undefined) return kept;
-  const missing = lackOfNetwork(networkId, books);
+  const missing = networkFailure(networkId, pools);
   if (missing !== undefined) return missing;
-  const vip = books.addresses.next(networkId);
+  const vip = pools.addresses.next(networkId);
   if (vip !== undefined) return vip;
   const { Name } = service.spec;
-  return { err: `no virtual IP for service ${Name}: ${books.addresses.shortage(networkId)}`, networkId };
+  return { err: `no virtual IP for service ${Name}: ${pools.addresses.shortage(networkId)}`, networkId };
 }
 
 /** Undefined: the network has a subnet to allocate from. */
-export function lackOfNetwork(
+export function networkFailure(
   networkId: string,
-  { addresses, network: lookUp }: Pick<EndpointBooks, 'addresses' | 'network'>,
-): Lack | undefined {
+  { addresses, network: lookUp }: Pick<EndpointPools, 'addresses' | 'network'>,
+): AllocationFailure | undefined {
   const network = lookUp(networkId);
   if (network === undefined) {
     return { err: `network ${networkId} does not exist any more: update the service, or remove it`, networkId };
@@ -115,20 +115,20 @@ export function lackOfNetwork(
 function decidePorts(
   service: Service,
   old: readonly PortConfig[],
-  { ports: book, service: lookUp }: EndpointBooks,
-): readonly PortConfig[] | Lack {
+  { ports: pool, service: lookUp }: EndpointPools,
+): readonly PortConfig[] | AllocationFailure {
   const wanted = service.spec.EndpointSpec?.Ports ?? [];
   const own = new Set(wanted.flatMap((port) => (port.PublishedPort ? [portKey(port, port.PublishedPort)] : [])));
   const allocated: PortConfig[] = [];
   for (const port of wanted) {
     const isChosen = publishMode(port) === 'host' || Boolean(port.PublishedPort);
-    const published = isChosen ? (port.PublishedPort ?? 0) : (keptPort(port, old, own) ?? book.choose(port, own));
+    const published = isChosen ? (port.PublishedPort ?? 0) : (keptPort(port, old, own) ?? pool.choose(port, own));
     if (published === undefined) {
       return {
         err: `no free port among ${dynamicPorts.first}-${dynamicPorts.last}: choose the published port of ${port.TargetPort} yourself`,
       };
     }
-    const claim = book.conflict(service.id, port, published);
+    const claim = pool.conflict(service.id, port, published);
     if (claim !== undefined) {
       const name = lookUp(claim.serviceId)?.spec.Name ?? claim.serviceId;
       return { err: portInUse(published, { name, id: claim.serviceId, mode: publishMode(claim.port) }) };

@@ -3,10 +3,10 @@
  * published ports to services, addresses to tasks, and a subnet to each node. Nothing else writes
  * these. The control API only records the addresses that removed objects leave behind.
  *
- * - An address has one owner. After that has ended, it rests for `addressRestMs`.
- * - An object that gets nothing says why. It is served as soon as something is free.
+ * - An address has one owner. Once released, it is quarantined for `addressRestMs`.
+ * - A failed allocation is recorded on its object, and retried when resources are released.
  * - The work is per change, without polling. Nothing allocated is taken back.
- * - The books are in memory, and are built from the store alone.
+ * - The pools are in memory, and are built from the store alone.
  */
 import type { LeaderLoop } from '../store/port.ts';
 import { AllocatorLoop, type AllocatorOptions } from './loop.ts';

@@ -1,11 +1,11 @@
-/** The allocator's loop: it decides on objects that lack something, writes, and looks again. */
+/** The allocator's loop: it plans and writes allocations until the backlog is empty. */
 import type { Clock } from '../../lib/clock.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Writer } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import type { LeaderLoop, Store } from '../store/port.ts';
 import { Backlog } from './backlog.ts';
-import { Books } from './books.ts';
+import { Pools } from './pools.ts';
 import type { Decision } from './decisions.ts';
 import { Planner } from './planner.ts';
 
@@ -20,7 +20,7 @@ export class AllocatorLoop implements LeaderLoop {
   readonly #clock: Clock;
   readonly #loop: CommitLoop;
   readonly #backlog = new Backlog();
-  readonly #books: Books;
+  readonly #pools: Pools;
   readonly #planner: Planner;
   readonly #writer: Writer<Decision> = {
     write: (tx, decision) => this.#planner.write(tx, decision),
@@ -32,13 +32,13 @@ export class AllocatorLoop implements LeaderLoop {
   constructor(options: AllocatorOptions) {
     const { store, clock } = options;
     this.#clock = clock;
-    this.#books = new Books(store.view, this.#backlog, () => clock.now());
-    this.#planner = new Planner(store.view, this.#books, this.#backlog);
+    this.#pools = new Pools(store.view, this.#backlog, () => clock.now());
+    this.#planner = new Planner(store.view, this.#pools, this.#backlog);
     this.#loop = new CommitLoop({
       ...options,
       doing: 'allocating addresses',
       record: (events) => {
-        for (const event of events) this.#books.record(event);
+        for (const event of events) this.#pools.record(event);
         return this.#backlog.hasWork;
       },
       markAll: () => this.#build(),
@@ -54,21 +54,23 @@ export class AllocatorLoop implements LeaderLoop {
     return this.#loop.stop();
   }
 
-  /** Once: the books follow every commit, also after a write that failed. */
+  /**
+   * Builds only once: the pools follow every commit, so a failed write does not invalidate them.
+   */
   *#build(): Generator<undefined, void> {
-    if (!this.#isBuilt) yield* this.#books.build();
+    if (!this.#isBuilt) yield* this.#pools.build();
     this.#isBuilt = true;
   }
 
   async #run(): Promise<void> {
     while (!this.#loop.isStopped) {
-      this.#books.expire(this.#clock.now());
-      this.#backlog.wake(this.#books.addresses);
+      this.#pools.expire(this.#clock.now());
+      this.#backlog.wake(this.#pools.addresses);
       if (!this.#backlog.hasWork) break;
       await this.#loop.work(this.#planner.decideNetworks(), this.#writer);
       await this.#loop.work(this.#planner.decideOthers(), this.#writer);
-      this.#backlog.wakeNext(this.#books.addresses);
+      this.#backlog.wakeNext(this.#pools.addresses);
     }
-    this.#loop.wakeAt(this.#books.nextDue);
+    this.#loop.wakeAt(this.#pools.nextDue);
   }
 }

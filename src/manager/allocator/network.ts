@@ -1,56 +1,56 @@
-/** What a network gets: its subnets and its VXLAN id. Pure: the books say what is in use. */
+/** Chooses a network's subnets and VXLAN id. It reads the pools but reserves nothing. */
 import { addressAt, type Block, formatBlock, parseBlock } from '../../model/ip.ts';
 import { sharedSubnetOption, vxlanIdOption } from '../../model/network-options.ts';
 import type { ClusterNetwork, Network, NetworkAllocation, NetworkSubnet } from '../../model/objects.ts';
 import type { IpamConfig, NetworkSpec } from '../../model/spec.ts';
-import type { NetworkBook } from './network-book.ts';
+import type { NetworkPool } from './network-pool.ts';
 
-export interface NetworkBooks {
-  readonly networks: NetworkBook;
+export interface NetworkPools {
+  readonly networks: NetworkPool;
   nameOf(networkId: string): string;
 }
 
 /** Returns the allocation, or why there is none. */
 export function decideNetwork(
   { id, spec }: Pick<Network, 'id' | 'spec'>,
-  pools: ClusterNetwork,
-  books: NetworkBooks,
+  config: ClusterNetwork,
+  pools: NetworkPools,
 ): NetworkAllocation | string {
-  const vni = decideVni(spec, books);
+  const vni = decideVni(spec, pools);
   if (typeof vni === 'string') return vni;
-  const chosen = chosenSubnets(spec, books);
+  const chosen = chosenSubnets(spec, pools);
   if (typeof chosen === 'string') return chosen;
   const subnets = [...chosen];
   if (!subnets.some(({ subnet }) => isFamily(subnet, 4))) {
-    const block = cut(pools, books);
+    const block = cut(config, pools);
     if (block === undefined) {
-      const sizes = `/${pools.subnetSize} of ${pools.addressPools.join(', ')}`;
+      const sizes = `/${config.subnetSize} of ${config.addressPools.join(', ')}`;
       return `address pools are exhausted (every ${sizes} is in use): remove networks, give the network a subnet of its own, or add a pool`;
     }
     subnets.unshift(plain(block));
   }
   if (spec.EnableIPv6 === true && !subnets.some(({ subnet }) => isFamily(subnet, 6))) {
-    subnets.push(plain(uniqueLocal(id, books)));
+    subnets.push(plain(uniqueLocal(id, pools)));
   }
   return { vni, subnets: sorted(subnets) };
 }
 
-function decideVni({ Driver, Options }: NetworkSpec, books: NetworkBooks): number | string {
+function decideVni({ Driver, Options }: NetworkSpec, pools: NetworkPools): number | string {
   if (Driver !== 'overlay') return 0;
   const wanted = Number(Options?.[vxlanIdOption] ?? 0);
   if (wanted !== 0)
-    return books.networks.isVniTaken(wanted) ? `VXLAN id ${wanted} is in use by another network` : wanted;
-  return books.networks.nextVni() ?? 'all VXLAN ids are in use: remove networks';
+    return pools.networks.isVniTaken(wanted) ? `VXLAN id ${wanted} is in use by another network` : wanted;
+  return pools.networks.nextVni() ?? 'all VXLAN ids are in use: remove networks';
 }
 
-function chosenSubnets(spec: NetworkSpec, books: NetworkBooks): readonly NetworkSubnet[] | string {
+function chosenSubnets(spec: NetworkSpec, pools: NetworkPools): readonly NetworkSubnet[] | string {
   const subnets: NetworkSubnet[] = [];
   const isShared = spec.Options?.[sharedSubnetOption] === 'true';
   for (const config of spec.IPAM?.Config ?? []) {
     const block = parseBlock(config.Subnet ?? '');
     if (block === undefined) return `invalid subnet "${config.Subnet ?? ''}"`;
-    const other = isShared ? undefined : books.networks.subnets.overlapping(block);
-    if (other !== undefined) return `subnet ${formatBlock(block)} overlaps with one of network ${books.nameOf(other)}`;
+    const other = isShared ? undefined : pools.networks.subnets.overlapping(block);
+    if (other !== undefined) return `subnet ${formatBlock(block)} overlaps with one of network ${pools.nameOf(other)}`;
     subnets.push(asked(block, config));
   }
   return subnets;
@@ -70,11 +70,11 @@ function plain(block: Block): NetworkSubnet {
   return { subnet: formatBlock(block), gateway: addressAt(block, 1n) };
 }
 
-function cut(pools: ClusterNetwork, { networks: { subnets } }: NetworkBooks): Block | undefined {
-  const reserved = reservedBlocks(pools);
-  for (const text of pools.addressPools) {
+function cut(config: ClusterNetwork, { networks: { subnets } }: NetworkPools): Block | undefined {
+  const reserved = reservedBlocks(config);
+  for (const text of config.addressPools) {
     const pool = parseBlock(text);
-    const size = Math.max(pools.subnetSize, pool?.prefix ?? 0);
+    const size = Math.max(config.subnetSize, pool?.prefix ?? 0);
     const block = pool === undefined ? undefined : subnets.firstFree(pool, size, reserved);
     if (block !== undefined) return block;
   }
@@ -90,7 +90,7 @@ function reservedBlocks({ gatewayPools, ingressPool }: ClusterNetwork): readonly
  * A /64 of the unique local addresses (RFC 4193), derived from the network's id. If it is in use,
  * the next free one.
  */
-function uniqueLocal(id: string, { networks: { subnets } }: NetworkBooks): Block {
+function uniqueLocal(id: string, { networks: { subnets } }: NetworkPools): Block {
   const size = 1n << 64n;
   let hash = 0xcbf29ce484222325n;
   for (const character of id) {

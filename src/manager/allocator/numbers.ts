@@ -1,14 +1,14 @@
 import { assert } from '../../lib/assert.ts';
 
-/** Allocates whole numbers, the smallest free one first. One can be reserved several times. */
+/** Allocates integers, lowest first. Reservations are reference-counted. */
 export class Numbers {
   readonly #first: number;
   readonly #limit: number;
   readonly #reserved = new Map<number, number>();
-  /** All below are reserved. */
+  /** Every number below this one is reserved. */
   #low: number;
 
-  /** From `first` up to, but without, `limit`. */
+  /** The range is [first, limit). */
   constructor(first: number, limit: number) {
     this.#first = first;
     this.#limit = limit;

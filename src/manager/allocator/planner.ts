@@ -8,28 +8,28 @@ import type { NetworkAddresses, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { Transaction } from '../store/port.ts';
 import { type Backlog, causes } from './backlog.ts';
-import type { Books } from './books.ts';
+import type { Pools } from './pools.ts';
 import { type Decision, isReported, isSettled, isWaiting, keyOf, write } from './decisions.ts';
-import { decideEndpoint, type EndpointBooks, isServed, type Lack, lackOfNetwork, needsEndpoint } from './endpoint.ts';
+import { decideEndpoint, type EndpointPools, isAllocated, type AllocationFailure, networkFailure, needsEndpoint } from './endpoint.ts';
 import { decideNetwork } from './network.ts';
 
 export class Planner {
   readonly #view: ClusterView;
-  readonly #books: Books;
+  readonly #pools: Pools;
   readonly #backlog: Backlog;
-  readonly #endpointBooks: EndpointBooks;
-  /** Decisions that may be in the store, or may still get there. */
+  readonly #endpointPools: EndpointPools;
+  /** Proposed decisions whose outcome is not known yet. */
   readonly #pending = new Map<string, Decision>();
-  /** Those of the batch under way that changed their object. */
+  /** Decisions of the current batch that changed their object. */
   readonly #written = new Set<Decision>();
 
-  constructor(view: ClusterView, books: Books, backlog: Backlog) {
+  constructor(view: ClusterView, pools: Pools, backlog: Backlog) {
     this.#view = view;
-    this.#books = books;
+    this.#pools = pools;
     this.#backlog = backlog;
-    this.#endpointBooks = {
-      addresses: books.addresses,
-      ports: books.ports,
+    this.#endpointPools = {
+      addresses: pools.addresses,
+      ports: pools.ports,
       network: (id) => view.get('network', id),
       service: (id) => view.get('service', id),
     };
@@ -52,8 +52,8 @@ export class Planner {
   }
 
   /**
-   * Ends the decisions whose outcome is known. If the write failed, some of it may still get into
-   * the store: everything stays reserved, and the same is proposed again.
+   * Finishes a batch. A write with an unknown outcome may still commit, so its reservations stay
+   * and the same decisions are proposed again.
    */
   settle(decisions: readonly Decision[], isKnown: boolean): void {
     const isStored = decisions.some((decision) => this.#written.has(decision) && this.#isDone(decision));
@@ -66,14 +66,14 @@ export class Planner {
     for (const decision of isStored ? [...this.#pending.values()] : decisions) this.#end(decision);
   }
 
-  /** Releases what the decision reserved. What got into the store is reserved for its object. */
+  /** Releases the decision's reservations. If it committed, its object now has its own. */
   #end(decision: Decision): void {
     const { table, id } = decision;
     this.#pending.delete(keyOf(decision));
-    this.#books.addresses.release(ownerOf(decision));
-    this.#books.ports.release(ownerOf(decision));
-    if (table === 'network' && this.#view.get(table, id)?.allocation === undefined) this.#books.networks.release(id);
-    if (table === 'node' && this.#view.get(table, id)?.network === undefined) this.#books.nodeNetworks.release(id);
+    this.#pools.addresses.release(ownerOf(decision));
+    this.#pools.ports.release(ownerOf(decision));
+    if (table === 'network' && this.#view.get(table, id)?.allocation === undefined) this.#pools.networks.release(id);
+    if (table === 'node' && this.#view.get(table, id)?.network === undefined) this.#pools.nodeNetworks.release(id);
   }
 
   #isDone(decision: Decision): boolean {
@@ -87,14 +87,14 @@ export class Planner {
     const pending = this.#pendingFor(table, id);
     if (pending !== undefined) return [pending];
     const allocation = decideNetwork(network, clusterNetworkOf(this.#view.cluster()), {
-      networks: this.#books.networks,
+      networks: this.#pools.networks,
       nameOf: (other) => this.#view.get('network', other)?.spec.Name ?? other,
     });
     if (typeof allocation === 'string') {
       this.#backlog.addUnserved(table, id);
       return this.#report({ table, id, err: allocation });
     }
-    this.#books.networks.reserve(id, allocation);
+    this.#pools.networks.reserve(id, allocation);
     return [{ table, id, allocation }];
   }
 
@@ -104,25 +104,25 @@ export class Planner {
     if (node === undefined || node.network !== undefined) return [];
     const pending = this.#pendingFor(table, id);
     if (pending !== undefined) return [pending];
-    const network = this.#books.nodeNetworks.next();
+    const network = this.#pools.nodeNetworks.next();
     if (typeof network === 'string') {
       this.#backlog.addUnserved(table, id);
       return this.#report({ table, id, err: network });
     }
-    this.#books.nodeNetworks.reserve(id, network);
+    this.#pools.nodeNetworks.reserve(id, network);
     return [{ table, id, network }];
   }
 
   #decideService(id: string): readonly Decision[] {
-    const { addresses, ports, network } = this.#endpointBooks;
+    const { addresses, ports, network } = this.#endpointPools;
     const service = this.#view.get('service', id);
     const table = 'service' as const;
-    if (service === undefined || isServed(service, network)) return [];
+    if (service === undefined || isAllocated(service, network)) return [];
     if (!needsEndpoint(service, network)) return [{ table, id, endpoint: undefined }];
     const pending = this.#pendingFor(table, id);
     const before = pending !== undefined && 'endpoint' in pending ? pending.endpoint : undefined;
     const old = before ?? service.endpoint;
-    const endpoint = decideEndpoint(service, old, this.#endpointBooks);
+    const endpoint = decideEndpoint(service, old, this.#endpointPools);
     if ('err' in endpoint) {
       const { err, networkId } = endpoint;
       this.#backlog.wait(table, id, networkId === undefined ? causes.ports : causes.network(networkId));
@@ -130,14 +130,14 @@ export class Planner {
     }
     const decision = { table, id, endpoint };
     this.#backlog.remove(table, id);
-    // The earlier proposal may still get into the store.
+    // The earlier proposal may still commit.
     ports.reserve(ownerOf(decision), id, [...endpoint.ports, ...(before?.ports ?? [])]);
     const found = endpoint.vips.filter((vip) => !old?.vips.includes(vip));
     return addresses.take(ownerOf(decision), found, old?.vips) ? [decision] : [];
   }
 
   #decideTask(id: string): readonly Decision[] {
-    const { addresses } = this.#books;
+    const { addresses } = this.#pools;
     const task = this.#view.get('task', id);
     const table = 'task' as const;
     if (task === undefined || !isWaiting(task)) return [];
@@ -155,12 +155,12 @@ export class Planner {
   }
 
   #attachmentsFor(task: Task): readonly NetworkAddresses[] | { readonly err: string; readonly cause: string } {
-    const { addresses } = this.#books;
-    const lack = this.#lackOfService(task);
+    const { addresses } = this.#pools;
+    const lack = this.#serviceFailure(task);
     if (lack !== undefined) return { err: lack.err, cause: causes.service(task.serviceId) };
     const attachments: NetworkAddresses[] = [];
     for (const networkId of networksOf(task.spec)) {
-      const missing = lackOfNetwork(networkId, this.#endpointBooks);
+      const missing = networkFailure(networkId, this.#endpointPools);
       const next = missing === undefined ? addresses.next(networkId) : undefined;
       if (next === undefined) {
         return { err: missing?.err ?? addresses.shortage(networkId), cause: causes.network(networkId) };
@@ -174,11 +174,11 @@ export class Planner {
    * A task of the current spec waits for the service's endpoint. A task of an earlier spec does
    * not: it replaces one that ran without.
    */
-  #lackOfService(task: Task): Lack | undefined {
+  #serviceFailure(task: Task): AllocationFailure | undefined {
     const service = this.#view.get('service', task.serviceId);
     if (service === undefined) return { err: '' };
     if (service.specVersion !== task.specVersion) return undefined;
-    if (!needsEndpoint(service, this.#endpointBooks.network)) return undefined;
+    if (!needsEndpoint(service, this.#endpointPools.network)) return undefined;
     if (this.#pendingFor('service', service.id) !== undefined) return undefined;
     if ((service.endpoint?.specVersion ?? 0) >= task.specVersion) return undefined;
     return { err: service.endpointError ?? '' };
@@ -190,13 +190,13 @@ export class Planner {
     return pending === undefined || 'err' in pending ? undefined : pending;
   }
 
-  /** The reason is written once, not at each try. */
+  /** Skips the write if the object already has this error. */
   #report(decision: Decision): readonly Decision[] {
     return isReported(this.#view, decision) ? [] : [decision];
   }
 }
 
-/** The owner of what a pending decision reserves. */
+/** The owner key for a pending decision's reservations. */
 function ownerOf(decision: Pick<Decision, 'table' | 'id'>): string {
   return `+${keyOf(decision)}`;
 }

@@ -10,7 +10,7 @@ import type { Change } from '../../model/view.ts';
 import { nginx, World } from '../orchestrator/testing/world.ts';
 import { restAddresses, restNodeNetwork } from '../store/resting.ts';
 import { Ring } from './ring.ts';
-import { SubnetBook } from './subnet-book.ts';
+import { SubnetPool } from './subnet-pool.ts';
 
 const networkIds = ['a', 'b', 'c'];
 const serviceIds = ['s1', 's2', 's3', 's4'];
@@ -367,23 +367,23 @@ test('the first free block of a pool is the one that a look at all of them finds
       block,
       fc.infiniteStream(fc.nat()),
       (steps, prefix, reserved, order) => {
-        const book = new SubnetBook();
+        const pool = new SubnetPool();
         const taken: { owner: string; block: typeof reserved }[] = [];
         for (const [at, one] of steps.entries()) {
           if ('add' in one) {
             const isFree = !taken.some((other) => overlaps(other.block, one.add));
-            expect(book.overlapping(one.add) === undefined).toBe(isFree);
+            expect(pool.overlapping(one.add) === undefined).toBe(isFree);
             taken.push({ owner: `o${(at * 7) % 30}`, block: one.add });
-            for (let time = 0; time <= at % 2; time++) book.add(`o${(at * 7) % 30}`, one.add);
+            for (let time = 0; time <= at % 2; time++) pool.add(`o${(at * 7) % 30}`, one.add);
           } else {
             const [gone] = taken.splice(one.remove, 1);
-            if (gone !== undefined) book.remove(gone.owner);
+            if (gone !== undefined) pool.remove(gone.owner);
           }
-          const found = book.firstFree(pool, prefix, [reserved]);
+          const found = pool.firstFree(pool, prefix, [reserved]);
           expect(found === undefined ? undefined : formatBlock(found)).toBe(naive(prefix));
         }
         // One that is made from the store knows the same, and names the same.
-        const rebuilt = new SubnetBook();
+        const rebuilt = new SubnetPool();
         const others = [...taken];
         while (others.length > 0) {
           const [next] = others.splice((order.next().value ?? 0) % others.length, 1);
@@ -391,7 +391,7 @@ test('the first free block of a pool is the one that a look at all of them finds
         }
         for (let at = 0; at < 256; at++) {
           const one = parseBlock(`0.0.0.${at}/32`);
-          if (one !== undefined) expect(book.overlapping(one)).toBe(rebuilt.overlapping(one));
+          if (one !== undefined) expect(pool.overlapping(one)).toBe(rebuilt.overlapping(one));
         }
         function naive(length: number): string | undefined {
           const size = 2 ** (32 - length);

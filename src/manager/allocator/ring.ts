@@ -20,7 +20,7 @@ export class Ring {
   readonly #prefix: number;
   readonly #first: bigint;
   readonly #size: number;
-  /** Never allocated: gateway, network, broadcast, reserved. Distances from the first address. */
+  /** Offsets that are never allocated: the gateway, network, broadcast and auxiliary addresses. */
   readonly #excluded: ReadonlySet<number>;
   readonly #reserved = new Map<number, number>();
   #next = 0;

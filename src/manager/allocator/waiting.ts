@@ -25,7 +25,7 @@ export class Waiting {
     if (waiters?.size === 0) this.#byCause.delete(cause);
   }
 
-  /** The first waiters for a cause. They wait until they are removed. */
+  /** The oldest waiters for a cause. Does not dequeue them. */
   first(cause: string, limit: number): readonly string[] {
     const found: string[] = [];
     for (const waiter of this.#byCause.get(cause) ?? []) {

@@ -13,7 +13,7 @@ export class Alarms {
     this.#ring = ring;
   }
 
-  /** Rings `key` at wall time `at`; undefined = never. */
+  /** Sets the timer of `key` to wall time `at`. Undefined cancels it. */
   set(key: string, at: number | undefined): void {
     const old = this.#timers.get(key);
     if (old?.at === at) return;

@@ -1,8 +1,9 @@
 /**
  * The leader loops that turn specs into tasks: they create tasks, set their desired state, and
  * delete them. Each is a pure decision (`decideService`, `decideSlot`, `Rollout`, `decideReap`,
- * `examine`) and a loop that writes it. They meet each other, the scheduler and the dispatcher only
- * in the store. They set the observed state only of tasks that no agent has, or will report on.
+ * `examine`) and a loop that writes it. They communicate with each other, the scheduler and the
+ * dispatcher only through the store. They set the observed state only of tasks that no agent has,
+ * or will report on.
  */
 import type { LeaderLoop } from '../store/port.ts';
 import { NodesLoop } from './nodes.ts';

@@ -1,7 +1,7 @@
 /**
- * Looks after tasks whose node changed. An agent that is gone, or down for a day, will not report
- * on its tasks: they become orphaned. Tasks that need a label, a role or resources that their node
- * no longer has are evicted: they leave as they leave a drained node, the newest first.
+ * Reacts to node changes. Tasks on a node that was removed, or has been down for a day, become
+ * orphaned. Tasks whose node no longer meets their constraints or reservations are evicted, newest
+ * first, and are replaced as in a drain.
  */
 
 import { constraintsMatch } from '../../model/constraint.ts';
@@ -18,7 +18,7 @@ import { Alarms } from './alarms.ts';
 import type { OrchestratorOptions } from './options.ts';
 import { orphan } from './reconcile/apply.ts';
 
-/** SwarmKit's time after which the tasks of a node that stays down keep nothing reserved. */
+/** How long a node may be down before its tasks are orphaned, as in SwarmKit. */
 export const orphanAfterMs = 24 * 3600 * 1000;
 
 export type Finding = 'fine' | 'node removed' | 'node down too long' | 'constraints' | 'resources';
@@ -30,29 +30,26 @@ export function examine(task: Task, view: ClusterView, now: number): Finding {
   if (node.status.state === 'down') return now >= node.status.since + orphanAfterMs ? 'node down too long' : 'fine';
   if (node.spec.Availability !== 'active' || !mayEvict(task)) return 'fine';
   const service = view.get('service', task.serviceId);
-  // The constraints of the service count, not the task's copy. What an update replaces is for the
-  // update loop.
+  // Check the service's constraints, not the task's copy. Leave outdated tasks to the update loop.
   if (service === undefined || !isSettled(task, service)) return 'fine';
   return constraintsMatch(service.spec.TaskTemplate.Placement?.Constraints, node) ? 'fine' : 'constraints';
 }
 
-/** A task that was evicted before is on its way. */
 function mayEvict(task: Task): boolean {
   return isWanted(task) && task.evictedAt === undefined;
 }
 
 /**
- * Tasks that the node has become too small for; the oldest stay. A task without reservations always
- * fits.
+ * Tasks that exceed the node's capacity; the oldest stay. A task without reservations always fits.
  */
-export function crowdedOut(node: Node, view: ClusterView): ReadonlySet<string> {
+export function tasksOverCapacity(node: Node, view: ClusterView): ReadonlySet<string> {
   const out = new Set<string>();
   if (node.description === undefined || node.spec.Availability !== 'active' || node.status.state !== 'ready')
     return out;
   const info = new NodeInfo(node);
   const tasks = [...view.tasksOfNode(node.id)].filter((task) => mayEvict(task) && isOnNode(task));
   for (const task of tasks) {
-    // It starts only once the old task, which it replaces here, has stopped.
+    // A stop-first replacement on the same node never runs alongside the old task.
     if (task.handover === 'stop-first' && tasks.some((old) => old.id === task.replaces)) continue;
     if (hasRoom(info, task)) info.put(task);
     else out.add(task.id);
@@ -65,7 +62,7 @@ export class NodesLoop implements LeaderLoop {
   readonly #options: OrchestratorOptions;
   readonly #loop: CommitLoop;
   readonly #alarms: Alarms;
-  /** To look at. */
+  /** Ids of the nodes to check. */
   readonly #nodes = new Set<string>();
 
   constructor(options: OrchestratorOptions) {
@@ -101,7 +98,7 @@ export class NodesLoop implements LeaderLoop {
     return this.#nodes.size > 0;
   }
 
-  /** The node of the task is gone. */
+  /** Marks the task's node if that node no longer exists. */
   #markStray({ nodeId }: Task): void {
     if (nodeId !== '' && this.#options.store.view.get('node', nodeId) === undefined) this.#nodes.add(nodeId);
   }
@@ -127,7 +124,7 @@ export class NodesLoop implements LeaderLoop {
   #misplacedOn(nodeId: string): readonly Task[] {
     const { store, clock } = this.#options;
     const node = store.view.get('node', nodeId);
-    const out = node === undefined ? new Set<string>() : crowdedOut(node, store.view);
+    const out = node === undefined ? new Set<string>() : tasksOverCapacity(node, store.view);
     const tasks = [...store.view.tasksOfNode(nodeId)];
     this.#loop.spend(tasks.length);
     return tasks.filter((task) => out.has(task.id) || examine(task, store.view, clock.now()) !== 'fine');
@@ -143,7 +140,7 @@ function enforce(tx: Transaction, { id }: Task): void {
   const task = tx.get('task', id);
   if (task === undefined) return;
   const node = tx.get('node', task.nodeId);
-  const crowded = node !== undefined && crowdedOut(node, tx).has(id);
+  const crowded = node !== undefined && tasksOverCapacity(node, tx).has(id);
   const finding = crowded ? 'resources' : examine(task, tx, tx.now);
   if (finding === 'node removed') return orphan(tx, id, 'Task belonged to a node that has been deleted.');
   if (finding === 'node down too long') return orphan(tx, id, 'Task belonged to a node that has been down for a day.');

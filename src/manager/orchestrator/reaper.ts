@@ -23,7 +23,7 @@ import { crashesMax } from './update/assess.ts';
 const historyDefault = 5;
 
 /**
- * Which tasks of a slot to delete; `tasks` are all of it, oldest first. A negative limit keeps all
+ * The tasks to delete. `tasks`: all tasks of one slot, oldest first. A negative limit keeps all
  * history.
  */
 export function decideReap(tasks: readonly Task[], service: Service | undefined, limit: number): readonly Task[] {
@@ -40,8 +40,8 @@ export function decideReap(tasks: readonly Task[], service: Service | undefined,
 }
 
 /**
- * Kept however short the history is: that a job's slot is done, and by which tasks the update under
- * way judges the slot.
+ * Tasks exempt from the history limit: a job's completed tasks, and the failed tasks by which a
+ * running update detects a crash loop.
  */
 function evidenceOf(history: readonly Task[], service: Service): ReadonlySet<Task> {
   const { jobStatus, specVersion } = service;
@@ -50,12 +50,12 @@ function evidenceOf(history: readonly Task[], service: Service): ReadonlySet<Tas
     return new Set(history.filter(done));
   }
   if (!isUpdating(service)) return new Set();
-  const isMade = (task: Task) => task.specVersion === specVersion && task.updateBegunAt !== undefined;
-  return new Set(history.filter((task) => isMade(task) && endedByItself(task)).slice(-crashesMax));
+  const belongsToUpdate = (task: Task) => task.specVersion === specVersion && task.updateBegunAt !== undefined;
+  return new Set(history.filter((task) => belongsToUpdate(task) && endedByItself(task)).slice(-crashesMax));
 }
 
-/** When the task may be deleted, as far as its addresses go. */
-export function addressesRestUntil({ attachments = [], status, meta }: Task): number {
+/** When the quarantine of the task's addresses expires. The task must be kept until then. */
+export function quarantinedUntil({ attachments = [], status, meta }: Task): number {
   return attachments.length > 0 && isTerminal(status.state) ? meta.updatedAt + addressRestMs : 0;
 }
 
@@ -63,10 +63,10 @@ export class ReaperLoop implements LeaderLoop {
   readonly name = 'reaper';
   readonly #options: OrchestratorOptions;
   readonly #loop: CommitLoop;
-  /** To look at, by `slotKey`. */
+  /** Slots to check, by `slotKey`. */
   readonly #slots = new Set<string>();
-  /** Slots with tasks that are deleted later. */
-  readonly #resting = new DueQueue<string>();
+  /** Slots to check again when an address quarantine expires. */
+  readonly #quarantined = new DueQueue<string>();
 
   constructor(options: OrchestratorOptions) {
     this.#options = options;
@@ -78,7 +78,7 @@ export class ReaperLoop implements LeaderLoop {
       run: () =>
         this.#loop.work(this.#steps(), {
           write: (tx, key) => {
-            for (const task of reapable(tx, key)) if (addressesRestUntil(task) <= tx.now) tx.remove('task', task.id);
+            for (const task of reapable(tx, key)) if (quarantinedUntil(task) <= tx.now) tx.remove('task', task.id);
           },
           again: (key) => this.#slots.add(key),
         }),
@@ -115,26 +115,26 @@ export class ReaperLoop implements LeaderLoop {
   }
 
   *#steps(): Generator<Step<string>, void> {
-    for (const key of this.#resting.take(this.#options.clock.now())) this.#slots.add(key);
+    for (const key of this.#quarantined.take(this.#options.clock.now())) this.#slots.add(key);
     for (const key of this.#slots) {
       this.#slots.delete(key);
       yield this.#isReapable(key) ? [key] : undefined;
     }
-    this.#loop.wakeAt(this.#resting.next);
+    this.#loop.wakeAt(this.#quarantined.next);
   }
 
-  /** Something can be deleted now. The slot is looked at again when the rest can. */
+  /** Whether the slot has a task to delete now. Schedules another check for quarantined tasks. */
   #isReapable(key: string): boolean {
     const { store, clock } = this.#options;
     const now = clock.now();
-    const due = reapable(store.view, key).map(addressesRestUntil);
+    const due = reapable(store.view, key).map(quarantinedUntil);
     const later = due.filter((at) => at > now);
-    if (later.length > 0) this.#resting.add(Math.min(...later), key);
+    if (later.length > 0) this.#quarantined.add(Math.min(...later), key);
     return later.length < due.length;
   }
 }
 
-/** Deleted, or its update has ended: what was kept for that may go. */
+/** Whether the service was deleted or its update ended. Both make more tasks deletable. */
 function isOver(before: Service, after: Service | undefined): boolean {
   return after === undefined || (isUpdating(before) && !isUpdating(after));
 }

@@ -1,17 +1,15 @@
 /**
- * The restart policy, as questions about one task. `reconcile/slot.ts` asks them when a task has
- * ended, and creates its replacement. A node prepares that at once. The leader lets it start after
- * a delay: 5 s by default, doubled from the fourth quick failure in a row, at most 5 min.
+ * The restart policy. `reconcile/slot.ts` consults it when a task terminates, and creates the
+ * replacement. The node prepares the replacement at once, and the leader starts it after a delay: 5
+ * s by default, doubled from the fourth quick failure in a row, up to 5 min.
  *
- * A task's history is copied to its replacement, so it outlives a leader. Pure.
+ * Each replacement carries the restart history, which therefore survives a leader change. Pure.
  */
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 
-/**
- * After so many quick failures in a row each further restart waits twice as long as the one before.
- */
+/** After this many quick failures in a row, each restart doubles the delay. */
 const failuresBeforeBackOff = 3;
 const backOffMaxMs = 5 * 60_000;
 const backOffLeastMs = 1_000;
@@ -37,7 +35,7 @@ export function shouldRestart(task: Task): boolean {
   return counted.length < policy.maxAttempts;
 }
 
-/** When it ended; where that was not recorded, its last write. */
+/** When the task terminated. Falls back to the time of its last write. */
 export function endOf(task: Task): number {
   return task.endedAt ?? task.meta.updatedAt;
 }
@@ -50,7 +48,10 @@ export function mayMove(task: Task): boolean {
   return effectiveRestartPolicy(task.spec.RestartPolicy).condition !== 'none';
 }
 
-/** When the successor of a task that ended may start: never before the ended one itself could. */
+/**
+ * When the task's successor may start. A delay counts from the task's own `notBefore` at the
+ * earliest.
+ */
 export function restartDueAt(task: Task, now: number): number {
   const delayMs = restartDelayMs(task, failuresAfter(task, task.specVersion));
   return delayMs === 0 ? now : Math.max(now, task.notBefore ?? 0) + delayMs;
@@ -65,8 +66,8 @@ export function restartDelayMs(task: Task, failures: number): number {
 }
 
 /**
- * Quick failures in a row, this task's end included. An end without error is none, and a healthy
- * run forgives; a new spec version starts afresh.
+ * Consecutive quick failures, including this task's. A clean exit, a healthy run or a new spec
+ * version resets the count.
  */
 export function failuresAfter(task: Task, specVersion: number): number {
   if (task.status.state === TaskState.complete || task.specVersion !== specVersion) return 0;

@@ -1,10 +1,10 @@
 /**
- * The scheduler's loop: it keeps the index of nodes by change events, gives pending tasks to nodes
- * in batches, and writes why a task has no node.
+ * The scheduler's loop. It maintains the node index from change events, assigns pending tasks in
+ * batches, and records why a task is unschedulable.
  *
- * It writes a node only while the node takes new tasks, and an explanation only when it changed. It
- * tries a task without a node again when a node changes, or something is freed on one. It never
- * waits for more tasks before it starts.
+ * It checks the node again when it writes an assignment, and writes an explanation only if it
+ * changed. Unschedulable tasks are retried when a node changes or releases resources. There is no
+ * debounce delay.
  */
 import { type Clock, timerAt } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
@@ -38,7 +38,7 @@ export interface PlacementOptions {
   readonly log: Log;
 }
 
-/** For a task, to look at so many nodes costs as much as one step of the loop. */
+/** Filtering this many nodes costs one step of the loop's budget. */
 const nodesPerStep = 30;
 const assignedMessage = 'scheduler assigned task to node';
 const confirmedMessage = 'scheduler confirmed task can run on preassigned node';
@@ -60,12 +60,12 @@ class PlacementLoop implements LeaderLoop {
   readonly #index = new ClusterIndex();
   #isBuilt = false;
   readonly #pending = new Pending();
-  /** Since the last run something changed that may give a pending task its node. */
+  /** A change since the last run may have made a pending task schedulable. */
   #stale = false;
   /** Nodes where something was freed since the last run. */
   #freed = new Set<string>();
   /** A node itself changed: every task is tried again, if only for its explanation. */
-  #allAgain = true;
+  #retryAll = true;
   /**
    * Some tasks wait for another service to start, so any task or service that changes may matter.
    */
@@ -98,7 +98,7 @@ class PlacementLoop implements LeaderLoop {
     for (const event of events) {
       if (event.table === 'node') this.#recordNode(event.before, event.after);
       else if (event.table === 'task') this.#recordTask(event.before, event.after);
-      if (this.#hasWaiting && isStep(event)) this.#stale = true;
+      if (this.#hasWaiting && affectsStartOrder(event)) this.#stale = true;
     }
     return this.#stale;
   }
@@ -106,14 +106,14 @@ class PlacementLoop implements LeaderLoop {
   *#tryAll(): Generator<undefined, void> {
     if (!this.#isBuilt) yield* this.#build();
     this.#isBuilt = true;
-    this.#allAgain = true;
+    this.#retryAll = true;
     this.#stale = true;
   }
 
   #recordNode(before: Node | undefined, after: Node | undefined): void {
     if (after !== undefined) this.#index.putNode(after);
     else if (before !== undefined) this.#index.removeNode(before.id);
-    this.#allAgain = true;
+    this.#retryAll = true;
     this.#stale = true;
   }
 
@@ -128,7 +128,7 @@ class PlacementLoop implements LeaderLoop {
       this.#pending.delete(before);
     }
     if (before !== undefined && isOnNode(before) && frees(before, after)) this.#noteFreed(before.nodeId);
-    // From now on the old task does not count for the limit of replicas per node.
+    // From now on the old task does not count for spreading, and its successor may take its place.
     const over = after?.handover === undefined ? undefined : this.#index.infoOfTask(after.replaces ?? '');
     if (over !== undefined && before === undefined) this.#noteFreed(over.node.id);
   }
@@ -139,8 +139,7 @@ class PlacementLoop implements LeaderLoop {
   }
 
   /**
-   * Task by task: events keep up to date what is indexed already, and the rest is read when its
-   * turn comes.
+   * Builds the index, yielding after each task. Events keep the indexed tasks current meanwhile.
    */
   *#build(): Generator<undefined, void> {
     const { store, clock } = this.#options;
@@ -158,22 +157,22 @@ class PlacementLoop implements LeaderLoop {
     this.#index.changeTask(undefined, task);
     if (isPending(task)) this.#pending.put(task);
     const isRecent = task.meta.updatedAt > began.now - failureWindowMs;
-    // A later failure was noted when it happened.
+    // `#recordTask` has already counted failures that happened during the build.
     if (isRecent && task.meta.version <= began.version) this.#index.noteFailure(task, task.meta.updatedAt);
   }
 
   *#steps(): Generator<Step<Placement | Refused>, void> {
     if (!this.#stale) return;
     this.#stale = false;
-    const freed = this.#allAgain ? undefined : this.#freed;
-    this.#allAgain = false;
+    const freed = this.#retryAll ? undefined : this.#freed;
+    this.#retryAll = false;
     this.#freed = new Set();
     this.#hasWaiting = false;
-    for (const group of this.#pending.groups()) yield this.#look(group, freed);
+    for (const group of this.#pending.groups()) yield this.#schedule(group, freed);
   }
 
   /** `freed`: the nodes where something was freed, if nothing else changed since the last run. */
-  #look(group: PendingGroup, freed: ReadonlySet<string> | undefined): readonly (Placement | Refused)[] {
+  #schedule(group: PendingGroup, freed: ReadonlySet<string> | undefined): readonly (Placement | Refused)[] {
     const { sample } = group;
     const first = sample && comesFirst(this.#options.store.view, sample);
     if (first !== undefined) {
@@ -181,7 +180,7 @@ class PlacementLoop implements LeaderLoop {
       this.#loop.spend(group.size);
       return group.tasks.filter((task) => !explained(task, first)).map((task) => ({ task, err: first }));
     }
-    if (freed !== undefined && this.#isHopeless(group, freed)) {
+    if (freed !== undefined && this.#isStillUnschedulable(group, freed)) {
       this.#loop.spend(freed.size / nodesPerStep);
       return [];
     }
@@ -206,24 +205,24 @@ class PlacementLoop implements LeaderLoop {
     return [...home.placed, ...placed, ...refused.filter((one) => !explained(one.task, one.err))];
   }
 
-  /** Looks at all tasks again at this time. */
+  /** Schedules a retry of all pending tasks. */
   #wake(at: number): void {
     if (at >= this.#wakeAt) return;
     this.#wakeAt = at;
     this.#cancelWake();
     this.#cancelWake = timerAt(this.#options.clock, at, () => {
       this.#wakeAt = Number.POSITIVE_INFINITY;
-      this.#allAgain = true;
+      this.#retryAll = true;
       this.#stale = true;
       this.#loop.trigger();
     });
   }
 
   /**
-   * No node took them, and none of those where something was freed since then takes them now. To
-   * look at all would be nodes × groups.
+   * Whether the group was unschedulable and still fits none of the `freed` nodes. Checking all
+   * nodes would cost nodes × groups.
    */
-  #isHopeless({ sample, isTried }: PendingGroup, freed: ReadonlySet<string>): boolean {
+  #isStillUnschedulable({ sample, isTried }: PendingGroup, freed: ReadonlySet<string>): boolean {
     if (sample === undefined || sample.pinned === true || !isTried) return false;
     const filters = filtersFor(sample);
     for (const id of freed) {
@@ -261,7 +260,7 @@ class PlacementLoop implements LeaderLoop {
 }
 
 /** A service changed, or a task reached another state. */
-function isStep(event: ChangeEvent): boolean {
+function affectsStartOrder(event: ChangeEvent): boolean {
   if (event.table === 'task') return event.before?.status.state !== event.after?.status.state;
   return event.table === 'service';
 }
@@ -271,7 +270,7 @@ function write(tx: Transaction, item: Placement | Refused): void {
   if (task === undefined || !isPending(task)) return;
   if ('err' in item) return writeRefusal(tx, task, item.err);
   const node = tx.get('node', item.nodeId);
-  // The node itself may have changed since it was chosen. Its tasks are in the index alone.
+  // Check the node again, since it may have changed. Reservations are checked only in the index.
   if (node === undefined || firstRefusal(filtersFor(task), new NodeInfo(node)) !== undefined) {
     throw new ClusterError('conflict', `node ${item.nodeId} is not available for new tasks any more`);
   }

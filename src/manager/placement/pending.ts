@@ -1,6 +1,5 @@
 /**
- * Pending tasks, grouped by what makes them equal to the scheduler, which looks at one of each
- * group.
+ * Pending tasks, grouped by service and spec version. The scheduler filters nodes once per group.
  */
 import { assert } from '../../lib/assert.ts';
 import type { Task } from '../../model/objects.ts';
@@ -15,9 +14,9 @@ interface Entry {
 export class PendingGroup {
   readonly #entries = new Map<string, Entry>();
   #untried = 0;
-  /** How many take over from an old task: for each of them another node is special. */
+  /** The number of handover tasks. Each may fit its predecessor's node when the others do not. */
   #successors = 0;
-  /** Ids of the tasks that belong to a node, by node. */
+  /** Ids of preassigned tasks, by node. */
   #byNode: Map<string, Set<string>> | undefined;
 
   get size(): number {
@@ -29,13 +28,13 @@ export class PendingGroup {
     return Array.from(this.#entries.values(), ({ task }) => task);
   }
 
-  /** Any of them. */
+  /** Any task of the group. */
   get sample(): Task | undefined {
     for (const { task } of this.#entries.values()) return task;
     return undefined;
   }
 
-  /** The scheduler found no node for any of them, and what is true for one is true for all. */
+  /** Whether all tasks were found unschedulable, and `sample` is representative of them. */
   get isTried(): boolean {
     return this.#untried === 0 && this.#successors === 0;
   }
@@ -108,10 +107,7 @@ export class Pending {
     if (group?.size === 0) this.#groups.delete(key);
   }
 
-  /**
-   * The groups that exist now, each as it is when its turn comes; one that is empty by then is left
-   * out.
-   */
+  /** Iterates over the current groups, skipping any that become empty meanwhile. */
   *groups(): Iterable<PendingGroup> {
     for (const group of [...this.#groups.values()]) if (group.size > 0) yield group;
   }

@@ -30,7 +30,6 @@ export function node(id: string, shape: NodeShape = {}): Node {
   };
 }
 
-/** Waits to be placed. */
 export function pendingTask(
   id: string,
   serviceId: string,

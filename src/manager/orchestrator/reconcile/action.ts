@@ -13,7 +13,8 @@ export interface Creation {
   readonly restarts: readonly number[];
   readonly failures?: number;
   /**
-   * Copied from this task instead of the service: only the update loop brings a slot to a new spec.
+   * Id of a task whose spec to copy instead of the service's. Only the update loop moves a slot to
+   * a new spec.
    */
   readonly like?: string;
   readonly notBefore?: number;
@@ -25,7 +26,7 @@ export interface Creation {
 export type Action =
   | Creation
   | { readonly kind: 'desire'; readonly taskId: string; readonly desired: DesiredState }
-  /** The task has waited long enough: it may start. */
+  /** Starts a delayed task. */
   | { readonly kind: 'start'; readonly taskId: string }
   /** Its node was removed, so no agent will report that it stopped. */
   | { readonly kind: 'orphan'; readonly taskId: string };
@@ -33,7 +34,7 @@ export type Action =
 /** No actions: the slot is as it should be. */
 export interface SlotDecision {
   readonly actions: readonly Action[];
-  /** When to look again although nothing happened. */
+  /** When to reconcile the slot again, even without an event. */
   readonly wakeAt?: number;
 }
 
@@ -56,8 +57,8 @@ export function canStay(task: Task, { nodeOf }: Pick<SlotContext, 'nodeOf'>): bo
 }
 
 /**
- * A task that never ran leaves no history. If it could not run because of its node, it does, in
- * updates as well: SwarmKit shuts such tasks down and keeps them.
+ * Shuts the task down, or removes it if it never ran. A task that never ran because of its node
+ * stays as history, as in SwarmKit.
  */
 export function stop(task: Task, context: Pick<SlotContext, 'nodeOf'>): Action {
   const isUnused = task.status.state < TaskState.running && canStay(task, context);

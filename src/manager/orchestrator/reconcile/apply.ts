@@ -1,6 +1,6 @@
 /**
- * Writes what was decided about a slot. The transaction decides again on the state that it reads,
- * so a write that came first changes nothing here.
+ * Writes a slot's actions. The decision is repeated inside the transaction, so a concurrent write
+ * cannot make it stale.
  */
 
 import { checkStored, unreachable } from '../../../lib/assert.ts';
@@ -79,7 +79,7 @@ function create(
   tx.create('task', newTask({ ...options, id, serviceId: service.id, slot, now: tx.now, template }));
 }
 
-/** Without waiting for another task, and without leave to run beside one. */
+/** Whether the task would start immediately, outside a handover. */
 function startsAtOnce({ desired, handover }: Creation): boolean {
   return desired > TaskState.ready && handover === undefined;
 }
@@ -89,7 +89,7 @@ function isOccupied(tx: Transaction, service: Service, slot: Slot): boolean {
   return tasksInSlot(tx, service.id, slot).some((task) => mayRunOn(task, tx.get('node', task.nodeId)));
 }
 
-/** A task that no agent has ends at once: no agent will report that it stopped. */
+/** An unassigned task shuts down at once, because no agent will report on it. */
 export function setDesired(tx: Transaction, taskId: string, desired: DesiredState): void {
   const task = tx.get('task', taskId);
   if (task === undefined || task.desired >= desired) return;

@@ -1,7 +1,7 @@
 /**
  * A handover: two tasks of one slot, of which the old one runs until the new one is prepared
- * (stop-first), or runs and has proved itself (start-first). Updates, drains and evictions replace
- * tasks this way. Pure.
+ * (stop-first), or is running and, in an update, has passed the monitor period (start-first).
+ * Updates, drains and evictions replace tasks this way. Pure.
  *
  * If the new task fails before that, the old one is still there, and the restart policy tries
  * again. Without handovers, an image that cannot be pulled would take its service down.
@@ -34,7 +34,7 @@ export function decideHandover(kept: readonly Task[], context: SlotContext): Slo
   return { actions: [...others.map((task) => stop(task, context)), ...actions], ...defined({ wakeAt }) };
 }
 
-/** An up-to-date task that waits for an old one to give way, which may still run. */
+/** Finds an up-to-date task and the live task that it is about to replace. */
 function findPair(kept: readonly Task[], context: SlotContext): Pair | undefined {
   const { service, nodeOf } = context;
   const isCurrent = (task: Task) => !isOutdated(task, service, nodeOf(task.nodeId));
@@ -42,8 +42,8 @@ function findPair(kept: readonly Task[], context: SlotContext): Pair | undefined
   if (fresh === undefined) return undefined;
   const old = kept.find((task) => task.id === fresh.replaces);
   if (old === undefined || !isLiveOn(old, nodeOf(old.nodeId))) return undefined;
-  // The drain ended, and the old task may stay after all. In an update that is for the update loop
-  // to say.
+  // Cancel the handover if the old task can stay, e.g. after a cancelled drain. Handovers of the
+  // current update are left to the update loop.
   const isUpdate = fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
   const isMoot = canStay(old, context) && isCurrent(old) && !(isUpdate && fresh.specVersion === service.specVersion);
   return isMoot ? undefined : { old, fresh };
@@ -55,7 +55,7 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   const { now, service, nodeOf } = context;
   const isRunning = fresh.status.state === TaskState.running;
 
-  // A paused update goes no further: what has not taken over is withdrawn.
+  // A paused update stops its new tasks that are not running yet.
   const isUpdate = fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
   if (isUpdate && !isRunning && isPaused(service)) return { actions: [stop(fresh, context)] };
 
@@ -85,8 +85,8 @@ function proceed(pair: Pair, context: SlotContext): SlotDecision {
 }
 
 /**
- * Until a new version has run for the monitor period, there is an old task to go back to, which
- * never stopped.
+ * When the old task may stop. In an update it outlives the new task's monitor period, so that a
+ * rollback finds it still running.
  */
 function provedAt({ old, fresh }: Pair, { service, now, nodeOf }: SlotContext): number {
   const isLeaving = leavingSince(old, nodeOf(old.nodeId)) !== undefined;
@@ -94,7 +94,7 @@ function provedAt({ old, fresh }: Pair, { service, now, nodeOf }: SlotContext): 
   return (fresh.runningSince ?? now) + updateConfigOf(service).monitorMs;
 }
 
-/** The new task ended before it took over. The restart policy says whether there is another. */
+/** The new task terminated before it took over. The restart policy decides whether to retry. */
 function retryEnded(pair: Pair, context: SlotContext): SlotDecision {
   const { fresh } = pair;
   const { now, service } = context;
@@ -102,7 +102,7 @@ function retryEnded(pair: Pair, context: SlotContext): SlotDecision {
   if (!endedByItself(fresh)) return mayMove(fresh) ? retryElsewhere(pair, context) : { actions: [end] };
   if (awaitsUpdateLoop(fresh, context)) return { actions: [] };
   if (!shouldRestart(fresh)) return { actions: [end] };
-  // A task is prepared during its restart delay. If that fails at once, the next one waits, too.
+  // A task can fail while being prepared during its delay. Wait out the delay to avoid a hot loop.
   if (fresh.notBefore !== undefined && fresh.notBefore > now) return { actions: [], wakeAt: fresh.notBefore };
   const failures = failuresAfter(fresh, service.specVersion);
   const next = {
@@ -114,7 +114,7 @@ function retryEnded(pair: Pair, context: SlotContext): SlotDecision {
   return { actions: [end, next] };
 }
 
-/** The new task lost its node or has to leave it, which is not its fault. */
+/** Replaces a new task that lost its node or must leave it. This does not count as a restart. */
 function retryElsewhere(pair: Pair, { now }: SlotContext): SlotDecision {
   return { actions: [desire(pair.fresh, TaskState.shutdown), successor(pair, now)] };
 }

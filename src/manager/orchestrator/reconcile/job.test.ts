@@ -8,7 +8,7 @@ import { slotsOf } from '../../../tasks/slot.ts';
 import { endedByItself, isWanted } from '../../../tasks/task.ts';
 import { mayMove, shouldRestart } from '../restart-policy.ts';
 import { nginx, World, worldOf } from '../testing/world.ts';
-import { JobBook, jobSlotOf } from './job.ts';
+import { JobProgress, jobSlotOf } from './job.ts';
 import type { Intent } from './slot.ts';
 
 /** The plain rule: a look at all tasks of the job. */
@@ -27,7 +27,7 @@ function decideJob({ spec, jobStatus }: Service, tasks: readonly Task[]): Readon
     taken.add(slot);
     if (isDone(one) && one.tasks.length === 1 && !intents.has(slot)) continue;
     intents.set(slot, 'keep');
-    if (!isDone(one) && !isSpent(one)) active += 1;
+    if (!isDone(one) && !isOutOfAttempts(one)) active += 1;
   }
   for (let slot = 0; slot < totalCompletions && active < maxConcurrent; slot++) {
     if (taken.has(slot)) continue;
@@ -41,7 +41,7 @@ function isDone({ tasks }: SlotTasks): boolean {
   return tasks.some((task) => task.status.state === TaskState.complete);
 }
 
-function isSpent({ tasks }: SlotTasks): boolean {
+function isOutOfAttempts({ tasks }: SlotTasks): boolean {
   const last = tasks.at(-1);
   if (last === undefined || tasks.some((task) => isWanted(task) && !endedByItself(task))) return false;
   return endedByItself(last) ? !shouldRestart(last) : !mayMove(last);
@@ -98,9 +98,9 @@ test('property: what is known slot by slot says the same as a look at all tasks,
     fc.property(fc.array(step, { maxLength: 60, size: 'max' }), size, fc.nat(20), (steps, [atOnce, total], from) => {
       const service = jobOf(atOnce, total);
       const tasks = new Map<string, Task>();
-      const book = new JobBook();
+      const progress = new JobProgress();
       const at = (slot: number) => [...tasks.values()].filter((task) => task.slot === slot);
-      const look = (slot: number) => book.put(slot, jobSlotOf(at(slot), iteration).state);
+      const look = (slot: number) => progress.put(slot, jobSlotOf(at(slot), iteration).state);
       for (const [number, { at: id, gone, shape: one }] of steps.entries()) {
         const before = tasks.get(`t${id}`);
         if (gone) tasks.delete(`t${id}`);
@@ -119,7 +119,7 @@ test('property: what is known slot by slot says the same as a look at all tasks,
           const { intent } = jobSlotOf(at(slot), iteration);
           if (intent !== undefined) intents.set(slot, intent);
         }
-        for (const slot of book.firstFree(atOnce - book.active, total)) intents.set(slot, 'keep');
+        for (const slot of progress.firstFree(atOnce - progress.active, total)) intents.set(slot, 'keep');
         const sorted = (all: ReadonlyMap<number, Intent>) => [...all].sort(([a], [b]) => a - b);
         expect(sorted(intents)).toEqual(sorted(decideJob(service, [...tasks.values()])));
       }

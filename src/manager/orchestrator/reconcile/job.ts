@@ -1,10 +1,9 @@
 /**
  * A replicated job: `MaxConcurrent` tasks at a time until `TotalCompletions` slots have completed.
  * Slots count from 0. The restart policy tries a failed slot again; a slot that used up its
- * attempts stays open, and the others continue.
+ * attempts stays incomplete, and the others continue.
  *
- * `JobBook` remembers how far each slot is, so a change of a task costs a look at its slot, not at
- * the job. Pure.
+ * `JobProgress` caches each slot's state, so a task event re-evaluates only its own slot. Pure.
  */
 import { assert } from '../../../lib/assert.ts';
 import type { Task } from '../../../model/objects.ts';
@@ -15,15 +14,15 @@ import type { Intent } from './slot.ts';
 
 export interface JobSlot {
   /**
-   * `free`: no task of this execution. `active`: counts as one at a time. `over`: completed, or
-   * given up.
+   * `free`: no task of this iteration. `active`: counts towards `MaxConcurrent`. `over`: completed,
+   * or out of restart attempts.
    */
   readonly state: 'free' | 'active' | 'over';
-  /** What the slot needs, without a look at the others; undefined: nothing. */
+  /** The slot's intent, regardless of other slots. Undefined: nothing to reconcile. */
   readonly intent: Intent | undefined;
 }
 
-/** `tasks`: all of the slot, oldest first. */
+/** `tasks`: all tasks of the slot, oldest first. */
 export function jobSlotOf(tasks: readonly Task[], iteration: number | undefined): JobSlot {
   const kept = tasks.filter(isKept);
   const current = kept.filter((task) => task.jobIteration === iteration);
@@ -32,33 +31,32 @@ export function jobSlotOf(tasks: readonly Task[], iteration: number | undefined)
   if (current.length === 0) return { state: 'free', intent: hasOutdated ? 'pause' : undefined };
   const isDone = current.some((task) => task.status.state === TaskState.complete);
   const isSettled = isDone && current.length === 1 && !hasOutdated;
-  return { state: isDone || isSpent(current) ? 'over' : 'active', intent: isSettled ? undefined : 'keep' };
+  return { state: isDone || isOutOfAttempts(current) ? 'over' : 'active', intent: isSettled ? undefined : 'keep' };
 }
 
-/** The restart policy has given it up. */
-function isSpent(tasks: readonly Task[]): boolean {
+/** Whether the restart policy allows no further attempt in this slot. */
+function isOutOfAttempts(tasks: readonly Task[]): boolean {
   const last = tasks.at(-1);
   if (last === undefined || tasks.some((task) => isWanted(task) && !endedByItself(task))) return false;
   return endedByItself(last) ? !shouldRestart(last) : !mayMove(last);
 }
 
-export class JobBook {
-  /** Every slot was put in once: before that the number of active slots is not known. */
+export class JobProgress {
+  /** Whether all slots are loaded. Until then `active` may be too low. */
   isComplete = false;
   /** Slots that are not free. */
   readonly #taken = new Map<number, 'active' | 'over'>();
   #active = 0;
   /** This slot and all after it are free. */
   #end = 0;
-  /** Free slots before it. */
+  /** Free slots below `#end`. */
   readonly #gaps = new Set<number>();
 
-  /** How many slots count as running at a time. */
+  /** The number of slots that count towards `MaxConcurrent`. */
   get active(): number {
     return this.#active;
   }
 
-  /** Replaces what was known about the slot. */
   put(slot: number, state: JobSlot['state']): void {
     if (this.#taken.get(slot) === 'active') this.#active -= 1;
     if (state === 'active') this.#active += 1;

@@ -1,7 +1,7 @@
 /**
- * Keeps the tasks of every service as its mode says. Changes in the store mark slots and services.
- * A run looks at what is marked, and writes what has to change. A changed task costs a look at its
- * slot, not at its service. Delays are in the store (`notBefore`); timers only mark the slot again.
+ * Reconciles each service's tasks with its mode. Store events mark slots and services as dirty, and
+ * each run reconciles those. A task event marks only its own slot. Delays are persisted
+ * (`notBefore`); timers only mark the slot again.
  */
 import { jobSizeOf } from '../../../model/defaults.ts';
 import { sameSpec } from '../../../model/equal.ts';
@@ -17,7 +17,7 @@ import { Alarms } from '../alarms.ts';
 import type { OrchestratorOptions } from '../options.ts';
 import type { SlotItem } from './apply.ts';
 import { applySlot } from './apply.ts';
-import { JobBook, jobSlotOf } from './job.ts';
+import { JobProgress, jobSlotOf } from './job.ts';
 import { decideService, intentAt } from './mode.ts';
 import type { Intent } from './slot.ts';
 import { decideSlot } from './slot.ts';
@@ -29,12 +29,12 @@ export class ReconcileLoop implements LeaderLoop {
   readonly #options: OrchestratorOptions;
   readonly #loop: CommitLoop;
   readonly #alarms: Alarms;
-  /** Marked as a whole. */
+  /** Services to reconcile in full. */
   readonly #services = new Set<string>();
   /** Marked slots, by `slotKey`. */
   readonly #slots = new Set<string>();
   readonly #globals = new Set<string>();
-  readonly #jobs = new Map<string, JobBook>();
+  readonly #jobs = new Map<string, JobProgress>();
   /** Replicated jobs that may have room for another task. */
   readonly #openJobs = new Set<string>();
 
@@ -67,7 +67,7 @@ export class ReconcileLoop implements LeaderLoop {
     this.#alarms.clear();
   }
 
-  // What a change concerns.
+  // Marking dirty services and slots.
 
   *#markAll(): Generator<undefined, void> {
     const { view } = this.#options.store;
@@ -119,7 +119,7 @@ export class ReconcileLoop implements LeaderLoop {
     if (this.#jobs.has(serviceId)) this.#openJobs.add(serviceId);
   }
 
-  // What to do about it.
+  // Reconciling them.
 
   /** Slots come first: each is quick, and a large service takes many turns. */
   *#steps(): Steps {
@@ -130,9 +130,9 @@ export class ReconcileLoop implements LeaderLoop {
       this.#services.delete(serviceId);
       for (const [slot, intent] of this.#intentsOf(serviceId)) {
         yield* this.#markedSlots();
-        // It changed as a whole meanwhile: start again.
+        // The service was marked again meanwhile: start over.
         if (this.#services.has(serviceId)) break;
-        yield this.#look(serviceId, slot, intent);
+        yield this.#check(serviceId, slot, intent);
       }
     }
   }
@@ -141,30 +141,30 @@ export class ReconcileLoop implements LeaderLoop {
     for (const key of this.#slots) {
       this.#slots.delete(key);
       const { serviceId, slot } = parseSlotKey(key);
-      if (!this.#services.has(serviceId)) yield this.#lookAtMarked(serviceId, slot);
+      if (!this.#services.has(serviceId)) yield this.#checkMarked(serviceId, slot);
     }
     for (const serviceId of this.#openJobs) {
       this.#openJobs.delete(serviceId);
-      for (const slot of this.#freeSlots(serviceId)) yield this.#look(serviceId, slot, 'keep');
+      for (const slot of this.#freeSlots(serviceId)) yield this.#check(serviceId, slot, 'keep');
     }
   }
 
-  #lookAtMarked(serviceId: string, slot: Slot): Step<SlotItem> {
+  #checkMarked(serviceId: string, slot: Slot): Step<SlotItem> {
     const { view } = this.#options.store;
     const service = view.get('service', serviceId);
-    if (this.#jobs.has(serviceId)) return this.#look(serviceId, slot, this.#updateJob(serviceId, slot));
+    if (this.#jobs.has(serviceId)) return this.#check(serviceId, slot, this.#updateJob(serviceId, slot));
     const node = typeof slot === 'string' ? view.get('node', slot) : undefined;
     const intent = service === undefined ? undefined : intentAt(service, slot, node);
-    // Whether the service needs a slot without tasks depends on the others; a node is needed for
-    // what it is.
+    // Whether an empty replica slot is needed depends on the other slots. A global service's slot
+    // depends only on its node.
     const isKnown = typeof slot === 'string' || tasksInSlot(view, serviceId, slot).some(isKept);
-    if (intent !== undefined && isKnown) return this.#look(serviceId, slot, intent);
+    if (intent !== undefined && isKnown) return this.#check(serviceId, slot, intent);
     this.#alarms.set(slotKey(serviceId, slot), undefined);
     this.#services.add(serviceId);
     return undefined;
   }
 
-  /** What the service needs of each slot. A service that is gone needs none. */
+  /** The intent for each slot. All slots of a deleted service are removed. */
   #intentsOf(serviceId: string): Iterable<readonly [Slot, Intent | undefined]> {
     const { view } = this.#options.store;
     const service = view.get('service', serviceId);
@@ -174,8 +174,8 @@ export class ReconcileLoop implements LeaderLoop {
     return Array.from(new Set(Array.from(tasks, slotOf)), (slot) => [slot, 'remove'] as const);
   }
 
-  /** The item to write, if the slot is not as it should be. */
-  #look(serviceId: string, slot: Slot, intent: Intent | undefined): Step<SlotItem> {
+  /** Sets the slot's timer, and returns an item to write if the slot needs any action. */
+  #check(serviceId: string, slot: Slot, intent: Intent | undefined): Step<SlotItem> {
     const { store, clock } = this.#options;
     const { view } = store;
     const service = view.get('service', serviceId);
@@ -193,38 +193,38 @@ export class ReconcileLoop implements LeaderLoop {
 
   // Replicated jobs.
 
-  /** Reads each slot when its turn comes. Events report slots that get tasks meanwhile. */
+  /** Loads the job's slots lazily. Events cover slots that get tasks meanwhile. */
   *#readJob(serviceId: string): Generator<readonly [Slot, Intent | undefined], void> {
-    const book = new JobBook();
-    this.#jobs.set(serviceId, book);
+    const progress = new JobProgress();
+    this.#jobs.set(serviceId, progress);
     const slots = new Set(Array.from(this.#options.store.view.tasksOfService(serviceId), slotOf));
     for (const slot of slots) yield [slot, this.#updateJob(serviceId, slot)];
-    book.isComplete = true;
+    progress.isComplete = true;
     this.#openJobs.add(serviceId);
   }
 
-  /** Notes how far the slot is; returns what it needs. */
+  /** Refreshes the slot's cached state and returns its intent. */
   #updateJob(serviceId: string, slot: Slot): Intent | undefined {
     const { view } = this.#options.store;
-    const book = this.#jobs.get(serviceId);
-    if (book === undefined || typeof slot !== 'number') return undefined;
+    const progress = this.#jobs.get(serviceId);
+    if (progress === undefined || typeof slot !== 'number') return undefined;
     const iteration = view.get('service', serviceId)?.jobStatus?.iteration;
     const { state, intent } = jobSlotOf(tasksInSlot(view, serviceId, slot), iteration);
-    book.put(slot, state);
+    progress.put(slot, state);
     return intent;
   }
 
   /** The next slots of the job, as many as may run now. */
   #freeSlots(serviceId: string): readonly number[] {
     const service = this.#options.store.view.get('service', serviceId);
-    const book = this.#jobs.get(serviceId);
-    if (service === undefined || book === undefined || !book.isComplete) return [];
+    const progress = this.#jobs.get(serviceId);
+    if (service === undefined || progress === undefined || !progress.isComplete) return [];
     const { maxConcurrent, totalCompletions } = jobSizeOf(service.spec);
-    return book.firstFree(maxConcurrent - book.active, totalCompletions);
+    return progress.firstFree(maxConcurrent - progress.active, totalCompletions);
   }
 }
 
-/** Only its update stands otherwise, which is the update loop's concern. */
+/** Compares specs and job iterations. The update status is the update loop's concern. */
 function isSame(one: Service, other: Service): boolean {
   return (
     one.specVersion === other.specVersion &&

@@ -1,4 +1,6 @@
-/** What a service needs of its slots, by its mode; for replicated jobs see `JobBook`. Pure. */
+/**
+ * Derives each slot's intent from the service's mode; for replicated jobs see `JobProgress`. Pure.
+ */
 import { constraintsMatch } from '../../../model/constraint.ts';
 import { replicasOf } from '../../../model/defaults.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
@@ -9,7 +11,7 @@ import { isGlobal, slotOf, slotsOf } from '../../../tasks/slot.ts';
 import { isKept } from '../../../tasks/task.ts';
 import type { Intent } from './slot.ts';
 
-/** Slots that are not named need nothing. */
+/** Slots without an entry need no action. */
 type Intents = ReadonlyMap<Slot, Intent>;
 type Nodes = Pick<ClusterView, 'get' | 'list'>;
 
@@ -17,7 +19,7 @@ export function decideService(service: Service, tasks: Iterable<Task>, nodes: No
   return isGlobal(service) ? decideGlobal(service, tasks, nodes) : decideReplicated(service, tasks, nodes);
 }
 
-/** For one slot that has tasks. Undefined: it depends on the other slots, too. */
+/** The intent for a slot that has tasks. Undefined: the whole service must be reconciled. */
 export function intentAt(service: Service, slot: Slot, node: Node | undefined): Intent | undefined {
   if (isGlobal(service)) return typeof slot === 'string' ? globalIntent(service, node) : undefined;
   return 'keep';
@@ -53,7 +55,7 @@ function decideGlobal(service: Service, tasks: Iterable<Task>, nodes: Nodes): In
   return intents;
 }
 
-/** A node that is away or paused keeps its task: it may return with it. */
+/** A node that is paused or not ready keeps its task, which may still be running. */
 export function globalIntent(service: Service, node: Node | undefined): Intent {
   if (node === undefined) return 'remove';
   if (node.spec.Availability === 'drain') return 'stop';

@@ -1,6 +1,5 @@
 /**
- * Decides about one slot. Its tasks, the service and the nodes go in; what to do comes out, and in
- * steady state that is nothing. Pure.
+ * Computes the actions that reconcile one slot: none in steady state. Pure.
  *
  * One task of a slot is kept. The others are history, are stopping, run until the new one takes
  * over (`handover.ts`), or stand by on a lost node in case it returns before the new one runs.
@@ -19,19 +18,19 @@ import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
 import { decideHandover } from './handover.ts';
 
-/** How much longer than its time to stop a new task waits for an old one. */
+/** How long a new task waits for an old one beyond its drain delay and stop grace period. */
 export const stopPatienceMs = 60_000;
-/** Tasks of one slot that stand by on lost nodes. */
+/** The most tasks per slot that stay wanted on down nodes. */
 const standbyMax = 2;
 
 /**
- * What the service needs of the slot. `keep`: one task runs, restarted by the policy, with the spec
- * of the last one. `pause`: what is there continues, and nothing is created. `stop`: what runs
- * stops and stays as history. `remove`: nothing is left.
+ * The goal for a slot. `keep`: run one task, and restart it according to the policy. `pause`: keep
+ * existing tasks but create none. `stop`: shut tasks down and keep them as history. `remove`:
+ * remove all tasks.
  */
 export type Intent = 'keep' | 'pause' | 'stop' | 'remove';
 
-/** `tasks`: all of the slot, oldest first. */
+/** `tasks`: all tasks of the slot, oldest first. */
 export function decideSlot(tasks: readonly Task[], context: SlotContext, intent: Intent): SlotDecision {
   const { service, nodeOf } = context;
   const orphans = tasks.filter(
@@ -59,7 +58,7 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
   const wanted = kept.filter(isWanted);
   const isDone = isJob(context.service) && kept.some((task) => task.status.state === TaskState.complete);
   if (intent === 'stop' || isDone) {
-    // A completed task stays as it is: it is the record.
+    // Leave completed tasks alone: they record the job's progress.
     const running = wanted.filter((task) => task.status.state !== TaskState.complete);
     return { actions: running.map((task) => stop(task, context)) };
   }
@@ -97,7 +96,7 @@ function pickBest(wanted: readonly Task[], context: SlotContext): Task | undefin
   return best;
 }
 
-/** The others stop, but for the newest that may run on lost nodes. */
+/** Stops all tasks except `chosen` and the newest standby tasks on down nodes. */
 function stopOthers(wanted: readonly Task[], chosen: Task, context: SlotContext): readonly Action[] {
   const others = wanted.filter((task) => task !== chosen);
   const standby = others.filter((task) => mayReturn(task, context)).slice(-standbyMax);
@@ -112,8 +111,8 @@ function mayReturn(task: Task, { service, nodeOf }: SlotContext): boolean {
 }
 
 /**
- * A delayed task starts after its delay, once every other task of the slot has stopped or has had
- * its time to stop.
+ * A delayed task starts after its delay, once every other task of the slot has stopped or has
+ * passed its stop deadline.
  */
 function startIfDue(task: Task, tasks: readonly Task[], context: SlotContext): SlotDecision {
   if (task.desired !== TaskState.ready) return { actions: [] };
@@ -124,17 +123,20 @@ function startIfDue(task: Task, tasks: readonly Task[], context: SlotContext): S
   return dueAt > now ? { actions: [], wakeAt: dueAt } : { actions: [{ kind: 'start', taskId: task.id }] };
 }
 
-/** A task that is asked to stop only now has all its time. */
+/** The task's stop deadline, counted from now if its stop has not been requested yet. */
 function stopsBy({ stopAskedAt, spec, serviceLabels }: Task, now: number): number {
   return (stopAskedAt ?? now) + drainDelayMs(serviceLabels) + stopGraceMs(spec) + stopPatienceMs;
 }
 
-/** No task is wanted: the slot is new, its task was removed, or the restart policy gave it up. */
+/**
+ * No task is wanted: the slot is new, its task was removed, or the restart policy allows no more
+ * attempts.
+ */
 function fillEmptySlot(kept: readonly Task[], context: SlotContext): readonly Action[] {
   const last = kept.at(-1);
   if (last === undefined) return [{ kind: 'create', desired: goalOf(context.service), restarts: [] }];
   if (endedByItself(last) && !shouldRestart(last)) return [];
-  // A task that belongs to its node was stopped because of the node. That it returns is no move.
+  // A global task that was stopped because of its node is recreated whatever the restart policy.
   if (!mayMove(last) && last.pinned !== true) return [];
   return [successor(last, context, mayRunOn(last, context.nodeOf(last.nodeId)) ? { after: last } : {})];
 }
@@ -151,10 +153,11 @@ function replace(last: Task, context: SlotContext): SlotDecision {
   const end = desire(last, TaskState.shutdown);
 
   if (isTerminal(last.status.state)) {
-    // An evicted or orphaned task moves at once: that was not its fault.
+    // An evicted or orphaned task is replaced at once, without counting as a restart.
     if (!endedByItself(last)) return { actions: mayMove(last) ? [end, successor(last, context)] : [end] };
     if (!shouldRestart(last)) return { actions: [end] };
-    // A task is prepared during its restart delay. If that fails at once, the next one waits, too.
+    // A task can fail while being prepared during its delay. Wait out the delay to avoid a hot
+    // loop.
     if (isDelayed) return { actions: [], wakeAt: notBefore };
     return { actions: [end, successor(last, context, { dueAt: restartDueAt(last, now), counts: true })] };
   }
@@ -174,7 +177,7 @@ function replace(last: Task, context: SlotContext): SlotDecision {
   return { actions: [beside(next, service)] };
 }
 
-/** The old task runs until the new one takes over, in the order of the service's updates. */
+/** Turns the creation into a handover that uses the service's update order. */
 function beside(next: Creation, { spec }: Service): Creation {
   const { order } = effectiveUpdateConfig(spec.UpdateConfig);
   if (order === 'stop-first') return { ...next, handover: order };
@@ -186,7 +189,7 @@ interface Succession {
   readonly dueAt?: number;
   /** A task that has to stop first. */
   readonly after?: Task;
-  /** It is a restart. */
+  /** Whether the replacement counts as a restart. */
   readonly counts?: boolean;
 }
 
@@ -210,16 +213,13 @@ function successor(last: Task, context: SlotContext, { dueAt, after, counts }: S
   };
 }
 
-/**
- * Once the new task of an update ran, the update was done here: a successor has the whole progress
- * deadline again.
- */
+/** If the update's task reached `running`, its successor gets a fresh progress deadline. */
 function begunAfter({ updateBegunAt, runningSince }: Task, now: number): Pick<Creation, 'updateBegunAt'> {
   if (updateBegunAt === undefined) return {};
   return { updateBegunAt: runningSince === undefined ? updateBegunAt : now };
 }
 
-/** The last desired state of a task that is needed: a job's task has to complete. */
+/** The desired state of a started task: `complete` for jobs, otherwise `running`. */
 export function goalOf(service: Service): DesiredState {
   return isJob(service) ? TaskState.complete : TaskState.running;
 }

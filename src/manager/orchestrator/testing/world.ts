@@ -73,7 +73,7 @@ export class HandClock implements Clock {
   }
 }
 
-/** What an agent makes of a task; undefined = nothing now. */
+/** Returns the state that the agent reports for a task, or undefined for no report. */
 export type Agent = (task: Task) => number | undefined;
 
 export const obedient: Agent = (task) => {
@@ -124,7 +124,7 @@ export class World {
     await stopping;
   }
 
-  /** Until nothing moves at this time. */
+  /** Runs the loops and agents until they are idle, without advancing the clock. */
   async settle(): Promise<void> {
     for (let turn = 0; turn < 2000; turn++) {
       await nextTurn();
@@ -298,7 +298,7 @@ export async function worldOf(nodes: number): Promise<World> {
   return world;
 }
 
-/** Nothing is done however long one waits. */
+/** Asserts that 200 s pass without a commit. */
 export async function stays(world: World): Promise<void> {
   const before = world.commits;
   await world.advance(200_000);
@@ -320,7 +320,7 @@ export async function rests(world: World, ms: number): Promise<void> {
   assert(world.clock.timers === 0, `${world.clock.timers} timers are left`);
 }
 
-/** Something that happens to a world, for properties: it prints as its name. */
+/** A named action for property tests. */
 export function act(name: string, run: (world: World) => Promise<void>): { run: typeof run; toString(): string } {
   return { run, toString: () => name };
 }

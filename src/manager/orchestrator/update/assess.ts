@@ -1,4 +1,4 @@
-/** How far an update is in one slot: its tasks in, the stage out. Pure. */
+/** Derives the update stage of one slot from its tasks. Pure. */
 import { defined } from '../../../lib/defined.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
@@ -6,15 +6,12 @@ import { currentTask } from '../../../tasks/slot.ts';
 import { endedByItself, isKept, isLiveOn, isLost, isWanted } from '../../../tasks/task.ts';
 import { endOf } from '../restart-policy.ts';
 
-/**
- * So many new tasks of one slot that end by themselves during an update are a crash loop, however
- * long they ran.
- */
+/** This many exits in one slot during an update are a crash loop, however long each task ran. */
 export const crashesMax = 3;
 
 export interface Failure {
   readonly taskId: string;
-  /** What to say besides which task failed. Empty: it ended early, without an error. */
+  /** Detail for the status message. Empty: the task exited early without an error. */
   readonly why: string;
 }
 
@@ -26,8 +23,8 @@ export interface Assessment {
   readonly stage: 'outdated' | 'underway' | 'updated' | 'settled';
   /** A task runs here. Slots where none runs are updated first. */
   readonly running: boolean;
-  /** An old task still runs beside the one of the service's spec. */
-  readonly isDouble: boolean;
+  /** An old task is still live alongside the up-to-date one. */
+  readonly isOverlapping: boolean;
   /** When the update began in this slot. */
   readonly begunAt?: number;
   /** `updated`: since when the new task runs. Absent: no update created it. */
@@ -42,31 +39,30 @@ export interface Assessment {
 
 export interface AssessContext {
   readonly service: Service;
-  /** When the update under way began, if one is. */
+  /** When the running update started; undefined if there is none. */
   readonly startedAt: number | undefined;
   readonly monitorMs: number;
   isOutdated(task: Task, node: Node | undefined): boolean;
   nodeOf(id: string): Node | undefined;
 }
 
-/** `tasks`: all of the slot, oldest first. */
+/** `tasks`: all tasks of the slot, oldest first. */
 export function assess(tasks: readonly Task[], context: AssessContext): Assessment {
   const kept = tasks.filter(isKept);
-  const made = kept.filter((task) => isMade(task, context));
+  const made = kept.filter((task) => belongsToUpdate(task, context));
   const failure = failureOf(made, context);
   const common = {
     running: kept.some((task) => isRunning(task, context)),
     ...defined({ failure }),
   };
-  const current = kept.findLast((task) => isWanted(task) && !isOutdated(task, context) && !isAway(task, context));
-  const isDouble = kept.some((task) => task !== current && isLiveOn(task, context.nodeOf(task.nodeId)));
-  if (current !== undefined) return { ...common, isDouble, ...progressOf(current) };
+  const current = kept.findLast((task) => isWanted(task) && !isOutdated(task, context) && !isStateUnknown(task, context));
+  const isOverlapping = kept.some((task) => task !== current && isLiveOn(task, context.nodeOf(task.nodeId)));
+  if (current !== undefined) return { ...common, isOverlapping, ...progressOf(current) };
   const last = currentTask(kept);
-  if (last === undefined || !isOutdated(last, context)) return { ...common, isDouble, stage: 'settled' };
-  // The update began, failed, and was given up by the restart policy or a pause: the old task goes
-  // on.
+  if (last === undefined || !isOutdated(last, context)) return { ...common, isOverlapping, stage: 'settled' };
+  // Set if the update already tried this slot, and the restart policy or a pause ended the attempt.
   const begunAt = kept.findLast((task) => task.specVersion === context.service.specVersion)?.updateBegunAt;
-  return { ...common, isDouble, stage: 'outdated', ...defined({ begunAt }) };
+  return { ...common, isOverlapping, stage: 'outdated', ...defined({ begunAt }) };
 }
 
 function progressOf(
@@ -83,15 +79,15 @@ function progressOf(
   return { stage: 'underway', begunAt, taskId: current.id, err: current.status.err };
 }
 
-/** The update under way created it, or took it over from an earlier update to the same spec. */
-function isMade(task: Task, { service, startedAt }: AssessContext): boolean {
+/** Whether the running update created the task, or inherited it from an update to the same spec. */
+function belongsToUpdate(task: Task, { service, startedAt }: AssessContext): boolean {
   const { specVersion, updateBegunAt } = task;
   if (specVersion !== service.specVersion || updateBegunAt === undefined || startedAt === undefined) return false;
   return updateBegunAt >= startedAt || task.meta.updatedAt > startedAt;
 }
 
 function failureOf(made: readonly Task[], context: AssessContext): Failure | undefined {
-  // An exit without an error counts, too: tasks of a service have to stay.
+  // A clean exit counts too: a service's tasks must keep running.
   const ended = made.filter(endedByItself);
   const early = ended.find((task) => ranMs(task) <= context.monitorMs);
   if (early !== undefined) return { taskId: early.id, why: early.status.err };
@@ -112,7 +108,7 @@ function isOutdated(task: Task, context: AssessContext): boolean {
   return context.isOutdated(task, context.nodeOf(task.nodeId));
 }
 
-/** Its node is lost, so it may run or not. */
-function isAway(task: Task, context: AssessContext): boolean {
+/** Whether the task is non-terminal on a lost node, so that its real state is unknown. */
+function isStateUnknown(task: Task, context: AssessContext): boolean {
   return !isTerminal(task.status.state) && isLost(task, context.nodeOf(task.nodeId));
 }

@@ -29,13 +29,16 @@ export function decideBegin(kept: readonly Task[], context: BeginContext): reado
   const stops = wanted.filter((task) => task !== running).map((task) => stop(task, context));
   const creation = { kind: 'create', restarts: [], updateBegunAt: now } as const;
   if (running !== undefined) return [...stops, beside(running, order, creation)];
-  // Nothing runs, so the new task has to wait only for what still stops.
+  // No wanted task is running, so the new one waits only for tasks that are still stopping.
   const last = kept.findLast(mayRun);
   if (last === undefined) return [...stops, { ...creation, desired: TaskState.running }];
   return [...stops, { ...creation, desired: TaskState.ready, notBefore: now, replaces: last.id }];
 }
 
-/** An update to another limit per node begins only in slots whose task was found to be above it. */
+/**
+ * A changed `MaxReplicas` counts as outdated here: the caller passes only slots that need an
+ * update.
+ */
 function isCurrent(task: Task, { service, nodeOf }: BeginContext): boolean {
   return !isOutdated(task, service, nodeOf(task.nodeId)) && !hasOtherLimit(task, service.spec);
 }

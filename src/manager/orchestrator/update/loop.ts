@@ -1,8 +1,7 @@
 /**
- * Brings the tasks of services to their new spec, a few at a time, and back when that fails. Only
- * this loop moves a slot to another spec and writes `updateStatus`. A changed task costs a look at
- * its slot. What the loop remembers can be built again from the store, so a new leader continues
- * where the old one stopped.
+ * Performs rolling updates and rollbacks. Only this loop moves a slot to another spec and advances
+ * `updateStatus`. A task event re-evaluates only its own slot. The loop's state is derived from the
+ * store, so a new leader resumes the update.
  */
 import type { Node, Service, Task } from '../../../model/objects.ts';
 import { isPaused, isUpdating, rolledBack, updateConfigOf } from '../../../model/update.ts';
@@ -26,11 +25,11 @@ import { Rollout } from './rollout.ts';
 type Item = {
   readonly serviceId: string;
   readonly specVersion: number;
-  /** The status that it was decided on. */
+  /** The update status on which the decision was based. */
   readonly from: Service['updateStatus'];
 } & (
   | { readonly kind: 'begin'; readonly slot: Slot }
-  /** A handover there depends on the status of the update, which changed. */
+  /** Reconciles the slot's handover after a change of the update status. */
   | { readonly kind: 'handover'; readonly slot: Slot }
   | { readonly kind: 'service'; readonly change: ServiceChange }
 );
@@ -42,11 +41,11 @@ export class UpdateLoop implements LeaderLoop {
   readonly #alarms: Alarms;
   /** Services with an update under way, or with outdated tasks. */
   readonly #rollouts = new Map<string, Rollout>();
-  /** Marked as a whole. */
+  /** Services to reload in full. */
   readonly #services = new Set<string>();
-  /** Marked slots of services with a rollout. Without slots: it is time for the next step. */
+  /** Dirty slots by service. An empty set still triggers the rollout's next step. */
   readonly #slots = new Map<string, Set<Slot>>();
-  /** Slots of these whose handover depends on a status that changed. */
+  /** By service: slots whose handover must be reconciled because the update status changed. */
   readonly #handovers = new Map<string, Set<Slot>>();
 
   constructor(options: OrchestratorOptions) {
@@ -77,7 +76,7 @@ export class UpdateLoop implements LeaderLoop {
     this.#alarms.clear();
   }
 
-  // What a change concerns.
+  // Marking dirty services and slots.
 
   *#markAll(): Generator<undefined, void> {
     for (const service of this.#options.store.view.list('service')) {
@@ -116,8 +115,8 @@ export class UpdateLoop implements LeaderLoop {
   }
 
   /**
-   * The reconciler ignores a change of the status: it could concern thousands of slots, and only
-   * these few have to know.
+   * Marks the handovers that a status change affects. The reconcile loop ignores such changes,
+   * because it would have to scan every slot.
    */
   #recordStatus(rollout: Rollout, before: Service | undefined, after: Service): void {
     const judged = after.updateProgress?.failed.slice(before?.updateProgress?.failed.length ?? 0) ?? [];
@@ -141,11 +140,11 @@ export class UpdateLoop implements LeaderLoop {
     const { view } = this.#options.store;
     for (const task of view.tasksOfNode(node.id)) {
       if (this.#rollouts.has(task.serviceId)) slotsIn(this.#slots, task.serviceId).add(slotOf(task));
-      else if (isLeft(task, view.get('service', task.serviceId), after)) this.#services.add(task.serviceId);
+      else if (needsLateUpdate(task, view.get('service', task.serviceId), after)) this.#services.add(task.serviceId);
     }
   }
 
-  // What to do about it.
+  // Advancing the rollouts.
 
   *#steps(): Generator<Step<Item>, void> {
     for (const serviceId of this.#services) {
@@ -203,7 +202,7 @@ export class UpdateLoop implements LeaderLoop {
   #write(tx: Transaction, item: Item): void {
     const { serviceId, specVersion, from } = item;
     const service = tx.get('service', serviceId);
-    // A newer change of the service starts again.
+    // The item is stale. The newer spec starts its own rollout.
     if (service === undefined || service.specVersion !== specVersion) return;
     if (item.kind === 'begin') return this.#beginSlot(tx, service, item.slot);
     if (item.kind === 'handover') return this.#handOver(tx, service, item.slot);
@@ -245,15 +244,15 @@ function applyChange(tx: Transaction, service: Service, change: ServiceChange): 
 }
 
 /**
- * An outdated task that the node may send into an update after all: the node took nothing new
- * during the last one, or a change of the placement moved nothing, so that no update began.
+ * Whether a node change may require a late update of this task: its node was unavailable during the
+ * last update, or a placement change moved no task and so started no update.
  */
-function isLeft(task: Task, service: Service | undefined, node: Node | undefined): boolean {
+function needsLateUpdate(task: Task, service: Service | undefined, node: Node | undefined): boolean {
   if (service === undefined || task.specVersion === service.specVersion) return false;
   return task.pinned === true || (service.updateStatus === undefined && isOutdated(task, service, node));
 }
 
-/** As far as updates are concerned. */
+/** Compares the node fields that matter to updates. */
 function isAlike(one: Node, other: Node): boolean {
   return one.status.state === other.status.state && one.spec === other.spec && one.description === other.description;
 }

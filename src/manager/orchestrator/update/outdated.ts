@@ -9,7 +9,7 @@ import { isOutdated } from '../../../tasks/up-to-date.ts';
 
 const versionsMax = 1000;
 
-/** `depends`: on the node of the task. */
+/** `depends`: only the placement differs, so the task's node decides. */
 type Answer = 'current' | 'outdated' | 'depends';
 
 export class OutdatedVersions {
@@ -33,7 +33,7 @@ export class OutdatedVersions {
   }
 }
 
-/** What is still outdated now has nothing to do with where the task is. */
+/** The task with the service's placement, so that a comparison ignores placement. */
 function withPlacementOf({ spec }: Service, task: Task): Task {
   const { Placement: _, ...rest } = task.spec;
   const { Placement } = spec.TaskTemplate;

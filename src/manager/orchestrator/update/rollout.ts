@@ -1,14 +1,14 @@
 /**
- * One service's update: how far each slot is, and what to do next. It remembers slots, and can be
- * built again from the store at any time, so a new leader continues where the old one stopped.
+ * One service's update: the stage of each slot, and the next step. It can be rebuilt from the store
+ * at any time, so a new leader continues where the old one stopped.
  *
  * As in Swarm, an update has `parallelism` lanes. A lane takes an outdated slot, waits until its
  * new task runs, waits for the delay, and takes the next slot. New tasks that end early are
- * failures. When the share of failed slots is above the tolerated one, the update pauses or rolls
+ * failures. When the share of failed slots is above `MaxFailureRatio`, the update pauses or rolls
  * back. After the last slot it watches for one more monitor period.
  *
- * Unlike Swarm, a new task that does not run within the progress deadline has failed; slots are
- * judged, not tasks, so a crash loop counts as one; and everything that decides is in the store.
+ * Unlike Swarm, a new task that does not run within the progress deadline has failed; failures are
+ * counted per slot, so a crash loop counts as one; and all progress is persisted.
  */
 import { assert } from '../../../lib/assert.ts';
 import { defined } from '../../../lib/defined.ts';
@@ -24,7 +24,6 @@ import type { Assessment, Failure } from './assess.ts';
 import { assess } from './assess.ts';
 import { OutdatedVersions } from './outdated.ts';
 
-/** A change of the service. */
 export type ServiceChange =
   | { readonly kind: 'status'; readonly fields: Pick<Service, 'updateStatus' | 'updateProgress'> }
   | { readonly kind: 'rollback'; readonly message: string };
@@ -33,11 +32,11 @@ export interface RolloutDecision {
   /** Slots in which the update begins now. */
   readonly begin: readonly Slot[];
   readonly change?: ServiceChange;
-  /** When to look again although nothing happened. */
+  /** When to decide again, even without an event. */
   readonly wakeAt?: number;
 }
 
-/** Failed slots that the store remembers; with so many the update is over in any case. */
+/** The most failed slots that `updateProgress` records. */
 export const failedMax = 10_000;
 
 export class Rollout {
@@ -47,11 +46,11 @@ export class Rollout {
   /** Outdated slots where nothing runs: they come first. */
   readonly #idle = new Set<Slot>();
   readonly #outdated = new Set<Slot>();
-  /** In the order in which the update began there. */
+  /** Slots being updated, in the order in which they began. */
   readonly #underway = new Map<Slot, Assessment>();
   /**
-   * Since when the new task of a slot runs, until the delay is over; infinite: the old one still
-   * runs beside it.
+   * Slots within the update delay, with their new task's start time. Infinity while the old task is
+   * still live.
    */
   readonly #cooling = new Map<Slot, number>();
   #lastSince = Number.NEGATIVE_INFINITY;
@@ -78,30 +77,30 @@ export class Rollout {
     return this.#underway.keys();
   }
 
-  /** Looks at one slot again. A slot in the same stage keeps its turn. */
+  /** Reassesses one slot. It keeps its queue position unless its stage changed. */
   refresh(slot: Slot): void {
     const assessment = this.#assess(slot);
-    const { stage, running, since, isDouble, failure } = assessment;
+    const { stage, running, since, isOverlapping, failure } = assessment;
     const waits = stage === 'outdated' && this.#isOpen(slot, assessment);
     put(this.#idle, slot, waits && !running);
     put(this.#outdated, slot, waits && running);
     if (stage === 'underway') this.#underway.set(slot, assessment);
     else this.#underway.delete(slot);
-    if (stage === 'updated' && since !== undefined) this.#noteRunning(slot, since, isDouble);
+    if (stage === 'updated' && since !== undefined) this.#noteRunning(slot, since, isOverlapping);
     else this.#cooling.delete(slot);
     if (failure === undefined) this.#failed.delete(slot);
     else this.#failed.set(slot, failure);
   }
 
-  #noteRunning(slot: Slot, since: number, isDouble: boolean): void {
-    this.#cooling.set(slot, isDouble ? Number.POSITIVE_INFINITY : since);
+  #noteRunning(slot: Slot, since: number, isOverlapping: boolean): void {
+    this.#cooling.set(slot, isOverlapping ? Number.POSITIVE_INFINITY : since);
     this.#lastSince = Math.max(this.#lastSince, since);
   }
 
   decide(now: number): RolloutDecision {
     const { updateStatus: status } = this.service;
     if (status === undefined) return this.#outdatedCount === 0 ? { begin: [] } : this.#start(startedUpdate(now), now);
-    if (!isUpdating(this.service)) return this.#straggle(now);
+    if (!isUpdating(this.service)) return this.#updateStragglers(now);
     if (this.service.updateProgress === undefined) return this.#start(status, now);
     const failure = this.#newFailure(now);
     const change = failure === undefined ? undefined : this.#judge(status, failure);
@@ -128,8 +127,8 @@ export class Rollout {
   }
 
   /**
-   * A slot where this update began and failed for good stays as it is. A node that takes no new
-   * tasks has to wait.
+   * Whether the update may begin in this slot. It tries each slot once, and skips a global
+   * service's unavailable nodes.
    */
   #isOpen(slot: Slot, { begunAt }: Assessment): boolean {
     const { updateStatus: status } = this.service;
@@ -139,14 +138,14 @@ export class Rollout {
     return globalIntent(this.service, node) === 'keep';
   }
 
-  /** Counts what there is to do. A rollback is under way already when it comes here. */
+  /** Initialises `updateProgress` and begins the first slots. A rollback already has its status. */
   #start(updateStatus: UpdateStatus, now: number): RolloutDecision {
     const fields = { updateStatus, updateProgress: { total: this.#outdatedCount, failed: [] } };
     return { begin: this.#next(this.#lanes(now).free), change: { kind: 'status', fields } };
   }
 
-  /** A node that was paused or away during the update takes part now. */
-  #straggle(now: number): RolloutDecision {
+  /** Updates slots that a completed update skipped because their node was unavailable. */
+  #updateStragglers(now: number): RolloutDecision {
     const { state } = this.service.updateStatus ?? {};
     if (state !== 'completed' && state !== 'rollback_completed') return { begin: [] };
     const lanes = this.#lanes(now);
@@ -177,7 +176,7 @@ export class Rollout {
     return { free, busy, ...(Number.isFinite(wakeAt) ? { wakeAt } : {}) };
   }
 
-  /** A slot where the update began before it was resumed has the whole time again. */
+  /** The slot's progress deadline. Resuming an update restarts it. */
   #overdueAt({ begunAt = Number.POSITIVE_INFINITY }: Assessment): number {
     return Math.max(begunAt, this.service.updateStatus?.startedAt ?? 0) + this.#deadlineMs;
   }
@@ -199,7 +198,9 @@ export class Rollout {
     return slots;
   }
 
-  /** A failure that was not judged yet. */
+  /**
+   * Marks overdue slots as failed, and returns a failure that `updateProgress` does not list yet.
+   */
   #newFailure(now: number): Failure | undefined {
     for (const [slot, assessment] of this.#underway) {
       if (this.#overdueAt(assessment) > now || this.#failed.has(slot)) continue;
@@ -220,7 +221,7 @@ export class Rollout {
     return fresh.length === 0 ? judged : [...judged, ...fresh].slice(0, failedMax);
   }
 
-  /** What follows from the failures so far. */
+  /** Records the failures, or applies the failure action if they exceed `MaxFailureRatio`. */
   #judge(status: UpdateStatus, { taskId, why }: Failure): ServiceChange {
     const { failureAction, maxFailureRatio } = updateConfigOf(this.service);
     const failed = this.#failedSlots();

@@ -1,8 +1,8 @@
 /**
  * The addresses in use on each network: those in the store, and those that are being written. Each
- * reservation has an owner: a service, a task, a resting address or a decision. A new reservation
- * replaces the owner's old one, so an event may be recorded twice. The work is per address, never
- * per network or task.
+ * reservation has an owner: a service, a task, a quarantined address or a decision. A new
+ * reservation replaces the owner's old one, so an event may be recorded twice. The work is per
+ * address, never per network or task.
  */
 import { checkStored } from '../../lib/assert.ts';
 import { DueQueue } from '../../lib/due.ts';
@@ -23,11 +23,11 @@ interface Reserved {
 
 interface Reservation {
   readonly reserved: readonly Reserved[];
-  /** Absent: until it is replaced or released. */
+  /** Expiry time. Absent: the reservation does not expire. */
   readonly until?: number;
 }
 
-export class AddressBook {
+export class AddressPool {
   readonly #networks = new Map<string, Rings>();
   readonly #reservations = new Map<string, Reservation>();
   readonly #due = new DueQueue<string>();
@@ -75,8 +75,8 @@ export class AddressBook {
   }
 
   /**
-   * Reserves what a decision allocates: addresses that `next` found, and those that the object
-   * keeps. False: another owner has one that was found, so it must not be written.
+   * Reserves a decision's addresses: new ones from `next`, and those that the object keeps. Returns
+   * false if a new address has another owner; the decision must then be dropped.
    */
   take(owner: string, found: readonly NetworkAddresses[], kept: readonly NetworkAddresses[] = []): boolean {
     this.reserve(owner, [...found, ...kept]);
@@ -99,7 +99,7 @@ export class AddressBook {
     this.#free(owner, old);
   }
 
-  /** Frees what has rested long enough. */
+  /** Releases the addresses whose quarantine has expired. */
   expire(now: number): void {
     for (const owner of this.#due.take(now)) {
       const until = this.#reservations.get(owner)?.until;
@@ -107,7 +107,7 @@ export class AddressBook {
     }
   }
 
-  /** When the next resting time ends. */
+  /** When the next quarantine expires. */
   get nextDue(): number | undefined {
     return this.#due.next;
   }
@@ -135,7 +135,9 @@ export class AddressBook {
       for (const ring of this.#ringsOf(networkId)) for (const address of addresses) ring.advance(address);
   }
 
-  /** Why `next` returns none. The text stays the same meanwhile, so that it is written once. */
+  /**
+   * The error message for a failed `next`. It has no changing counts, so it is written only once.
+   */
   shortage(networkId: string): string {
     const rings = this.#networks.get(networkId);
     if (rings === undefined) return `network ${networkId} has no subnet yet`;

@@ -12,7 +12,7 @@ export interface Claim {
   readonly port: PortConfig;
 }
 
-export class PortBook {
+export class PortPool {
   /** `tcp/8080` → owner → claims: several where the port is published on several addresses. */
   readonly #claims = new Map<string, Map<string, readonly Claim[]>>();
   readonly #keys = new Map<string, readonly string[]>();

@@ -1,6 +1,6 @@
 /**
- * The subnets and VXLAN ids of all networks. The id of a removed network rests, because nodes may
- * still have its link.
+ * The subnets and VXLAN ids of all networks. The id of a removed network is quarantined, because
+ * nodes may still have its link.
  */
 import { DueQueue } from '../../lib/due.ts';
 import { parseBlock } from '../../model/ip.ts';
@@ -8,15 +8,15 @@ import { addressRestMs, ingressVni } from '../../model/network.ts';
 import { vxlanIdMax } from '../../model/network-options.ts';
 import type { NetworkAllocation } from '../../model/objects.ts';
 import { Numbers } from './numbers.ts';
-import { SubnetBook } from './subnet-book.ts';
+import { SubnetPool } from './subnet-pool.ts';
 
-export class NetworkBook {
-  readonly subnets = new SubnetBook();
+export class NetworkPool {
+  readonly subnets = new SubnetPool();
   readonly #vnis = new Numbers(ingressVni + 1, vxlanIdMax + 1);
   readonly #allocations = new Map<string, NetworkAllocation>();
-  readonly #resting = new DueQueue<number>();
+  readonly #quarantine = new DueQueue<number>();
 
-  /** Twice does no harm: the allocation of a network never changes. */
+  /** Idempotent: a network's allocation never changes. */
   reserve(networkId: string, allocation: NetworkAllocation): void {
     if (this.#allocations.has(networkId)) return;
     this.#allocations.set(networkId, allocation);
@@ -27,7 +27,7 @@ export class NetworkBook {
     }
   }
 
-  /** The network did not get it, after all. */
+  /** Releases the allocation at once, without quarantine. */
   release(networkId: string): void {
     const allocation = this.#allocations.get(networkId);
     if (allocation === undefined) return;
@@ -40,21 +40,21 @@ export class NetworkBook {
     const vni = this.#allocations.get(networkId)?.vni ?? 0;
     if (vni !== 0) {
       this.#vnis.reserve(vni);
-      this.#resting.add(now + addressRestMs, vni);
+      this.#quarantine.add(now + addressRestMs, vni);
     }
     this.release(networkId);
   }
 
-  /** Frees what has rested long enough; true: there was some. */
+  /** Releases the ids whose quarantine has expired. Returns whether there were any. */
   expire(now: number): boolean {
-    const due = this.#resting.take(now);
+    const due = this.#quarantine.take(now);
     for (const vni of due) this.#vnis.release(vni);
     return due.length > 0;
   }
 
-  /** When the next resting time ends. */
+  /** When the next quarantine expires. */
   get nextDue(): number | undefined {
-    return this.#resting.next;
+    return this.#quarantine.next;
   }
 
   isVniTaken(vni: number): boolean {

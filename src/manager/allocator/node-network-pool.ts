@@ -1,7 +1,7 @@
 /**
  * The gateway subnet and the ingress address of each node. A node keeps both as long as it is in
- * the cluster. They rest after its removal, because it may still run, cut off from the managers,
- * with containers that use them.
+ * the cluster. They are quarantined after its removal, because it may still run, cut off from the
+ * managers, with containers that use them.
  */
 import { DueQueue } from '../../lib/due.ts';
 import { addressAt, type Block, formatBlock, parseAddress, parseBlock } from '../../model/ip.ts';
@@ -15,11 +15,11 @@ const subnetSize = 2n ** BigInt(32 - gatewayPrefix);
 interface Reservation {
   readonly subnet: number | undefined;
   readonly address: number | undefined;
-  /** Absent: until it is released. */
+  /** Expiry time. Absent: the reservation does not expire. */
   readonly until?: number;
 }
 
-export class NodeNetworkBook {
+export class NodeNetworkPool {
   readonly #pools: readonly Block[];
   readonly #ingress: Block | undefined;
   readonly #network: ClusterNetwork;
@@ -36,7 +36,7 @@ export class NodeNetworkBook {
       0,
       this.#pools.reduce((sum, pool) => sum + subnetsOf(pool), 0),
     );
-    // Neither the pool's own address nor its broadcast address.
+    // Excludes the network and broadcast addresses.
     this.#addresses = new Numbers(1, Number(this.#ingress?.size ?? 0n) - 1);
   }
 
@@ -51,7 +51,7 @@ export class NodeNetworkBook {
     if (until !== undefined) this.#due.add(until, owner);
   }
 
-  /** Frees what has rested long enough; true: there was some. */
+  /** Releases the reservations whose quarantine has expired. Returns whether there were any. */
   expire(now: number): boolean {
     let isFreed = false;
     for (const owner of this.#due.take(now)) {
@@ -63,7 +63,7 @@ export class NodeNetworkBook {
     return isFreed;
   }
 
-  /** When the next resting time ends. */
+  /** When the next quarantine expires. */
   get nextDue(): number | undefined {
     return this.#due.next;
   }

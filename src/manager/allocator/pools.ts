@@ -1,7 +1,7 @@
 /**
- * The addresses, ports and ids in use. The books are built from the store when a leader begins, and
- * then follow its events. They also record in the backlog which objects lack something, and what
- * became free.
+ * The addresses, ports and ids in use. A new leader builds the pools from the store, and change
+ * events keep them current. The pools also tell the backlog about unallocated objects and released
+ * resources.
  */
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
 import { withoutPrefix } from '../../model/ip.ts';
@@ -10,19 +10,19 @@ import type { Cluster, Network, NetworkAddresses, Node, NodeNetwork, Service, Ta
 import { publishMode } from '../../model/ports.ts';
 import { isTerminal } from '../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
-import { AddressBook } from './address-book.ts';
+import { AddressPool } from './address-pool.ts';
 import { type Backlog, causes, type Kind } from './backlog.ts';
 import { isWaiting, keyOf } from './decisions.ts';
-import { isServed } from './endpoint.ts';
-import { NetworkBook } from './network-book.ts';
-import { NodeNetworkBook } from './node-network-book.ts';
-import { PortBook } from './port-book.ts';
+import { isAllocated } from './endpoint.ts';
+import { NetworkPool } from './network-pool.ts';
+import { NodeNetworkPool } from './node-network-pool.ts';
+import { PortPool } from './port-pool.ts';
 
-export class Books {
-  readonly addresses: AddressBook;
-  readonly ports: PortBook;
-  readonly networks = new NetworkBook();
-  readonly nodeNetworks: NodeNetworkBook;
+export class Pools {
+  readonly addresses: AddressPool;
+  readonly ports: PortPool;
+  readonly networks = new NetworkPool();
+  readonly nodeNetworks: NodeNetworkPool;
   readonly #view: ClusterView;
   readonly #backlog: Backlog;
   readonly #now: () => number;
@@ -31,14 +31,14 @@ export class Books {
     this.#view = view;
     this.#backlog = backlog;
     this.#now = now;
-    this.addresses = new AddressBook((networkId) => backlog.change(causes.network(networkId)));
-    this.ports = new PortBook(() => backlog.change(causes.ports));
-    this.nodeNetworks = new NodeNetworkBook(clusterNetworkOf(view.cluster()));
+    this.addresses = new AddressPool((networkId) => backlog.change(causes.network(networkId)));
+    this.ports = new PortPool(() => backlog.change(causes.ports));
+    this.nodeNetworks = new NodeNetworkPool(clusterNetworkOf(view.cluster()));
   }
 
   /**
-   * Object by object. Events that come in between may be recorded at once. The newest objects come
-   * last, so new addresses follow theirs.
+   * Loads the store, yielding after each object; `record` may be called in between. The newest
+   * objects load last, so allocation resumes after their addresses.
    */
   *build(): Generator<undefined, void> {
     this.#recordCluster(undefined, this.#view.cluster());
@@ -67,14 +67,14 @@ export class Books {
     }
   }
 
-  /** Frees what has rested long enough. */
+  /** Releases everything whose quarantine has expired. */
   expire(now: number): void {
     this.addresses.expire(now);
     if (this.networks.expire(now)) this.#backlog.retry('network');
     if (this.nodeNetworks.expire(now)) this.#backlog.retry('node');
   }
 
-  /** When the next resting time ends that an object waits for. */
+  /** The next quarantine expiry in a pool that has waiters. */
   get nextDue(): number | undefined {
     const due = [
       this.#backlog.hasWaiters ? this.addresses.nextDue : undefined,
@@ -97,7 +97,7 @@ export class Books {
     if (pools(before) !== pools(after)) this.#backlog.retry('network');
     if (before?.restingPlaces === after?.restingPlaces) return;
     for (const [nodeId, { until, ...network }] of Object.entries(after?.restingPlaces ?? {})) {
-      if (before?.restingPlaces?.[nodeId]?.until !== until) this.#restNodeNetwork(nodeId, network, until);
+      if (before?.restingPlaces?.[nodeId]?.until !== until) this.#quarantineNodeNetwork(nodeId, network, until);
     }
   }
 
@@ -114,7 +114,7 @@ export class Books {
     }
     if (before?.allocationError !== after.allocationError) this.#backlog.change(causes.network(after.id));
     for (const [address, until] of Object.entries(after.resting ?? {})) {
-      if (before?.resting?.[address] !== until) this.#rest({ networkId: after.id, addresses: [address] }, until);
+      if (before?.resting?.[address] !== until) this.#quarantine({ networkId: after.id, addresses: [address] }, until);
     }
   }
 
@@ -130,7 +130,7 @@ export class Books {
     if (after === undefined) {
       if (before === undefined) return;
       this.#backlog.remove('node', before.id);
-      if (before.network !== undefined) this.#restNodeNetwork(before.id, before.network, this.#now() + addressRestMs);
+      if (before.network !== undefined) this.#quarantineNodeNetwork(before.id, before.network, this.#now() + addressRestMs);
       this.nodeNetworks.release(before.id);
       return this.#backlog.retry('node');
     }
@@ -146,7 +146,7 @@ export class Books {
     const id = after?.id ?? before?.id ?? '';
     const owner = keyOf({ table: 'service', id });
     if (after === undefined) {
-      for (const vip of before?.endpoint?.vips ?? []) this.#rest(vip, this.#now() + addressRestMs);
+      for (const vip of before?.endpoint?.vips ?? []) this.#quarantine(vip, this.#now() + addressRestMs);
       this.addresses.release(owner);
       this.ports.release(owner);
       return this.#backlog.remove('service', id);
@@ -155,7 +155,7 @@ export class Books {
     this.ports.reserve(owner, id, portsOf(after));
     const isSame = before?.endpoint === after.endpoint && before?.endpointError === after.endpointError;
     if (!isSame || before?.spec !== after.spec) this.#backlog.change(causes.service(id));
-    if (isServed(after, (networkId) => this.#view.get('network', networkId))) this.#backlog.remove('service', id);
+    if (isAllocated(after, (networkId) => this.#view.get('network', networkId))) this.#backlog.remove('service', id);
     else if (before === undefined || before.spec !== after.spec) this.#backlog.add('service', id);
   }
 
@@ -169,7 +169,7 @@ export class Books {
     }
   }
 
-  /** A task keeps its addresses as long as it may run. They rest after its end. */
+  /** A task keeps its addresses until it terminates. They are then quarantined. */
   #reserveForTask(before: Task | undefined, after: Task | undefined): void {
     const task = after ?? before;
     if (task?.attachments === undefined) return;
@@ -182,19 +182,19 @@ export class Books {
     else this.addresses.release(owner);
   }
 
-  #rest({ networkId, addresses }: NetworkAddresses, until: number): void {
+  #quarantine({ networkId, addresses }: NetworkAddresses, until: number): void {
     for (const address of addresses) {
-      const owner = `resting/${networkId}/${withoutPrefix(address)}`;
+      const owner = `quarantine/${networkId}/${withoutPrefix(address)}`;
       if (until > this.#now()) this.addresses.reserve(owner, [{ networkId, addresses: [address] }], until);
     }
   }
 
-  #restNodeNetwork(nodeId: string, network: NodeNetwork, until: number): void {
-    if (until > this.#now()) this.nodeNetworks.reserve(`resting/${nodeId}`, network, until);
+  #quarantineNodeNetwork(nodeId: string, network: NodeNetwork, until: number): void {
+    if (until > this.#now()) this.nodeNetworks.reserve(`quarantine/${nodeId}`, network, until);
   }
 }
 
-/** Its allocated ports, and the host-mode ports of its spec. */
+/** The service's allocated ports, plus the host-mode ports of its spec. */
 function portsOf({ spec, endpoint }: Service) {
   const hostPorts = (spec.EndpointSpec?.Ports ?? []).filter((port) => publishMode(port) === 'host');
   return [...(endpoint?.ports ?? []), ...hostPorts];

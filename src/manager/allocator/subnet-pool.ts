@@ -6,18 +6,16 @@ interface Owned {
   readonly block: Block;
 }
 
-/** Its answers depend on its blocks, never on the order in which they were added. */
-export class SubnetBook {
-  /**
-   * Blocks that no other one covers. Their order by first address is also that by last address.
-   */
+/** Results do not depend on the order in which blocks were added. */
+export class SubnetPool {
+  /** The outermost blocks, sorted by address. They never overlap. */
   readonly #owned: { 4: Owned[]; 6: Owned[] } = { 4: [], 6: [] };
-  /** Blocks within another one. Only networks that asked to share a subnet have some. */
+  /** Blocks nested in another block. This happens only when networks share a subnet. */
   readonly #covered = new Map<string, Owned>();
   /** Where the search in a pool begins: everything below is in use. */
   readonly #low = new Map<string, bigint>();
 
-  /** The same block twice does no harm. */
+  /** Idempotent. */
   add(owner: string, block: Block): void {
     const added = { owner, block };
     const list = this.#owned[block.family];
@@ -107,7 +105,7 @@ function aligned(value: bigint, size: bigint): bigint {
   return ((value + size - 1n) / size) * size;
 }
 
-/** Index of the first block that ends behind this address. */
+/** Index of the first block that ends after this address. */
 function firstEndingAfter(list: readonly Owned[], value: bigint): number {
   let low = 0;
   let high = list.length;
