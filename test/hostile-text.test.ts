@@ -38,7 +38,7 @@ import { Departures } from '../src/worker/network/overlay/departures.ts';
 import { Encryption } from '../src/worker/network/overlay/encryption.ts';
 import { linkOf, wireLink } from '../src/worker/network/overlay/lan.ts';
 import { networksInUse, planNetwork, remoteEntries } from '../src/worker/network/overlay/plan.ts';
-import { carryOut } from '../src/worker/network/overlay/sync.ts';
+import { applyPlan } from '../src/worker/network/overlay/sync.ts';
 import type { Desired, SandboxRecord } from '../src/worker/network/parts.ts';
 import { readRequest } from '../src/worker/network/readers.ts';
 import { decodeState, encodeState, SandboxRecords } from '../src/worker/network/records.ts';
@@ -124,7 +124,7 @@ async function toolsGet(desired: Desired): Promise<string> {
     await new Encryption(kernel).bring(self, desired.state);
     const remote = remoteEntries(network, self, desired.state);
     const made = planNetwork(network, self, { desired, prefix: 'tsc', underlay, bridgeNetfilter: true, remote });
-    await carryOut(kernel, made, { state: emptyNamespace, tables: new Tables(kernel, made.netns, true) });
+    await applyPlan(kernel, made, { state: emptyNamespace, tables: new Tables(kernel, made.netns, true) });
     for (const state of [desired.state, { ...desired.state, tasks: new Map() }])
       departures.changed(network.id, made.netns, state);
   }

@@ -1,9 +1,9 @@
 /**
  * A broken invariant: a bug in tscluster, never bad input. The checks stay on in production.
  *
- * Much of the code catches errors, to try again or to answer a caller. So that none of it hides a
- * bug, the program hears of a broken invariant first, and decides what follows: the daemon in
- * `src/node/bugs.ts`, the simulator in `test/sim/world.ts`.
+ * Much of the code catches errors, to try again or to answer a caller. To keep that from hiding a
+ * bug, a process-wide handler runs before the error is thrown: the daemon's is in
+ * `src/node/bugs.ts`, the simulator's in `test/sim/world.ts`.
  */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError';
@@ -16,7 +16,7 @@ let handler: Handler = (error) => {
   throw error;
 };
 
-/** Says what this process does about broken invariants. Until then it only throws them. */
+/** Installs the process-wide handler. The default handler throws. */
 export function onBrokenInvariant(handle: Handler): void {
   handler = handle;
 }
@@ -35,8 +35,8 @@ export function unreachable(value: never): never {
 }
 
 /**
- * Checks what follows from the store alone. Every leader finds the same there: if the daemon
- * stopped, one leader would end after the other. False: leave the object out.
+ * Checks an invariant of the stored state without stopping the daemon: every new leader would crash
+ * on the same object. If it returns false, the caller must skip the object.
  */
 export function checkStored(condition: boolean, message: string): boolean {
   if (!condition) handler(new InvariantError(message), 'object');

@@ -3,10 +3,7 @@ import { fraction, type Random } from './random.ts';
 export interface BackoffOptions {
   readonly firstMs: number;
   readonly maxMs: number;
-  /**
-   * Shortens each delay by up to half, so that those that failed together do not try again
-   * together.
-   */
+  /** Adds jitter: each delay is shortened by up to half. */
   readonly random?: Random;
 }
 

@@ -13,32 +13,31 @@ export type Channel = (typeof channels)[keyof typeof channels];
 
 export interface Chunk {
   readonly channel: Channel;
-  /** Empty: nothing more comes on this channel. */
+  /** Empty marks the end of this channel. */
   readonly bytes: Uint8Array;
 }
 
-/** What passes between the two ends. */
 export type Frame<Message extends object> =
   | ({ readonly kind: 'chunk' } & Chunk)
-  /** The reader is done with this many bytes more. */
+  /** Window update: the reader has consumed `count` more bytes. */
   | { readonly kind: 'read'; readonly count: number }
   | { readonly kind: 'message'; readonly message: Message }
   /** The last frame: why the other end closed the stream. */
   | { readonly kind: 'error'; readonly error: { readonly kind: ErrorKind; readonly message: string } };
 
-/** Bytes that were sent and not read yet. */
+/** The flow-control window: the most bytes sent but not yet consumed. */
 const windowBytes = 256 * 1024;
 const chunkBytesMax = 64 * 1024;
 /** Each of several writers may exceed the window by one chunk. */
 const unreadBytesMax = 2 * windowBytes;
-/** Fewer are not worth a frame. The writer does not wait for them. */
+/** The smallest window update. It is below the window, so the writer cannot stall on it. */
 const reportedBytesMin = 32 * 1024;
-/** Messages that wait to be asked for. */
+/** The most unread messages. */
 const waitingMax = 100;
 
 export class ByteStream<Out extends object, In extends object> {
   readonly #duplex: Duplex<Frame<Out>, Frame<In>>;
-  /** Bytes came, were read at the other end, or the stream ended. */
+  /** Fires on new data, a window update, or the end of the stream. */
   readonly #changed = new Signal();
   readonly #received: Chunk[] = [];
   /** Received, and not reported as read. */
@@ -69,7 +68,7 @@ export class ByteStream<Out extends object, In extends object> {
     this.#duplex.send({ kind: 'message', message });
   }
 
-  /** From now on `handle` gets the messages, also those that wait. */
+  /** Delivers the queued messages and all later ones to `handle`. */
   onMessage(handle: (message: In) => void): void {
     this.#handle = handle;
     for (const message of this.#waiting.splice(0)) handle(message);
@@ -99,8 +98,8 @@ export class ByteStream<Out extends object, In extends object> {
   }
 
   /**
-   * The bytes in order, until the other end has closed the stream. Asking for the next chunk says
-   * that the one before is done with. Errors: the one that ended the stream.
+   * The bytes in order, until the other end has closed the stream. Requesting the next chunk
+   * acknowledges the previous one. Errors: the one that ended the stream.
    */
   async *chunks(): AsyncGenerator<Chunk> {
     for (;;) {

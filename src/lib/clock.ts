@@ -1,4 +1,4 @@
-/** Stops a timer; calling it twice does no harm. */
+/** Cancels a timer. Idempotent. */
 export type Cancel = () => void;
 
 /**
@@ -16,7 +16,7 @@ export interface Clock {
   defer(run: () => void): void;
 }
 
-/** Calls `run` once, at this wall time. No timer runs longer than 24 days. */
+/** Calls `run` once, at this wall time. It re-arms the timer, which Node.js limits to 24 days. */
 export function timerAt(clock: Clock, time: number, run: () => void): Cancel {
   let cancel = () => {};
   const wait = () => {

@@ -1,7 +1,4 @@
-/**
- * Things that are due at a time, the earliest first. Made for times that mostly grow from one to
- * the next.
- */
+/** A queue ordered by due time. Insertion is fastest when times are mostly increasing. */
 export class DueQueue<T> {
   #entries: { readonly at: number; readonly item: T }[] = [];
   /** Entries before this one have been taken out. */
@@ -25,7 +22,7 @@ export class DueQueue<T> {
     return this.#entries.length - this.#head;
   }
 
-  /** Takes out what is due by now, in the order of its times. */
+  /** Removes and returns the due items, earliest first. */
   take(now: number): readonly T[] {
     const from = this.#head;
     while ((this.#entries[this.#head]?.at ?? Number.POSITIVE_INFINITY) <= now) this.#head += 1;

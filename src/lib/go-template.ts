@@ -40,7 +40,7 @@ function parseError(detail: string): ClusterError {
   return new ClusterError('invalid', detail);
 }
 
-/** Errors: `invalid`, with what is wrong. */
+/** Errors: `invalid` for a syntax error. */
 export function parseTemplate(source: string): readonly Node[] {
   const pieces = splitPieces(source);
   const cursor = { at: 0 };

@@ -25,7 +25,7 @@ export const realClock: Clock = {
  * timers had their turn.
  */
 const roundMs = 10;
-/** One immediate is set for each. */
+/** Each entry has one pending `setImmediate`. */
 const deferred: (() => void)[] = [];
 let roundEnds: number | undefined;
 let isRenewing = false;

@@ -1,4 +1,4 @@
-/** An object with keys of its own: not null, and no list. */
+/** Whether the value is a non-null object other than an array. */
 export function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

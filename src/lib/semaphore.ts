@@ -12,7 +12,7 @@ export class Semaphore {
   }
 
   /**
-   * Settles as `work` does. Rejects with the signal's reason, without a start, when aborted first.
+   * Runs `work` with a permit. If aborted while waiting, rejects with the signal's reason instead.
    */
   async run<T>(work: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();

@@ -1,6 +1,4 @@
-/**
- * Lets work sleep until something has changed. The work then looks for itself at what it waits for.
- */
+/** A condition variable: waiters check their condition again after each `notify`. */
 export class Signal {
   readonly #waiting = new Set<() => void>();
 

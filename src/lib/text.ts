@@ -1,7 +1,4 @@
-/**
- * Makes foreign text safe to read: terminals obey control characters, and some marks reverse the
- * order of letters.
- */
+/** Escapes control characters and bidirectional marks, so that untrusted text is safe to print. */
 
 const unprintable = /[\p{Cc}\u2028\u2029\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
 
@@ -10,12 +7,12 @@ export function printable(text: string): string {
   return text.replace(unprintable, (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** The same for a text of several lines. */
+/** Like `printable`, but keeps newlines. */
 export function printableLines(text: string): string {
   return text.split('\n').map(printable).join('\n');
 }
 
-/** For messages: in quotes, on one line, and no more of it than helps to find it. */
+/** Quotes, escapes and truncates text for use in a message. */
 export function quote(text: string, charsMax = 60): string {
   return printable(JSON.stringify(text.length <= charsMax ? text : `${text.slice(0, charsMax)}…`));
 }

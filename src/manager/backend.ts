@@ -1,6 +1,5 @@
 /**
- * What the HTTP API of a manager uses: it reads the local copy of the store, and writes at the
- * leader.
+ * The backend of a manager's HTTP API. It reads the local store and forwards writes to the leader.
  */
 
 import { type Clock, sleep } from '../lib/clock.ts';
@@ -47,7 +46,7 @@ export interface BackendOptions {
 const retryMs = 100;
 /** How long a write waits for an election to end. */
 const leaderWaitMs = 5_000;
-/** The same for a create: a leader that lost its majority takes five seconds to say so. */
+/** Creates wait longer: a leader without a quorum takes five seconds to fail a proposal. */
 const createWaitMs = 12_000;
 const createMethods: ReadonlySet<ControlMethod> = new Set([
   'service.create',
@@ -57,7 +56,7 @@ const createMethods: ReadonlySet<ControlMethod> = new Set([
 ]);
 /** How long reads continue without a leader. An election takes about half of it. */
 const staleReadsMs = 3_000;
-/** How long a write made elsewhere may take to show here. */
+/** How long to wait for a forwarded write to be applied locally. */
 const appliedWaitMs = 5_000;
 
 export class Backend implements ManagerBackend {
@@ -65,7 +64,7 @@ export class Backend implements ManagerBackend {
   readonly #ending = new AbortController();
   #peer: { readonly addr: string; readonly peer: Peer } | undefined;
 
-  /** When there was a leader last; undefined before the first. */
+  /** When a leader was last known, in monotonic ms. Undefined if none ever was. */
   #leaderSeen: number | undefined;
   readonly #unsubscribe: () => void;
 
@@ -133,7 +132,7 @@ export class Backend implements ManagerBackend {
 
   async surveyRecovery(): Promise<RecoveryReport> {
     const { store, consensus, clock, recoveredAt = 0, searchingNodes } = this.#options;
-    // A leader notices the loss of its majority within seconds. Users see it at once.
+    // A leader takes seconds to notice a lost quorum. Wait for that, so the report is not stale.
     if (consensus.isLeader()) await consensus.readBarrier().catch(() => {});
     const report = await survey({ ...this.#options, view: store.view, recoveredAt });
     const seen = this.#leaderSeen;
@@ -145,7 +144,7 @@ export class Backend implements ManagerBackend {
     };
   }
 
-  /** Retries for a bounded time while no leader can be reached: elections pass. */
+  /** Retries for a bounded time while no leader is reachable, to ride out an election. */
   async call<M extends ControlMethod>(method: M, request: ControlRequest<M>): Promise<ControlResponse<M>> {
     const { clock, random } = this.#options;
     const creates = createMethods.has(method);
@@ -185,13 +184,12 @@ export class Backend implements ManagerBackend {
     try {
       return await peer.call(method, request);
     } catch (error) {
-      // A kept connection that had to be made again shows the certificate of its first day, which
-      // may have run out since.
+      // A cached connection reconnects with its original certificate, which may have expired.
       if (kept && isKind(error, 'unauthenticated')) {
         if (this.#peer?.peer === peer) this.#drop();
         return this.#peerOf(leader).call(method, request);
       }
-      // The connection may be dead without knowing it: the next call makes its own.
+      // The connection may be half-open, so the next call dials a new one.
       if (error instanceof ClusterError && error.retryable && this.#peer?.peer === peer) this.#drop();
       throw error;
     }

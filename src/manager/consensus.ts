@@ -16,7 +16,9 @@ export interface Consensus {
   isLeader(): boolean;
   /** As far as this member knows; undefined during an election or behind a partition. */
   leader(): Leader | undefined;
-  /** Called on every change of leader or of this member's role. Must only record. */
+  /**
+   * Called on every change of leader or of this member's role. Handlers must defer any real work.
+   */
   onLeadership(handle: (isLeader: boolean, leader: Leader | undefined) => void): () => void;
   /** Resolves once everything committed before the call is applied here. Errors: `unavailable`. */
   readBarrier(): Promise<void>;

@@ -1,8 +1,7 @@
 /**
- * The Raft group of this manager, beside others of the same cluster. A recovery or a restore begins
- * a new group, while managers of the one before may be away, and come back with their old log.
- * Enough of them could elect a leader, and the cluster would be split. So managers of different
- * groups compare them, and the one in the earlier group gives that up and joins the later one.
+ * Prevents split brain after a recovery or restore. Both start a new Raft group, while managers of
+ * the old group may come back online and elect their own leader. Managers therefore compare groups,
+ * and a member of the older group abandons it and joins the newer one.
  */
 
 import type { Cancel, Clock } from '../lib/clock.ts';
@@ -53,7 +52,7 @@ export class Recall implements LeaderLoop {
   readonly name = 'recall';
   readonly #options: RecallOptions;
   #cancel: Cancel = () => {};
-  /** How many workers had their turn. */
+  /** The round-robin position in the list of workers without a session. */
   #turns = 0;
 
   constructor(options: RecallOptions) {
@@ -78,7 +77,7 @@ export class Recall implements LeaderLoop {
       const theirs = await peer.compareGroups(groupOf(this.#options));
       if (theirs.recoveredAt > recoveredAt) onLaterGroup(theirs);
     } catch {
-      // It is off, or has just given its group up.
+      // The peer is offline, or has just abandoned its group.
     } finally {
       peer.close();
     }
@@ -97,7 +96,7 @@ export class Recall implements LeaderLoop {
   }
 
   /**
-   * A few of them at a time. They listen on the port of managers (`node/way-back.ts`). The call must
+   * The next few workers to call. They use the manager port (`node/way-back.ts`). The call must
    * come before a worker counts as down, or its running tasks would be replaced.
    */
   #workers(): readonly string[] {

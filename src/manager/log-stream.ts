@@ -96,7 +96,7 @@ export function serveLogs(
     if (!stream.send({ kind: 'lines', lines })) stop.abort();
   }
 
-  /** Sends what is here, as soon as the reader has room. */
+  /** Sends the buffered lines as soon as there is credit. */
   async function drain(): Promise<void> {
     while (together.length > 0 && !stop.signal.aborted) {
       flush();

@@ -47,8 +47,8 @@ export interface ManagerOptions {
   readonly random: Random;
   readonly log: Log;
   /**
-   * Writes what a new, recovered or restored cluster begins with, before any loop runs. Called
-   * whenever this manager begins to lead, so it changes nothing the second time.
+   * Writes the initial state of a new, recovered or restored cluster, before any loop runs. Called
+   * after every election that this manager wins, so it must be idempotent.
    */
   readonly bootstrap?: (store: Store) => Promise<void>;
   /** See `PeerApiOptions`. */
@@ -58,7 +58,7 @@ export interface ManagerOptions {
 
 const retryMs = 500;
 /** A clock that is set back by more than the limit is noticed within this time. */
-const clockLookMs = 1_000;
+const clockCheckMs = 1_000;
 const setBackLimitMs = 1_000;
 
 export class Manager {
@@ -68,7 +68,7 @@ export class Manager {
   readonly #streams: NodeStreams;
   #leadership: Leadership | undefined;
   #loops: readonly LeaderLoop[] = [];
-  /** The last word of Raft; the loops follow it. */
+  /** Whether Raft last reported this manager as the leader. */
   #elected = false;
   /**
    * How often Raft reported a loss of leadership. Work from before a loss ends, also when
@@ -79,7 +79,7 @@ export class Manager {
   readonly #transitions = new SerialQueue();
   #unsubscribe = () => {};
   #cancelRetry = () => {};
-  #cancelLook = () => {};
+  #cancelClockCheck = () => {};
 
   constructor(options: ManagerOptions) {
     this.#options = options;
@@ -97,7 +97,7 @@ export class Manager {
     this.#follow(this.#options.consensus.isLeader());
   }
 
-  /** Resolves when nothing leader-only runs any more. The Raft member is its owner's to close. */
+  /** Resolves when all leader loops have stopped. The caller closes the Raft member. */
   async stop(): Promise<void> {
     this.#unsubscribe();
     this.#follow(false);
@@ -161,12 +161,12 @@ export class Manager {
   }
 
   /**
-   * After a clock was set back, times that the loops keep would be due too late: they start again.
+   * Restarts the loops if the wall clock jumps back, because their deadlines would fire too late.
    */
   #watchClock(): void {
     const { clock, log } = this.#options;
     const before = clock.now() - clock.monotonic();
-    this.#cancelLook = clock.timer(clockLookMs, () => {
+    this.#cancelClockCheck = clock.timer(clockCheckMs, () => {
       const backMs = before - (clock.now() - clock.monotonic());
       if (backMs <= setBackLimitMs) return this.#watchClock();
       log.warn('the clock was set back: this leader begins anew', { seconds: Math.round(backMs / 1000) });
@@ -176,7 +176,7 @@ export class Manager {
   }
 
   async #resign(): Promise<void> {
-    this.#cancelLook();
+    this.#cancelClockCheck();
     this.#leadership = undefined;
     await Promise.all(this.#loops.map((loop) => loop.stop()));
     this.#loops = [];

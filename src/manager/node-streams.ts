@@ -1,6 +1,6 @@
 /**
- * Streams between this manager and nodes, see `model/node-stream.ts`. Any manager may have some,
- * and a new leader ends none.
+ * Streams between this manager and nodes, see `model/node-stream.ts`. Any manager can open them,
+ * and they survive leader changes.
  */
 import { ByteStream, type Frame } from '../lib/byte-stream.ts';
 import { type Clock, deadline } from '../lib/clock.ts';
@@ -29,7 +29,7 @@ interface Expected {
 
 /** The most streams, open or expected, that one manager has. */
 const streamsMax = 512;
-/** For a node to open a stream, and for a stream to say which one it is. */
+/** Timeout for a node to open a stream, and for the stream's hello. */
 const answerLimitMs = 5_000;
 
 export class NodeStreams {
@@ -63,7 +63,7 @@ export class NodeStreams {
     }
   }
 
-  /** A stream that a node has opened. It belongs to the request that waits for this node. */
+  /** Matches a stream that a node opened with the request that is waiting for it. */
   accept(duplex: Duplex<Frame<ToNode>, Frame<FromNode>>, caller: Identity): void {
     const stream: NodeStream = new ByteStream(duplex);
     this.#open.add(stream);

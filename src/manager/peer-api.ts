@@ -42,11 +42,11 @@ export interface PeerApiOptions {
   readonly leadership: () => Leadership;
   /** When this manager's Raft group began, see `Group`. Absent: 0. */
   readonly recoveredAt?: number;
-  /** The cluster has a later group: this manager is to give its own up. */
+  /** Called when a newer group exists, so this manager must abandon its own. */
   readonly onLaterGroup?: (group: Group) => void;
 }
 
-/** A node without a leader asks each manager again within this time, though most are off. */
+/** A node without a leader retries each manager within this time, even if most are offline. */
 const searchMs = 30_000;
 
 export class PeerApi implements ManagerService {
@@ -59,7 +59,7 @@ export class PeerApi implements ManagerService {
     this.#options = options;
   }
 
-  /** They have no leader elsewhere, either, or they would not ask. */
+  /** How many nodes recently asked for a leader, which implies that they found none elsewhere. */
   searchingNodes(): number {
     const { clock, nodeId } = this.#options;
     const since = clock.monotonic() - searchMs;
@@ -101,7 +101,7 @@ export class PeerApi implements ManagerService {
   }
 
   session(stream: Duplex<ManagerMessage, AgentMessage>, caller: Identity, peerAddress: string): void {
-    // Every manager may send it: a removal is final, however old this copy is.
+    // Any manager may report a removal: it is final, however stale this replica is.
     if (isRemovedNode(this.#options.store.view, caller.nodeId)) return sendRemoved(stream);
     if (this.#leads()) {
       const isKnown = this.#takeInAgain(caller);
@@ -120,8 +120,8 @@ export class PeerApi implements ManagerService {
   }
 
   /**
-   * A node that joined after the backup that the cluster was restored from has a certificate, but
-   * no entry. False: it gets one now, and has to come back. Removed nodes never get here.
+   * Recreates the object of a node that joined after the restored backup was taken. Returns false
+   * in that case, and the node must reconnect. Removed nodes never get here.
    */
   #takeInAgain({ nodeId, role, validFrom = Number.POSITIVE_INFINITY }: Identity): boolean {
     const { store, recoveredAt = 0 } = this.#options;

@@ -4,9 +4,9 @@ import type { Standing } from '../rpc/callers.ts';
 import { isRemovedNode } from './dispatcher/removed-node.ts';
 
 /**
- * What the holder of a certificate is now. A manager's certificate counts the demotions before it,
- * and is worth nothing once there were more. This copy of the store may lag: it then knows fewer,
- * so it never shuts out a manager that was promoted since, and may lead by now.
+ * The current standing of a certificate's holder. A manager certificate records the node's demotion
+ * count, and loses its manager rights once the stored count is higher. A lagging replica has a
+ * lower count, so it never rejects a manager that was promoted again.
  */
 export function standingOf(view: ClusterView, { nodeId, role, demotions = 0 }: Subject): Standing {
   if (isRemovedNode(view, nodeId)) return 'removed node';

@@ -13,7 +13,7 @@ export interface SurveyOptions extends GroupOptions {
 
 type Found = SurveyedManager & { readonly state?: GroupState };
 
-/** Asks every other manager. The report lacks what only this one knows of the time before. */
+/** Queries all other managers. The caller adds the report's locally known fields. */
 export async function survey(options: SurveyOptions): Promise<Pick<RecoveryReport, 'refusal' | 'managers'>> {
   const { nodeId, consensus } = options;
   const own = groupStateOf(options);

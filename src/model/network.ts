@@ -159,7 +159,7 @@ export const dynamicPorts = { first: 30_000, last: 32_767 } as const;
 /**
  * How long a freed address stays unused. Connection tracking, TIME_WAIT and resolvers remember it.
  */
-export const addressRestMs = 60_000;
+export const quarantineMs = 60_000;
 
 /** Networks that exist on every node and are not objects of the store. */
 export const pseudoNetworks = ['host', 'none', 'bridge'] as const;

@@ -1,13 +1,12 @@
 /**
- * Which caller may use which method at the managers' port, and how much of a manager it may use.
- * Nothing else decides it: the server reads this table when a connection opens and when a call
- * begins, before it reads any of it.
+ * Authorisation and resource limits for each kind of caller on the manager port. The server
+ * consults only this table, when a connection opens and before it reads a call's body.
  */
 import { nodeStreamsMax } from '../model/node-stream.ts';
 import type { NodeRole } from '../model/spec.ts';
 import { type ManagerMethod, messageBytesMax } from './services.ts';
 
-/** What the store says of the holder of a certificate now. */
+/** The current role of a certificate's holder, according to the store. */
 export type Standing = NodeRole | 'former manager' | 'removed node';
 export type CallerKind = Standing | 'unidentified';
 
@@ -19,18 +18,14 @@ export interface Rights {
   readonly callsMax: number;
   /** Connections at the same time: of one node, or of all unidentified callers together. */
   readonly connectionsMax: number;
-  /**
-   * For a call that has one answer, from its first byte on. An unidentified caller's whole
-   * connection ends then.
-   */
+  /** Timeout of a unary call. For unidentified callers it also limits the whole connection. */
   readonly limitMs: number;
 }
 
 const anyone = ['rootCa', 'issueCertificate'] as const;
 
 /**
- * Its largest message reports on a thousand tasks. It needs one connection for each thing that it
- * does at a time.
+ * A worker's largest message has 1,000 task reports. Each concurrent activity needs a connection.
  */
 const worker: Rights = {
   methods: [...anyone, 'session', 'withdraw', 'stream'],
@@ -42,14 +37,11 @@ const worker: Rights = {
 
 export const rights: Readonly<Record<CallerKind, Rights>> = {
   /**
-   * Has no valid certificate of this cluster: what it sends is a request for one and a token. A
-   * thousand nodes may join at once.
+   * Has no valid certificate of this cluster: it sends only a CSR with a token or proof. A thousand
+   * nodes may join at once.
    */
   unidentified: { methods: anyone, messageBytesMax: 32 << 10, callsMax: 1, connectionsMax: 1_000, limitMs: 10_000 },
-  /**
-   * Gets only that answer, also when it removed itself. It may have led the cluster before a
-   * recovery.
-   */
+  /** May only learn of its removal, or of a newer group: it may have led before a recovery. */
   'removed node': { ...worker, methods: ['session', 'withdraw', 'compareGroups'] },
   worker,
   /**

@@ -1,6 +1,6 @@
 /**
- * Calls to other nodes over gRPC. Each peer has a connection of its own, with the certificate of
- * the day it was dialled.
+ * Calls to other nodes over gRPC. Each peer has a connection of its own, with the certificate that
+ * was current when it was dialled.
  */
 import { type ChannelCredentials, Client, type ClientDuplexStream, Metadata } from '@grpc/grpc-js';
 import type { Frame } from '../lib/byte-stream.ts';
@@ -41,7 +41,7 @@ import { fromServiceError } from './status.ts';
 const callLimitMs = 10_000;
 /** Joining waits until the new member has caught up. */
 const joinLimitMs = 30_000;
-/** Most of the managers that are asked may be off. */
+/** Short, because most of the managers may be offline. */
 const compareLimitMs = 1_000;
 
 export class GrpcPeer implements Peer {

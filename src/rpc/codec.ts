@@ -25,7 +25,7 @@ const managersMax = 100;
 const descriptionCharsMax = 64 * 1024;
 
 const text: Check = (value) => typeof value === 'string';
-/** For what has a natural length: names, ids, versions. */
+/** For names, ids and versions. */
 const short: Check = (value) => typeof value === 'string' && value.length <= shortTextMax;
 /**
  * Up to the year 9999: clients get times in the form of RFC 3339, and one that they cannot read
@@ -75,7 +75,7 @@ function dictionary(check: Check): Check {
   return (value) => isRecord(value) && Object.values(value).every(check);
 }
 
-/** As JSON, at most so many characters. */
+/** Also limits the value's length as JSON. */
 function bounded(check: Check, charsMax: number): Check {
   return (value) => check(value) && JSON.stringify(value).length <= charsMax;
 }
@@ -166,10 +166,7 @@ const records: Check = (value) => Array.isArray(value) && value.every(isRecord);
 const texts: Check = (value) => Array.isArray(value) && value.every(text);
 /** The agent compares the states of a task. */
 const tasks: Check = (value) => Array.isArray(value) && value.every(shape({ status: shape({ state: whole }) }));
-/**
- * The sets that nodes take apart before they look at each record. Whatever else a newer manager
- * says passes.
- */
+/** Checks only the structure that agents need to reach the records. Unknown message kinds pass. */
 const managerMessages = new Map<unknown, Check>([
   [
     'assignments',
@@ -215,7 +212,7 @@ const processInfo = shape({
   ...{ pid: whole, parentPid: whole, uid: whole, startedAt: timestamp, cpuMs: number },
   ...{ residentBytes: whole, virtualBytes: whole, state: short, command: text },
 });
-/** Nanoseconds of many processors exceed what is exact. Beyond 1e21 JSON has no integers. */
+/** CPU nanoseconds can exceed 2^53. From 1e21 on, JSON.stringify uses exponent notation. */
 const total: Check = (value) => Number.isInteger(value) && (value as number) >= 0 && (value as number) < 1e21;
 const usage = shape({
   ...{ at: timestamp, cpuNs: total, hostCpuNs: total, hostCpus: total, processes: total },
@@ -239,7 +236,7 @@ const isNodeMessage: Check = (value) => {
   return typeof kind === 'string' && Object.hasOwn(nodeMessages, kind) && nodeMessages[kind as FromNode['kind']](value);
 };
 
-/** Serves both ends; `message` checks what passes beside bytes. */
+/** Frame checks for either direction. `message` checks the payload of message frames. */
 function frameCheck(message: Check): Readonly<Record<Frame<object>['kind'], Check>> {
   return {
     chunk: shape({ channel: (value) => Object.values<unknown>(channels).includes(value), bytes: Buffer.isBuffer }),

@@ -1,4 +1,4 @@
-/** TLS 1.3 between nodes, mutual but for nodes that join. */
+/** TLS 1.3 between nodes, mutual except for joining nodes. */
 import { createSecureContext } from 'node:tls';
 import { ChannelCredentials } from '@grpc/grpc-js';
 
@@ -8,7 +8,7 @@ export interface TlsIdentity {
   readonly keyPem: string;
 }
 
-/** A dialer insists that the other end is a manager by this name in its certificate. */
+/** The name that a dialer requires in a manager's certificate. */
 export const managerServerName = 'swarm-manager';
 
 export function clientCredentials(identity: TlsIdentity): ChannelCredentials {
@@ -30,7 +30,7 @@ export function unverifiedCredentials(): ChannelCredentials {
   });
 }
 
-/** For either end. */
+/** TLS options for both clients and servers. */
 export function contextOf(identity: TlsIdentity) {
   return { ca: identity.caPem, cert: identity.certPem, key: identity.keyPem, minVersion: 'TLSv1.3' as const };
 }

@@ -6,7 +6,7 @@ import { ClusterError } from '../lib/errors.ts';
 import type { Duplex } from '../lib/stream.ts';
 import { fromServiceError, toStatus } from './status.ts';
 
-/** Messages that may wait for a slow reader before the stream is given up. */
+/** Messages that may wait for a slow reader before the stream is closed. */
 const queuedMax = 10_000;
 
 interface Wiring<In> {

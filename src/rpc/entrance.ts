@@ -1,8 +1,7 @@
 /**
- * The managers' port: TLS 1.3, and connections grouped by their caller. Every caller is asked for a
- * certificate and let in without one, since a joining node has none yet. When there are too many
- * connections, the caller with most of them loses its oldest: neither a crowd nor idle connections
- * keep others out.
+ * The TLS 1.3 listener of the manager port. A client certificate is requested but optional, since a
+ * joining node has none. At the connection limit, the caller with the most connections loses its
+ * oldest, so neither floods nor idle connections lock others out.
  */
 
 import { constants } from 'node:crypto';
@@ -23,16 +22,15 @@ export interface Visitor {
 export interface EntranceOptions {
   readonly identity: TlsIdentity;
   readonly clock: Clock;
-  /** The caller, as its certificate counts now. */
+  /** Identifies the caller by its certificate and current standing. */
   readonly recognize: (socket: TLSSocket) => Visitor;
   readonly enter: (socket: TLSSocket, kind: CallerKind) => void;
 }
 
-interface Guest {
+interface Connection {
   readonly address: string;
   /**
-   * Stops the timer that closes it: at an unidentified caller's time limit, then at the
-   * certificate's end.
+   * Cancels the timer that closes the connection: the unidentified timeout, or certificate expiry.
    */
   cancelEnd: Cancel;
   socket: Socket;
@@ -43,12 +41,12 @@ interface Guest {
 export class Entrance {
   readonly #options: EntranceOptions;
   readonly #server: Server;
-  /** All that are open, by the addresses and ports of both ends. */
-  readonly #guests = new Map<string, Guest>();
+  /** All open connections, by TCP 4-tuple. */
+  readonly #connections = new Map<string, Connection>();
   /** By address. */
-  readonly #unidentified = new Groups<Guest>();
+  readonly #unidentified = new Groups<Connection>();
   /** By node id. */
-  readonly #nodes = new Groups<Guest>();
+  readonly #nodes = new Groups<Connection>();
 
   constructor(options: EntranceOptions) {
     this.#options = options;
@@ -58,8 +56,8 @@ export class Entrance {
       rejectUnauthorized: false,
       ALPNProtocols: ['h2'],
     });
-    this.#server.on('connection', (socket) => this.#arrived(socket));
-    this.#server.on('secureConnection', (socket) => this.#introduced(socket));
+    this.#server.on('connection', (socket) => this.#onConnection(socket));
+    this.#server.on('secureConnection', (socket) => this.#onHandshake(socket));
   }
 
   /** Errors: `failed_precondition` when the address is taken. Returns the port. */
@@ -81,7 +79,7 @@ export class Entrance {
     this.#server.setSecureContext(secured(identity));
   }
 
-  /** Ends the connections of a node that is not any more what it was when they opened. */
+  /** Closes the node's connections if its standing has changed since they opened. */
   recheck(nodeId: string): void {
     for (const { known } of this.#nodes.of(nodeId))
       if (known !== undefined && this.#options.recognize(known.socket).kind !== known.kind) known.socket.destroy();
@@ -89,39 +87,39 @@ export class Entrance {
 
   close(): void {
     this.#server.close();
-    for (const { socket } of [...this.#guests.values()]) socket.destroy();
+    for (const { socket } of [...this.#connections.values()]) socket.destroy();
   }
 
-  #arrived(socket: Socket): void {
+  #onConnection(socket: Socket): void {
     const { limitMs, connectionsMax } = rights.unidentified;
     const key = endsOf(socket);
     const address = socket.remoteAddress ?? '';
-    const cancelEnd = this.#options.clock.timer(limitMs, () => guest.socket.destroy());
-    const guest: Guest = { address, cancelEnd, socket };
-    this.#guests.set(key, guest);
-    this.#unidentified.add(address, guest);
+    const cancelEnd = this.#options.clock.timer(limitMs, () => connection.socket.destroy());
+    const connection: Connection = { address, cancelEnd, socket };
+    this.#connections.set(key, connection);
+    this.#unidentified.add(address, connection);
     if (this.#unidentified.size > connectionsMax) this.#unidentified.oldestOfMost()?.socket.destroy();
     socket.once('close', () => {
-      guest.cancelEnd();
-      if (this.#guests.get(key) === guest) this.#guests.delete(key);
-      this.#unidentified.delete(address, guest);
-      if (guest.known !== undefined) this.#nodes.delete(guest.known.nodeId, guest);
+      connection.cancelEnd();
+      if (this.#connections.get(key) === connection) this.#connections.delete(key);
+      this.#unidentified.delete(address, connection);
+      if (connection.known !== undefined) this.#nodes.delete(connection.known.nodeId, connection);
     });
   }
 
-  #introduced(socket: TLSSocket): void {
+  #onHandshake(socket: TLSSocket): void {
     socket.on('error', () => {}); // closes it
-    const guest = this.#guests.get(endsOf(socket));
-    if (guest === undefined) return void socket.destroy();
-    guest.socket = socket;
+    const connection = this.#connections.get(endsOf(socket));
+    if (connection === undefined) return void socket.destroy();
+    connection.socket = socket;
     const { kind, nodeId } = this.#options.recognize(socket);
     if (nodeId !== undefined) {
-      guest.cancelEnd();
+      connection.cancelEnd();
       const until = Date.parse(socket.getPeerX509Certificate()?.validTo ?? '');
-      guest.cancelEnd = timerAt(this.#options.clock, until, () => socket.destroy());
-      guest.known = { nodeId, kind, socket };
-      this.#unidentified.delete(guest.address, guest);
-      this.#nodes.add(nodeId, guest);
+      connection.cancelEnd = timerAt(this.#options.clock, until, () => socket.destroy());
+      connection.known = { nodeId, kind, socket };
+      this.#unidentified.delete(connection.address, connection);
+      this.#nodes.add(nodeId, connection);
       const [oldest, ...others] = this.#nodes.of(nodeId);
       if (others.length >= rights[kind].connectionsMax) oldest?.socket.destroy();
     }
@@ -163,10 +161,7 @@ class Groups<T> {
   }
 }
 
-/**
- * A session that is resumed would bring back a certificate that has ended since: there are no
- * tickets for it.
- */
+/** Disables session tickets: a resumed session could revive an expired certificate. */
 function secured(identity: TlsIdentity) {
   return { ...contextOf(identity), secureOptions: constants.SSL_OP_NO_TICKET };
 }

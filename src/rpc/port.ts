@@ -16,7 +16,7 @@ export interface Identity {
   readonly nodeId: string;
   readonly role: NodeRole;
   readonly clusterId: string;
-  /** From when on the certificate is valid, ms since the epoch. */
+  /** The start of the certificate's validity, in ms since the epoch. */
   readonly validFrom?: number;
 }
 
@@ -47,7 +47,7 @@ export interface RaftJoinRequest {
  * that know only the one before.
  */
 export interface Group {
-  /** When it began, ms since the epoch; 0: with the cluster. The latest group counts. */
+  /** When the group was created, in ms since the epoch; 0 for the original one. The newest wins. */
   readonly recoveredAt: number;
   readonly managers: readonly ManagerPeer[];
 }
@@ -125,8 +125,7 @@ export interface ManagerService {
   joinRaft(request: RaftJoinRequest, caller: Identity): Promise<RaftJoinResponse>;
   leaveRaft(request: { nodeId: string }, caller: Identity): Promise<void>;
   /**
-   * `isManager`: the caller is one now. Only then its group can count for more than that of the
-   * callee.
+   * `isManager`: the caller is currently a manager. Only then can its group supersede the callee's.
    */
   compareGroups(theirs: Group, isManager: boolean): Promise<GroupState>;
   withdraw(caller: Identity): Promise<{ redirect?: string }>;

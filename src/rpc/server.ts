@@ -1,7 +1,7 @@
 /**
- * The node-to-node server of a manager. It decides which node calls, and whether it may, when the
- * headers of a call are there: a refused caller's message is never read. The identity comes from
- * the caller's certificate, its rights from the store.
+ * The node-to-node server of a manager. It authenticates and authorises each call on its headers,
+ * so a refused caller's message is never read. The identity comes from the caller's certificate,
+ * its rights from the store.
  */
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
@@ -58,7 +58,7 @@ export interface RpcServerOptions {
   readonly service: ManagerService;
   readonly identity: TlsIdentity;
   readonly clusterId: string;
-  /** What the store says now of a node that shows this certificate; `recheck` when that changes. */
+  /** Looks up the standing of a certificate's holder. Call `recheck` when it changes. */
   readonly standingOf: (subject: Subject) => Standing;
   /** Further services on the same port, e.g. Raft's own. */
   readonly extra?: readonly {
@@ -72,7 +72,7 @@ export class RpcServer {
   readonly #options: RpcServerOptions;
   readonly #entrance: Entrance;
   readonly #servers: ReadonlyMap<CallerKind, GrpcServer>;
-  readonly #doors = new Map<CallerKind, ConnectionInjector>();
+  readonly #injectors = new Map<CallerKind, ConnectionInjector>();
   /** The caller of each call, by its headers. */
   readonly #callers = new WeakMap<Metadata, Caller>();
 
@@ -80,7 +80,7 @@ export class RpcServer {
     this.#options = options;
     const kinds = Object.keys(rights) as CallerKind[];
     this.#servers = new Map(kinds.map((kind) => [kind, this.#serve(rights[kind])]));
-    for (const kind of kinds) this.#openDoor(kind);
+    for (const kind of kinds) this.#createInjector(kind);
     this.#entrance = new Entrance({
       identity: options.identity,
       clock: options.clock,
@@ -88,7 +88,7 @@ export class RpcServer {
         const { kind, identity } = this.#recognize(certificateOf(socket));
         return { kind, nodeId: identity?.nodeId };
       },
-      enter: (socket, kind) => this.#doors.get(kind)?.injectConnection(socket),
+      enter: (socket, kind) => this.#injectors.get(kind)?.injectConnection(socket),
     });
   }
 
@@ -110,14 +110,11 @@ export class RpcServer {
     this.#entrance.recheck(nodeId);
   }
 
-  /**
-   * Ends every connection, however it was let in, and leaves calls under way a moment: callers come
-   * back if their certificates still count.
-   */
+  /** Closes all connections after a short drain, which forces callers to authenticate again. */
   dropConnections(): void {
-    for (const [kind, door] of [...this.#doors]) {
-      door.drain(drainMs);
-      this.#openDoor(kind); // all connections of the old one end
+    for (const [kind, injector] of [...this.#injectors]) {
+      injector.drain(drainMs);
+      this.#createInjector(kind); // all connections of the old one end
     }
   }
 
@@ -127,13 +124,13 @@ export class RpcServer {
     for (const server of this.#servers.values()) server.forceShutdown();
   }
 
-  /** TLS is done by then. */
-  #openDoor(kind: CallerKind): void {
-    const door = this.#servers.get(kind)?.createConnectionInjector(ServerCredentials.createInsecure());
-    if (door !== undefined) this.#doors.set(kind, door);
+  /** The injector needs no credentials, because TLS is already terminated. */
+  #createInjector(kind: CallerKind): void {
+    const injector = this.#servers.get(kind)?.createConnectionInjector(ServerCredentials.createInsecure());
+    if (injector !== undefined) this.#injectors.set(kind, injector);
   }
 
-  /** A server for one kind of caller: gRPC has its bounds by server. */
+  /** One server per kind of caller, because gRPC's limits are per server. */
   #serve({ messageBytesMax: receivedMax, callsMax }: Rights): GrpcServer {
     const server = new GrpcServer({
       'grpc.max_receive_message_length': receivedMax,
@@ -149,7 +146,7 @@ export class RpcServer {
     return server;
   }
 
-  /** Stands before every method. A call that it does not let on is never read. */
+  /** Authorises every call before its body is read. */
   readonly #guard: ServerInterceptor = ({ path, requestStream }, call) => {
     let stopClock = () => {};
     return new ServerInterceptingCall(call, {
@@ -235,7 +232,7 @@ export class RpcServer {
     };
   }
 
-  /** The node that makes this call of a further service. */
+  /** The caller's node id, for calls to an `extra` service. */
   memberOf(call: { readonly metadata: Metadata }): string | undefined {
     return this.#callers.get(call.metadata)?.identity?.nodeId;
   }
@@ -262,10 +259,7 @@ export class RpcServer {
   }
 }
 
-/**
- * Only a certificate that one of the trusted roots signed counts, and that was valid when the
- * connection opened.
- */
+/** The peer's certificate, if it passed verification in the TLS handshake. */
 function certificateOf(socket: TLSSocket): { readonly raw: Buffer } | undefined {
   return socket.authorized ? socket.getPeerX509Certificate() : undefined;
 }

@@ -39,10 +39,10 @@ function method(path: string, streaming: boolean): MethodDefinition<Document, Do
   };
 }
 
-/** Before the document of a frame that is no chunk. Chunks begin with their channel. */
+/** The first byte of a JSON frame. A chunk frame begins with its channel instead. */
 const documentMark = 255;
 
-/** Chunks are not worth the third that base64 adds: one byte, and then they are as they are. */
+/** Sends a chunk as a channel byte plus raw bytes, to avoid the overhead of base64. */
 function serializeFrame(frame: Document): Buffer {
   const { kind, ...chunk } = frame as Frame<object>;
   if (kind !== 'chunk') return Buffer.concat([Buffer.of(documentMark), serialize(frame)]);

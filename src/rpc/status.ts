@@ -22,10 +22,10 @@ const codes = {
 
 const kindOfCode = new Map<number, ErrorKind>(errorKinds.map((kind) => [codes[kind], kind]));
 const detailBytesMax = 4096;
-/** grpc-js's own words for calls that it gave up before it sent anything. */
+/** grpc-js's messages for calls that failed before anything was sent. */
 const neverLeft =
   /^(No connection established|Name resolution|Stream refused by server|Channel closed before call started)/;
-/** Its words for a deadline that passed before there was an address to send to. */
+/** grpc-js's message for a deadline that expired during name resolution. */
 const unresolved = /^Deadline exceeded after .*waiting for name resolution/;
 
 export interface StatusObject {
@@ -34,7 +34,7 @@ export interface StatusObject {
   readonly metadata: Metadata;
 }
 
-/** Where the kind travels: an answer of the peer has it, what grpc-js says by itself has not. */
+/** The metadata key of the error kind. Errors raised by grpc-js itself lack it. */
 const kindKey = 'tscluster-kind';
 
 export function toStatus(error: unknown): StatusObject {

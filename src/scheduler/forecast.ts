@@ -1,7 +1,7 @@
 /**
- * Where the tasks of a service would go if it were created or updated now: the scheduler on a copy
- * of the state, with hypothetical tasks. The steps of an update follow one another, each beside its
- * old tasks, as the update takes them. The forecast assumes that no new task fails. Pure.
+ * Predicts where a service's tasks would run if it were created or updated now. It runs the
+ * scheduler on hypothetical tasks, simulates an update batch by batch, and assumes that no new task
+ * fails. Pure.
  */
 
 import { defined } from '../lib/defined.ts';
@@ -28,7 +28,7 @@ import { sendHome } from './volume-affinity.ts';
 
 const tasksMax = 200;
 
-/** A spec that a user thinks about. */
+/** The spec to forecast. */
 export interface Proposal extends Pick<Task, 'encrypted'> {
   readonly spec: ServiceSpec;
   /** The service as it is; absent: it would be created. */
@@ -85,7 +85,7 @@ function planOf(view: ClusterView, proposal: Proposal): Plan {
   const { service } = proposal;
   const present = service === undefined ? [] : slotsOf(view.tasksOfService(service.id), (id) => view.get('node', id));
   const { GlobalJob, ReplicatedJob } = Mode;
-  // Any change executes a job anew: nothing of the last execution stays.
+  // Any change starts a new job iteration, which replaces all tasks.
   if (ReplicatedJob !== undefined) {
     const { maxConcurrent, totalCompletions } = jobSizeOf(proposal.spec);
     const made = upTo(Math.min(maxConcurrent, totalCompletions)).map((slot) => draft(proposal, { slot }));
@@ -121,10 +121,7 @@ function replicatedPlan(view: ClusterView, proposal: Proposal, present: readonly
   };
 }
 
-/**
- * The tasks that an update creates in slots that stay: first where nothing runs, then beside what
- * runs.
- */
+/** Plans the replacement of outdated tasks in the remaining slots. */
 function replacements(view: ClusterView, proposal: Proposal, staying: readonly SlotTasks[]): Omit<Plan, 'removed'> {
   const stale = staying.filter((slot) => !isCurrent(slot, view, proposal.spec));
   const made: Task[] = [];
@@ -168,12 +165,11 @@ function globalPlan(
   };
 }
 
-/** It has a task, which the restart policy has not given up. */
 function isFilled({ tasks }: SlotTasks): boolean {
   return tasks.some(isLive);
 }
 
-/** The slot needs no new task: one that meets the spec is there, or was given up. */
+/** Whether a task that meets the spec is live, or has used up its restart attempts. */
 function isCurrent({ tasks }: SlotTasks, view: ClusterView, spec: ServiceSpec): boolean {
   const live = tasks.filter(isLive);
   if (live.length > 0) return live.some((task) => meetsSpec(task, spec, view));
@@ -203,7 +199,7 @@ function draft({ spec, service, now, encrypted }: Proposal, { slot = 0, nodeId =
     ...(nodeId === '' ? {} : { pinned: true as const }),
     ...(old === undefined ? {} : { replaces: old.id, handover: effectiveUpdateConfig(spec.UpdateConfig).order }),
     spec: spec.TaskTemplate,
-    // Its own version: earlier failures say nothing about it.
+    // An unused version, so that earlier failures do not count against any node.
     specVersion: 0,
     serviceName: spec.Name,
     serviceLabels: spec.Labels,
@@ -220,7 +216,7 @@ interface World {
   readonly index: ClusterIndex;
   readonly now: number;
   readonly spec: ServiceSpec;
-  /** One task without a node has its explanation of each node; equal tasks would repeat it. */
+  /** Whether a task already has the per-node explanation, which is given only once. */
   isExplained: boolean;
 }
 
@@ -229,10 +225,7 @@ interface Found {
   readonly planned: PlannedTask;
 }
 
-/**
- * As many at a time as the update takes. After as many as are shown, all old tasks are gone at
- * once.
- */
+/** Simulates the handovers, `parallelism` at a time. Those beyond `tasksMax` form one batch. */
 function takenOver(pairs: readonly Pair[], { UpdateConfig }: ServiceSpec, world: World): readonly Found[] {
   const { parallelism, delayMs, order } = effectiveUpdateConfig(UpdateConfig);
   const size = parallelism === 0 ? pairs.length : parallelism;
@@ -254,8 +247,8 @@ function takenOver(pairs: readonly Pair[], { UpdateConfig }: ServiceSpec, world:
 const freshOf = ({ fresh }: Pair) => fresh;
 
 /**
- * The new tasks look for nodes while the old ones are there and those of the last step still stop.
- * If a new task finds no node, its old one stays. `left`: the old tasks that go.
+ * Schedules one batch while its old tasks run and the previous batch's are still stopping. An old
+ * task stays if its successor finds no node. `left`: the old tasks that are replaced.
  */
 function step(
   pairs: readonly Pair[],
@@ -280,7 +273,7 @@ function step(
   return { made, left: pairs.filter(({ fresh }) => !stuck.has(fresh)).map(({ old }) => old) };
 }
 
-/** `isLast`: a task without a node now finds none later. */
+/** `isLast`: this is the final attempt, so an unschedulable task gets its explanation. */
 function placed(tasks: readonly Task[], world: World, isLast = true): readonly Found[] {
   const pinned = tasks.filter((task) => task.pinned === true);
   const free = tasks.filter((task) => task.pinned !== true);

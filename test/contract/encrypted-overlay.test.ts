@@ -16,7 +16,7 @@ import { Tables } from '../../src/worker/network/kernel/table.ts';
 import { canEncrypt } from '../../src/worker/network/kernel/xfrm.ts';
 import { Encryption } from '../../src/worker/network/overlay/encryption.ts';
 import { planNetwork, remoteEntries } from '../../src/worker/network/overlay/plan.ts';
-import { carryOut } from '../../src/worker/network/overlay/sync.ts';
+import { applyPlan } from '../../src/worker/network/overlay/sync.ts';
 import { findProgram, notInstalled } from '../../src/worker/programs.ts';
 import { execute, hangMs } from '../e2e/hosts.ts';
 
@@ -113,7 +113,7 @@ class ScriptNode {
       remote: remoteEntries(network, self, state),
     });
     const tables = new Tables(this.#kernel, plan.netns, true);
-    await carryOut(this.#kernel, plan, { state: emptyNamespace, tables });
+    await applyPlan(this.#kernel, plan, { state: emptyNamespace, tables });
     return `ip netns add ${plan.netns}; ip netns add ${sandbox.netns}\n${this.#kernel.take()}`;
   }
 }

@@ -17,10 +17,7 @@ export interface MemoryDuplexPair<A, B> {
   readonly right: Duplex<B, A>;
   /** Breaks the connection: both ends see the error. */
   cut(error?: Error): void;
-  /**
-   * A pulled cable: nothing passes in either direction, not even the news of a close, until it is
-   * plugged in again.
-   */
+  /** Simulates a partition: nothing is delivered in either direction, not even a close. */
   stall(stalled: boolean): void;
 }
 
@@ -137,7 +134,7 @@ class End<Out, In> implements Duplex<Out, In> {
     if (event === undefined) return;
     if (event.kind === 'close') this.ended(event.error);
     else this.#handle(event.message);
-    // Events that waited for a handler or for the cable have used up their timers.
+    // Events delayed by a missing handler or a stall have no timer left.
     if (this.#lastDue <= this.#clock.monotonic()) this.#schedule(0);
   }
 

@@ -8,7 +8,7 @@ import type { ClusterNetwork, Network, Task } from '../../model/objects.ts';
 import type { EndpointSpec, NetworkSpec, PortConfig } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { HandClock, nginx, nodeDraft, World } from '../orchestrator/testing/world.ts';
-import { restNodeNetwork } from '../store/resting.ts';
+import { quarantineNodeNetwork } from '../store/quarantine.ts';
 import { createStore } from '../store/store.ts';
 import { createAllocator } from './index.ts';
 import { Ring } from './ring.ts';
@@ -574,7 +574,7 @@ describe('places of nodes', () => {
     for (const id of ['n1', 'n2']) await world.node(id);
     await world.start();
     await world.store.transact((tx) => {
-      restNodeNetwork(tx, 'n1');
+      quarantineNodeNetwork(tx, 'n1');
       tx.remove('node', 'n1');
     });
     await world.settle();
@@ -592,7 +592,7 @@ describe('places of nodes', () => {
     });
     await world.removeNode('n2');
     await world.store.transact((tx) => {
-      restNodeNetwork(tx, 'n3');
+      quarantineNodeNetwork(tx, 'n3');
       tx.remove('node', 'n3');
     });
     expect(Object.keys(world.store.view.cluster()?.restingPlaces ?? {})).toEqual(['n3']);

@@ -11,7 +11,7 @@ import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isWanted } from '../../tasks/task.ts';
 import type { Transaction } from '../store/port.ts';
-import { restAddresses } from '../store/resting.ts';
+import { quarantineAddresses } from '../store/quarantine.ts';
 import { fits, isAllocated, needsEndpoint } from './endpoint.ts';
 
 /** The allocation for one object, or the reason why it failed (`err`). */
@@ -107,7 +107,7 @@ function writeService(tx: Transaction, decision: Of<'service'>): boolean {
   const network = (id: string) => tx.get('network', id);
   const isRight = endpoint === undefined ? !needsEndpoint(service, network) : fits(service, endpoint, network);
   if (!isRight) throw outdated(decision);
-  restAddresses(tx, freedBy(old, endpoint));
+  quarantineAddresses(tx, freedBy(old, endpoint));
   // A decision for an earlier spec may fit the current one, too.
   const own = endpoint === undefined ? {} : { endpoint: { ...endpoint, specVersion: service.specVersion } };
   tx.update('service', { ...draft, ...own });

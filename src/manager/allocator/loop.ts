@@ -5,9 +5,9 @@ import type { Writer } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import type { LeaderLoop, Store } from '../store/port.ts';
 import { Backlog } from './backlog.ts';
-import { Pools } from './pools.ts';
 import type { Decision } from './decisions.ts';
 import { Planner } from './planner.ts';
+import { Pools } from './pools.ts';
 
 export interface AllocatorOptions {
   readonly store: Store;

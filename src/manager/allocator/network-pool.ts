@@ -4,7 +4,7 @@
  */
 import { DueQueue } from '../../lib/due.ts';
 import { parseBlock } from '../../model/ip.ts';
-import { addressRestMs, ingressVni } from '../../model/network.ts';
+import { ingressVni, quarantineMs } from '../../model/network.ts';
 import { vxlanIdMax } from '../../model/network-options.ts';
 import type { NetworkAllocation } from '../../model/objects.ts';
 import { Numbers } from './numbers.ts';
@@ -40,7 +40,7 @@ export class NetworkPool {
     const vni = this.#allocations.get(networkId)?.vni ?? 0;
     if (vni !== 0) {
       this.#vnis.reserve(vni);
-      this.#quarantine.add(now + addressRestMs, vni);
+      this.#quarantine.add(now + quarantineMs, vni);
     }
     this.release(networkId);
   }

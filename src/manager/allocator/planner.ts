@@ -8,10 +8,17 @@ import type { NetworkAddresses, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { Transaction } from '../store/port.ts';
 import { type Backlog, causes } from './backlog.ts';
-import type { Pools } from './pools.ts';
 import { type Decision, isReported, isSettled, isWaiting, keyOf, write } from './decisions.ts';
-import { decideEndpoint, type EndpointPools, isAllocated, type AllocationFailure, networkFailure, needsEndpoint } from './endpoint.ts';
+import {
+  type AllocationFailure,
+  decideEndpoint,
+  type EndpointPools,
+  isAllocated,
+  needsEndpoint,
+  networkFailure,
+} from './endpoint.ts';
 import { decideNetwork } from './network.ts';
+import type { Pools } from './pools.ts';
 
 export class Planner {
   readonly #view: ClusterView;

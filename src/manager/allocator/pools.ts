@@ -5,7 +5,7 @@
  */
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
 import { withoutPrefix } from '../../model/ip.ts';
-import { addressRestMs } from '../../model/network.ts';
+import { quarantineMs } from '../../model/network.ts';
 import type { Cluster, Network, NetworkAddresses, Node, NodeNetwork, Service, Task } from '../../model/objects.ts';
 import { publishMode } from '../../model/ports.ts';
 import { isTerminal } from '../../model/task-state.ts';
@@ -130,7 +130,8 @@ export class Pools {
     if (after === undefined) {
       if (before === undefined) return;
       this.#backlog.remove('node', before.id);
-      if (before.network !== undefined) this.#quarantineNodeNetwork(before.id, before.network, this.#now() + addressRestMs);
+      if (before.network !== undefined)
+        this.#quarantineNodeNetwork(before.id, before.network, this.#now() + quarantineMs);
       this.nodeNetworks.release(before.id);
       return this.#backlog.retry('node');
     }
@@ -146,7 +147,7 @@ export class Pools {
     const id = after?.id ?? before?.id ?? '';
     const owner = keyOf({ table: 'service', id });
     if (after === undefined) {
-      for (const vip of before?.endpoint?.vips ?? []) this.#quarantine(vip, this.#now() + addressRestMs);
+      for (const vip of before?.endpoint?.vips ?? []) this.#quarantine(vip, this.#now() + quarantineMs);
       this.addresses.release(owner);
       this.ports.release(owner);
       return this.#backlog.remove('service', id);
@@ -177,7 +178,7 @@ export class Pools {
     const ended = isTerminal(task.status.state);
     if (!ended && before !== undefined && before.attachments === after?.attachments) return;
     if (after !== undefined && !ended) return this.addresses.reserve(owner, task.attachments);
-    const until = (ended ? task.meta.updatedAt : this.#now()) + addressRestMs;
+    const until = (ended ? task.meta.updatedAt : this.#now()) + quarantineMs;
     if (until > this.#now()) this.addresses.reserve(owner, task.attachments, until);
     else this.addresses.release(owner);
   }

@@ -8,7 +8,7 @@ import type { EndpointSpec, PortConfig } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { Change } from '../../model/view.ts';
 import { nginx, World } from '../orchestrator/testing/world.ts';
-import { restAddresses, restNodeNetwork } from '../store/resting.ts';
+import { quarantineAddresses, quarantineNodeNetwork } from '../store/quarantine.ts';
 import { Ring } from './ring.ts';
 import { SubnetPool } from './subnet-pool.ts';
 
@@ -223,7 +223,7 @@ async function put({ world }: Run, { id, networks, replicas, image, endpoint: En
 
 async function remove({ world }: Run, id: string): Promise<void> {
   const work = world.store.transact((tx) => {
-    restAddresses(tx, tx.get('service', id)?.endpoint?.vips ?? []);
+    quarantineAddresses(tx, tx.get('service', id)?.endpoint?.vips ?? []);
     tx.remove('service', id);
   });
   await call(world, work);
@@ -235,7 +235,7 @@ async function removeNode({ world }: Run, at: number): Promise<void> {
   const id = others[at % Math.max(1, others.length)];
   if (id === undefined) return;
   const work = world.store.transact((tx) => {
-    restNodeNetwork(tx, id);
+    quarantineNodeNetwork(tx, id);
     tx.remove('node', id);
   });
   await call(world, work);
@@ -367,19 +367,19 @@ test('the first free block of a pool is the one that a look at all of them finds
       block,
       fc.infiniteStream(fc.nat()),
       (steps, prefix, reserved, order) => {
-        const pool = new SubnetPool();
+        const subnets = new SubnetPool();
         const taken: { owner: string; block: typeof reserved }[] = [];
         for (const [at, one] of steps.entries()) {
           if ('add' in one) {
             const isFree = !taken.some((other) => overlaps(other.block, one.add));
-            expect(pool.overlapping(one.add) === undefined).toBe(isFree);
+            expect(subnets.overlapping(one.add) === undefined).toBe(isFree);
             taken.push({ owner: `o${(at * 7) % 30}`, block: one.add });
-            for (let time = 0; time <= at % 2; time++) pool.add(`o${(at * 7) % 30}`, one.add);
+            for (let time = 0; time <= at % 2; time++) subnets.add(`o${(at * 7) % 30}`, one.add);
           } else {
             const [gone] = taken.splice(one.remove, 1);
-            if (gone !== undefined) pool.remove(gone.owner);
+            if (gone !== undefined) subnets.remove(gone.owner);
           }
-          const found = pool.firstFree(pool, prefix, [reserved]);
+          const found = subnets.firstFree(pool, prefix, [reserved]);
           expect(found === undefined ? undefined : formatBlock(found)).toBe(naive(prefix));
         }
         // One that is made from the store knows the same, and names the same.
@@ -391,7 +391,7 @@ test('the first free block of a pool is the one that a look at all of them finds
         }
         for (let at = 0; at < 256; at++) {
           const one = parseBlock(`0.0.0.${at}/32`);
-          if (one !== undefined) expect(pool.overlapping(one)).toBe(rebuilt.overlapping(one));
+          if (one !== undefined) expect(subnets.overlapping(one)).toBe(rebuilt.overlapping(one));
         }
         function naive(length: number): string | undefined {
           const size = 2 ** (32 - length);

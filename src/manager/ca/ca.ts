@@ -1,8 +1,7 @@
 /**
- * Issues certificates to nodes: the first one for a join token, every further one for a proof of
- * the certificate before. That one may have expired: it counts for a while, and after that when a
- * user readmits the node. The node object is written before the certificate is sent: every
- * certificate has an entry here. Runs on the leader.
+ * Issues node certificates, on the leader. The first requires a join token; a renewal requires
+ * proof of possession of the previous certificate. An expired certificate is accepted during a
+ * grace period, or after `node readmit`. The node object is stored before its certificate is sent.
  */
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
@@ -30,7 +29,7 @@ export interface CertificateAuthorityOptions {
 
 const lifeMsMin = 3600_000;
 const accessLifeMs = 365 * 24 * 3600_000;
-/** Nodes that have a certificate and have not reported yet. */
+/** The most nodes that have a certificate but have never connected. */
 const unheardMax = 1000;
 
 export class CertificateAuthority {
@@ -45,9 +44,9 @@ export class CertificateAuthority {
   }
 
   /**
-   * Errors: `permission_denied` for a wrong token, `unauthenticated` for a proof that is none,
+   * Errors: `permission_denied` for a wrong token, `unauthenticated` for an invalid proof,
    * `invalid` for a malformed request, `not_found` for a removed node, `failed_precondition` for
-   * one that needs a user's word.
+   * one that must be readmitted.
    */
   async issue(request: IssueRequest): Promise<IssuedCertificate> {
     const applicant = applicantOf(this.#cluster(), request); // refuse before anything is written
@@ -55,8 +54,8 @@ export class CertificateAuthority {
   }
 
   /**
-   * For the API on other machines. Only the control API calls this, and records what it issues: no
-   * call between nodes reaches it.
+   * Signs a client certificate for remote API access. Only the control API calls this, and records
+   * what it issues: no call between nodes reaches it.
    */
   signAccess(
     cluster: Cluster,
@@ -98,7 +97,7 @@ export class CertificateAuthority {
   async #renew({ csrPem }: IssueRequest, holder: ProvenNode): Promise<IssuedCertificate> {
     const node = this.#options.store.view.get('node', holder.nodeId);
     if (node === undefined) throw new ClusterError('not_found', `node ${holder.nodeId} was removed from the cluster`);
-    if (!this.#counts(node, holder)) await this.#assertReadmitted(holder);
+    if (!this.#isAcceptable(node, holder)) await this.#assertReadmitted(holder);
     return this.#sign(csrPem, node);
   }
 
@@ -107,7 +106,7 @@ export class CertificateAuthority {
    * cluster may have been off. Only the node's last certificate qualifies, so those in old backups
    * stay invalid.
    */
-  #counts({ status, description }: Node, { until }: ProvenNode): boolean {
+  #isAcceptable({ status, description }: Node, { until }: ProvenNode): boolean {
     const now = this.#options.clock.now();
     if (now < until) return true;
     const missedSince = status.state === 'ready' ? now : status.since;
@@ -115,7 +114,9 @@ export class CertificateAuthority {
     return isLast && now < Math.max(until, missedSince) + certGraceMs(this.#cluster().spec.Labels);
   }
 
-  /** Errors: `failed_precondition`: no user has said so; then everyone sees that this node asks. */
+  /**
+   * Unless a user has readmitted the node, records its request and throws `failed_precondition`.
+   */
   async #assertReadmitted({ nodeId, until }: ProvenNode): Promise<void> {
     const isReadmitted = await this.#options.store.transact((tx) => {
       const node = tx.get('node', nodeId);
@@ -160,12 +161,12 @@ export function applicantOf({ id, rootCa }: Cluster, { csrPem, token, proof }: I
   throw new ClusterError('permission_denied', 'certificate belongs to another cluster');
 }
 
-/** What a node's entry says of its certificate. */
+/** The node fields that go into its certificate. */
 type Signed = Pick<Node, 'id' | 'role' | 'demotions'>;
 
 /**
- * For a node that has its entry in the cluster. Errors: `failed_precondition` when the root does
- * not count at `now`: the clock is wrong, and no node would accept such a certificate.
+ * Signs a node certificate. Errors: `failed_precondition` when the root is not valid at `now`: the
+ * clock is wrong, and no node would accept such a certificate.
  */
 export function signNode(
   { id: clusterId, rootCa, spec }: Cluster,

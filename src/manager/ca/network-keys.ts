@@ -20,7 +20,7 @@ export interface NetworkKeyOptions {
 
 /** How long a key is in use before the next one is created. */
 export const keyUseMs = 12 * 3600_000;
-/** How long nodes only accept a new key. */
+/** How long a new key is distributed before nodes encrypt with it. */
 export const keyNoticeMs = 10 * 60_000;
 
 /** Creates the next key, or puts it to use. The first key is the one in use. */

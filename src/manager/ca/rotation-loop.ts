@@ -14,8 +14,7 @@ export interface RotationOptions {
 const retryMs = 2_000;
 
 /**
- * Ends a rotation of the root once every node has followed it, however long a node is away. Leader
- * only.
+ * Completes a root rotation once every node has a new certificate. It has no timeout. Leader only.
  */
 export class Rotation implements LeaderLoop {
   readonly name = 'rotation';

@@ -1,7 +1,7 @@
 /**
- * Replacing the root, as a function of what is stored. The next root signs from the first moment
- * on, and the present one vouches for it; both are trusted until every node has shown a certificate
- * of the next one. Then the present root and its tokens are gone.
+ * Root CA rotation. The new root signs from the start, cross-signed by the current one. Both are
+ * trusted until every node reports a certificate from the new root. The old root and its join
+ * tokens are then discarded.
  */
 import { X509Certificate } from 'node:crypto';
 import { ClusterError } from '../../lib/errors.ts';
@@ -17,16 +17,15 @@ export function signerOf({ rotation, certPem, keyPem }: RootCa): Authority & { r
   return rotation ?? { certPem, keyPem, crossPem: '' };
 }
 
-/** What every node should have now. */
+/** The issuer and trust roots that every node should have. */
 export function desiredCertificate(root: RootCa): DesiredCertificate {
   const { issuerKey } = issuerOfRoot(signerOf(root).certPem);
   return { issuerKey, trustRoot: root.certPem + (root.rotation?.certPem ?? '') };
 }
 
 /**
- * Starts a rotation to the given root, or to a new one. It replaces a rotation under way. The
- * present root ends that one instead. Errors: `invalid`, with what is wrong about the
- * given root.
+ * Starts a rotation to the given root, or to a generated one, replacing any rotation in progress.
+ * Passing the current root cancels the rotation. Errors: `invalid`, `unimplemented`.
  */
 export function changedRoot(root: RootCa, given: GivenRoot | undefined, now: number): RootCa {
   if (given === undefined) return rotated(root, createAuthority(now));
@@ -34,7 +33,7 @@ export function changedRoot(root: RootCa, given: GivenRoot | undefined, now: num
   if (certPem === '') throw new ClusterError('invalid', 'a signing CA key needs its certificate beside it');
   const certificate = readRoot(certPem);
   const isGiven = (pem: string) => certificate.raw.equals(new X509Certificate(pem).raw);
-  /** The cluster has the keys of its own roots, and never gives them out: users cannot add them. */
+  /** Users cannot supply the keys of the cluster's own roots, because those are never exported. */
   const keyOf = (own: Authority) => (keyPem === '' ? own.keyPem : readKey(keyPem, certificate));
   const { rotation, ...present } = root;
   if (isGiven(root.certPem)) return { ...present, keyPem: keyOf(root) };
@@ -68,7 +67,7 @@ export function nodesBehind(nodes: Iterable<Node>, { rotation }: RootCa): readon
   });
 }
 
-/** The next root is the only one from now on. */
+/** Replaces the old root with the new one, and creates new join tokens. */
 export function rotationEnded(root: RootCa, newToken: (caPem: string) => string): RootCa {
   if (root.rotation === undefined) return root;
   const { certPem, keyPem } = root.rotation;

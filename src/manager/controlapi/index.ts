@@ -79,7 +79,7 @@ export function createControlApi(options: ControlApiOptions): Control {
   };
 }
 
-/** The object to be created is there: this request came before, and its answer was lost. */
+/** Whether this is a retry of a create that already succeeded. */
 function isDone<M extends ControlMethod>(
   view: ClusterView,
   method: M,

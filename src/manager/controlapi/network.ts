@@ -100,7 +100,7 @@ export const removeNetwork: Handler<'network.remove'> = async ({ store }, reques
   return {};
 };
 
-/** A service, or a task that runs and should run. Tasks of removed services stop by themselves. */
+/** Throws if a service or a live task uses the network. Tasks of removed services do not count. */
 function checkUnused(view: ClusterView, networkId: string): void {
   for (const service of view.servicesUsingNetwork(networkId)) {
     throw new ClusterError('failed_precondition', `network ${networkId} is in use by service ${service.id}`);

@@ -7,7 +7,7 @@ import type { NodeSpec } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { Transaction } from '../store/port.ts';
-import { restNodeNetwork } from '../store/resting.ts';
+import { quarantineNodeNetwork } from '../store/quarantine.ts';
 import { longestCertExpiry } from './cluster.ts';
 import { type ControlApiOptions, checkVersion, type Handler } from './context.ts';
 
@@ -93,9 +93,9 @@ export const openStream: Handler<'node.openStream'> = async ({ sendTo }, { id, s
   isAsked: sendTo?.(id, { kind: 'streamOpen', id: streamId, addr }) === true,
 });
 
-/** Orphans its tasks and revokes its certificate. */
+/** Removes the node, orphans its tasks and revokes its certificate. */
 export function takeOutNode(tx: Transaction, nodeId: string): void {
-  restNodeNetwork(tx, nodeId);
+  quarantineNodeNetwork(tx, nodeId);
   refuseCertificate(tx, nodeId);
   tx.remove('node', nodeId);
   orphanTasks(tx, nodeId);

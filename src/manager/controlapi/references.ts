@@ -1,6 +1,6 @@
 /**
  * Checks a service's references: secrets, configs and networks exist, their files have different
- * targets, the published ports are free, and volumes are what others say they are.
+ * targets, the published ports are free, and volume definitions do not conflict.
  */
 import { invalid } from '../../lib/errors.ts';
 import type { FileTarget, ServiceSpec } from '../../model/spec.ts';

@@ -15,7 +15,7 @@ import type { ServiceMode, ServiceSpec } from '../../model/spec.ts';
 import { manualRollbackMessage, respecced, rolledBack } from '../../model/update.ts';
 import { hasLocalDriver } from '../../model/volume-options.ts';
 import type { Store, Transaction } from '../store/port.ts';
-import { restAddresses } from '../store/resting.ts';
+import { quarantineAddresses } from '../store/quarantine.ts';
 import { dropRevisions, keepRevision } from '../store/revisions.ts';
 import { checkVersion, type Handler } from './context.ts';
 import { inventName, nameTaken } from './names.ts';
@@ -147,7 +147,7 @@ export const removeService: Handler<'service.remove'> = async ({ store }, reques
   await store.transact((tx) => {
     const { id, endpoint } = lookup(tx, 'service', request.id);
     dropRevisions(tx, id);
-    restAddresses(tx, endpoint?.vips ?? []);
+    quarantineAddresses(tx, endpoint?.vips ?? []);
     tx.remove('service', id);
   });
   return {};

@@ -1,6 +1,6 @@
 /**
- * Volumes of the whole cluster. A name means one thing everywhere: what one service or `volume
- * create` says about it, no other can contradict.
+ * Cluster-wide volumes. A name has one definition, from a service or from `volume create`, and
+ * conflicting definitions are rejected.
  */
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
@@ -37,7 +37,10 @@ export const createVolume: Handler<'volume.create'> = async ({ store, random }, 
 
 const plain = 'a plain folder';
 
-/** Equal texts, equal volumes: passwords aside. Errors: `invalid`, `unimplemented`. */
+/**
+ * A description that also serves to compare definitions. It omits passwords. Errors: `invalid`,
+ * `unimplemented`.
+ */
 function describe({ driver, options }: Pick<VolumeDefinition, 'driver' | 'options'>): string {
   const fileSystem = volumeFileSystem({ DriverConfig: { Name: driver, Options: options } });
   return fileSystem === undefined ? plain : describeFileSystem(fileSystem);
@@ -50,7 +53,7 @@ function differs(name: string, { by, ...known }: VolumeDefinition, wanted: strin
   );
 }
 
-/** Files of a plain volume would vanish from sight. */
+/** Throws if a node has a local volume of this name: the new definition would hide its files. */
 function refuseFiles(view: ClusterView, name: string): void {
   const hosts = [...view.list('node')].filter((node) => node.volumes?.some((one) => one.name === name)).map(hostnameOf);
   if (hosts.length === 0) return;
@@ -60,7 +63,10 @@ function refuseFiles(view: ClusterView, name: string): void {
   );
 }
 
-/** The volumes that a service describes. The services of a stack change one after the other. */
+/**
+ * Rejects conflicting volume definitions. Services of the same stack are exempt, because they are
+ * updated one at a time.
+ */
 export function checkVolumes(view: ClusterView, spec: ServiceSpec, serviceId: string | undefined): void {
   const isOther = ({ id, spec: { Labels } }: Service) =>
     id !== serviceId && (spec.Labels[stackLabel] ?? id) !== Labels[stackLabel];
@@ -88,7 +94,7 @@ export const listVolumes: Handler<'volume.list'> = async ({ store, ask = nobody 
   return { volumes, silent: nodes.filter((_, at) => replies[at]?.volumes === undefined).map(hostnameOf) };
 };
 
-/** What the node said last. */
+/** The volumes that the node last reported. */
 function asKnown({ volumes = [] }: Node): readonly VolumeFacts[] {
   return volumes.map((one) => ({ ...one, createdAt: one.usedAt, labels: {}, options: {} }));
 }
@@ -130,7 +136,7 @@ export const removeVolume: Handler<'volume.remove'> = async (options, { name, no
   return {};
 };
 
-/** A service that is scaled to nothing still has its data. */
+/** Checks specs, not tasks: a service scaled to zero still uses its volumes. */
 function refuseUsed(view: ClusterView, name: string): void {
   const users = [...view.list('service')].filter(({ spec }) =>
     (spec.TaskTemplate.ContainerSpec.Mounts ?? []).some(
@@ -142,7 +148,7 @@ function refuseUsed(view: ClusterView, name: string): void {
   throw new ClusterError('conflict', `remove ${name}: volume is in use - [${services}]`);
 }
 
-/** `source` may have templates: each stands for any text. */
+/** Whether `source` matches `name`, treating each template action as a wildcard. */
 function names(source: string, name: string): boolean {
   const [first = '', ...others] = source.split(/\{\{.*?\}\}/);
   const last = others.pop();
@@ -159,7 +165,7 @@ function names(source: string, name: string): boolean {
 interface Outcome {
   readonly removed: number;
   readonly failures: readonly string[];
-  /** Nodes that have it, as far as is known, and do not answer. */
+  /** Nodes that are known to have the volume but did not answer. */
   readonly silent: readonly string[];
 }
 

@@ -12,12 +12,11 @@ export interface AdmissionOptions {
 }
 
 /**
- * Decides which streams become sessions: how many wait for their hello, and how often a node
- * registers.
+ * Admission control for sessions: limits unregistered streams and each node's registration rate.
  */
 export class Admission {
   readonly #options: AdmissionOptions;
-  /** Streams before their hello. */
+  /** Streams that have not sent their hello yet. */
   readonly #waiting = new Set<Session>();
   /** How many of them each node has. */
   readonly #waitingOf = new Map<string, number>();
@@ -38,7 +37,7 @@ export class Admission {
     return undefined;
   }
 
-  /** Streams before their hello. */
+  /** Streams that have not sent their hello yet. */
   waiting(): Iterable<Session> {
     return this.#waiting;
   }
@@ -59,7 +58,7 @@ export class Admission {
     else this.#waitingOf.delete(nodeId);
   }
 
-  /** Takes one registration off the credit of the node. Errors: `exhausted`. */
+  /** Takes one token from the node's bucket. Errors: `exhausted`. */
   charge(nodeId: string): void {
     const { registrationBurst, registrationMs } = this.#options.limits;
     const now = this.#options.clock.monotonic();

@@ -79,8 +79,7 @@ export class Assignments {
 
   #changes(view: ClusterView, taskIds: Iterable<string>): Contents {
     const contents = emptyContents();
-    // Uses are counted up first, then down: a secret that only changes its task is neither sent
-    // again nor removed.
+    // Release after acquiring, so a secret that moves between tasks is neither resent nor removed.
     const released: Sent[] = [];
     for (const taskId of taskIds) {
       const task = this.#asSent(view.get('task', taskId));
@@ -140,9 +139,7 @@ export class Assignments {
   }
 }
 
-/**
- * The node has a task from `assigned` on, until the task is removed, or has stopped and will be.
- */
+/** A task is in its node's assignments from `assigned` until it is both removed and terminal. */
 function belongs(task: Task, nodeId: string): boolean {
   if (task.nodeId !== nodeId || task.status.state < TaskState.assigned) return false;
   return !isRemnant(task);
@@ -158,13 +155,13 @@ function needs(task: Task): Pick<Sent, 'secrets' | 'configs'> {
   };
 }
 
-/** The same for credentials: a restart of the host may create the container again. */
+/** Credentials stay while the task is live: the container may be recreated after a reboot. */
 function authFor(view: ClusterView, task: Task): string {
   const service = !isLive(task) ? undefined : view.get('service', task.serviceId);
   return service === undefined ? '' : (registryAuthFor(service, task.spec.ContainerSpec.Image) ?? '');
 }
 
-/** With what the cluster says where the service says nothing. */
+/** The task's spec plus the cluster's volume definitions and default log driver. */
 function completeSpec(view: ClusterView, task: Task): TaskSpec {
   const spec = withDefinitions(view, task);
   return task.logDriver === undefined ? spec : { ...spec, LogDriver: task.logDriver };
@@ -215,7 +212,7 @@ function split(contents: Contents): readonly Contents[] {
   return parts;
 }
 
-/** What can be large in a task, in characters. */
+/** Estimates the task's encoded size, in characters. */
 function sizeOf(task: AssignedTask): number {
   const { Env = [], Args = [], Command = [] } = task.spec.ContainerSpec;
   const base = 1000 + 100 * (task.attachments?.length ?? 0);
@@ -240,7 +237,7 @@ function uncount(uses: Map<string, number>, id: string): boolean {
   return true;
 }
 
-/** Leaves out what this message would send, else removes it from the node. */
+/** Drops the item from this message if it is there; otherwise tells the node to remove it. */
 function drop(sending: { readonly id: string }[], removed: string[], id: string): void {
   const at = sending.findIndex((item) => item.id === id);
   if (at >= 0) sending.splice(at, 1);

@@ -12,8 +12,8 @@ const batchMax = 30;
 const batchMs = 1_000;
 
 /**
- * Sends nodes the certificate that they should have, a few at a time: a large cluster that renewed
- * at once would delay its heartbeats.
+ * Asks nodes to renew their certificates, a few at a time: a large cluster that renewed at once
+ * would delay its heartbeats.
  */
 export class Certificates {
   readonly #options: CertificatesOptions;
@@ -51,7 +51,7 @@ export class Certificates {
       this.#waiting.delete(nodeId);
       if (certificate !== undefined) send(nodeId, certificate);
     }
-    // A pause also follows the last ones: more may come at once.
+    // Pause after the last batch too, in case more nodes are queued right away.
     this.#cancel = nodeIds.length === 0 ? undefined : clock.timer(batchMs, () => this.#sendSome());
   }
 }

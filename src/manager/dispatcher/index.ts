@@ -62,7 +62,7 @@ export interface Dispatcher extends LeaderLoop, NodeSessions {
   accept(stream: Duplex<ManagerMessage, AgentMessage>, identity: Identity, peerAddress: string): void;
   sessionCount(): number;
   hasSession(nodeId: string): boolean;
-  /** Undefined: the node is away, or does not answer. */
+  /** Undefined: the node is not connected, or does not answer. */
   ask(nodeId: string, request: NodeRequest): Promise<NodeReply | undefined>;
 }
 
@@ -176,7 +176,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     return this.#nodes.get(nodeId)?.session.send(message) ?? false;
   }
 
-  // What agents send.
+  // Messages from agents.
 
   hello(session: Session, description: NodeDescription, addr: string): void {
     this.#admission.settled(session);
@@ -282,7 +282,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#sessionHandlers.emit({ kind: 'ended', nodeId });
   }
 
-  // Which nodes are up.
+  // Liveness.
 
   /** Every message shows that the node is up. Undefined: a newer session has replaced this one. */
   #alive(session: Session): RegisteredNode | undefined {
@@ -312,14 +312,14 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#liveness.forget(nodeId);
     this.#admission.forget(nodeId);
     const session = this.#nodes.get(nodeId)?.session;
-    // Later: a commit handler only records.
+    // Deferred, because this runs inside a commit handler.
     if (session !== undefined) this.#options.clock.defer(() => sendRemoved(session));
   }
 
   #clusterChanged(before: Cluster | undefined, after: Cluster | undefined): void {
     if (rootsOf(before) !== rootsOf(after)) this.#certificates.changed(this.#nodes.keys());
     if (nodeGraceMs(before?.spec.Labels) === nodeGraceMs(after?.spec.Labels)) return;
-    // A node that is silent already has the new grace from now on.
+    // Restart every connected node's deadline with the new grace period.
     for (const [nodeId, { heartbeatMs }] of this.#nodes) this.#liveness.touch(nodeId, this.#graceMs(heartbeatMs));
   }
 }

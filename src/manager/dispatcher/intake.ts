@@ -53,8 +53,7 @@ export class StatusIntake {
   add(nodeId: string, reports: readonly TaskReport[], acknowledge: (report: TaskReport) => void): void {
     for (const { taskId, status } of reports) {
       const item = { nodeId, report: { taskId, status: cleanStatus(status) }, acknowledge };
-      // A report that will never be stored does not wait: a node cannot fill the queue with tasks
-      // of others.
+      // Acknowledge irrelevant reports at once, so a node cannot fill the queue with others' tasks.
       if (!moves(this.#options.store.view, item)) acknowledge(item.report);
       else if (this.#waiting.size < this.#options.waitingMax) this.#put(item);
       else throw new ClusterError('exhausted', 'too many task statuses wait to be stored');
@@ -110,7 +109,7 @@ export class StatusIntake {
     else if (this.#waiting.size > 0) this.#loop.trigger();
   }
 
-  /** Back into the queue, unless a newer report of the task waits there. */
+  /** Requeues the report, unless a newer one for the task is queued. */
   #keep(item: Item): void {
     if (!this.#waiting.has(`${item.nodeId} ${item.report.taskId}`)) this.#put(item);
   }
@@ -121,7 +120,7 @@ function moves(view: ClusterView, { nodeId, report }: Item): boolean {
   return task !== undefined && task.nodeId === nodeId && isNews(task, report.status);
 }
 
-/** The report is worth another try. A new explanation in the same state is not. */
+/** Whether to retry the report. After a successful batch, only state changes are retried. */
 function missing(view: ClusterView, item: Item, stored: boolean): boolean {
   if (!moves(view, item)) return false;
   return !stored || view.get('task', item.report.taskId)?.status.state !== item.report.status.state;
@@ -133,7 +132,7 @@ function apply(tx: Transaction, item: Item): void {
   tx.update('task', reported(task, item.report.status, tx.now));
 }
 
-/** A later state that agents report, or another explanation of the same state. */
+/** Whether the status is valid and either advances the task's state or changes its details. */
 function isNews(task: Task, status: TaskStatus): boolean {
   const { state } = status;
   if (!states.has(state) || state < TaskState.accepted || state > TaskState.rejected) return false;

@@ -3,7 +3,7 @@ export interface DispatcherLimits {
   readonly missedHeartbeats: number;
   /** How long nodes have to register with a new leader. */
   readonly registerWindowMs: number;
-  /** How long a node may be away after it has announced a stop. */
+  /** How long after a graceful disconnect a node is marked down. */
   readonly leaveGraceMs: number;
   /** The heartbeat period stretches in proportion beyond this many nodes… */
   readonly nodesPerPeriod: number;

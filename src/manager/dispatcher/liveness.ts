@@ -9,9 +9,9 @@ interface Watch {
 }
 
 /**
- * Finds nodes that have been silent for too long. A heartbeat only moves a number: when the node's
- * timer fires early, it is set again for the rest. This process may have stood still itself. So it
- * reads its sockets before it decides, and after a long pause every node gets another grace.
+ * Detects heartbeat timeouts. A heartbeat only moves the deadline; a timer that fires early is
+ * re-armed. This process may itself have stalled, so pending I/O is handled before a node expires,
+ * and a very late timer grants another grace period.
  */
 export class Liveness {
   readonly #clock: Clock;
@@ -31,7 +31,7 @@ export class Liveness {
     return this.#watches.has(nodeId);
   }
 
-  /** The node has `graceMs` from now; replaces what was set before, also when that was longer. */
+  /** Sets the node's deadline to `graceMs` from now, even if that is earlier than before. */
   watch(nodeId: string, graceMs: number): void {
     this.forget(nodeId);
     const due = this.#clock.monotonic() + graceMs;

@@ -17,7 +17,7 @@ interface Waiting {
   settle(reply: NodeReply | undefined): void;
 }
 
-/** Longer than a node takes to measure its volumes, shorter than managers wait for each other. */
+/** Long enough for a node to measure its volumes. */
 const limitMs = 20_000;
 const waitingMax = 1_000;
 
@@ -30,7 +30,7 @@ export class NodeRequests {
     this.#options = options;
   }
 
-  /** Undefined: the node is away, or does not answer. Errors: `exhausted`. */
+  /** Undefined: the node is not connected, or does not answer. Errors: `exhausted`. */
   ask(nodeId: string, request: NodeRequest): Promise<NodeReply | undefined> {
     const { clock, random, send } = this.#options;
     if (this.#waiting.size >= waitingMax) throw new ClusterError('exhausted', 'too many requests to nodes at a time');
@@ -52,7 +52,7 @@ export class NodeRequests {
     if (waiting?.nodeId === nodeId) waiting.settle(reply);
   }
 
-  /** The session of this node has ended; without a node: all have. */
+  /** Abandons the pending requests to this node, or to all nodes. */
   ended(nodeId?: string): void {
     for (const waiting of [...this.#waiting.values()])
       if (nodeId === undefined || waiting.nodeId === nodeId) waiting.settle(undefined);

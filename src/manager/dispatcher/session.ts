@@ -39,7 +39,7 @@ export interface SessionOptions {
 
 type Hello = Extract<AgentMessage, { kind: 'hello' }>;
 
-/** Messages of an agent between its hello and the welcome. */
+/** The most messages queued between an agent's hello and the welcome. */
 const waitingMax = 1_000;
 
 /** One agent's stream: checks the order of messages, passes them on, and closes exactly once. */
@@ -50,7 +50,7 @@ export class Session {
   readonly #events: SessionEvents;
   readonly #clock: Clock;
   readonly #cancelHello: Cancel;
-  /** Messages that came after the hello, while that waits for its turn. */
+  /** Messages received while the hello is still deferred. */
   #waiting: AgentMessage[] | undefined;
   #state: 'opened' | 'registered' | 'closed' = 'opened';
 

@@ -18,7 +18,7 @@ export interface UpdatesOptions {
   readonly networks: Networks;
   /** The managers that agents may open a session with. */
   readonly managers: () => readonly ManagerPeer[];
-  /** These two are called within a commit and only record. */
+  /** These two run inside a commit handler and must defer any real work. */
   readonly nodeRemoved: (nodeId: string) => void;
   readonly clusterChanged: (before: Cluster | undefined, after: Cluster | undefined) => void;
 }
@@ -28,8 +28,8 @@ const stepsPerNode = 5;
 const retryMs = 1_000;
 
 /**
- * Sends agents what the store changes: tasks, roles, networks and managers. A commit only marks; a
- * loop sends.
+ * Sends store changes to agents: tasks, roles, networks and managers. A commit only marks; a loop
+ * sends.
  */
 export class Updates {
   readonly #options: UpdatesOptions;
@@ -62,7 +62,7 @@ export class Updates {
     return this.#loop.stop();
   }
 
-  /** What the node should know of the task has changed, though the store has not. */
+  /** Marks an assignment as changed without a commit, e.g. when a delayed stop is released. */
   taskChanged(nodeId: string, taskId: string): void {
     this.#markTask(nodeId, taskId);
     this.#loop.trigger();

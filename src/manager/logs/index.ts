@@ -1,9 +1,8 @@
 /**
  * The log broker: log lines of tasks, wherever they run, as one stream. It runs on the leader,
  * where the agents' sessions are. A node that cannot be asked makes the stream end with a warning
- * that names it; what the others have still comes.
- * At most `logWindow` messages per node and request are in memory: an agent sends more only as they
- * are read.
+ * that names it; the other nodes' lines are still delivered. At most `logWindow` messages per node
+ * and request are in memory: an agent sends more only as they are read.
  */
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
@@ -26,7 +25,7 @@ export interface LogBroker {
   logs(selector: LogSelector, query: LogQuery, signal: AbortSignal): AsyncIterable<LogLine>;
 }
 
-/** Log requests at a time. */
+/** The most concurrent log requests. */
 const requestsMax = 1_000;
 
 export function createLogBroker({ store, dispatcher, random }: LogBrokerOptions): LogBroker {

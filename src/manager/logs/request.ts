@@ -23,10 +23,7 @@ export interface LogRequestOptions {
 interface Subscription {
   readonly id: string;
   readonly nodeId: string;
-  /**
-   * The time of the last line that came before an interruption, '' = none. Lines up to it came
-   * already.
-   */
+  /** By task: the time of the last line before an interruption, or ''. Used to drop duplicates. */
   readonly after: ReadonlyMap<string, string>;
   waiting: number;
 }
@@ -46,9 +43,9 @@ const reasonsMax = 10;
 export class LogRequest {
   readonly #options: LogRequestOptions;
   readonly #subscriptions = new Map<string, Subscription>();
-  /** Tasks asked for so far, with the time of the last line that came. */
+  /** The requested tasks, each with the time of its last received line. */
   readonly #asked = new Map<string, string>();
-  /** Follow: nodes whose session was lost, asked again when they are back. */
+  /** In follow mode: disconnected nodes, to resubscribe when they reconnect. */
   readonly #lost = new Set<string>();
   readonly #reasons = new Set<string>();
   readonly #batches: Batch[] = [];
@@ -174,8 +171,7 @@ export class LogRequest {
     for (const [taskId, time] of after) this.#asked.set(taskId, time);
     const times = [...after.values()];
     const again = times.every((time) => time !== '');
-    // After an interruption: from the oldest line that came last; what came before is left out line
-    // by line.
+    // Resume from the task that is furthest behind. `#take` drops the duplicates.
     const since = again ? Math.max(query.since, Math.min(...times.map((time) => Date.parse(time) || 0))) : query.since;
     const asked: LogQuery = { ...query, since, tail: again || fromStart ? -1 : query.tail };
     if (dispatcher.sendTo(nodeId, { kind: 'logOpen', subscription: id, taskIds, query: asked })) {

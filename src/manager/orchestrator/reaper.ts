@@ -7,7 +7,7 @@
 
 import { DueQueue } from '../../lib/due.ts';
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
-import { addressRestMs } from '../../model/network.ts';
+import { quarantineMs } from '../../model/network.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { isUpdating } from '../../model/update.ts';
@@ -56,7 +56,7 @@ function evidenceOf(history: readonly Task[], service: Service): ReadonlySet<Tas
 
 /** When the quarantine of the task's addresses expires. The task must be kept until then. */
 export function quarantinedUntil({ attachments = [], status, meta }: Task): number {
-  return attachments.length > 0 && isTerminal(status.state) ? meta.updatedAt + addressRestMs : 0;
+  return attachments.length > 0 && isTerminal(status.state) ? meta.updatedAt + quarantineMs : 0;
 }
 
 export class ReaperLoop implements LeaderLoop {

@@ -1,6 +1,6 @@
 /**
- * Opens the files of a member without its group: it becomes the only member, and all of its log
- * counts. For backups that are tried out, and for the last copy of what a group knew.
+ * Opens a member's files as a single-member group, treating the whole log as committed. Used to
+ * verify backups and to save a group's final state.
  */
 import type { Transport } from 'raft-ts';
 import type { FileSystem } from 'raft-ts/wal';
@@ -18,14 +18,14 @@ export interface AloneOptions {
   readonly self: Member;
   readonly directory: string;
   readonly dataKeys: readonly DataKey[];
-  /** Default: that of this host. */
+  /** Default: the host's file system. */
   readonly fileSystem?: FileSystem;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
 }
 
-/** Resolves once the store has everything. */
+/** Resolves once the whole log is applied. */
 export async function openAlone({ self, clock, random, log, ...files }: AloneOptions): Promise<{
   readonly store: MemoryStore;
   close(): Promise<void>;
@@ -52,7 +52,7 @@ function elected(member: RaftMember): Promise<void> {
   });
 }
 
-/** There are no others. */
+/** A no-op transport: there are no peers. */
 const transport: Transport = {
   send: () => {},
   sendSnapshot: () => Promise.reject(new Error('this member is alone')),

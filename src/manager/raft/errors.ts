@@ -18,7 +18,7 @@ export function fromRaft(error: unknown): unknown {
   return error;
 }
 
-/** For a transfer of the leadership. */
+/** Like `fromRaft`, for a leadership transfer. */
 export function fromTransfer(error: unknown): unknown {
   if (!(error instanceof ProposalDropped) || error.reason !== 'not-member') return fromRaft(error);
   return new ClusterError('unavailable', 'no other manager can take over the leadership', { cause: error });

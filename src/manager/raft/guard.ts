@@ -1,6 +1,6 @@
 /**
- * Finds out that the group has removed this member while it was away. A node that was demoted and
- * promoted again while its daemon was down comes back under an id that is no longer in use. A
+ * Finds out that the group has removed this member while it was offline. A node that was demoted
+ * and promoted again while its daemon was down comes back under an id that is no longer in use. A
  * member that knows no leader for a while asks the other managers whether it is still a member.
  * Only the leader's own answer counts; silence, errors and refusals change nothing.
  */
@@ -19,7 +19,7 @@ export interface MembershipGuardOptions {
   readonly dialer: Dialer;
   readonly clock: Clock;
   readonly log: Log;
-  /** When this member's group began, see `Group`. An earlier group decides nothing here. */
+  /** When this member's group began, see `Group`. Answers from older groups are ignored. */
   readonly recoveredAt: number;
   /**
    * Called once when the id is no longer in use. The node can join again under a new one. The group
@@ -33,7 +33,7 @@ const silenceMs = 3_000;
 const againMs = 3_000;
 const redirectsMax = 2;
 
-/** An object: the id is no longer in use, says a group that began then. */
+/** The object form means "not a member", and identifies the group that answered. */
 type Answer = 'member' | 'unknown' | { readonly recoveredAt: number };
 
 export class MembershipGuard {
@@ -50,8 +50,8 @@ export class MembershipGuard {
   start(): void {
     const { raft } = this.#options;
     this.#running = true;
-    this.#unsubscribe = [raft.onLeadership(() => this.#look()), raft.onRemoved(() => this.#askIn(0))];
-    this.#look();
+    this.#unsubscribe = [raft.onLeadership(() => this.#check()), raft.onRemoved(() => this.#askIn(0))];
+    this.#check();
   }
 
   stop(): void {
@@ -62,7 +62,7 @@ export class MembershipGuard {
     this.#unsubscribe = [];
   }
 
-  #look(): void {
+  #check(): void {
     if (this.#isUncertain()) {
       if (this.#timer === undefined && !this.#asking) this.#askIn(silenceMs);
     } else {
@@ -81,8 +81,8 @@ export class MembershipGuard {
   }
 
   /**
-   * Also when its own log does not name it: a new member that was removed at once never gets that
-   * entry.
+   * Also true if the local log does not list this member: one that was removed right after joining
+   * never receives that entry.
    */
   #isUncertain(): boolean {
     const { raft } = this.#options;

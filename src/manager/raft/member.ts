@@ -3,9 +3,9 @@
  * applies what is committed. Only this folder knows raft-ts. The disk, the network and the clock
  * are ports, so the simulator runs this very code.
  *
- * Promised: a proposal resolves only after its entry is applied here; every wait has a limit; every
- * member knows the addresses of all others. Never done: reading changes, repeating a proposal whose
- * outcome is unknown, deciding which nodes should be managers.
+ * Guarantees: a proposal resolves only after its entry is applied here; every wait has a limit;
+ * every member knows the addresses of all others. It never interprets changes, retries a proposal
+ * whose outcome is unknown, or decides which nodes should be managers.
  */
 
 import type { ConfState, LogStore, NodeState, Runtime, SnapshotStore, Transport } from 'raft-ts';
@@ -66,11 +66,9 @@ export interface RaftMemberOptions {
 }
 
 const proposalLimitMs = 5_000;
-/** Proposals in progress. Beyond it, callers have to come back. */
+/** The most proposals in flight. Further ones fail with `exhausted`. */
 const proposalsMax = 8_192;
-/**
- * For so long a leader that stops waits for its successor. An election would take about as long.
- */
+/** How long a stopping leader waits for the leadership transfer: about one election. */
 const transferLimitMs = 1_000;
 /** A hostile member may send impossible messages all the time. */
 const reportEveryMs = 60_000;
@@ -153,7 +151,7 @@ export class RaftMember implements Proposer, Consensus {
     now: number,
     origin?: Origin,
   ): Promise<{ version: number; applied: boolean }> {
-    // Before any await: the encoding has the differences to the state now.
+    // Encode before any await: the entry is a diff against the current state.
     const data = this.#options.store.encode(changes, now, origin);
     if (this.#proposals >= proposalsMax)
       throw new ClusterError('exhausted', 'too many changes are waiting for a majority of the managers');
@@ -222,7 +220,7 @@ export class RaftMember implements Proposer, Consensus {
     return this.#changes.remove(nodeId);
   }
 
-  /** To the reachable voter with the longest log. Errors: `unavailable`. */
+  /** Transfers to the reachable voter with the longest log. Errors: `unavailable`. */
   async transferLeadership(): Promise<void> {
     await this.#running()
       .transferLeadership()
@@ -231,12 +229,12 @@ export class RaftMember implements Proposer, Consensus {
       });
   }
 
-  /** Resolves when the log and the snapshots on disk begin behind the entry `from`. */
+  /** Resolves when the log and the snapshots on disk begin after the entry `from`. */
   async replaceFiles(from: number): Promise<void> {
     await this.#running().snapshot(from);
   }
 
-  /** Transfers the leadership if it can, then stops. A second call does no harm. */
+  /** Transfers the leadership if it can, then stops. Idempotent. */
   async close(options: { readonly transfer?: boolean } = {}): Promise<void> {
     const node = this.#node;
     if (node === undefined) return;
@@ -266,8 +264,8 @@ export class RaftMember implements Proposer, Consensus {
   }
 
   /**
-   * The leader hears from all members. Others hear from the leader, which writes the rest into the
-   * store.
+   * The leader knows every member's reachability. Followers know the leader's, and infer the rest
+   * from node status.
    */
   #reachability({ raftId, nodeId }: Member): RaftMemberInfo['reachability'] {
     if (raftId === this.#options.self.raftId) return 'reachable';

@@ -1,6 +1,6 @@
 /**
- * Adds, promotes and removes members of the Raft group, on the leader and one at a time. Never
- * done: a removal that would cost the quorum.
+ * Adds, promotes and removes members of the Raft group, on the leader and one at a time. It refuses
+ * a removal that would cost the quorum.
  */
 import type { ConfChange, ConfState, RaftNode } from 'raft-ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
@@ -56,9 +56,7 @@ export class MembershipChanges {
     });
   }
 
-  /**
-   * A manager that went on alone may have another address than before. As the leader it says so.
-   */
+  /** Replicates the leader's own address if it changed, as it can in a recovery. */
   async correctAddress(): Promise<void> {
     const { self, members, isLeader, log } = this.#options;
     const known = members.get(self.raftId)?.addr;
@@ -87,8 +85,7 @@ export class MembershipChanges {
   }
 
   /**
-   * Tries until the node is no learner any more, or this one does not lead. The next leader
-   * continues.
+   * Retries until the node is no longer a learner or leadership is lost. The next leader continues.
    */
   async #promote(raftId: number): Promise<void> {
     const { clock, log, members, node, isLeader, signal } = this.#options;

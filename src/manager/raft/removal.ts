@@ -14,7 +14,7 @@ export class Removal {
     return this.#handlers.add(handle);
   }
 
-  /** A configuration has come into force. */
+  /** Call after each applied configuration change. */
   update(isMember: boolean): void {
     const isRemovedNow = this.#wasMember && !isMember;
     this.#wasMember = isMember;

@@ -1,4 +1,4 @@
-/** The first files of a Raft group that begins with a given state: that of a backup. */
+/** Creates the initial files of a Raft group from a backup's state. */
 import { emptyConf } from 'raft-ts';
 import type { MemoryStore } from '../store/store.ts';
 import type { Member } from './members.ts';
@@ -6,7 +6,7 @@ import type { RaftStorage } from './storage.ts';
 
 /**
  * The group has one member, `self`, which finds the state as its newest snapshot. Its log continues
- * behind the version of the state, so that no version of an object is used twice.
+ * after the version of the state, so that no version of an object is used twice.
  */
 export async function seedGroup({ log, snapshots }: RaftStorage, self: Member, store: MemoryStore): Promise<void> {
   const index = store.view.version;

@@ -10,8 +10,8 @@ export interface RaftStorage {
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
   /**
-   * Seals with `key` from now on. Resolves with an index: when log and snapshots begin behind it,
-   * no file needs an earlier key.
+   * Seals with `key` from now on. Resolves with an index: when log and snapshots begin after it, no
+   * file needs an earlier key.
    */
   changeKey(key: DataKey): Promise<number>;
 }
@@ -58,7 +58,7 @@ class Incoming {
     this.#files = files;
   }
 
-  /** Resolves when all transfers in progress have ended. Later ones do not continue them. */
+  /** Waits for the transfers in progress, and keeps later ones from resuming partial files. */
   async renew(): Promise<void> {
     this.#changed = true;
     await Promise.all(this.#sinks);

@@ -95,7 +95,9 @@ class Roles implements LeaderLoop {
     ];
   }
 
-  /** A worker is a member when it was demoted while it joined. */
+  /**
+   * Whether the node should be a Raft member. A node demoted while joining can be one by mistake.
+   */
   #belongs(nodeId: string): boolean {
     const node = this.#options.store.view.get('node', nodeId);
     return node !== undefined && (node.role === 'manager' || node.spec.Role === 'manager');

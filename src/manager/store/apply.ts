@@ -15,10 +15,10 @@ import { uniqueKey } from './state.ts';
 export function applyEntry(state: State, version: number, entry: DecodedEntry): readonly ChangeEvent[] | undefined {
   assert(version > state.version, `entry ${version} would apply after entry ${state.version}: replicas would differ`);
   const rows = entry.changes.map(({ table, id }) => state.get(table, id));
-  if (!versionsHold(state, entry.changes, rows)) return undefined;
+  if (!versionsMatch(state, entry.changes, rows)) return undefined;
   const stamp = { version, now: entry.now };
   const events = entry.changes.map((change, at) => outcome(rows[at], change, stamp));
-  if (!namesHold(state, events)) return undefined;
+  if (!namesAreUnique(state, events)) return undefined;
   for (const { table, before, after } of events) {
     if (after !== undefined) state.put(table, after);
     else if (before !== undefined) state.remove(table, before.id);
@@ -27,7 +27,7 @@ export function applyEntry(state: State, version: number, entry: DecodedEntry): 
   return events;
 }
 
-/** Changes that did not come as bytes, in the form in which entries are applied. */
+/** Converts in-memory changes to the decoded form, without encoding them. */
 export function asDecoded(changes: readonly Change[]): readonly DecodedChange[] {
   return changes.map(({ table, action, id, expected, newest, object }) => {
     if (action === 'remove') return { action, table, id, expected };
@@ -36,8 +36,8 @@ export function asDecoded(changes: readonly Change[]): readonly DecodedChange[] 
   });
 }
 
-/** `rows` are what there is now under the ids of `changes`. */
-function versionsHold(state: State, changes: readonly DecodedChange[], rows: readonly (Row | undefined)[]): boolean {
+/** `rows`: the current object for each of `changes`. */
+function versionsMatch(state: State, changes: readonly DecodedChange[], rows: readonly (Row | undefined)[]): boolean {
   const seen = new Map<TableName, Set<string>>();
   for (const [at, change] of changes.entries()) {
     const { table, id, action, expected } = change;
@@ -55,7 +55,7 @@ function versionsHold(state: State, changes: readonly DecodedChange[], rows: rea
   return true;
 }
 
-function namesHold(state: State, events: readonly ChangeEvent[]): boolean {
+function namesAreUnique(state: State, events: readonly ChangeEvent[]): boolean {
   const released = new Set<string>();
   const claims: { table: TableName; key: string }[] = [];
   for (const { table, before, after } of events) {
@@ -104,7 +104,7 @@ function build(before: Row | undefined, change: Exclude<DecodedChange, { action:
   return deepFreeze(next) as unknown as Row;
 }
 
-/** Tables of which others than the user write a part. */
+/** Tables whose objects have a user-written spec and system-written state. */
 const specTables: ReadonlySet<TableName> = new Set(['cluster', 'node', 'service']);
 
 function specOf(row: Row): unknown {

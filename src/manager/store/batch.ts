@@ -1,4 +1,4 @@
-/** Packs many small concerns into few entries, with several entries under way at a time. */
+/** Packs many small, independent writes into few entries, with several entries in flight. */
 import { assert } from '../../lib/assert.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { Change } from '../../model/view.ts';

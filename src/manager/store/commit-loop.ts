@@ -15,14 +15,11 @@ export type Step<T> = readonly T[] | undefined;
 export interface Writer<T> {
   readonly write: (tx: Transaction, item: T) => void;
   /**
-   * Marks an item so that the next run looks at it again. Called for each item of a batch of which
-   * some were refused, a little later: another writer was faster, and may be again at once.
+   * Requeues an item. If any item of a batch was refused, this is called for all of them, after a
+   * delay that avoids an immediate second conflict.
    */
   readonly again?: (item: T) => void;
-  /**
-   * Called after each batch. `isKnown` is false when it failed: some of it may still get into the
-   * store.
-   */
+  /** Called after each batch. `isKnown` is false when it failed: some of it may still commit. */
   readonly written?: (items: readonly T[], isKnown: boolean) => void;
 }
 
@@ -30,27 +27,24 @@ export interface CommitLoopOptions {
   readonly store: Store;
   readonly clock: Clock;
   readonly log: Log;
-  /** For the log, when a run failed: what it was about to do. */
+  /** The log message for a failed run. */
   readonly doing: string;
-  /**
-   * It tries again after this when a write failed (no quorum, no answer) or was refused; absent:
-   * 500.
-   */
+  /** The delay before a failed or refused write is retried. Default: 500. */
   readonly retryMs?: number;
-  /** Marks what the changes of one commit concern. True: there is something to do. */
+  /** Marks the objects that a commit affects. Returns whether a run is needed. */
   readonly record: (events: readonly ChangeEvent[]) => boolean;
   /**
    * Marks everything, step by step: at the beginning, and after a failed run, whose marks are lost.
    */
   readonly markAll?: () => Iterable<undefined>;
-  /** Works off what is marked; ends early once `isStopped`. */
+  /** Processes the marked objects. Must return early once `isStopped`. */
   readonly run: () => Promise<void>;
 }
 
 /**
- * What the leader's loops have in common. It hears of commits, works in runs that never overlap,
- * looks at everything first and again after a failure, cuts long work into turns, and is gone once
- * `stop` has resolved. Its user knows what a change concerns, and what to do about it.
+ * The base of the leader's control loops. It watches commits, serialises runs, does a full resync
+ * at the start and after a failure, and yields to the event loop during long work. Nothing runs
+ * after `stop` resolves. Its owner supplies `record` and `run`.
  */
 export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
   readonly #options: CommitLoopOptions;
@@ -59,7 +53,7 @@ export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
   #isStopped = false;
   #pace: Pace;
   #isWriting = false;
-  /** What to mark when it is time to try again. */
+  /** Callbacks that requeue work when the retry timer fires. */
   #retries: (() => void)[] = [];
   #unsubscribe = () => {};
   #cancelRetry = () => {};
@@ -101,7 +95,7 @@ export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
     this.#loop.trigger();
   }
 
-  /** Runs at this wall time, too. It replaces the time that was set before; undefined: none. */
+  /** Schedules a run at this wall time, replacing the previous time. Undefined cancels it. */
   wakeAt(at: number | undefined): void {
     if (at === this.#wakesAt || this.#isStopped) return;
     this.#cancelWake();
@@ -114,16 +108,15 @@ export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
     });
   }
 
-  /** Looks at everything again. */
+  /** Requests a full resync. */
   renew(): void {
     this.#isNew = true;
     this.#loop.trigger();
   }
 
   /**
-   * Takes one step after the other. When a turn is full, it writes what the steps returned, lets
-   * others have their turn, and continues; so each step reads the store anew. The items of one step
-   * are written in one batch.
+   * Runs the steps in order. Whenever the turn's budget is spent, it writes the collected items and
+   * yields, so the store may change between steps. The items of one step share a batch.
    */
   async work<T>(steps: Iterable<Step<T>>, writer: Writer<T>): Promise<void> {
     let items: T[] = [];
@@ -138,7 +131,7 @@ export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
     await this.#write(items, writer);
   }
 
-  /** The step under way takes as long as so many others. */
+  /** Charges extra steps to this turn's budget. */
   spend(steps: number): void {
     this.#pace.spend(steps);
   }

@@ -2,8 +2,8 @@
 import type { StoreObject, Task } from '../../model/objects.ts';
 
 /**
- * Where an object is kept, whatever its version. Indexes point to the cell: a new version under the
- * same key costs them nothing.
+ * A stable reference to an object's current version. Indexes store cells, so an update that keeps
+ * its keys needs no reindexing.
  */
 export interface Cell<T> {
   row: T;
@@ -13,7 +13,6 @@ export function* rowsOf<T>(cells: Iterable<Cell<T>>): Iterable<T> {
   for (const cell of cells) yield cell.row;
 }
 
-/** What became of the object in `cell`. */
 export interface CellChange<T> {
   readonly cell: Cell<T>;
   readonly before: T | undefined;

@@ -55,8 +55,8 @@ export interface Store {
     origin?: Origin,
   ): Promise<{ refused: number }>;
   /**
-   * Called after each commit (and after a snapshot was restored, with the difference). Must only
-   * record.
+   * Called after each commit (and after a snapshot was restored, with the difference). Handlers
+   * must defer any real work.
    */
   subscribe(handle: (commit: CommitEvent) => void): () => void;
   /** The whole state as it is now, for `restore` of another store. */
@@ -86,6 +86,6 @@ export interface Proposer {
 export interface LeaderLoop {
   readonly name: string;
   start(): void;
-  /** Resolves when nothing of it runs any more. Twice does no harm. */
+  /** Resolves when the loop has stopped completely. Idempotent. */
   stop(): Promise<void>;
 }

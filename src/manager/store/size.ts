@@ -16,8 +16,8 @@ export class SizeMeter {
   }
 
   /**
-   * Throws, and counts nothing, when these changes alone are larger than `limit`. What `state` has
-   * already is not written.
+   * Throws, and counts nothing, when these changes alone are larger than `limit`. Fields unchanged
+   * from `state` do not count.
    */
   add(changes: readonly Change[], limit: number, state: State): void {
     let added = 0;
@@ -39,7 +39,7 @@ export class SizeMeter {
     return bytes;
   }
 
-  /** `isField`: of the changed object itself; those may be shared. */
+  /** `isField`: the value is a top-level field. Only those can be shared. */
   #sizeOf(value: unknown, isField = true): number {
     if (typeof value === 'string') return Buffer.byteLength(value) + 3;
     if (typeof value !== 'object' || value === null) return scalarBytes;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
-import { addressRestMs } from '../../model/network.ts';
+import { quarantineMs } from '../../model/network.ts';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { Draft } from './port.ts';
@@ -34,7 +34,7 @@ test('what a clock that was ahead has stamped counts from now on, and what is ri
   const store = createStore({ proposer: null, now: () => clock.now() });
   const write = (id: string) =>
     store.transact((tx) => {
-      const [since, until] = [tx.now, tx.now + addressRestMs];
+      const [since, until] = [tx.now, tx.now + quarantineMs];
       const stamps = { runningSince: since, stopAskedAt: since, endedAt: since, updateBegunAt: since };
       tx.create('task', task(id, { ...stamps, notBefore: tx.now + delayMs }));
       const status = { state: 'down', message: '', addr: '', since } as const;
@@ -70,8 +70,8 @@ test('what a clock that was ahead has stamped counts from now on, and what is ri
   expect(view.get('task', 't2')).toMatchObject({ ...at, notBefore: now + delayMs, meta: { updatedAt: now } });
   expect(view.get('node', 't2')).toMatchObject({ drainedAt: now, status: { since: now } });
   expect(view.get('service', 't2')?.updateStatus?.startedAt).toBe(now);
-  expect(view.get('network', 't2')?.resting).toEqual({ '10.0.0.2': now + addressRestMs });
-  expect(view.cluster()?.restingPlaces?.['gone']?.until).toBe(now + addressRestMs);
+  expect(view.get('network', 't2')?.resting).toEqual({ '10.0.0.2': now + quarantineMs });
+  expect(view.cluster()?.restingPlaces?.['gone']?.until).toBe(now + quarantineMs);
 
   const { version } = view;
   await clock.advance(delayMs);

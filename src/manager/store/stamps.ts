@@ -4,7 +4,7 @@
  * its own time.
  */
 import { defined } from '../../lib/defined.ts';
-import { addressRestMs } from '../../model/network.ts';
+import { quarantineMs } from '../../model/network.ts';
 import type { Cluster, Network, Node, Service, TableName, Tables, Task } from '../../model/objects.ts';
 import type { Store } from './port.ts';
 
@@ -50,19 +50,19 @@ function settledService(service: Service, now: number): Service {
 
 function settledNetwork(network: Network, now: number): Network {
   const { resting: before = {} } = network;
-  const resting = atMost(before, Object.fromEntries(Object.keys(before).map((key) => [key, now + addressRestMs])));
+  const resting = atMost(before, Object.fromEntries(Object.keys(before).map((key) => [key, now + quarantineMs])));
   return resting === before ? network : { ...network, resting };
 }
 
 function settledCluster(cluster: Cluster, now: number): Cluster {
   const resting = Object.entries(cluster.restingPlaces ?? {});
-  const settled = resting.map(([id, entry]) => [id, atMost(entry, { until: now + addressRestMs })] as const);
+  const settled = resting.map(([id, entry]) => [id, atMost(entry, { until: now + quarantineMs })] as const);
   const networkKeys = cluster.networkKeys && atMost(cluster.networkKeys, { changedAt: now });
   const isSame = networkKeys === cluster.networkKeys && settled.every(([, entry], at) => entry === resting[at]?.[1]);
   return isSame ? cluster : { ...cluster, restingPlaces: Object.fromEntries(settled), ...defined({ networkKeys }) };
 }
 
-/** No field later than its limit; the same object where none was. */
+/** Clamps each field to its limit. Returns the same object if nothing changed. */
 function atMost<T extends object>(object: T, limits: { readonly [K in keyof T]?: number }): T {
   const late = Object.entries(limits).filter(([key, limit]) => Number(object[key as keyof T]) > Number(limit));
   return late.length === 0 ? object : { ...object, ...Object.fromEntries(late) };

@@ -65,9 +65,7 @@ export class State implements ClusterView {
   /** Changes that the indexes do not know yet. */
   readonly #unindexed: [table: TableName, change: CellChange<Row>][] | undefined;
 
-  /**
-   * `lazy`: indexes are brought up to date when they are asked. Most transactions never ask theirs.
-   */
+  /** `lazy`: update the indexes only when they are queried, which most transactions never do. */
   constructor(options: { readonly lazy?: boolean } = {}) {
     this.#unindexed = options.lazy === true ? [] : undefined;
   }
@@ -257,8 +255,8 @@ export class State implements ClusterView {
   }
 
   /**
-   * Within one entry a name may pass from one object to another in any order: only its owner gives
-   * a name up.
+   * A name can move between objects within one entry, in any order, so only its current owner may
+   * release it.
    */
   #indexName(table: TableName, { before, after }: CellChange<Row>): void {
     const names = this.#names[table];

@@ -27,10 +27,7 @@ import { capture, deserialise, serialise } from './snapshot.ts';
 import { State } from './state.ts';
 import { OpenTransaction } from './transaction.ts';
 
-/**
- * How often a transaction is built before it gives up: each further try means that another write
- * got there first.
- */
+/** The most attempts of a transaction that keeps conflicting. */
 const attemptsMax = 10;
 
 export interface MemoryStoreOptions {
@@ -49,9 +46,7 @@ export class MemoryStore implements Store {
   readonly #state = new State();
   readonly #interner = new Interner();
   readonly #handlers = new Listeners<[commit: CommitEvent]>();
-  /**
-   * Transactions that met a conflict retry one after the other: at once they would conflict again.
-   */
+  /** Serialises the retries of conflicting transactions, so that they do not conflict again. */
   readonly #conflictRetries = new SerialQueue();
   readonly #now: () => number;
   readonly #defer: MemoryStoreOptions['defer'];
@@ -68,7 +63,7 @@ export class MemoryStore implements Store {
     return this.#state;
   }
 
-  /** For a proposer that needs the store itself. */
+  /** Sets the proposer late, because it needs the store to be constructed. */
   setProposer(proposer: Proposer): void {
     this.#proposer = proposer;
   }

@@ -122,8 +122,7 @@ export class OpenTransaction implements Transaction {
       return before === undefined ? undefined : { table, action: 'remove', id, expected: before.meta.version };
     }
     if (before === undefined && table === 'task') {
-      // Two that fill one slot at the same moment change no object that both know: only this check
-      // keeps them apart.
+      // Concurrent creates in one slot share no object version, so only this guard detects them.
       const newest = this.#base.newestAt(object as Task);
       return { table, action: 'create', id, expected: 0, newest, object: object as Task };
     }

@@ -16,7 +16,7 @@ export interface DriverParts {
 export interface SyncOutcome {
   readonly problems: readonly NetworkProblem[];
   readonly needsRetry: boolean;
-  /** Containers still use something as an older state wanted it. */
+  /** Part of the data path still reflects an older state. */
   readonly isBehind: boolean;
 }
 
@@ -43,12 +43,12 @@ export class AllParts {
     return new Map([unnamed, ...results].flatMap((failed) => [...failed]));
   }
 
-  /** Takes the host ports of a sandbox that is wired. */
+  /** Publishes the host ports of an already wired sandbox. */
   publish(record: SandboxRecord, desired: Desired): Promise<Failures> {
     return this.#parts.host.wire([record], desired);
   }
 
-  /** Every part removes its share. Returns false when one could not. */
+  /** Tears the sandbox down in every part. Returns false if any part failed. */
   async unwire(record: SandboxRecord, desired: Desired): Promise<boolean> {
     let isDone = true;
     for (const part of this.#lastFirst()) {

@@ -7,10 +7,7 @@ export interface Call<I, O> {
   readonly reject: (error: unknown) => void;
 }
 
-/**
- * Serves calls that come while the queue is busy together, so that they share the programs that are
- * started.
- */
+/** Batches the calls that arrive while the queue is busy, so that they share subprocesses. */
 export class Batches<I, O> {
   readonly #queue: SerialQueue;
   readonly #max: number;

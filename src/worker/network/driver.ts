@@ -1,8 +1,8 @@
 /**
  * The node's network driver. It keeps the records on disk (a sandbox for each task, the managers'
- * last state) and writes them before it touches the kernel; the parts change the kernel, one
- * change at a time. Everything is compared at the start, after errors, a minute after the host's
- * network has changed, and every five minutes.
+ * last state) and writes them before it touches the kernel; the parts change the kernel, one change
+ * at a time. A full sync runs at the start, after errors, a minute after the host's network has
+ * changed, and every five minutes.
  */
 
 import { readFile } from 'node:fs/promises';
@@ -71,7 +71,7 @@ export function createNetworkDriver(options: NetworkDriverOptions): NetworkDrive
   }));
 }
 
-/** `again`: something may work now that did not, and a full comparison is worth it. */
+/** The parts call `again` to request a full sync. */
 export function composeDriver(options: NetworkDriverOptions, parts: (again: () => void) => DriverParts): NetworkDriver {
   return new Driver(options, parts);
 }
@@ -82,9 +82,9 @@ class Driver implements NetworkDriver {
   readonly #sandboxes: Sandboxes;
   readonly #stateFile: StateFile;
   readonly #known = new KnownState();
-  /** Changes of the kernel. */
+  /** Serialises kernel changes. */
   readonly #queue = new SerialQueue();
-  /** Calls for one task. */
+  /** Serialises the calls for each task. */
   readonly #perTask = new SerialQueues<string>();
   readonly #attaches = new Batches<Attach, Sandbox>(this.#queue, attachBatchMax, (calls) => this.#attachAll(calls));
   readonly #schedule: SyncSchedule;
@@ -181,7 +181,7 @@ class Driver implements NetworkDriver {
     });
   }
 
-  /** Names and addresses are the host's, so there are files only. */
+  /** Host networking needs only the task's /etc files, and nothing in the kernel. */
   async #attachHost(request: SandboxRequest): Promise<Sandbox> {
     const { taskId } = request;
     await this.#sandboxes.keep({ taskId, mode: 'host' });
@@ -193,7 +193,7 @@ class Driver implements NetworkDriver {
     };
   }
 
-  /** Each call fails for its own reason only, and leaves nothing behind then. */
+  /** Attaches a batch. Calls fail independently, and a failed call is cleaned up. */
   async #attachAll(calls: readonly Call<Attach, Sandbox>[]): Promise<void> {
     const opened: { readonly call: Call<Attach, Sandbox>; readonly record: SandboxRecord }[] = [];
     for (const call of calls) {
@@ -224,7 +224,7 @@ class Driver implements NetworkDriver {
     }
   }
 
-  /** The record on disk. One that was made for another request is replaced. */
+  /** Returns the task's sandbox record, creating it or replacing one for a different request. */
   async #open({ request, self, signal }: Attach): Promise<SandboxRecord> {
     if (signal.aborted) throw unwanted(signal.reason);
     if (this.#isClosed) throw stopping();
@@ -246,7 +246,7 @@ class Driver implements NetworkDriver {
     }
   }
 
-  /** What cannot be taken away now is taken away by the next full comparison. */
+  /** If the teardown fails, the next full sync finishes it. */
   async #remove(record: SandboxRecord): Promise<void> {
     if (!(await this.#parts.unwire(record, this.#desired()))) this.#schedule.retryLater();
     await this.#sandboxes.forget(record.taskId);

@@ -59,7 +59,7 @@ export class FakeNetworkDriver implements NetworkDriver {
     this.#handlers.emit(problems);
   }
 
-  /** From now on no state is put in place, or all are again, beginning with the last one. */
+  /** While `fails` is set, no state is applied. Clearing it applies the latest state. */
   setFailing(fails: boolean): void {
     this.#fails = fails;
     if (fails || this.#inPlace === this.#kept.known.current) return;

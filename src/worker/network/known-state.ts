@@ -1,6 +1,6 @@
 /**
- * What the managers said last. A task waits here until this node has a subnet and knows the task's
- * networks.
+ * The latest network state from the managers. A task waits here until this node has a subnet and
+ * knows the task's networks.
  */
 import { ClusterError } from '../../lib/errors.ts';
 import { Signal } from '../../lib/signal.ts';

@@ -1,6 +1,6 @@
 /**
  * The network namespaces of tasks. Containers are created in them, and keep them while the daemon
- * is away.
+ * is down.
  */
 import type { NetworkProblem } from '../../model/objects.ts';
 import { addAllNetns, addNetns, listNetns, nameNetns, removeNetns } from './kernel/netns.ts';
@@ -32,8 +32,8 @@ export class Namespaces implements DriverPart {
   }
 
   /**
-   * Those of containers on no overlay network are made with their gateway link, by the same
-   * program.
+   * Skips containers that have only a gateway link: the script for that link creates their
+   * namespace.
    */
   async wire(sandboxes: readonly SandboxRecord[]): Promise<Failures> {
     const needed = sandboxes.filter(({ mode, attachments }) => mode === 'none' || attachments.length > 0);
@@ -49,7 +49,7 @@ export class Namespaces implements DriverPart {
     return removeNetns([netns]);
   }
 
-  /** A restart of the host ends all namespaces; without one, a name may have been deleted. */
+  /** Restores namespaces after a reboot, and names that another program deleted. */
   async sync({ sandboxes }: Desired, { full }: SyncOptions = { full: true }): Promise<readonly NetworkProblem[]> {
     if (!full) return [];
     await this.#removeOthers(new Set([...sandboxes.values()].map(({ netns }) => netns)));
@@ -64,8 +64,8 @@ export class Namespaces implements DriverPart {
   }
 
   /**
-   * Also plain files that a kill inside `ip netns add` leaves. Task ids have no `-`, names of
-   * overlay networks do.
+   * Removes unwanted task namespaces, including broken ones. A `-` after the prefix marks an
+   * overlay namespace.
    */
   async #removeOthers(wanted: ReadonlySet<string>): Promise<void> {
     const begin = this.nameFor('');

@@ -1,6 +1,6 @@
 /**
  * The contract of a node's network driver. Containers are created in a network namespace that it
- * prepares; they keep it while the daemon is away, and lose it when their task is removed.
+ * prepares; they keep it while the daemon is down, and lose it when their task is removed.
  * `driver.ts` is the real driver, `fake.ts` one in memory; both pass the suite in `contract.ts`.
  */
 
@@ -48,19 +48,17 @@ export interface Sandbox {
   readonly hostnamePath: string;
 }
 
-/** What the agent needs of a driver: it hands over what the managers say. */
+/** The part of a driver through which the agent applies the managers' network state. */
 export interface NetworkStateDriver {
   /**
-   * Makes the kernel and the names agree with the state. Resolves when they do, with what could not
-   * be done. A newer state may overtake one that waits; both calls then resolve when the newer one
-   * is in place. The last state is kept on disk: containers keep their networks when the host
-   * restarts without managers.
+   * Applies the state to the kernel and DNS, and resolves with any problems. A newer state
+   * supersedes a queued one; both calls then resolve when the newer one is applied. The last state
+   * is persisted, so networks come back after a reboot without managers.
    */
   apply(state: NetworkState): Promise<readonly NetworkProblem[]>;
   /**
-   * The last state that no part failed at as a whole. Undefined: none since the start. The kernel
-   * may still be as an older state says, and is tried again. Without this method, it is the last
-   * state of `apply`.
+   * The last state that every part applied; undefined if none since the start. It lags behind
+   * `apply` while a failed sync is retried. Without this method, every `apply` counts as applied.
    */
   inPlace?(): NetworkState | undefined;
   /** Called when problems come or go by themselves, and when `inPlace` catches up. */
@@ -74,14 +72,11 @@ export interface NetworkStateDriver {
 
 export interface NetworkDriver extends NetworkStateDriver {
   inPlace(): NetworkState | undefined;
-  /**
-   * Makes the host right from what is on disk (sandboxes, the last state); safe to repeat; keeps
-   * the sandboxes that exist.
-   */
+  /** Reconciles the host with the persisted sandboxes and state. Idempotent. */
   start(): Promise<void>;
   /**
-   * Idempotent per task. Waits until the networks it is on are known here. Errors: `invalid` for
-   * what is no address, name or port; `cancelled` on `signal`; `exhausted` when the node has no
+   * Idempotent per task. Waits until the networks it is on are known here. Errors: `invalid` for a
+   * malformed address, name or port; `cancelled` on `signal`; `exhausted` when the node has no
    * gateway address left.
    */
   attach(request: SandboxRequest, signal: AbortSignal): Promise<Sandbox>;

@@ -20,11 +20,11 @@ export interface SandboxRecord {
   /** The container's address on the node's gateway subnet, without prefix. Only with mode `own`. */
   readonly gateway?: string;
   readonly attachments: readonly NetworkAddresses[];
-  /** Ports that the task has. It has none before its start. */
+  /** The published ports. Empty until `publish`. */
   readonly hostPorts: readonly HostPort[];
-  /** Ports that the task asks for. Absent: the same. */
+  /** The requested ports. Absent: the same as `hostPorts`. */
   readonly wantedPorts?: readonly HostPort[];
-  /** Resolvers for names of others. Empty: the host's. */
+  /** Upstream resolvers. Empty: the host's. */
   readonly nameservers: readonly string[];
 }
 
@@ -35,7 +35,7 @@ export interface Desired {
 }
 
 export interface SyncOptions {
-  /** Read the kernel and compare everything. Otherwise a part relies on what it wrote last. */
+  /** Whether to reread the kernel's state instead of trusting the cached one. */
   readonly full: boolean;
 }
 
@@ -44,24 +44,22 @@ export type Failures = ReadonlyMap<string, unknown>;
 
 export interface DriverPart {
   /**
-   * Makes this part of the sandboxes. `desired` includes them and knows all of their networks. It
-   * can be repeated, also after a kill in the middle. It never throws: each error that it returns
-   * ends the attach of one task.
+   * Sets up this part for the sandboxes. `desired` includes them and all their networks.
+   * Idempotent, even after a crash. Never throws: each returned error fails one task's attach.
    */
   wire(sandboxes: readonly SandboxRecord[], desired: Desired): Promise<Failures>;
-  /** Takes this part of a sandbox away. Parts that are missing are no error. */
+  /** Tears down this part of a sandbox. Idempotent. */
   unwire(sandbox: SandboxRecord, desired: Desired): Promise<void>;
   /**
-   * Makes everything agree, and removes what is ours and not wanted. Returns what could not be
-   * done. A second call changes nothing. There is never more than one call at a time.
+   * Reconciles this part with `desired`, and returns any problems. Idempotent. Calls never overlap.
    */
   sync(desired: Desired, how?: SyncOptions): Promise<readonly NetworkProblem[]>;
   /**
-   * The last `sync` left something that containers use as an older state wanted it. The new state
-   * must not be acknowledged. Absent: never. A `sync` that throws means the same.
+   * The data path still reflects an older state, so the new one must not be acknowledged. A `sync`
+   * that throws implies the same. Default: false.
    */
   readonly isBehind?: boolean;
-  /** Something that the last `sync` could not do is worth another try. Absent: never. */
+  /** Whether the last `sync` had a failure that is worth retrying. Default: false. */
   readonly needsRetry?: boolean;
   /** Stops what runs in this process. Containers keep their networks and names. */
   close(): Promise<void>;

@@ -1,7 +1,6 @@
 /**
- * The door to the driver. It turns what managers and the node's own files say into values, and only
- * these values reach `ip`, `bridge`, `nft` and `conntrack`. Names stay text: only the names process
- * gets them.
+ * Validates the driver's input, from managers and from disk. Only validated values reach `ip`,
+ * `bridge`, `nft` and `conntrack`. Names are free text, and never reach those tools.
  */
 import type {
   NetworkRecord,
@@ -58,7 +57,7 @@ const network = record<NetworkRecord>({
   subnets: list(
     record<NetworkSubnet>({
       subnet: block,
-      // Networks of the host itself may have none.
+      // macvlan and ipvlan networks may have no gateway.
       gateway: (value) => (value === '' ? '' : address(value)),
       range: optional(block),
       reserved: optional(list(address)),
@@ -93,7 +92,7 @@ const service = record<ServiceRecord>({
   ),
 });
 
-/** By the names that they have in a `NetworkSet`. */
+/** Keyed by the field names of `NetworkSet`. */
 export const recordReaders = { self, peers: peer, networks: network, tasks: task, services: service };
 
 const hostPorts = list(

@@ -63,7 +63,7 @@ export class SandboxRecords {
   async save(record: StoredSandbox): Promise<void> {
     const directory = join(this.#directory, record.taskId);
     await mkdir(directory, { recursive: true, mode: 0o755 });
-    // Not by renaming. `load` recognizes a partial record, and a rename costs more.
+    // No atomic rename: it costs more, and `load` discards a partial record.
     await writeFile(join(directory, 'sandbox.json'), JSON.stringify(record), { mode: 0o600 });
   }
 
@@ -88,7 +88,7 @@ export class SandboxRecords {
     return (await readOrUndefined(this.#lastPath))?.trim() || undefined;
   }
 
-  /** Not by renaming: if it is lost, addresses begin at the first one again. */
+  /** Not atomic: if the file is lost, allocation merely restarts at the first address. */
   async saveLastGateway(address: string): Promise<void> {
     await writeFile(this.#lastPath, `${address}\n`, { mode: 0o600 });
   }
@@ -144,7 +144,7 @@ export class StateFile {
     if (this.#writing === undefined && this.#cancelPause === undefined) this.#write();
   }
 
-  /** Writes a state that still waits. */
+  /** Flushes any pending state. */
   async close(): Promise<void> {
     await this.#writing;
     this.#write();
@@ -187,7 +187,7 @@ interface StoredState {
   readonly services: readonly ServiceRecord[];
 }
 
-/** Without keys: no secret is on a node's disk. */
+/** Omits the encryption keys, so that they never reach this file. */
 export function encodeState(state: NetworkState): string {
   const stored: StoredState = {
     format: 1,

@@ -34,13 +34,13 @@ export class Sandboxes {
     return this.#records.get(taskId);
   }
 
-  /** Those that have something in the kernel. */
+  /** All sandboxes except those with host networking. */
   inKernel(): ReadonlyMap<string, SandboxRecord> {
     const records = [...this.#records.values()].flatMap((record) => (record.mode === 'host' ? [] : [record]));
     return new Map(records.map((record) => [record.taskId, record]));
   }
 
-  /** Host ports of all containers. Some wait for the kernel, and do not have theirs yet. */
+  /** The host ports recorded for all containers, whether or not they are bound yet. */
   hostPorts(): readonly HostPort[] {
     return [...this.inKernel().values()].flatMap(({ hostPorts }) => hostPorts);
   }
@@ -80,7 +80,7 @@ export class Sandboxes {
     await this.#files.clear();
   }
 
-  /** After `add`; one write serves many. */
+  /** Call once after a batch of `add` calls. */
   async saveLastGateway(): Promise<void> {
     if (this.#lastGateway !== undefined) await this.#files.saveLastGateway(this.#lastGateway);
   }
@@ -101,8 +101,8 @@ export class Sandboxes {
 }
 
 /**
- * The next free address after `last`: one that was freed rests as long as possible, since the
- * kernel may still remember connections to it. The node itself has the subnet's first address.
+ * The next free address after `last`. Round robin delays reuse, because conntrack may still have
+ * entries for a released address. The node itself has the subnet's first address.
  */
 export function nextAddress(subnet: string, taken: ReadonlySet<string>, last: string | undefined): string | undefined {
   const block = parseBlock(subnet);

@@ -1,13 +1,11 @@
-/**
- * When the kernel is compared with the records: on request, after a failure, and every few minutes.
- */
+/** Schedules syncs: on request, after a failure, and every five minutes. */
 import { Backoff } from '../../lib/backoff.ts';
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import type { SerialQueue } from '../../lib/serial-queue.ts';
 
 export interface SyncScheduleOptions {
   readonly clock: Clock;
-  /** Everything that changes the kernel runs in it. */
+  /** Serialises all kernel changes. */
   readonly queue: SerialQueue;
   /** `full`: compare everything. Returns false when it has to be tried again. */
   readonly sync: (full: boolean) => Promise<boolean>;
@@ -40,7 +38,7 @@ export class SyncSchedule {
     this.cancelRetry();
   }
 
-  /** A comparison that still waits serves all requests that come before it begins. */
+  /** Queues a sync. Requests that arrive before it starts are merged into it. */
   request(full: boolean): Promise<void> {
     if (this.#isStopped) return Promise.resolve();
     if (this.#waiting !== undefined) {
@@ -52,7 +50,7 @@ export class SyncSchedule {
     return done;
   }
 
-  /** A full comparison after a while that grows with each failure. */
+  /** Schedules a full sync, with exponential back-off. */
   retryLater(): void {
     if (this.#isStopped || this.#cancelRetry !== undefined) return;
     this.#cancelRetry = this.#options.clock.timer(this.#backoff.nextMs(), () => {

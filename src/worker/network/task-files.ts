@@ -37,8 +37,7 @@ export function taskFiles(request: SandboxRequest, host: HostFiles, gateway: str
   }
   const networks = request.attachments.flatMap(({ addresses }) => addresses.map(withoutPrefix));
   const addresses = networks.length > 0 || gateway === undefined ? networks : [gateway];
-  // Names of services have no dot. Without a network there are none, and the host's file says how
-  // names are completed.
+  // Service names have no dot, so they need `ndots:0`. Without networks, keep the host's setting.
   const ndots = networks.length > 0 && !request.dns.options.some((option) => option.startsWith('ndots:'));
   const resolv =
     gateway === undefined

@@ -1,6 +1,6 @@
 /**
  * All records of the cluster's networks, and which nodes need them. Changes of the store only mark
- * ids; `refresh` reads what was marked. A task without networks and published ports costs one look
+ * ids; `refresh` reads what was marked. A task without networks and published ports costs one check
  * per change.
  */
 import { assert } from '../../../lib/assert.ts';
@@ -31,7 +31,7 @@ export class Catalogue {
   readonly servicesOn = new Groups();
   /** By node and network: how many tasks of the node are on it. */
   readonly #taskCounts = new Map<string, Map<string, number>>();
-  /** Nodes whose tasks came to a network or left one. */
+  /** Nodes that joined or left a network. */
   readonly #moved = new Set<string>();
   readonly #view: ClusterView;
   readonly #tasks = new Set<string>();
@@ -44,7 +44,7 @@ export class Catalogue {
     this.#view = view;
   }
 
-  /** Something was marked. */
+  /** Whether `refresh` has work to do. */
   get stale(): boolean {
     return this.#isNew || this.#tasks.size + this.#nodes.size + this.#services.size + this.#networks.size > 0;
   }
@@ -79,7 +79,7 @@ export class Catalogue {
     return new Set(this.#taskCounts.get(nodeId)?.keys());
   }
 
-  /** Nodes that are on other networks since the last call. */
+  /** Nodes whose set of networks may have changed since the last call. */
   takeMoved(): readonly string[] {
     return drain(this.#moved);
   }
@@ -178,7 +178,7 @@ function hasAttachments(task: Task): boolean {
   return (task.attachments?.length ?? 0) > 0;
 }
 
-/** What records contain of a node, and whether its tasks are backends. */
+/** The node fields on which peer and task records depend. */
 function factsOf(node: Node | undefined): unknown {
   if (node === undefined) return undefined;
   const { network, status, description, manager } = node;

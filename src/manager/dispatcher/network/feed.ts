@@ -15,7 +15,7 @@ import { Groups } from './tracked.ts';
 export interface Push {
   readonly messages: readonly { readonly nodeId: string; readonly sets: readonly NetworkSet[] }[];
   readonly withdrawals: readonly Withdrawal[];
-  /** Tasks that are no backend any more, and those that are one now. */
+  /** Tasks that stopped being backends, and tasks that became backends. */
   readonly deactivated: readonly string[];
   readonly activated: readonly string[];
 }
@@ -56,7 +56,7 @@ interface PeerChange {
   readonly contents: Contents;
   /** For a node that is not among the changed ones. */
   readonly parts: readonly Part[];
-  /** What is the same on every node has changed, too. */
+  /** The cluster's network settings changed, which affects every node's `self` record. */
   readonly everySelf: boolean;
 }
 
@@ -88,7 +88,7 @@ export class NetworkFeed {
     return this.#catalogue.servicesEverywhere.has(serviceId);
   }
 
-  /** A node has connected: returns everything that it needs. `push` comes first, for all others. */
+  /** Returns the full state for a newly connected node. Call `push` first. */
   register(nodeId: string): readonly NetworkSet[] {
     const catalogue = this.#catalogue;
     assert(!catalogue.stale, `node ${nodeId} would register between a change and its push, and miss the change`);
@@ -128,7 +128,7 @@ export class NetworkFeed {
     const moved = new Set(catalogue.takeMoved());
     const changed = this.#changed();
     const peerChange = this.#peerChange();
-    /** By the networks of a node: before the change, and now. */
+    /** Caches changes by a node's old and new set of networks. */
     const shared = new Map<string, Change>();
     const messages: Push['messages'][number][] = [];
     const withdrawals: Withdrawal[] = [];
@@ -232,7 +232,7 @@ export class NetworkFeed {
     return { ids, contents, parts: partsOf(contents), everySelf };
   }
 
-  /** Most nodes get the same parts. */
+  /** Adds the peer changes to a node's update, reusing the shared parts where possible. */
   #withPeers(recipient: Recipient, change: Change, { ids, everySelf, ...news }: PeerChange): readonly Part[] {
     const { nodeId } = recipient;
     const isOwn = everySelf || ids.has(nodeId);

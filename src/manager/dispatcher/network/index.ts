@@ -1,8 +1,8 @@
 /**
  * The dispatcher's part in the cluster's networks. It sends every node the records that it needs,
- * in full when it registers and then what changed. It takes in what each node has applied and what
- * it could not do. It delays the stop of a task while nodes route to it. A node gets its networks
- * before the tasks on them. Nothing here outlives the leader.
+ * in full when it registers and then what changed. It receives each node's acknowledgements and
+ * problems. It delays the stop of a task while nodes route to it. A node gets its networks before
+ * the tasks on them. Nothing here outlives the leader.
  */
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { boundedProblems } from '../../../model/assignment.ts';
@@ -19,9 +19,8 @@ export interface NetworksOptions {
   readonly view: ClusterView;
   readonly clock: Clock;
   readonly send: (nodeId: string, set: NetworkSet) => void;
-  /** Stores what the node could not do. */
   readonly writeProblems: (nodeId: string, problems: readonly NetworkProblem[]) => void;
-  /** The node may now get the desired state of the task. */
+  /** Called when the task's stop may be sent to its node. */
   readonly released: (taskId: string, nodeId: string) => void;
 }
 
@@ -31,7 +30,7 @@ const problemsEveryMs = 1_000;
 interface Problems {
   written: string;
   latest: readonly NetworkProblem[];
-  /** A write was a moment ago: the next one waits. */
+  /** Whether writes are currently rate-limited. */
   pausing: boolean;
   cancel: Cancel;
 }

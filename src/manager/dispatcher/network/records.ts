@@ -1,6 +1,4 @@
-/**
- * The store's objects as the flat records that nodes get. Pure. Undefined: it lacks addresses yet.
- */
+/** Converts store objects into the records sent to nodes. Unallocated objects have none. Pure. */
 import { defined } from '../../../lib/defined.ts';
 import { clusterNetworkOf } from '../../../model/cluster-labels.ts';
 import { contains, parseAddress, parseBlock } from '../../../model/ip.ts';

@@ -10,8 +10,8 @@ import type { Withdrawal } from './feed.ts';
 
 /**
  * How long a task waits for nodes: one that cannot change its routes must not delay the others. A
- * node that hangs loses its session before. A busy one may take seconds, and routes to the task
- * until then.
+ * hung node loses its session sooner. A busy one may take seconds, and routes to the task until
+ * then.
  */
 const withdrawalLimitMs = 10_000;
 /**
@@ -24,7 +24,8 @@ interface Delay {
   readonly nodeId: string;
   readonly drainMs: number;
   /**
-   * A node that registered later may have an old route, until it acknowledges its first version.
+   * The registration count when the delay began. A node that registers later may have a stale route
+   * until its first acknowledgement.
    */
   readonly after: number;
   /**
@@ -39,7 +40,7 @@ interface Delay {
 
 export interface StopGateOptions {
   readonly clock: Clock;
-  /** The node may now get the desired state of the task. */
+  /** Called when the task's stop may be sent to its node. */
   readonly released: (taskId: string, nodeId: string) => void;
 }
 
@@ -54,7 +55,7 @@ export class StopGate {
   readonly #delays = new Map<string, Delay>();
   /** By node, oldest first: withdrawals that it has not acknowledged. */
   readonly #withdrawals = new Map<string, Withdrawal[]>();
-  /** By task: how many of them withdraw it. */
+  /** The number of unacknowledged withdrawals, by task. */
   readonly #counts = new Map<string, number>();
   /**
    * Nodes that may still have the routes of an earlier session, and when they registered; oldest
@@ -72,9 +73,7 @@ export class StopGate {
     return this.#delays.has(taskId);
   }
 
-  /**
-   * At the start of a leader: these nodes will register, with routes that an earlier leader sent.
-   */
+  /** Called by a new leader: these nodes will register with routes from an earlier leader. */
   expect(nodeIds: readonly string[]): void {
     for (const nodeId of nodeIds) this.#fresh.set(nodeId, Number.POSITIVE_INFINITY);
     this.#newestFresh = nodeIds.length > 0 ? Number.POSITIVE_INFINITY : 0;
@@ -90,8 +89,8 @@ export class StopGate {
   }
 
   /**
-   * The session of the node has ended. The stop of its tasks waits for its return: others that
-   * return with it may still route to them.
+   * Called when a session ends. Suspends the delays of the node's tasks until it reconnects,
+   * because other reconnecting nodes may still route to them.
    */
   left(nodeId: string): void {
     for (const delay of this.#delays.values()) {
@@ -102,7 +101,7 @@ export class StopGate {
     this.lost(nodeId);
   }
 
-  /** No task waits for this node. */
+  /** Stops waiting for this node's acknowledgements. */
   lost(nodeId: string): void {
     this.#forgetWithdrawals(nodeId);
     this.#settled(nodeId);
@@ -117,7 +116,9 @@ export class StopGate {
     if (withdrawals.length > withdrawalsMax) this.#uncount(withdrawals.shift()?.taskIds ?? []);
   }
 
-  /** Every node has been sent the withdrawal of the task. `connected`: its own node is. */
+  /**
+   * Starts the delay, after the withdrawals were sent. `connected`: the task's node has a session.
+   */
   delay(task: StoppingTask, { connected }: { readonly connected: boolean }): void {
     this.#delays.get(task.taskId)?.cancel();
     const start = { after: this.#registrations, deadline: 0, isDrained: false, cancel: () => {} };
@@ -204,7 +205,7 @@ export class StopGate {
     else delay.cancel = this.#options.clock.timer(delay.drainMs, () => this.#endDrain(delay));
   }
 
-  /** A node that returned during the drain gets the rest of the time. */
+  /** If a node reconnected during the drain, waits for it until the original deadline. */
   #endDrain(delay: Delay): void {
     delay.isDrained = true;
     if (this.#isRouted(delay) && this.#options.clock.monotonic() < delay.deadline) this.#wait(delay);

@@ -1,6 +1,4 @@
-/**
- * Values by id, now and as nodes were sent them last. Setting an equal value keeps the old object.
- */
+/** Current and last-sent values by id. Setting an equal value keeps the old object. */
 export class Tracked<V> {
   readonly #current = new Map<string, V>();
   /** The old values of ids that changed since the last `settle`. */

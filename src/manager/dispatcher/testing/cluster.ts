@@ -138,7 +138,7 @@ export class TestHost {
   readonly seenManagers: (readonly ManagerPeer[])[] = [];
   readonly #pairs = new Set<Pair>();
   agent: Agent;
-  /** On disk, as the node remembers it. */
+  /** Survives a restart, like the node's flag on disk. */
   removed = false;
   /** Streams opened so far. */
   dials = 0;
@@ -169,7 +169,7 @@ export class TestHost {
     await this.start();
   }
 
-  /** Cable pulled, or put back. */
+  /** Partitions the host from the managers, or heals the partition. */
   stall(stalled: boolean): void {
     this.#stalled = stalled;
     for (const pair of this.#pairs) pair.stall(stalled);

@@ -1,6 +1,6 @@
 /**
- * What a node must know of the networks according to the store: written from the words of
- * `model/network.ts`, slowly and plainly, without the code that it judges.
+ * Test oracle: the network state that the store implies for a node. It is a naive implementation of
+ * `model/network.ts`, independent of the code under test.
  */
 import { defined } from '../../../lib/defined.ts';
 import { isRecord } from '../../../lib/record.ts';
@@ -88,7 +88,7 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
   };
 }
 
-/** How the state that a node has in place differs from that; undefined: it does not. */
+/** Describes how a node's applied state differs from the implied one. Undefined if they match. */
 export function difference(implied: ImpliedState, { self, ...records }: NetworkState): string | undefined {
   if (sorted(self) !== sorted(implied.self)) return `self is ${sorted(self)} instead of ${sorted(implied.self)}`;
   for (const part of ['peers', 'networks', 'tasks', 'services'] as const) {

@@ -55,7 +55,9 @@ export function assess(tasks: readonly Task[], context: AssessContext): Assessme
     running: kept.some((task) => isRunning(task, context)),
     ...defined({ failure }),
   };
-  const current = kept.findLast((task) => isWanted(task) && !isOutdated(task, context) && !isStateUnknown(task, context));
+  const current = kept.findLast(
+    (task) => isWanted(task) && !isOutdated(task, context) && !isStateUnknown(task, context),
+  );
   const isOverlapping = kept.some((task) => task !== current && isLiveOn(task, context.nodeOf(task.nodeId)));
   if (current !== undefined) return { ...common, isOverlapping, ...progressOf(current) };
   const last = currentTask(kept);

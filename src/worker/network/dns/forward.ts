@@ -15,7 +15,7 @@ import { answers, isTruncated, type Query, rcode, rcodeOf, withId, withLength } 
 /** As in Docker: three resolvers, four seconds each. */
 const upstreamsMax = 3;
 export const upstreamLimitMs = 4_000;
-/** Open questions of all containers, and of one, so that no container delays the others. */
+/** The most concurrent queries, in total and per container, so that none starves the others. */
 export const forwardLimits = { total: 1_024, perAsker: 256 } as const;
 
 export interface ForwarderOptions {
@@ -23,7 +23,7 @@ export interface ForwarderOptions {
   readonly random: Random;
   /** The host's resolvers. */
   readonly hostResolvers: () => readonly string[];
-  /** 53, but for tests. */
+  /** Default: 53. Tests override it. */
   readonly port?: number;
 }
 
@@ -68,8 +68,7 @@ export class Forwarder {
     let last: Buffer | undefined;
     for (const upstream of (resolvers ?? this.#options.hostResolvers()).slice(0, upstreamsMax)) {
       const asked = await this.#ask('udp', upstream, request);
-      // A truncated answer is of no use over TCP. A resolver without TCP is still asked for the
-      // rest.
+      // Retry a truncated answer over TCP for a TCP client. If that fails, use the truncated one.
       const whole = asked !== undefined && isTruncated(asked) && transport === 'tcp';
       const answer = whole ? ((await this.#ask('tcp', upstream, request)) ?? asked) : asked;
       if (answer === undefined) continue;

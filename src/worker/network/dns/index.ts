@@ -1,6 +1,6 @@
 /**
- * The names that containers ask 127.0.0.11 for. A process of its own answers them
- * (`src/node/names-process.ts`) and continues while the daemon restarts. `NamesPart` starts that
- * process, sends it changes over a socket, and waits until they are in place.
+ * Container DNS at 127.0.0.11. A separate process (`src/node/names-process.ts`) serves it, so that
+ * it survives daemon restarts. `NamesPart` starts that process, sends it changes over a socket, and
+ * waits until they are applied.
  */
 export { createNamesPart, type NamesPartOptions } from './names-part.ts';

@@ -7,10 +7,7 @@ import { ClusterError, messageOf } from '../../../lib/errors.ts';
 import { type Hello, type Listen, onMessages, type Report, recordsPerLine, say } from './protocol.ts';
 import { changesBetween, type NameRecords, noRecords, parts } from './records.ts';
 
-/**
- * Only for a process that hangs. On a busy machine, killing a slow process would cost the start of
- * another.
- */
+/** Generous timeouts, meant for a hung process. Restarting a merely slow one would add load. */
 const helloLimitMs = 5_000;
 const answerLimitMs = 20_000;
 
@@ -66,10 +63,7 @@ export class Link {
     if (this.#isLost) events.onLost();
   }
 
-  /**
-   * Sends what changed, or everything the first time. Returns what keeps the process from
-   * answering.
-   */
+  /** Sends what changed, or everything the first time. Returns the process's problem, if any. */
   async send(records: NameRecords, listen: Listen | undefined): Promise<string | undefined> {
     const number = ++this.#number;
     const answer = deferred<string | undefined>();

@@ -23,8 +23,7 @@ const optType = 41;
 
 const headerBytes = 12;
 /**
- * The limits over UDP: without EDNS, and whatever the asker allows (no fragments; DNS flag day
- * 2020).
+ * UDP size limits: without EDNS, and the cap with EDNS that avoids fragments (DNS flag day 2020).
  */
 const plainBytes = 512;
 export const udpBytesMax = 1232;
@@ -42,10 +41,10 @@ export interface Query {
   readonly name: string;
   readonly type: number;
   readonly isInternet: boolean;
-  /** The question as it came. */
+  /** The raw question section. */
   readonly question: Buffer;
   readonly edns?: { readonly version: number; readonly wantsDnssec: boolean };
-  /** What the asker accepts over UDP. */
+  /** The largest UDP response that the client accepts. */
   readonly udpBytes: number;
 }
 
@@ -88,7 +87,7 @@ function decoded(packet: Buffer, flags: number): Query | Unreadable {
   return { ...base, udpBytes, edns: { version: opt.ednsVersion, wantsDnssec: opt.flag_do } };
 }
 
-/** Where the only question ends. Its name cannot point to an earlier one. */
+/** The end offset of the question. Its name is the packet's first, so it cannot be compressed. */
 function questionEnd(packet: Buffer): number | undefined {
   let at = headerBytes;
   for (let length = packet[at]; length !== 0; length = packet[at]) {
@@ -111,10 +110,7 @@ export interface Rdata {
   readonly data: Buffer;
 }
 
-/**
- * An answer within `bytesMax`. If records do not fit, the answer says so, and the asker repeats its
- * question over TCP.
- */
+/** Encodes a reply within `bytesMax`. Sets the TC bit if some records do not fit. */
 export function writeReply(query: Query, reply: Reply, bytesMax: number): Buffer {
   const { records = [], ttlSeconds = 0 } = reply;
   const optBytes = query.edns === undefined ? 0 : 11;
@@ -202,7 +198,7 @@ function fitting(records: readonly Rdata[], room: number): number {
 
 function recordBytes({ type, data }: Rdata, ttlSeconds: number): Buffer {
   const head = Buffer.alloc(12);
-  // The question's name, which begins right behind the header.
+  // A compression pointer to the question's name, which follows the header.
   head.writeUInt16BE(0xc000 | headerBytes, 0);
   head.writeUInt16BE(type, 2);
   head.writeUInt16BE(classInternet, 4);

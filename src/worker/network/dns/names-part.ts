@@ -45,7 +45,7 @@ export interface NamesPartOptions {
 
 /** How long a change waits for a process that does not start, before that is reported. */
 const patienceMs = 5_000;
-/** A process that ran for this long is started again at once after its end. */
+/** After this much uptime, a process that exits is restarted without back-off. */
 const steadyMs = 30_000;
 
 interface Wanted {
@@ -66,7 +66,7 @@ class NamesPart implements DriverPart {
   #link: Link | undefined;
   #linkedAt = 0;
   readonly #backoff: Backoff;
-  /** A reported problem is over once the process answers. */
+  /** Whether the last `sync` reported a problem, which a successful repair must clear. */
   #reported = false;
   #cancelRepair: Cancel = () => {};
   readonly #queue = new SerialQueue();
@@ -79,14 +79,11 @@ class NamesPart implements DriverPart {
     this.#version = options.version ?? programVersion;
   }
 
-  /**
-   * A container without networks knows no names of the cluster, so it starts in any case, and
-   * `sync` reports what is wrong.
-   */
+  /** A DNS failure fails only containers on networks. The others start, and `sync` reports it. */
   async wire(sandboxes: readonly SandboxRecord[], desired: Desired): Promise<Failures> {
     const onNetworks = sandboxes.filter(({ attachments }) => attachments.length > 0);
     try {
-      const problem = await this.#bring(desired);
+      const problem = await this.#reconcile(desired);
       return problem === undefined ? new Map() : allFailed(onNetworks, new ClusterError('unavailable', problem));
     } catch (error) {
       return allFailed(onNetworks, error);
@@ -96,13 +93,13 @@ class NamesPart implements DriverPart {
   async unwire(sandbox: SandboxRecord, desired: Desired): Promise<void> {
     const sandboxes = new Map(desired.sandboxes);
     sandboxes.delete(sandbox.taskId);
-    // Without a process no container is answered, and the next process never learns of this one.
+    // Do not start a process just for a removal: the next one gets the full state anyway.
     this.#want({ ...desired, sandboxes });
     await this.#queue.run(() => this.#sendLinked());
   }
 
   async sync(desired: Desired, _how?: SyncOptions): Promise<readonly NetworkProblem[]> {
-    const problem = await this.#bring(desired).catch((error: unknown) => messageOf(error));
+    const problem = await this.#reconcile(desired).catch((error: unknown) => messageOf(error));
     this.#reported = problem !== undefined;
     return problem === undefined ? [] : [{ message: problem.slice(0, 500) }];
   }
@@ -135,13 +132,14 @@ class NamesPart implements DriverPart {
     return this.#wanted;
   }
 
-  /** Returns what keeps containers from being answered. Throws if there is no process. */
-  #bring(desired: Desired): Promise<string | undefined> {
+  /**
+   * Sends the desired records and returns the process's problem, if any. Throws without a process.
+   */
+  #reconcile(desired: Desired): Promise<string | undefined> {
     const { records } = this.#want(desired);
     if (this.#closed) return Promise.resolve(undefined);
     if (records.askers.size === 0 && this.#link === undefined) {
-      // A node learns of a network before its first container starts there, so the container does
-      // not wait for the process.
+      // Start the process as soon as a network is known, so that the first container need not wait.
       if (records.networks.size > 0 && this.#backoff.failures === 0) this.#repairLater(0);
       return Promise.resolve(undefined);
     }
@@ -183,10 +181,7 @@ class NamesPart implements DriverPart {
     }
   }
 
-  /**
-   * Gives up a process that did not do as it should. Returns how long to wait before the next
-   * attempt.
-   */
+  /** Drops the connection after an error. Returns the delay before the next attempt. */
   #failed(error: unknown): number {
     this.#options.log.warn('the names process', { error: messageOf(error) });
     this.#link?.close();

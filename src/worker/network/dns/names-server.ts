@@ -1,7 +1,7 @@
 /**
- * What the names process does: it answers containers on the node's gateway address, and takes
- * orders of the daemon on a socket. Without a daemon it continues with the last records. A new
- * daemon takes over from an older one.
+ * The names process. It serves DNS on the node's gateway address, and takes commands from the
+ * daemon on a Unix socket. Without a daemon it keeps serving the last records. A new daemon's
+ * connection replaces the old one.
  */
 import { chmodSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
@@ -34,7 +34,7 @@ export interface NamesServerOptions {
   readonly onEnd: () => void;
 }
 
-/** The address may be added to the host at this very moment. */
+/** How long to retry a bind before reporting it: the address may still be being configured. */
 const listenWaitMs = 2_000;
 const listenRetryMs = { firstMs: 20, maxMs: 5_000 };
 
@@ -73,7 +73,7 @@ export class NamesServer {
   async close(): Promise<void> {
     await this.#listener.close();
     this.#control.close();
-    // The daemon takes this for the end.
+    // The daemon treats the disconnect as confirmation of the exit.
     this.#daemon?.destroy();
   }
 
@@ -92,10 +92,10 @@ export class NamesServer {
 
   #take(socket: Socket, order: Order): void {
     void this.#orders.run(async () => {
-      // Another daemon has taken over meanwhile, so this order no longer counts.
+      // Ignore commands from a daemon that has been replaced.
       if (this.#daemon !== socket) return;
       try {
-        await this.#obey(socket, order);
+        await this.#execute(socket, order);
       } catch (error) {
         this.#options.log.error('an order of the daemon', { error });
         socket.destroy();
@@ -103,7 +103,7 @@ export class NamesServer {
     });
   }
 
-  async #obey(socket: Socket, order: Order): Promise<void> {
+  async #execute(socket: Socket, order: Order): Promise<void> {
     if (order.kind === 'end') return this.#options.onEnd();
     if (order.kind === 'update') return this.#update(order);
     const problem = await this.#commit(order);
@@ -138,7 +138,9 @@ class Listener {
     this.#onListening = onListening;
   }
 
-  /** Returns after a while what is in the way. It keeps trying. */
+  /**
+   * Returns the bind error if it persists for `listenWaitMs`. Retries continue in the background.
+   */
   want(listen: Listen | undefined): Promise<string | undefined> {
     this.#wanted = listen;
     this.#cancelRetry();

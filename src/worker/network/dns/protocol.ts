@@ -1,14 +1,14 @@
 /**
- * What the daemon and the names process say to each other, in lines of JSON over the process's
- * socket. The process greets. The daemon then sends all records, and later only changes. Each
- * `commit` is acknowledged once the names are in place.
+ * The protocol between the daemon and the names process: JSON lines over a Unix socket. The process
+ * sends `hello`. The daemon sends all records, then only changes. Each `commit` is acknowledged
+ * once it is applied.
  */
 import type { Socket } from 'node:net';
 import type { Changes } from './records.ts';
 
 /** A process with another version of the protocol is replaced. */
 export const protocolVersion = 1;
-/** Records in one line, which the process applies without a pause. */
+/** The most records per message. The process applies a message without yielding. */
 export const recordsPerLine = 500;
 const lineBytesMax = 16 * 1024 * 1024;
 
@@ -27,7 +27,7 @@ export interface Listen {
 
 export interface Update {
   readonly kind: 'update';
-  /** What follows, up to the commit, replaces everything. */
+  /** Starts a full state, which replaces the current one at the next commit. */
   readonly reset?: true;
   readonly changes: Changes;
 }
@@ -41,7 +41,7 @@ export interface Commit {
 
 export type Order = Update | Commit | { readonly kind: 'end' };
 
-/** `listening`: the process now has the address that it could not get at the last commit. */
+/** `listening`: a bind that failed at the last commit has now succeeded. */
 export type Report =
   | Hello
   | { readonly kind: 'done'; readonly number: number; readonly problem?: string }

@@ -6,20 +6,17 @@ import { parseAddress, withoutPrefix } from '../../../model/ip.ts';
 import type { NetworkRecord, ServiceRecord, TaskRecord } from '../../../model/network.ts';
 import type { Desired, SandboxRecord } from '../parts.ts';
 
-/** A container that may ask for names. */
+/** A container that may send queries. */
 export interface AskerRecord {
-  /** Its task. */
+  /** The task id. */
   readonly id: string;
-  /** Its address on the node's gateway subnet, from which it asks. */
+  /** The source address of its queries, on the node's gateway subnet. */
   readonly gateway: string;
-  /**
-   * Its networks. If several have a name, the first one answers. Without any, it knows no name of
-   * the cluster.
-   */
+  /** Its networks, in lookup order. Without any, it cannot resolve cluster names. */
   readonly networks: readonly string[];
   /** Resolvers of the task for all other names. Absent: the host's. */
   readonly resolvers?: readonly string[];
-  /** All of its networks are internal, so its other questions are not passed on. */
+  /** All its networks are internal, so its queries are never forwarded. */
   readonly internal: boolean;
 }
 
@@ -43,7 +40,7 @@ export interface NamedService {
 }
 
 export interface NamedEndpoint {
-  /** Its task. */
+  /** The task id. */
   readonly id: string;
   readonly serviceId: string;
   readonly names: readonly string[];
@@ -74,10 +71,7 @@ export type Changes = {
   readonly [K in RecordKind]?: { readonly put?: readonly RecordOf<K>[]; readonly removed?: readonly string[] };
 };
 
-/**
- * Remembers what it made of each record. A record that did not change stays the same object, so
- * comparing references finds a changed service.
- */
+/** Derives the DNS records. Unchanged records keep their identity, so diffs compare references. */
 export class Deriver {
   readonly #networks = new Derived(networkOf);
   readonly #services = new Derived(serviceOf);
@@ -121,10 +115,7 @@ export function* parts(changes: Changes, recordsMax: number): Generator<Changes>
   }
 }
 
-/**
- * Records of one kind. One is made anew only if its source changed, and kept if it says the same as
- * before.
- */
+/** Memoises the records of one kind. A recomputed record that is equal keeps the old object. */
 class Derived<S extends object, R> {
   readonly #make: (source: S) => R | undefined;
   #known = new Map<string, { readonly source: S; readonly made: R | undefined }>();

@@ -1,7 +1,4 @@
-/**
- * The answer to a container's question: from the zone for the cluster's own names, or passed on.
- * Pure.
- */
+/** Answers a query from the zone, or decides to forward it. Pure. */
 import type { Random } from '../../../lib/random.ts';
 import { addressData, pointerData, type Query, type Reply, rcode, recordType } from './message.ts';
 import type { AskerRecord } from './records.ts';
@@ -12,8 +9,7 @@ export function resolve(zone: Zone, asker: AskerRecord, query: Query, random: Ra
   if (query.edns !== undefined && query.edns.version > 0) return { rcode: rcode.badVersion };
   if (!query.isInternet) return 'forward';
   const found = zone.addresses(asker, query.name);
-  // The zone knows everything about its names: another type of record is "none", and is not asked
-  // elsewhere.
+  // The zone is authoritative: other record types get an empty answer and are not forwarded.
   if (found !== undefined) return addressReply(found, query.type, random);
   const pointer = zone.pointer(asker, query.name);
   if (pointer === undefined) return 'forward';

@@ -3,7 +3,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { isIP } from 'node:net';
 import type { Clock } from '../../../lib/clock.ts';
 
-const lookAgainMs = 1_000;
+const recheckMs = 1_000;
 
 /**
  * Reads the file again if it changed, at most once a second. A missing or broken file has no
@@ -13,7 +13,7 @@ export class HostResolvers {
   readonly #path: string;
   readonly #clock: Clock;
   #version = '';
-  #lookedAt = Number.NEGATIVE_INFINITY;
+  #checkedAt = Number.NEGATIVE_INFINITY;
   #resolvers: readonly string[] = [];
 
   constructor(path: string, clock: Clock) {
@@ -23,14 +23,14 @@ export class HostResolvers {
 
   get(): readonly string[] {
     const now = this.#clock.monotonic();
-    if (now - this.#lookedAt >= lookAgainMs) {
-      this.#lookedAt = now;
-      this.#look();
+    if (now - this.#checkedAt >= recheckMs) {
+      this.#checkedAt = now;
+      this.#reload();
     }
     return this.#resolvers;
   }
 
-  #look(): void {
+  #reload(): void {
     try {
       const { ino, size, mtimeMs } = statSync(this.#path);
       const version = [ino, size, mtimeMs].join(' ');

@@ -1,6 +1,6 @@
 /**
  * The DNS server: one address, UDP and TCP. The source address identifies the container, which
- * cannot choose it. No input crashes the server or makes it keep more than its bounds.
+ * cannot spoof it. No input crashes the server or makes it exceed its memory bounds.
  */
 import { createSocket, type RemoteInfo, type Socket as UdpSocket } from 'node:dgram';
 import { once } from 'node:events';
@@ -29,7 +29,7 @@ export const tcpLimits = {
   /** Open queries of one connection. More are read when there is room. */
   pipelined: 16,
   idleMs: 10_000,
-  /** Bytes of answers that the asker does not read. */
+  /** The most response bytes buffered for a client that does not read. */
   unreadBytes: 256 * 1024,
 } as const;
 
@@ -107,7 +107,7 @@ export class NameServer {
     const answer = this.#answer(packet, from.address, 'udp');
     if (answer === undefined) return;
     const send = (reply: Buffer | undefined) => {
-      // The asker may be gone, which is no error.
+      // Ignore send errors: the client may be gone.
       if (reply !== undefined && !this.#closed) this.#udp.send(reply, from.port, from.address, () => {});
     };
     if (answer instanceof Promise) void answer.then(send);
@@ -154,7 +154,7 @@ class Stream {
   readonly #answer: (packet: Buffer) => Buffer | Promise<Buffer> | undefined;
   #received: Buffer = Buffer.alloc(0);
   #underWay = 0;
-  /** The asker sends no more, but may wait for answers. */
+  /** The client has half-closed the connection, and may still wait for answers. */
   #ended = false;
   #cancelIdle: Cancel = () => {};
 
@@ -192,7 +192,7 @@ class Stream {
 
   #take(packet: Buffer): void {
     const answer = this.#answer(packet);
-    // A client whose message deserves no answer does not speak DNS.
+    // The message was not a DNS query.
     if (answer === undefined) return void this.#socket.destroy();
     this.#waitForMore();
     if (!(answer instanceof Promise)) return this.#send(answer);
@@ -218,7 +218,7 @@ class Stream {
     if (this.#socket.writableLength > tcpLimits.unreadBytes) this.#socket.destroy();
   }
 
-  /** Closes a connection without a complete query for a while. */
+  /** Restarts the idle timeout. */
   #waitForMore(): void {
     this.#cancelIdle();
     this.#cancelIdle = this.#clock.timer(tcpLimits.idleMs, () => {

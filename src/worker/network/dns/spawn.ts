@@ -8,9 +8,7 @@ import { installedPath, mainArgs } from '../../../lib/installation.ts';
 
 /** Long, since a busy machine is slow, and would be for the next attempt, too. */
 const startLimitMs = 60_000;
-/**
- * The process prints this when it takes orders, which saves looking for its socket again and again.
- */
+/** The process writes to this descriptor when it is ready, so the daemon need not poll. */
 const readyFd = 3;
 
 export interface NamesPaths {
@@ -39,8 +37,8 @@ export function defaultCommand(): readonly string[] {
 }
 
 /**
- * Starts it in a session of its own, so that it outlives the daemon. Resolves when it takes orders.
- * It gets only the path and what to trace from the daemon's environment.
+ * Starts the process detached, so that it outlives the daemon, and resolves when it is ready. It
+ * inherits only `PATH` and `TSCLUSTER_TRACE`.
  */
 export async function startProcess(command: readonly string[], paths: NamesPaths, clock: Clock): Promise<void> {
   mkdirSync(paths.dir, { recursive: true, mode: 0o700 });
@@ -70,7 +68,7 @@ export async function startProcess(command: readonly string[], paths: NamesPaths
     });
   } finally {
     child.removeAllListeners();
-    // Once it runs, this reports that it could not be killed.
+    // A failed kill emits `error`, which must not crash the daemon.
     child.on('error', () => {});
     child.unref();
     ready?.destroy();

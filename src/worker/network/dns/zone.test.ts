@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { addressRestMs } from '../../../model/network.ts';
+import { quarantineMs } from '../../../model/network.ts';
 import { changesBetween, Deriver, type NameRecords, noRecords, parts } from './records.ts';
 import { desired, endpoint, network, type Parts, sandbox, service } from './testing/state.ts';
 import { ttl, Zone } from './zone.ts';
@@ -132,7 +132,7 @@ describe('names', () => {
   });
 
   test('no answer lives as long as a freed address rests', () => {
-    expect(Math.max(...Object.values(ttl)) * 1000).toBeLessThan(addressRestMs);
+    expect(Math.max(...Object.values(ttl)) * 1000).toBeLessThan(quarantineMs);
   });
 });
 

@@ -1,16 +1,15 @@
 /**
- * What each container may ask, and the answers. Everything is indexed by network and name, so a
- * change of one service or task touches only its own entries. Pure.
+ * The DNS records visible to each container. Everything is indexed by network and name, so a change
+ * of one service or task touches only its own entries. Pure.
  *
- * A container knows a name if it is on a network with that name. If several of its networks have
- * it, the container's first one answers, as in Docker. Services and their aliases come before tasks
- * of the same name.
+ * A container resolves the names on its own networks. If several define a name, the first network
+ * wins, as in Docker. Services and their aliases come before tasks of the same name.
  */
 import { type Block, contains, formatAddress, parseAddress, parseBlock } from '../../../model/ip.ts';
 import type { AskerRecord, Changes, NamedEndpoint, NamedNetwork, NamedService } from './records.ts';
 
 /**
- * Seconds. Another task may get a freed address after a minute (`addressRestMs`), so no answer may
+ * Seconds. Another task may get a freed address after a minute (`quarantineMs`), so no answer may
  * live that long. Answers that change with every task live for a few seconds.
  */
 export const ttl = { virtual: 30, task: 5 } as const;
@@ -267,7 +266,7 @@ class NetworkNames {
   }
 }
 
-/** Several values per key, without the empty ones. */
+/** A multimap that drops empty keys. */
 class Index<V> {
   readonly #sets = new Map<string, Set<V>>();
 

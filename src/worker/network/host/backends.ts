@@ -1,7 +1,4 @@
-/**
- * Addresses that published ports send connections to. What was sent to one that leaves them is
- * forgotten.
- */
+/** Tracks the backends of published ports, and deletes the conntrack entries of removed ones. */
 import { contains, parseBlock } from '../../../model/ip.ts';
 import type { PeerRecord, SelfRecord } from '../../../model/network.ts';
 import type { Connections } from '../kernel/connections.ts';
@@ -9,14 +6,14 @@ import type { TableView } from '../kernel/table.ts';
 
 export class Backends {
   readonly #connections: Connections;
-  /** Now, and those of containers here that have not been removed yet. */
+  /** Current backends, plus former local ones whose container still exists. */
   readonly #used = new Set<string>();
 
   constructor(connections: Connections) {
     this.#connections = connections;
   }
 
-  /** The table has changed and sends connections to `now`. */
+  /** Call after writing the table. `now` is the new set of backends. */
   changed(
     before: TableView | undefined,
     now: ReadonlySet<string>,

@@ -1,7 +1,6 @@
 /**
- * A container's gateway link: a pair of veth devices with single addresses at both ends and no
- * bridge, so that a container cannot forge its address, and reaches nothing but through the host's
- * rules.
+ * A container's gateway link: a pair of veth devices with /32 addresses at both ends and no bridge,
+ * so that a container cannot forge its address, and all its traffic passes the host's rules.
  */
 import type { NetworkState } from '../../../model/network.ts';
 import { fed, type Kernel, settingLines } from '../kernel/kernel.ts';
@@ -18,9 +17,9 @@ export interface GatewayLink {
   readonly netns: string;
   readonly address: string;
   readonly gateway: string;
-  /** The container has no way out: all of its networks are internal. */
+  /** The container has no egress: all of its networks are internal. */
   readonly internal: boolean;
-  /** Says what the link was made for. It is written last, so a link without it is not complete. */
+  /** A hash of the link's configuration. It is set last, so a link without it is incomplete. */
   readonly alias: string;
 }
 
@@ -57,7 +56,7 @@ export function linkState({ name, netns, address, gateway, alias }: GatewayLink,
     settings: new Map([
       [`ipv4/conf/${name}/rp_filter`, '1'],
       [`ipv4/conf/${name}/route_localnet`, '1'],
-      // Without this the two ends would meet over link-local IPv6 addresses, past every rule.
+      // Otherwise link-local IPv6 traffic would bypass all our rules.
       [`ipv6/conf/${name}/disable_ipv6`, '1'],
     ]),
   };
@@ -65,13 +64,12 @@ export function linkState({ name, netns, address, gateway, alias }: GatewayLink,
 
 interface HowToMake {
   readonly mtu: number;
-  /** Namespaces of containers are made where they are not there. */
+  /** Whether to create missing container namespaces. */
   readonly addsNetns: boolean;
 }
 
 /**
- * One program makes all of the links, since starting one costs this process milliseconds. If it
- * fails, each link is made alone.
+ * Creates all links with one script, since spawning takes milliseconds. Falls back to one by one.
  */
 export async function makeLinks(kernel: Kernel, links: readonly GatewayLink[], how: HowToMake): Promise<Failures> {
   if (links.length === 0) return new Map();
@@ -96,7 +94,7 @@ async function makeTogether(
       ...links.filter((_, at) => vacant[at]).map(({ netns }) => `netns add ${netns}`),
       ...links.flatMap((link) => changesOf(linkState(link, mtu), emptyNamespace).added.ip),
     ]),
-    // Before the containers' ends are up: until then nothing comes through.
+    // Set the sysctls before the container ends come up and traffic can flow.
     ...links.flatMap((link) => settingLines(linkState(link, mtu).settings)),
     ...links.flatMap((link, at) =>
       fed(`nsenter --net="\${${at + 1}}" sh -c '${containerScript}'`, containerLines(link)),
@@ -120,7 +118,7 @@ const containerScript = [
   'exec ip -batch -',
 ].join('\n');
 
-/** 127.0.0.11 leaves the container by a route, so that containers need no rules. */
+/** A route sends 127.0.0.11 to the host, so containers need no nftables rules. */
 function containerLines({ address, gateway, internal }: GatewayLink): readonly string[] {
   return [
     'link set lo up',

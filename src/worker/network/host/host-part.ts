@@ -30,7 +30,7 @@ import { hostTable, hostTable6 } from './nftables.ts';
 import { removeAccepts } from './other-firewalls.ts';
 import { PortClaims } from './port-claims.ts';
 import { readHost, readObserved } from './read.ts';
-import { makeRoomForNeighbours, removeHost, syncHost } from './sync.ts';
+import { growNeighbourTable, removeHost, syncHost } from './sync.ts';
 import { anything, ourRules, Watch } from './watch.ts';
 
 export interface PartOptions {
@@ -54,11 +54,11 @@ export class HostPart implements DriverPart {
    */
   #observed: NamespaceState | undefined;
   #underlay: Underlay = { address: '', isLocal: false, innerMtu: 1_450 };
-  /** What was wrong with the host when it was read: other programs, firewalls and routes. */
+  /** Problems found by the last read of the host: conflicting programs, firewalls and routes. */
   #found: readonly NetworkProblem[] = [];
   #cancelRetry: Cancel | undefined;
   #isClosed = false;
-  /** Ids of tasks that have no way out. */
+  /** Ids of the tasks without egress. */
   readonly #internal = new Set<string>();
 
   constructor(kernel: Kernel, options: PartOptions) {
@@ -104,7 +104,7 @@ export class HostPart implements DriverPart {
     const ports = await this.#ports.takeAll(desired);
     if (full) this.#forget();
     this.#changes?.start(); // first: what changes while the host is read counts as well
-    const problems = await this.#bring(self, desired);
+    const problems = await this.#reconcile(self, desired);
     await this.#ports.releaseUnwanted();
     this.#rules?.start(); // last: tables that are replaced lose their rules
     this.#scheduleRetry();
@@ -181,8 +181,8 @@ export class HostPart implements DriverPart {
     return failed;
   }
 
-  /** Tables first: they guard what the links' settings open. */
-  async #bring(self: SelfRecord, desired: Desired): Promise<readonly NetworkProblem[]> {
+  /** Writes the firewall first: it filters the traffic that the links' sysctls enable. */
+  async #reconcile(self: SelfRecord, desired: Desired): Promise<readonly NetworkProblem[]> {
     if (this.#underlay.address !== self.underlay) this.#forget();
     const isRead = this.#observed === undefined;
     const before = this.#observed ?? (await this.#read(self, desired));
@@ -191,7 +191,7 @@ export class HostPart implements DriverPart {
     await this.#writeTables(self, desired, plan);
     const { observed, isCertain, problems } = await syncHost(this.#kernel, plan, before);
     // Another program may have changed the host since it was read.
-    if (!isCertain && !isRead) return this.#bring(self, desired);
+    if (!isCertain && !isRead) return this.#reconcile(self, desired);
     this.#observed = observed;
     return [...this.#found, ...problems];
   }
@@ -201,7 +201,7 @@ export class HostPart implements DriverPart {
   }
 
   async #read(self: SelfRecord, desired: Desired): Promise<NamespaceState> {
-    await makeRoomForNeighbours(this.#kernel);
+    await growNeighbourTable(this.#kernel);
     const { observed, underlay, problems } = await readHost(this.#kernel, self, desired);
     this.#underlay = underlay;
     this.#found = problems;
@@ -216,7 +216,7 @@ export class HostPart implements DriverPart {
     this.#backends.changed(view, table.backends, self, desired.state.peers.values());
   }
 
-  /** A task's networks stay known while it is here, also when their records are gone. */
+  /** Remembers which tasks are internal, even after their network records are gone. */
   #internalTasks({ sandboxes, state }: Desired): ReadonlySet<string> {
     for (const taskId of [...this.#internal]) if (!sandboxes.has(taskId)) this.#internal.delete(taskId);
     for (const sandbox of sandboxes.values()) {

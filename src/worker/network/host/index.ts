@@ -13,12 +13,9 @@ import { HostPart } from './host-part.ts';
 export interface HostPartOptions {
   readonly clock: Clock;
   readonly log: Log;
-  /**
-   * Something may work now that did not, e.g. a port is free: sync again soon. Never called after
-   * `close`.
-   */
+  /** Requests another sync, e.g. to retry a port. Never called after `close`. */
   readonly again?: () => void;
-  /** For tests. Absent: the one of this process's namespace. */
+  /** For tests. Default: the real kernel, in this process's namespace. */
   readonly kernel?: Kernel;
 }
 

@@ -30,10 +30,7 @@ export interface HostPlan {
   /** The device between nodes. */
   readonly ingress: Vxlan;
   readonly mtu: number;
-  /**
-   * Mark and routing table by node. Peers beyond what marks can count have none; their connections
-   * are masqueraded.
-   */
+  /** Mark and routing table by node. Peers outside the 20-bit range have none. */
   readonly marks: ReadonlyMap<string, number>;
   /** Hardware address by node. */
   readonly macs: ReadonlyMap<string, string>;
@@ -42,7 +39,7 @@ export interface HostPlan {
 
 export interface HostContext {
   readonly desired: Desired;
-  /** Ids of tasks that have no way out. */
+  /** Ids of the tasks without egress. */
   readonly internal: ReadonlySet<string>;
   readonly underlay: Underlay;
 }
@@ -129,15 +126,15 @@ function routingRules(marks: readonly number[], gatewaySubnet: string): readonly
   if (marks.length === 0) return [];
   return [
     `pref ${skip} not fwmark ${hex(entryMark)}/${hex(entryMarkMask)} goto ${end}`,
-    // Where marks count when source addresses are checked (`src_valid_mark`), containers are still
-    // behind their links.
+    // With `src_valid_mark`, the reverse-path check uses marks and must still find local
+    // containers.
     `pref ${own} to ${gatewaySubnet} lookup main`,
     ...marks.map((mark) => `pref ${peers} fwmark ${hex(mark)} lookup ${mark}`),
     `pref ${end} nop`,
   ].map(ruleEntry);
 }
 
-/** Networks of the host that the cluster's addresses would hide, or be hidden by. */
+/** Reports host routes that overlap the cluster's pools or subnets. */
 export function overlapProblems({ state }: Desired, routes: readonly RouteJson[]): readonly NetworkProblem[] {
   const { self } = state;
   if (self === undefined) return [];

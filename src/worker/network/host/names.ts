@@ -1,6 +1,6 @@
 /**
- * What the host's part of the network is called in the kernel. Names are functions of ids: a daemon
- * that was killed finds everything again, and recognizes what is ours.
+ * Names of our kernel objects in the host namespace. They are derived from ids, so a restarted
+ * daemon recognises them.
  */
 import { addressAt, parseAddress, parseBlock } from '../../../model/ip.ts';
 import { hash8 } from '../kernel/names.ts';
@@ -17,14 +17,14 @@ export const ingressLink = 'ing0';
 export const ruleComment = 'tscluster';
 
 /**
- * Marks have 12 bits of ours, and 20 that count peers by their address in the ingress pool. On a
- * task's node, the connection and its answers carry the mark of the peer that the connection came
- * through; the routing table of the same number leads back to that peer.
+ * A mark is a fixed 12-bit prefix plus the peer's 20-bit offset in the ingress pool. The task's
+ * node marks each connection with the peer that forwarded it, and the routing table of the same
+ * number sends the replies back there.
  */
 export const entryMark = 0x545_00000;
 export const entryMarkMask = 0xfff_00000;
 const entryIndexMax = 0xf_ffff;
-/** On the node that a connection comes to: replace its source address. */
+/** Marks a connection for masquerading on the node where it enters the cluster. */
 export const masqueradeMark = 0x546_00000;
 
 /** Routing rules. Packets without a mark, which are most, skip those of the peers in one step. */
@@ -46,8 +46,8 @@ export function gatewayAddress(gatewaySubnet: string): string {
 }
 
 /**
- * Mark and routing table of a peer. Undefined: its address is not in the pool, or beyond what marks
- * can count.
+ * Mark and routing table of a peer. Undefined: its address is not in the pool, or its offset
+ * exceeds 20 bits.
  */
 export function markOf(ingressAddress: string, ingressPool: string): number | undefined {
   const block = parseBlock(ingressPool);

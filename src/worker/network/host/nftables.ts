@@ -52,7 +52,7 @@ const sets: TablePlan['sets'] = new Map([
 
 export interface HostTable {
   readonly plan: TablePlan;
-  /** Addresses of containers that it sends connections to. */
+  /** The container addresses that are DNAT targets. */
   readonly backends: ReadonlySet<string>;
 }
 
@@ -160,8 +160,7 @@ function chainsOf(self: SelfRecord): TablePlan['chains'] {
     [
       'unmark',
       [
-        // VXLAN routes its outer packet by the inner one's mark: a marked packet would run in a
-        // circle.
+        // VXLAN routes its outer packet by the inner one's mark: a marked packet would loop.
         'type filter hook postrouting priority mangle;',
         `oifname "${ingressLink}" meta mark and ${hex(entryMarkMask)} == ${hex(entryMark)} meta mark set 0`,
       ],
@@ -178,7 +177,7 @@ function inputChain(gateway: string, managerPort: number | undefined): readonly 
     `iifname != { "lo", ${links} } ip daddr ${gateway} ${dns} ${dnsPort} drop`,
     `iifname ${links} ip saddr @internal ip daddr ${gateway} ${dns} ${dnsPort} accept`,
     `iifname ${links} ip saddr @internal reject with icmp type admin-prohibited`,
-    // A published port without a container behind it: nothing here would answer.
+    // Reject connections to a published port that has no backend.
     `fib daddr type local ip daddr . ${proto} @reserved_ports_ip goto refuse`,
     `fib daddr type local ${proto} @reserved_ports goto refuse`,
   ];
@@ -202,10 +201,10 @@ function forwardChain(): readonly string[] {
 function postroutingChain({ gatewaySubnet, ingressPool }: SelfRecord): readonly string[] {
   return [
     'type nat hook postrouting priority srcnat;',
-    // Programs of this host, which use an address that every host has.
+    // Local clients whose source address exists on every host.
     `oifname ${ours} ip saddr { 127.0.0.0/8, ${publishedAddress(ingressPool)} } masquerade`,
     `oifname ${ours} ct status dnat ip saddr . ip daddr @loops masquerade`,
-    // These containers have no route but to the host.
+    // Internal containers can route replies only to the host.
     `oifname ${links} ip daddr @internal masquerade`,
     `oifname "${ingressLink}" ct mark ${hex(masqueradeMark)} masquerade`,
     `ip saddr ${gatewaySubnet} oifname != ${ours} masquerade`,
@@ -242,7 +241,7 @@ function backendOf(
   if (nodeId === self.nodeId) return here.get(taskId) === address ? { address } : undefined;
   const peer = desired.state.peers.get(nodeId);
   const block = peer === undefined ? undefined : parseBlock(peer.gatewaySubnet);
-  // Packets to an address that no link has would leave by the default route.
+  // Skip an address outside its node's subnet: packets to it would take the default route.
   return peer !== undefined && block !== undefined && contains(block, address) ? { address, peer } : undefined;
 }
 
@@ -262,7 +261,7 @@ function publishPorts(input: TableInput, backendsOf: ReadonlyMap<string, readonl
     const full = hostIp === undefined ? key : `${hostIp} . ${key}`;
     if (target !== undefined && !target.has(full)) target.set(full, value);
   };
-  // A connection that comes back to where it began must have another source address there.
+  // Hairpin connections must be masqueraded.
   const addBackend = (to: string, from = to) => {
     backends.add(to);
     if (familyOf(from) === 4) elements.get('loops')?.set(`${from} . ${to}`, '');
@@ -306,9 +305,9 @@ function branchRules(port: IngressPort, backends: readonly Backend[]): readonly 
 }
 
 /**
- * What other nodes may send to containers here. The tables of a peer may be older than ours and
- * still send connections to a task that has no record any more. Refusing them would lose requests,
- * so what was admitted stays admitted until the container is gone.
+ * The local addresses and ports to which peers may forward. The tables of a peer may be older than
+ * ours and still send connections to a task that has no record any more. Refusing them would lose
+ * requests, so what was admitted stays admitted until the container is gone.
  */
 function admitted({ self, desired, links: local, view }: TableInput): readonly string[] {
   const observed = [...(view?.sets.get('admitted')?.keys() ?? [])];

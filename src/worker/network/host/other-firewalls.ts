@@ -1,7 +1,6 @@
 /**
- * Other programs' firewalls. An `accept` of ours does not undo a `drop` in another table. Docker
- * keeps a chain for its users' rules, and our links are let through there; where another table
- * drops what is forwarded, that is reported.
+ * Coexistence with other firewalls. Our `accept` cannot override a `drop` in another table. We add
+ * accept rules to Docker's DOCKER-USER chain, and report other forward chains that drop by default.
  */
 import type { NetworkProblem } from '../../../model/objects.ts';
 import type { Kernel } from '../kernel/kernel.ts';
@@ -17,7 +16,7 @@ interface Chain {
   readonly policy: string;
 }
 
-/** By their comment. Our own table decides what may pass. */
+/** Our accept rules, keyed by comment. Our own table does the actual filtering. */
 const wanted: ReadonlyMap<string, string> = new Map([
   ['from containers', `iifname "${linkPrefix}*" counter accept`],
   ['to containers', `oifname "${linkPrefix}*" counter accept`],
@@ -35,7 +34,7 @@ export async function syncFirewalls(kernel: Kernel): Promise<readonly NetworkPro
     const observed = await readOurRules(kernel, docker);
     await change(kernel, [
       ...[...observed].filter(([what]) => !wanted.has(what)).map(([, handle]) => removal(docker, handle)),
-      // In front, since Docker's chain ends in a `return`.
+      // Insert at the top, because Docker's chain ends in a `return`.
       ...[...wanted]
         .filter(([what]) => !observed.has(what))
         .map(([what, rule]) => `insert rule ${nameOf(docker)} ${rule} comment "${ruleComment}: ${what}"`),

@@ -1,4 +1,4 @@
-/** The published ports that this node takes: all of them, except those of other programs. */
+/** Reserves this node's published ports, and reports those that are already in use. */
 import type { Clock } from '../../../lib/clock.ts';
 import { defined } from '../../../lib/defined.ts';
 import { ClusterError } from '../../../lib/errors.ts';
@@ -17,7 +17,7 @@ export interface Listener {
 
 interface Claim extends Wanted {
   readonly serviceId?: string;
-  /** The owner for people: `service web`, `task abc`. */
+  /** The owner's display name: `service web`, `task abc`. */
   readonly label: string;
 }
 
@@ -32,7 +32,7 @@ export class PortClaims {
     this.#reservations = new Reservations(clock, (wanted, error) => this.#describe(wanted, error));
   }
 
-  /** Claims (`claimKey`) of ports that others have. */
+  /** The claims (`claimKey`) whose port could not be reserved. */
   get refused(): ReadonlySet<string> {
     return this.#refused;
   }
@@ -58,7 +58,7 @@ export class PortClaims {
     return this.#reservations.release(taskOwner(taskId));
   }
 
-  /** Takes all ports. Returns those that others have. */
+  /** Reserves all desired ports. Returns a problem for each one that failed. */
   async takeAll(desired: Desired): Promise<readonly NetworkProblem[]> {
     const claims = claimsOf(desired);
     const refused = new Set<string>();
@@ -75,7 +75,7 @@ export class PortClaims {
     return problems;
   }
 
-  /** Called once the tables no longer name them. */
+  /** Call only after the nftables rules no longer refer to the ports. */
   releaseUnwanted(): Promise<void> {
     return this.#reservations.keep(this.#wanted);
   }
@@ -131,7 +131,7 @@ function problemOf(claim: Claim, reason: string): NetworkProblem {
   };
 }
 
-/** Programs that listen on a port. Without `ss` there seem to be none. */
+/** The sockets listening on a port. Empty if `ss` fails or is missing. */
 export async function listenersOf(kernel: Kernel, kind: readonly string[], port: number): Promise<readonly Listener[]> {
   const output = await kernel.read('ss', ['-H', '-l', '-n', '-p', ...kind, `sport = :${port}`]).catch(() => '');
   return output.split('\n').flatMap((line) => parseListener(line, port) ?? []);

@@ -51,9 +51,7 @@ function underlayProblems({ underlay }: SelfRecord, { isLocal }: Underlay): read
   return [{ message }];
 }
 
-/**
- * Names are answered on one address. A program that has the port on all addresses is in the way.
- */
+/** Reports a wildcard listener on the DNS port, which would block our bind. */
 async function namesProblems(kernel: Kernel): Promise<readonly NetworkProblem[]> {
   const clash = (await listenersOf(kernel, ['-tu'], dnsPort)).find(({ isWildcard }) => isWildcard);
   if (clash === undefined) return [];

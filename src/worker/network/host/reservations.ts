@@ -13,12 +13,9 @@ import { type Release, reservePort } from './reserve-port.ts';
 export interface Wanted extends PortBinding {
   /** `service ID` or `task ID`. */
   readonly owner: string;
-  /** The owner for people: `service web`. Absent: `owner`. */
+  /** The owner's display name: `service web`. Default: `owner`. */
   readonly label?: string;
-  /**
-   * An address that this host does not have is an error. Otherwise nothing is reserved, since no
-   * packet for it comes here.
-   */
+  /** Fail if `hostIp` is not local. By default such a port is accepted without a socket. */
   readonly mustBeHere?: boolean;
 }
 
@@ -66,7 +63,7 @@ export class Reservations {
     }
   }
 
-  /** As `take`. After a failure it tries again only after a delay, which grows. */
+  /** Like `take`, with exponential back-off after a failure. */
   async takeAgain(wanted: Wanted): Promise<string | undefined> {
     const key = claimKey(wanted.owner, wanted);
     const before = this.#failed.get(key);
@@ -80,9 +77,9 @@ export class Reservations {
   }
 
   /**
-   * Gives ports that their owner no longer claims to the one that does, without a moment in which
-   * they are free. If only the addresses overlap, the port is freed first. Ports that nothing else
-   * claims stay until `keep`.
+   * Transfers each port that its owner no longer claims to a new claimant, keeping the socket open.
+   * If the bindings overlap but differ, the port is released instead. Unclaimed ports stay until
+   * `keep`.
    */
   async handOver(claims: readonly Wanted[]): Promise<void> {
     const wanted = keysOf(claims);

@@ -20,8 +20,8 @@ export function reservePort(protocol: string, port: number, host: string): Promi
 }
 
 /**
- * Fills in every port number that was left open, as Docker's engine does, with none of `taken`. The
- * ports are reserved until all are chosen, so no two are the same. Another program may take one
+ * Replaces each port number 0 with an ephemeral port, as Docker does, avoiding `taken`. The ports
+ * are reserved until all are chosen, so no two are the same. Another program may take one
  * afterwards, before it is published.
  */
 export async function withNumbers(

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Kernel } from '../kernel/kernel.ts';
-import { makeRoomForNeighbours } from './sync.ts';
+import { growNeighbourTable } from './sync.ts';
 
 /** Settings by path; those of `locked` cannot be changed. */
 function kernelWith(settings: Map<string, string>, locked = false): Kernel {
@@ -24,11 +24,11 @@ test('the table of neighbours is made larger, never smaller, where it can be', a
     [path('ipv4', 2), '512'],
     [path('ipv4', 3), '100000'],
   ]);
-  await makeRoomForNeighbours(kernelWith(settings));
+  await growNeighbourTable(kernelWith(settings));
   expect(Object.fromEntries(settings)).toEqual({
     [path('ipv4', 1)]: '8192',
     [path('ipv4', 2)]: '49152',
     [path('ipv4', 3)]: '100000',
   });
-  await makeRoomForNeighbours(kernelWith(new Map([[path('ipv4', 1), '128']]), true));
+  await growNeighbourTable(kernelWith(new Map([[path('ipv4', 1), '128']]), true));
 });

@@ -1,6 +1,5 @@
 /**
- * Makes the host's namespace agree with a plan. What fails alone is reported, and the rest
- * continues.
+ * Reconciles the host namespace with a plan. A failed link is reported and does not stop the rest.
  */
 import { messageOf } from '../../../lib/errors.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
@@ -19,7 +18,7 @@ export interface HostResult {
   readonly problems: readonly NetworkProblem[];
 }
 
-/** Tables come first: they guard what the settings open. */
+/** Write the firewall before calling this: it filters the traffic that the sysctls enable. */
 export async function syncHost(kernel: Kernel, plan: HostPlan, before: NamespaceState): Promise<HostResult> {
   const { stale, missing } = changesOf(plan.state, before);
   await deleteLinks(kernel, undefined, stale);
@@ -41,14 +40,14 @@ export async function syncHost(kernel: Kernel, plan: HostPlan, before: Namespace
   }
 }
 
-/** Takes away everything but tables. */
+/** Removes all our objects except the nftables tables. */
 export async function removeHost(kernel: Kernel, observed: NamespaceState): Promise<void> {
   const { stale, removed } = changesOf(emptyNamespace, observed);
   await deleteLinks(kernel, undefined, stale);
   await removeEntries(kernel, undefined, { removed });
 }
 
-/** Answers with what went wrong, by link. */
+/** Creates the missing links. Returns error messages by link name. */
 async function makeMissing(
   kernel: Kernel,
   { links, ingress, mtu }: HostPlan,
@@ -73,19 +72,18 @@ async function makeMissing(
 }
 
 /**
- * One table of neighbours serves all containers of a host. By default it is full with a thousand:
- * fifty containers that speak with twenty others each. Docker's overlay driver sets the same
- * values.
+ * All containers share the host's neighbour table, whose default of 1,024 entries is too small:
+ * fifty containers with twenty peers each fill it. Docker's overlay driver sets the same values.
  */
 const neighbourRoom = { gc_thresh3: 65_536, gc_thresh2: 49_152, gc_thresh1: 8_192 } as const;
 
 /** Never lowers a value. */
-export async function makeRoomForNeighbours(kernel: Kernel): Promise<void> {
+export async function growNeighbourTable(kernel: Kernel): Promise<void> {
   for (const family of ['ipv4', 'ipv6']) {
     for (const [name, room] of Object.entries(neighbourRoom)) {
       const path = `${family}/neigh/default/${name}`;
       const observed = await kernel.setting(path);
-      // Where the table cannot grow, networks work with a small one.
+      // Best effort: networks still work with a small table.
       if (observed !== undefined && Number(observed) < room) await kernel.set(path, `${room}`).catch(() => {});
     }
   }

@@ -1,7 +1,6 @@
 /**
- * Notices that the host's network has changed, so that it is compared with the records then, and
- * not all the time. It does not distinguish our own changes from those of others. After the last
- * one comes a comparison that finds nothing.
+ * Watches the host's network, so that changes trigger a sync without polling. Our own changes
+ * trigger one too, which then finds nothing to do.
  */
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { type Running, start } from '../../run.ts';
@@ -12,13 +11,13 @@ export interface Watched {
   /** Prints a line for each change. */
   readonly program: string;
   readonly matters: RegExp;
-  /** From the first change to `changed`: they come in groups. */
+  /** The delay from the first event to `changed`, which batches bursts. */
   readonly settleMs: number;
 }
 
 /**
- * A firewall that flushes everything when it is reloaded. Published ports and names then work again
- * at once. Rules of branches do not matter, since they come and go with tasks.
+ * Detects the deletion of our rules, e.g. by a firewall reload, so that they are restored at once.
+ * Branch chains are ignored, because they change with every task.
  */
 export const ourRules: Watched = {
   program: 'nft monitor destroy rules',

@@ -1,20 +1,16 @@
 /**
- * The kernel remembers which address a connection was sent to. When that address leaves the tables,
- * flows of datagrams and unanswered connection attempts would stay with it, so the kernel is made
- * to forget them. When the address is gone, it forgets all of them: clients learn of it with their
- * next packet.
+ * Deletes stale conntrack entries. When a backend is withdrawn, UDP flows and unanswered SYNs would
+ * stay pinned to it, so their entries are deleted. When it is gone, all its entries are deleted,
+ * and clients notice on their next packet.
  */
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { isKind, messageOf } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/log.ts';
 import { type Kernel, type Netns, within } from './kernel.ts';
 
-/** Answers that are on their way when an address leaves still find their connection. */
+/** Delays the deletion, so that replies in flight still match their entry. */
 const graceMs = 500;
-/**
- * Addresses of one namespace. Each costs a run of `conntrack` over the whole table of the
- * namespace.
- */
+/** The most queued addresses per namespace. Each costs a scan of the conntrack table. */
 const waitingMax = 1_024;
 const everyAddress = '*';
 
@@ -79,9 +75,9 @@ export class Connections {
   }
 
   /**
-   * An overlay network forgets all of its connections: those between addresses that exist are
-   * picked up by their next packet, those to virtual addresses are made anew. On the host they are
-   * not ours alone, so the oldest is left to the kernel's own time limits.
+   * Handles queue overflow. An overlay namespace flushes its whole table: direct connections
+   * recover on their next packet, and those to virtual IPs must reconnect. The host's table is
+   * shared, so there the oldest address is left to time out.
    */
   #limit(netns: Netns, waiting: Map<string, Waiting>): void {
     const [oldest = ''] = waiting.keys();
@@ -118,7 +114,7 @@ export class Connections {
     try {
       const [program, words] = within(netns, 'conntrack', args);
       await this.#kernel.change(program, words).catch((error: unknown) => {
-        // Nothing compares connections with the records later.
+        // Retry once, because no later sync repairs conntrack entries.
         if (isKind(error, 'unavailable')) return this.#kernel.change(program, words);
         throw error;
       });
@@ -126,8 +122,7 @@ export class Connections {
     } catch (error) {
       const message = messageOf(error);
       this.#isMissing = isKind(error, 'failed_precondition') || /failed to execute/.test(message);
-      // No connection to forget is an error to `conntrack`; a namespace may be gone with all of
-      // them.
+      // `conntrack` also fails if nothing matches or the namespace is gone. Both are harmless.
       const isNothing = / 0 flow entries|cannot open/.test(message);
       if (!this.#isMissing && !isNothing) this.#log.warn('forgetting connections', { error: message });
     }

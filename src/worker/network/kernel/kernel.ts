@@ -1,6 +1,6 @@
 /**
  * The only way to the kernel: programs, and settings under /proc/sys/net. Reads and changes are
- * apart, so that tests can count the changes.
+ * separate methods, so that tests can count the changes.
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import { messageOf } from '../../../lib/errors.ts';
@@ -57,7 +57,7 @@ export function within(
   return ['nsenter', [`--net=${netnsPath(netns)}`, program, ...args]];
 }
 
-/** True when an error says that there is no such thing. */
+/** Whether the error means that the object does not exist. */
 export function isMissing(error: unknown): boolean {
   return /No such (file or directory|device|process)|Cannot find device|does not exist|FDB table/i.test(
     messageOf(error),
@@ -66,17 +66,17 @@ export function isMissing(error: unknown): boolean {
 
 type Tool = 'ip' | 'bridge';
 
-/** Runs lines of a tool, up to the first that fails. */
+/** Runs the commands in one batch, stopping at the first failure. */
 export async function batch(kernel: Kernel, netns: Netns, tool: Tool, lines: readonly string[]): Promise<void> {
   if (lines.length > 0) await kernel.change(...within(netns, tool, ['-batch', '-']), text(lines));
 }
 
-/** Runs every line: one that the kernel refuses stops no other. */
+/** Runs the commands in one batch, continuing after failures. */
 export async function batchAll(kernel: Kernel, netns: Netns, tool: Tool, lines: readonly string[]): Promise<void> {
   if (lines.length > 0) await kernel.change(...within(netns, tool, ['-force', '-batch', '-']), text(lines));
 }
 
-/** Runs every line, each of which deletes something. What is gone already is no error. */
+/** Runs delete commands, ignoring objects that are already gone. */
 export async function deleteAll(kernel: Kernel, netns: Netns, tool: Tool, lines: readonly string[]): Promise<void> {
   await batchAll(kernel, netns, tool, lines).catch((error: unknown) => {
     if (!isMissing(error)) throw error;
@@ -99,7 +99,7 @@ export function fed(command: string, lines: readonly string[]): readonly string[
   return [`${command} <<'END' || exit 1`, ...lines, 'END'];
 }
 
-/** Shell lines. A setting that this kernel does not have (IPv6 is off) needs no value. */
+/** Shell lines that write sysctls. They skip missing ones, e.g. when IPv6 is disabled. */
 export function settingLines(settings: Settings): readonly string[] {
   return [...settings].map(([path, value]) => {
     const file = `/proc/sys/net/${path}`;

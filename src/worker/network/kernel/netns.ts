@@ -31,7 +31,9 @@ export async function isNetns(name: string): Promise<boolean> {
   return own !== undefined && own.dev !== around?.dev;
 }
 
-/** True if the namespace can be made. Removes what a kill left of it. */
+/**
+ * Whether the namespace can be created. Removes the stale file of an interrupted `ip netns add`.
+ */
 export async function isVacant(name: string): Promise<boolean> {
   const isThere = await stat(netnsPath(name)).then(
     () => true,
@@ -43,7 +45,7 @@ export async function isVacant(name: string): Promise<boolean> {
   return true;
 }
 
-/** Makes a namespace that does not exist. Returns true if it did. */
+/** Creates the namespace if it is missing. Returns whether it did. */
 export async function addNetns(name: string): Promise<boolean> {
   if (!(await isVacant(name))) return false;
   await run('ip', ['netns', 'add', name]);
@@ -64,7 +66,7 @@ export async function nameNetns(name: string, pid: number | undefined): Promise<
   await run('ip', ['netns', 'attach', name, String(pid)]);
 }
 
-/** Makes the missing ones with one program. If it fails, some of them may exist. */
+/** Creates the missing namespaces in one batch. A failure may leave some created. */
 export async function addAllNetns(names: readonly string[]): Promise<void> {
   const vacant = (await Promise.all(names.map(async (name) => ((await isVacant(name)) ? [name] : [])))).flat();
   if (vacant.length > 0)

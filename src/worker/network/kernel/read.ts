@@ -131,10 +131,7 @@ export interface Underlay {
 const overheadBytes = { 4: 50, 6: 70 } as const;
 const mtuMax = 65_535;
 
-/**
- * What the host's own network gives: by the interface of the address, or else that of the default
- * route.
- */
+/** Derives the MTU from the interface that has the address, or else from the default route's. */
 export async function readUnderlay(kernel: Kernel, address: string): Promise<Underlay> {
   const [links, routes] = await Promise.all([
     readLinks(kernel, undefined),

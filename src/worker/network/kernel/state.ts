@@ -1,32 +1,32 @@
 /**
  * The desired and the observed state of a network namespace, in one form. The difference of the two
- * is the work to do. Pure: `read.ts` reads a state from the kernel, `write.ts` carries a difference
- * out.
+ * is the work to do. Pure: `read.ts` reads a state from the kernel, `write.ts` applies a
+ * difference.
  */
 import { canonicalAddress } from '../../../model/ip.ts';
 import type { Settings } from './kernel.ts';
 import { routeProtocol } from './names.ts';
 
 export interface Link {
-  /** What the link was made for. This cannot change: a link with another identity is made anew. */
+  /** The link's immutable configuration. If it differs, the link is recreated. */
   readonly identity: string;
-  /** What `ip link set` can change, in its words: `mtu` → `1450`, `up` → ``. */
+  /** Mutable attributes, as `ip link set` arguments: `mtu` → `1450`, `up` → ``. */
   readonly attributes: ReadonlyMap<string, string>;
-  /** The words that make it, behind `ip link add NAME`. Absent: it is made apart. */
+  /** The arguments after `ip link add NAME`. Absent: the link is created separately. */
   readonly add?: string;
-  /** The other end, in a container. Both have the same packet size. */
+  /** The veth peer in a container. Both ends have the same MTU. */
   readonly peer?: { readonly netns: string; readonly device: string };
 }
 
 /**
- * Addresses, routes, routing rules, neighbours and forwarding entries, in the words of `ip` and
+ * Addresses, routes, routing rules, neighbours and forwarding entries, in the syntax of `ip` and
  * `bridge`: `neigh 10.0.1.12 dev vx4097` → `lladdr 02:42:0a:00:01:0c nud permanent`. The key is
  * what `delete` needs.
  */
 export type Entries = ReadonlyMap<string, string>;
 export type Entry = readonly [key: string, value: string];
 
-/** Only what is ours. */
+/** Contains only the objects that we own. */
 export interface NamespaceState {
   readonly links: ReadonlyMap<string, Link>;
   readonly entries: Entries;
@@ -87,15 +87,15 @@ export function ruleEntry(rule: string): Entry {
 export interface Vxlan {
   readonly id: number;
   readonly port: number;
-  /** Packets leave with this address; absent: with one that their route gives. */
+  /** The source address of outer packets. Absent: routing chooses it. */
   readonly local?: string;
-  /** It takes entries from packets: ours never do. */
+  /** Whether the device learns forwarding entries from traffic. Ours never do. */
   readonly learning?: boolean;
-  /** It answers for neighbours that it knows. */
+  /** Whether the device answers ARP and neighbour solicitations from its neighbour table. */
   readonly proxy?: boolean;
 }
 
-/** Also the words that make such a device, behind `type`. */
+/** The identity doubles as the arguments after `ip link add … type`. */
 export function vxlanIdentity({ id, port, local, learning = false, proxy = false }: Vxlan): string {
   const from = local === undefined ? '' : ` local ${canonicalAddress(local)}`;
   return `vxlan id ${id} dstport ${port}${from} ${learning ? 'learning' : 'nolearning'}${proxy ? ' proxy' : ''}`;
@@ -107,11 +107,11 @@ interface Lines {
 }
 
 export interface Changes {
-  /** Links to delete: unwanted, or made for something else. */
+  /** Links to delete: unwanted, or with a different identity. */
   readonly stale: readonly string[];
   /** Links to make. */
   readonly missing: readonly string[];
-  /** Pairs whose other end needs this packet size. */
+  /** Veth peers whose MTU must change. */
   readonly resized: readonly { readonly netns: string; readonly device: string; readonly mtu: string }[];
   readonly settings: Settings;
   readonly added: Lines;

@@ -1,7 +1,7 @@
 /**
- * An nftables table as data: chains that seldom change under a marker that hashes them; sets and
- * maps whose elements change one by one; and branches, small chains that verdict maps jump to.
- * `Tables` makes the kernel agree.
+ * An nftables table as data. It has static chains, whose hash names a marker chain; sets and maps,
+ * which are updated per element; and branches, the small chains that verdict maps jump to. `Tables`
+ * applies it.
  */
 import { isMissing, type Kernel, type Netns, within } from './kernel.ts';
 import { hash8, tableName } from './names.ts';
@@ -16,7 +16,7 @@ export interface TablePlan {
   readonly chains: ReadonlyMap<string, readonly string[]>;
   /** By name, which hashes the rules. */
   readonly branches: ReadonlyMap<string, readonly string[]>;
-  /** By set: key → value, empty for plain sets; in the words of `nft`: `tcp . 80`. */
+  /** By set: key → value, empty for plain sets; in the syntax of `nft`: `tcp . 80`. */
   readonly elements: ReadonlyMap<string, ReadonlyMap<string, string>>;
 }
 
@@ -57,7 +57,7 @@ export class Tables {
     this.#observed.clear();
   }
 
-  /** Makes the kernel agree, in one transaction. */
+  /** Applies the plans in one nftables transaction. */
   async write(plans: readonly TablePlan[]): Promise<void> {
     const texts = await Promise.all(plans.map(async (plan) => changeOf(plan, await this.observed(plan.family))));
     const text = texts.join('');
@@ -100,7 +100,7 @@ export function branchName(rules: readonly string[]): string {
   return branchPrefix + hash8(rules.join('\n'));
 }
 
-/** A transaction that makes the kernel agree; empty: it does. */
+/** The nft script that turns `view` into `plan`. Empty if they match. */
 export function changeOf(plan: TablePlan, view: TableView | undefined): string {
   if (view === undefined || !isIntact(plan, view)) return wholeTable(plan);
   return difference(plan, view);

@@ -13,8 +13,8 @@ export function deleteLinks(kernel: Kernel, netns: Netns, names: readonly string
 }
 
 /**
- * Makes a VXLAN device in a namespace; its packets travel in this process's. Errors: `unavailable`
- * when the kernel has such a device already.
+ * Creates a VXLAN device in `netns`, with its UDP socket in this process's namespace. Errors:
+ * `unavailable` if the id and port are in use.
  */
 export async function addVxlan(
   kernel: Kernel,
@@ -31,9 +31,9 @@ export async function addVxlan(
   }
 }
 
-/** Links, settings and what `ip` adds, but for links that are made apart. */
+/** Applies MTUs, sysctls and the `ip` additions. Links without `add` must already exist. */
 export async function addByIp(kernel: Kernel, netns: Netns, { resized, settings, added }: Changes): Promise<void> {
-  // The containers' ends first: a later comparison looks at the other ones.
+  // Resize the container ends first: a later sync checks only our ends.
   await Promise.all(
     resized.map(({ netns: container, device, mtu }) =>
       kernel.change(...within(container, 'ip', ['link', 'set', device, 'mtu', mtu])),

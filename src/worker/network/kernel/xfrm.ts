@@ -19,7 +19,7 @@ export function parseEncryption(text: string): Entries {
       const [, selector, way] = /^(src \S+ dst \S+ proto udp dport \d+) .*?dir (\w+) /.exec(block) ?? [];
       if (selector !== undefined) return [[`policy ${selector} dir ${way}`, `tmpl proto esp ${ours}`]];
       const [, source, id, key] = /^src (\S+) (dst \S+ proto esp spi \S+) .*?(aead \S+ \S+ \d+) /.exec(block) ?? [];
-      // The kernel sends 2^32 packets with one state. One that is half used is made anew.
+      // An SA has 2^32 sequence numbers. Recreate it once half are used.
       const isWorn = /oseq 0x[89a-f]\w{7}\b/.test(block);
       return id === undefined ? [] : [[`state ${id}`, isWorn ? '' : `src ${source} ${ours} ${key}`]];
     }),

@@ -17,7 +17,7 @@ export interface PortPlan {
   /** The network's other subnets, which are on the same link. */
   readonly routes: readonly string[];
   readonly ipv6: boolean;
-  /** Says what the link was made for. It is written last, so a link without it is not complete. */
+  /** A hash of the link's configuration. It is set last, so a link without it is incomplete. */
   readonly alias: string;
 }
 

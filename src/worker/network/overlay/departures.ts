@@ -1,7 +1,4 @@
-/**
- * Endpoints that leave an overlay network: the kernel forgets the connections that were sent to
- * them.
- */
+/** Deletes the conntrack entries of endpoints that leave an overlay network. */
 import { withoutPrefix } from '../../../model/ip.ts';
 import type { NetworkState } from '../../../model/network.ts';
 import type { Connections } from '../kernel/connections.ts';
@@ -19,7 +16,7 @@ export class Departures {
   }
 
   /**
-   * The kernel sends connections as `state` says. What a failed change left behind is made up for.
+   * Call after `state` was applied. Diffs against the last success, so failed syncs lose nothing.
    */
   changed(networkId: string, netns: string, state: NetworkState): void {
     const now = standingsOf(networkId, state);

@@ -1,8 +1,7 @@
 /**
  * Encrypted networks have a UDP port of their own. Two policies make the host's kernel encrypt
  * everything that leaves for this port (IPsec ESP, transport mode, AES-GCM), and drop what arrives
- * there in clear. For each other node there is a state for what is sent to it, and one for each key
- * that it may use.
+ * there in clear. Each peer has one outbound SA, and one inbound SA per key.
  */
 import { createHmac } from 'node:crypto';
 import { ClusterError } from '../../../lib/errors.ts';
@@ -13,19 +12,16 @@ import type { Kernel } from '../kernel/kernel.ts';
 import type { Entries, Entry } from '../kernel/state.ts';
 import { aead, canEncrypt, ours, Xfrm } from '../kernel/xfrm.ts';
 
-/** ESP's headers, its end and the tag. */
+/** ESP overhead: header, IV, trailer and authentication tag. */
 const espBytes = 34;
 
-/** What is left of a packet that fits into VXLAN. ESP fills packets up to a multiple of four. */
+/** The inner MTU after ESP overhead. ESP pads to a multiple of four bytes. */
 export function encryptedMtu(innerMtu: number): number {
   const mtu = innerMtu - espBytes;
   return mtu - (mtu % 4);
 }
 
-/**
- * What the host should have, in the words of `ip xfrm`. Until the node knows the keys, the states
- * that the kernel has stay.
- */
+/** The desired policies and SAs, in `ip xfrm` syntax. Existing SAs stay until the keys arrive. */
 export function encryptionEntries(self: SelfRecord, state: NetworkState, observed: Entries): Entries {
   const any = self.underlay.includes(':') ? '::/0' : '0.0.0.0/0';
   const policy = (way: string): Entry => [
@@ -46,12 +42,12 @@ export function encryptionEntries(self: SelfRecord, state: NetworkState, observe
 
 function stateEntry({ number, secret }: NetworkKey, from: PeerRecord, to: PeerRecord): Entry {
   const [source, target] = [canonicalAddress(from.underlay), canonicalAddress(to.underlay)];
-  // Two senders that count packets under one key would break AES-GCM: each direction has its own.
+  // Derive a key per direction: two senders sharing one could reuse an AES-GCM nonce.
   const key = createHmac('sha256', Buffer.from(secret, 'hex')).update(`${source} ${target}`).digest('hex').slice(0, 40);
   return [`state dst ${target} proto esp spi ${spiOf(number, from)}`, `src ${source} ${ours} ${aead(key)}`];
 }
 
-/** The receiver finds a packet's state by it: 12 bits for the key, and 20 for the sender. */
+/** The SPI: 12 bits for the key number, and 20 for the sender. */
 function spiOf(keyNumber: number, { ingressAddress }: PeerRecord): string {
   const sender = (parseAddress(ingressAddress)?.value ?? 0n) & 0xfffffn;
   return `0x${(((keyNumber % 0xfff) + 1) * 2 ** 20 + Number(sender)).toString(16).padStart(8, '0')}`;
@@ -73,7 +69,10 @@ export class Encryption {
     this.#latest = undefined;
   }
 
-  /** Works once for each state. Errors: `failed_precondition` when this kernel has no ESP. */
+  /**
+   * Applies the IPsec configuration, once per network state. Errors: `failed_precondition` when
+   * this kernel has no ESP.
+   */
   bring(self: SelfRecord, state: NetworkState): Promise<void> {
     if (this.#latest?.state !== state) {
       const work = this.#xfrm

@@ -33,7 +33,7 @@ import { Encryption } from './encryption.ts';
 import { linkOf, syncLanLinks, wireLink } from './lan.ts';
 import { isOurLink, isVxlanName, networkNetns, networkNetnsBegin, portName } from './names.ts';
 import { type NetworkPlan, networksInUse, planNetwork, remoteEntries } from './plan.ts';
-import { carryOut, type Observed } from './sync.ts';
+import { applyPlan, type Observed } from './sync.ts';
 
 export interface OverlayPartOptions {
   /** Distinguishes several daemons on one machine: prefix of namespaces. */
@@ -88,10 +88,7 @@ class OverlayPart implements DriverPart {
     return this.#needsRetry;
   }
 
-  /**
-   * A network is brought up to date once for all of them; where that fails for each alone, so that
-   * one fails for its own reasons only.
-   */
+  /** Wires the sandboxes as one batch. If several fail, retries each alone to isolate the cause. */
   async wire(sandboxes: readonly SandboxRecord[], desired: Desired): Promise<Failures> {
     const failed = await this.#wireTogether(sandboxes, desired);
     if (failed.size < 2) return failed;
@@ -110,7 +107,7 @@ class OverlayPart implements DriverPart {
   async #wireTogether(sandboxes: readonly SandboxRecord[], desired: Desired): Promise<Failures> {
     const bringing = new Map<string, Promise<void>>();
     const bring = (network: NetworkRecord) => {
-      const work = bringing.get(network.id) ?? this.#bring(network, selfOf(desired), desired);
+      const work = bringing.get(network.id) ?? this.#reconcile(network, selfOf(desired), desired);
       bringing.set(network.id, work);
       return work;
     };
@@ -139,15 +136,14 @@ class OverlayPart implements DriverPart {
       this.#underlay = undefined;
       this.#bridgeNetfilter = undefined;
     }
-    // Before new ones are made: a network made again under the same VXLAN id could not be while the
-    // old one is there.
+    // Remove unused networks first: a new one may need the same VXLAN id.
     await this.#collect(desired, how.full);
     this.#isBehind = false;
     if (self === undefined) return problems;
     const networks = networksInUse(desired).filter(({ driver }) => driver === 'overlay');
     await this.#each(networks, async (network) => {
       try {
-        await this.#bring(network, self, desired);
+        await this.#reconcile(network, self, desired);
       } catch (error) {
         this.#options.log.warn('bringing a network up to date', { network: network.name, error: messageOf(error) });
         this.#isBehind = true;
@@ -174,8 +170,8 @@ class OverlayPart implements DriverPart {
     await Promise.all(items.map((item) => this.#semaphore.run(() => work(item))));
   }
 
-  /** Makes one network right. One that is known to be right costs nothing. */
-  async #bring(network: NetworkRecord, self: SelfRecord, desired: Desired): Promise<void> {
+  /** Reconciles one network. Runs no command if the cached state already matches. */
+  async #reconcile(network: NetworkRecord, self: SelfRecord, desired: Desired): Promise<void> {
     if (this.#underlay?.address !== self.underlay) {
       this.#underlay = await readUnderlay(this.#kernel, self.underlay);
     }
@@ -192,7 +188,7 @@ class OverlayPart implements DriverPart {
     });
     const observed = this.#observed.get(network.id) ?? (await this.#open(plan));
     this.#observed.delete(network.id);
-    await carryOut(this.#kernel, plan, observed);
+    await applyPlan(this.#kernel, plan, observed);
     this.#observed.set(network.id, { state: plan.state, tables: observed.tables });
     this.#departures.changed(network.id, plan.netns, desired.state);
   }
@@ -207,10 +203,7 @@ class OverlayPart implements DriverPart {
     return { state: { ...observed, settings }, tables: new Tables(this.#kernel, netns) };
   }
 
-  /**
-   * Containers are wired one after the other under one state. In a large network this is most of
-   * the work.
-   */
+  /** Cached per state, because this dominates the cost of wiring a container in a large network. */
   #remoteEntries(network: NetworkRecord, self: SelfRecord, state: NetworkState): Entries {
     if (this.#remote.state !== state) this.#remote = { state, entries: new Map() };
     const entries = this.#remote.entries.get(network.id) ?? remoteEntries(network, self, state);
@@ -218,7 +211,7 @@ class OverlayPart implements DriverPart {
     return entries;
   }
 
-  /** The tables follow with the next sync: what they allow a link that is gone does no harm. */
+  /** Deletes the link only. Its nftables elements are harmless until the next sync removes them. */
   async #unplug(taskId: string, networkId: string): Promise<void> {
     const netns = networkNetns(this.#options.prefix, networkId);
     const name = portName(taskId, networkId);
@@ -229,7 +222,7 @@ class OverlayPart implements DriverPart {
       this.#observed.set(networkId, { ...observed, state: withoutLinks(observed.state, [name]) });
   }
 
-  /** Namespaces of networks that no container here is on. */
+  /** Removes the namespaces of networks that have no local container. */
   async #collect(desired: Desired, full: boolean): Promise<void> {
     const ids = [...desired.sandboxes.values()].flatMap(({ attachments }) => attachments.map((one) => one.networkId));
     const wanted = new Set(ids.map((id) => networkNetns(this.#options.prefix, id)));
@@ -244,9 +237,7 @@ class OverlayPart implements DriverPart {
     if (unwanted.length > 0 || (full && broken.length > 0)) await this.#remove(unwanted, broken);
   }
 
-  /**
-   * The VXLAN device goes first: a namespace that something still keeps alive would keep its id.
-   */
+  /** Deletes the VXLAN device first: a namespace that lingers would keep its VXLAN id in use. */
   async #remove(names: readonly string[], broken: readonly string[]): Promise<void> {
     await this.#each(names, async (name) => {
       const links = (await readLinks(this.#kernel, name)).map(({ ifname }) => ifname);
@@ -294,7 +285,7 @@ function selfOf({ state }: Desired): SelfRecord {
   throw new ClusterError('failed_precondition', 'this node has no addresses for its networks yet', { retryable: true });
 }
 
-/** IPsec does not pass address translation. */
+/** Our IPsec does not traverse NAT. */
 function notLocal({ underlay }: SelfRecord): ClusterError {
   const message = `encrypted networks do not work on this node: other nodes reach it at ${underlay}, which is not an address of this host; join with another --advertise-addr`;
   return new ClusterError('failed_precondition', message);

@@ -1,6 +1,6 @@
 /**
  * macvlan and ipvlan: the container's interface is a child of one of the host's, with an address of
- * the local network. Answers leave by the interface that the question came to, through that
+ * the local network. Replies leave by the interface on which the request arrived, through that
  * network's router. The container's default route stays its gateway link.
  */
 import { defined } from '../../../lib/defined.ts';
@@ -56,9 +56,7 @@ export function linkOf(sandbox: SandboxRecord, network: NetworkRecord, index: nu
   return { network, ...made, alias: `tsc:${hash8(JSON.stringify([made, parent, gateways, network.internal]))}` };
 }
 
-/**
- * Makes those that are not in their containers' namespaces. Answers with what could not be done.
- */
+/** Creates missing or outdated macvlan and ipvlan links. Returns the failures. */
 export async function syncLanLinks(kernel: Kernel, { sandboxes, state }: Desired): Promise<readonly NetworkProblem[]> {
   const problems: NetworkProblem[] = [];
   for (const sandbox of sandboxes.values()) {

@@ -6,7 +6,7 @@ import { hash8 } from '../kernel/names.ts';
 
 export const bridge = 'br0';
 
-/** Behind the prefix, namespaces of tasks have no `-`. */
+/** Cannot collide with a task's namespace, which has no `-` after the prefix. */
 export function networkNetns(prefix: string, networkId: string): string {
   return `${networkNetnsBegin(prefix)}${networkId.slice(0, 12)}`;
 }

@@ -80,8 +80,8 @@ export function networksInUse(desired: Desired): readonly NetworkRecord[] {
 }
 
 /**
- * Ways to endpoints on other nodes. Virtual addresses and gateways are not among them: every node
- * has those itself.
+ * Forwarding and neighbour entries for endpoints on other nodes. Virtual addresses and gateways are
+ * not among them: every node has those itself.
  */
 export function remoteEntries({ id, vni }: NetworkRecord, self: SelfRecord, state: NetworkState): Entries {
   const device = vxlanName(vni);
@@ -99,8 +99,7 @@ export function remoteEntries({ id, vni }: NetworkRecord, self: SelfRecord, stat
 }
 
 /**
- * What virtual addresses rely on. A new namespace has some settings of the host, and others at the
- * kernel's defaults.
+ * The sysctls that virtual IPs need. A new namespace inherits some from the host, so all are set.
  */
 function settingsOf(ipv6: boolean, bridgeNetfilter: boolean): Settings {
   const six = ipv6 ? '1' : '0';
@@ -112,8 +111,7 @@ function settingsOf(ipv6: boolean, bridgeNetfilter: boolean): Settings {
     ['ipv4/conf/default/send_redirects', '0'],
     ['ipv6/conf/all/forwarding', six],
     ['ipv6/conf/default/accept_ra', '0'],
-    // Until the bridge has a link-local address that counts, it asks for no neighbour: two seconds
-    // of lost packets.
+    // Duplicate address detection would block the bridge's neighbour discovery for two seconds.
     ['ipv6/conf/default/accept_dad', '0'],
     ['ipv6/conf/all/disable_ipv6', ipv6 ? '0' : '1'],
     ['ipv6/conf/default/disable_ipv6', ipv6 ? '0' : '1'],
@@ -149,7 +147,7 @@ function linksOf(
       name,
       {
         identity: alias,
-        // A container may be sent to itself, by its own service's address.
+        // Hairpin mode: a virtual IP may send a container's connection back to that container.
         attributes: onBridge(true),
         add: `mtu ${mtu} type veth peer name ${device} address ${mac} mtu ${mtu} netns ${netns}`,
         peer: { netns, device },

@@ -1,7 +1,6 @@
 /**
- * Containers may speak as themselves only: a table in the bridge family accepts a frame by its
- * port, hardware address and IP address together. It accepts all frames of other nodes and of the
- * bridge. Pure.
+ * Anti-spoofing: a table in the bridge family accepts a frame by its port, hardware address and IP
+ * address together. It accepts all frames of other nodes and of the bridge. Pure.
  */
 import { canonicalAddress, parseAddress, withoutPrefix } from '../../../model/ip.ts';
 import { branchName, type TablePlan } from '../kernel/table.ts';

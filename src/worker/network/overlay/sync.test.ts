@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { Kernel } from '../kernel/kernel.ts';
 import { emptyNamespace } from '../kernel/state.ts';
 import type { NetworkPlan } from './plan.ts';
-import { carryOut, type Observed } from './sync.ts';
+import { applyPlan, type Observed } from './sync.ts';
 
 test('an entry that the kernel refuses delays no other, and is reported', async () => {
   const done: string[] = [];
@@ -23,6 +23,6 @@ test('an entry that the kernel refuses delays no other, and is reported', async 
   });
   const plan = { netns: 'n', vxlan: { name: 'vx' }, ports: [], tables: [], state: holding('one', 'bad', 'two') };
   const observed = { state: holding('old'), tables: { write: async () => {} } } as unknown as Observed;
-  await expect(carryOut({ change } as Kernel, plan as unknown as NetworkPlan, observed)).rejects.toThrow('refused');
+  await expect(applyPlan({ change } as Kernel, plan as unknown as NetworkPlan, observed)).rejects.toThrow('refused');
   expect(done).toEqual(['one', 'two', 'old'].map((name) => expect.stringContaining(` ${name} `)));
 });

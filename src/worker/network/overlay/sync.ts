@@ -1,7 +1,4 @@
-/**
- * Makes an overlay network agree with its plan, in an order in which a kill at any point can be
- * repaired.
- */
+/** Applies an overlay network's plan, in an order that is safe to interrupt at any point. */
 import { batch, type Kernel, type Settings, setUp } from '../kernel/kernel.ts';
 import { changesOf, isNothing, type NamespaceState } from '../kernel/state.ts';
 import type { Tables } from '../kernel/table.ts';
@@ -14,7 +11,7 @@ export interface Observed {
   readonly tables: Tables;
 }
 
-export async function carryOut(kernel: Kernel, plan: NetworkPlan, { state, tables }: Observed): Promise<void> {
+export async function applyPlan(kernel: Kernel, plan: NetworkPlan, { state, tables }: Observed): Promise<void> {
   const { netns, vxlan, ports } = plan;
   const changes = changesOf(plan.state, state);
   if (isNothing(changes)) return tables.write(plan.tables);
@@ -35,7 +32,7 @@ export async function carryOut(kernel: Kernel, plan: NetworkPlan, { state, table
     added.map(({ name, alias }) => `link set ${name} alias ${alias}`),
   );
   await removeEntries(kernel, netns, changes);
-  // Last: an entry that the kernel refuses delays nothing else.
+  // Thrown last, so that a rejected forwarding entry blocks nothing else.
   if (entries.status === 'rejected') throw entries.reason;
 }
 

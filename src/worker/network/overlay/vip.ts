@@ -52,8 +52,7 @@ function virtualIps({ network, self, state, ports }: VipInput): readonly Virtual
     const addresses = service.networks.find(({ networkId }) => networkId === network.id)?.addresses ?? [];
     for (const address of addresses.map(plain)) {
       const own = (backends.get(service.id) ?? []).filter((one) => familyOf(one) === familyOf(address));
-      // A new rule begins with its first backend: nodes do not all send their first connection to
-      // the same one.
+      // Round robin starts at the first backend, so rotate the list differently on each node.
       const start = own.length === 0 ? 0 : Number.parseInt(hash8(`${self.nodeId} ${service.id}`), 16) % own.length;
       found.push({ address, backends: [...own.slice(start), ...own.slice(0, start)] });
     }
@@ -61,7 +60,7 @@ function virtualIps({ network, self, state, ports }: VipInput): readonly Virtual
   return found.toSorted((a, b) => (a.address < b.address ? -1 : 1));
 }
 
-/** By service. An endpoint that should be here and is not would swallow what is sent to it. */
+/** Backend addresses by service. Skips unreachable ones, which would black-hole traffic. */
 function activeAddresses(networkId: string, self: SelfRecord, state: NetworkState, ports: readonly PortPlan[]) {
   const here = new Set(ports.flatMap((port) => port.addresses.map(plain)));
   const found = new Map<string, string[]>();
@@ -110,8 +109,8 @@ function vipTable(family: 'ip' | 'ip6', all: readonly VirtualIp[], { subnets }: 
         'c_post',
         [
           'type nat hook postrouting priority srcnat;',
-          // A backend that is sent to itself would answer itself past the translation, so it sees
-          // the gateway.
+          // Hairpin SNAT: a backend that reaches itself would otherwise reply without passing the
+          // NAT.
           ...subnets
             .filter(({ subnet }) => familyOf(subnet) === family)
             .map(
