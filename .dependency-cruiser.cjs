@@ -40,10 +40,11 @@ module.exports = {
       ['scheduler', 'tasks', 'model', 'lib', 'rpc', 'pki'],
       'sees the cluster through its backends, never the store',
     ),
+    only('metrics', ['worker/agent.ts', 'worker/executor', 'tasks', 'model', 'lib'], 'only reads, through ports'),
     only('worker', ['pki', 'rpc', 'tasks', 'model', 'lib'], 'shares only words with the manager'),
     only(
       'node',
-      ['api', 'manager', 'worker', 'rpc', 'pki', 'tasks', 'model', 'lib'],
+      ['api', 'metrics', 'manager', 'worker', 'rpc', 'pki', 'tasks', 'model', 'lib'],
       'composes the process; the command line is above it',
     ),
     only('manager', ['scheduler', 'rpc', 'pki', 'tasks', 'model', 'lib'], 'shares only words with the worker'),

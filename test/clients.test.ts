@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { findProgram } from '../src/worker/programs.ts';
 import { running } from './e2e/cluster.ts';
 import { type DevHost, DevHosts } from './e2e/dev.ts';
-import { execute, until } from './e2e/hosts.ts';
+import { execute, projectDir, until } from './e2e/hosts.ts';
 
 const fixture = (name: string) => join(import.meta.dirname, 'fixtures/clients', name);
 
@@ -109,14 +109,29 @@ test.skipIf(findProgram('prometheus') === undefined)('Prometheus finds nodes, se
         data: { activeTargets: { discoveredLabels: Record<string, string> }[] };
       };
       const labels = data.activeTargets.map(({ discoveredLabels }) => discoveredLabels);
-      const names = (key: string) =>
-        [...new Set(labels.flatMap((one) => one[`__meta_dockerswarm_${key}`] ?? []))].sort();
-      const [nodes, services] = [names('node_hostname'), names('service_name')];
-      return nodes.length === 2 && services.length === 2 ? { nodes, services } : undefined;
+      const names = (role: string, key: string) =>
+        [
+          ...new Set(labels.filter(({ job }) => job === role).flatMap((one) => one[`__meta_dockerswarm_${key}`] ?? [])),
+        ].sort();
+      const [nodes, services] = [names('nodes', 'node_hostname'), names('services', 'service_name')];
+      const ofTasks = labels.filter(({ job }) => job === 'tasks');
+      const tasks = ofTasks.map((one) => `${one['__meta_dockerswarm_service_name']} ${one['__address__']}`).sort();
+      return [nodes, services, tasks].every(({ length }) => length === 2) ? { nodes, services, tasks } : undefined;
     });
-    expect(found).toEqual({ nodes: ['n1', 'n2'], services: ['inside', 'published'] });
+    expect(found).toEqual({
+      nodes: ['n1', 'n2'],
+      services: ['inside', 'published'],
+      tasks: [expect.stringMatching(/^inside 10\..*:80$/), 'published 127.0.0.1:8094'],
+    });
   } finally {
     server.kill();
     await once(server, 'exit');
   }
+});
+
+test('the example stack for monitoring deploys without a warning', async () => {
+  await host.ok(['secret', 'create', 'grafana_password', '-'], 'password');
+  const file = join(projectDir, 'stacks/monitoring/stack.yml');
+  const { code, stderr } = await host.cli(['stack', 'deploy', '--resolve-image=never', '-c', file, 'monitoring']);
+  expect([code, stderr]).toEqual([0, expect.not.stringMatching(/warning|ignor/i)]);
 });

@@ -4,6 +4,7 @@
 
 import { type Clock, sleep } from '../lib/clock.ts';
 import { ClusterError, isKind } from '../lib/errors.ts';
+import type { Histogram } from '../lib/histogram.ts';
 import { newId } from '../lib/ids.ts';
 import type { Random } from '../lib/random.ts';
 import type { LogLine, LogQuery } from '../model/assignment.ts';
@@ -115,6 +116,10 @@ export class Backend implements ManagerBackend {
 
   members(): readonly RaftMemberInfo[] {
     return this.#options.consensus.members();
+  }
+
+  get commitSeconds(): Histogram {
+    return this.#options.consensus.commitSeconds;
   }
 
   async backup(): Promise<AsyncIterable<Uint8Array>> {

@@ -1,3 +1,4 @@
+import type { Histogram } from '../lib/histogram.ts';
 import type { RaftMemberInfo } from '../model/control.ts';
 
 /**
@@ -25,6 +26,8 @@ export interface Consensus {
   /** Resolves once the local store shows `version`. Errors: `deadline`. */
   waitApplied(version: number, limitMs: number): Promise<void>;
   members(): readonly RaftMemberInfo[];
+  /** How long the changes took that this manager proposed as the leader. */
+  readonly commitSeconds: Histogram;
   /** The last entry of this member's log, committed or not. */
   logEnd(): { readonly term: number; readonly index: number };
   addMember(nodeId: string, addr: string): Promise<{ raftId: number }>;

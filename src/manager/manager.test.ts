@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { ClusterError } from '../lib/errors.ts';
+import { Histogram } from '../lib/histogram.ts';
 import { silentLog } from '../lib/log.ts';
 import { seededRandom } from '../lib/random.ts';
 import { VirtualClock } from '../lib/testing/virtual-clock.ts';
@@ -34,6 +35,7 @@ function setUp(
       handlers.add(handle);
       return () => handlers.delete(handle);
     },
+    commitSeconds: new Histogram([]),
     readBarrier: async () => {
       barriers += 1;
       await onRead();

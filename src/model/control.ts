@@ -4,6 +4,7 @@
  * with Docker's wording.
  */
 
+import type { Histogram } from '../lib/histogram.ts';
 import type { LogLine, LogQuery } from './assignment.ts';
 import type { ClusterChanges } from './cluster-spec.ts';
 import type { AuditRecord, EventSource } from './event.ts';
@@ -195,6 +196,8 @@ export interface ManagerBackend extends Control {
   onCommit(handle: (events: readonly ChangeEvent[]) => void): () => void;
   readonly events: EventSource;
   members(): readonly RaftMemberInfo[];
+  /** How long the changes took that this manager proposed as the leader. */
+  readonly commitSeconds: Histogram;
   /**
    * An encrypted copy of the whole state, with everything that was acknowledged before the call
    * (`pki/backup.ts`). Errors: `unavailable` without a majority.

@@ -27,6 +27,7 @@ import { IdentityStore, lostIdentityAdvice } from '../pki/identity-store.ts';
 import { caDigest, parseJoinToken } from '../pki/join-token.ts';
 import type { StoredIdentity } from '../pki/stored-identity.ts';
 import { GrpcDialer } from '../rpc/client.ts';
+import type { AgentActivity } from '../worker/agent.ts';
 import { admission, withdraw } from './admission.ts';
 import { newCluster } from './founding.ts';
 import { type Bootstrap, raftPath, removeRaftFiles } from './manager-role.ts';
@@ -79,6 +80,10 @@ export class ClusterNode implements NodeBackend {
 
   manager(): ManagerBackend | undefined {
     return this.#member?.manager?.backend;
+  }
+
+  agent(): AgentActivity | undefined {
+    return this.#member?.agent;
   }
 
   info(): NodeInfo {

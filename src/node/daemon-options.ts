@@ -22,6 +22,8 @@ export interface DaemonOptions {
   readonly apiAddr: string | undefined;
   /** Further names and addresses by which they reach it. */
   readonly apiNames: readonly string[];
+  /** Where Prometheus reads `/metrics`; undefined = nowhere. */
+  readonly metricsAddr: string | undefined;
   /** Path of containerd's socket. */
   readonly containerd: string;
   readonly containerdNamespace: string;
@@ -91,6 +93,12 @@ export const daemonFlags = {
     '',
     'Another name or address by which clients reach --api-addr (DNS, NAT)',
     true,
+  ),
+  metricsAddr: flag(
+    '--metrics-addr <addr>',
+    'TSCLUSTER_METRICS_ADDR',
+    '',
+    'Address to serve Prometheus metrics on, without authentication (ip[:port], port 9323 by default)',
   ),
   containerd: flag(
     '--containerd <path>',
@@ -189,6 +197,7 @@ export function parseDaemonOptions(flags: DaemonFlagValues, env: Environment): D
     listenAddr: hostAndPort('listenAddr', one('listenAddr'), 2377),
     advertiseAddr: one('advertiseAddr'),
     apiAddr: one('apiAddr') === '' ? undefined : hostAndPort('apiAddr', one('apiAddr'), 2376),
+    metricsAddr: one('metricsAddr') === '' ? undefined : hostAndPort('metricsAddr', one('metricsAddr'), 9323),
     apiNames: many('apiNames').map(apiName),
     containerd: absolute('containerd', one('containerd').replace(/^unix:\/\//, '')),
     containerdNamespace: matching(
@@ -241,7 +250,7 @@ function matching(key: keyof DaemonOptions, value: string, pattern: RegExp): str
   return value;
 }
 
-function hostAndPort(key: 'listenAddr' | 'apiAddr', text: string, defaultPort: number): string {
+function hostAndPort(key: 'listenAddr' | 'apiAddr' | 'metricsAddr', text: string, defaultPort: number): string {
   const match = /^(\[[0-9A-Fa-f:.]+\]|[0-9A-Za-z_.-]+)(?::(\d+))?$/.exec(text);
   const port = Number(match?.[2] ?? defaultPort);
   if (match === null || port < 1 || port > 65_535) throw refuse(key, text, 'must be ip[:port]');

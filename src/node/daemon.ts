@@ -14,6 +14,7 @@ import { ClusterError } from '../lib/errors.ts';
 import { version } from '../lib/installation.ts';
 import type { Log } from '../lib/log.ts';
 import { realClock, realRandom, terminalLog } from '../lib/real.ts';
+import { MetricsServer } from '../metrics/server.ts';
 import type { NodeInfo } from '../model/control.ts';
 import { parseRegistryAuth } from '../model/registry-auth.ts';
 import { type ContainerdExecutor, createContainerdExecutor } from '../worker/containerd/executor.ts';
@@ -116,6 +117,10 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
     const identity = apiIdentity({ node, clock: realClock, names: () => apiNames(options) });
     const remote = () => new RemoteListener({ app: api, node, clock: realClock, identity });
     parts.add(await listenOptionally(options.apiAddr, remote, optional));
+  }
+  if (options.metricsAddr !== undefined) {
+    const metrics = () => new MetricsServer({ node, meter: runtime.meter, clock: realClock });
+    parts.add(await listenOptionally(options.metricsAddr, metrics, optional));
   }
   await listen(api, options.socket);
   log.info('ready', { socket: options.socket, state: node.info().state });

@@ -7,7 +7,7 @@ import type { NodeCertificate } from '../model/objects.ts';
 import type { NodeRole } from '../model/spec.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
 import type { Dialer } from '../rpc/port.ts';
-import { type Agent, createAgent } from '../worker/agent.ts';
+import { type Agent, type AgentActivity, createAgent } from '../worker/agent.ts';
 import type { Executor } from '../worker/executor/port.ts';
 import type { NetworkStateDriver } from '../worker/network/network-driver.ts';
 import type { TaskDb } from '../worker/task-db.ts';
@@ -49,6 +49,10 @@ export class LocalWorker {
     const { executor, network, openTaskDb } = parts;
     this.#network = network;
     this.#agent = createAgent({ ...rest, executor, network, db: openTaskDb(), log: log.part('agent') });
+  }
+
+  get agent(): AgentActivity {
+    return this.#agent;
   }
 
   start(): Promise<void> {

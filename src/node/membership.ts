@@ -14,6 +14,7 @@ import { certificateFacts } from '../pki/facts.ts';
 import { GrpcDialer } from '../rpc/client.ts';
 import type { TlsIdentity } from '../rpc/credentials.ts';
 import type { Group, Route } from '../rpc/port.ts';
+import type { AgentActivity } from '../worker/agent.ts';
 import type { LocalManager } from './local-manager.ts';
 import { LocalWorker, type WorkerParts } from './local-worker.ts';
 import { type Bootstrap, ManagerRole } from './manager-role.ts';
@@ -96,6 +97,10 @@ export class Membership {
 
   get manager(): LocalManager | undefined {
     return this.#role.manager;
+  }
+
+  get agent(): AgentActivity {
+    return this.#worker.agent;
   }
 
   get identity(): MemberIdentity {

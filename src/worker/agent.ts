@@ -90,7 +90,12 @@ export interface Agent {
   describe(): Promise<void>;
   /** Tasks on this node, with their status as observed here. */
   tasks(): readonly { readonly task: AssignedTask; readonly status: TaskStatus }[];
+  /** Counts the open streams to containers of this node. */
+  streams(): Readonly<Record<'exec' | 'forward' | 'logs', number>>;
 }
+
+/** What metrics read of an agent. */
+export type AgentActivity = Pick<Agent, 'tasks' | 'streams'>;
 
 /** How long `stop` waits for the message that it stops. */
 const stopLimitMs = 3_000;
@@ -223,6 +228,10 @@ class NodeAgent implements Agent {
 
   tasks(): readonly { readonly task: AssignedTask; readonly status: TaskStatus }[] {
     return this.#tasks.list();
+  }
+
+  streams(): ReturnType<Agent['streams']> {
+    return { exec: this.#streams.count('exec'), forward: this.#streams.count('forward'), logs: this.#logs.size };
   }
 
   async #disconnect(): Promise<void> {

@@ -23,6 +23,10 @@ export class LogSubscriptions {
     this.#options = options;
   }
 
+  get size(): number {
+    return this.#open.size;
+  }
+
   open(id: string, taskIds: readonly string[], query: LogQuery): void {
     if (this.#open.has(id)) return;
     if (this.#open.size >= subscriptionsMax) {

@@ -29,7 +29,8 @@ const leftAloneMax = 16;
 
 export class ManagerStreams {
   readonly #options: ManagerStreamsOptions;
-  readonly #open = new Set<ManagerStream>();
+  /** With the kind of its request, once that has come. */
+  readonly #open = new Map<ManagerStream, ToNode['kind'] | undefined>();
   /** A connection for all streams to one manager, by its address. */
   readonly #connections = new Map<string, { readonly peer: Peer; streams: number }>();
   readonly #commands = new Set<{ readonly taskId: string; isAlone: boolean }>();
@@ -59,13 +60,17 @@ export class ManagerStreams {
     }
   }
 
+  count(kind: ToNode['kind']): number {
+    return [...this.#open.values()].filter((one) => one === kind).length;
+  }
+
   closeAll(): void {
-    for (const stream of [...this.#open]) stream.close(new ClusterError('unavailable', 'the node stops'));
+    for (const stream of [...this.#open.keys()]) stream.close(new ClusterError('unavailable', 'the node stops'));
   }
 
   async #serve(id: string, stream: ManagerStream): Promise<void> {
     const isFull = this.#open.size >= nodeStreamsMax;
-    this.#open.add(stream);
+    this.#open.set(stream, undefined);
     stream.send({
       kind: 'hello',
       id,
@@ -73,6 +78,7 @@ export class ManagerStreams {
     });
     try {
       const { value: request } = await stream.messages().next();
+      this.#open.set(stream, request?.kind);
       if (request !== undefined) await this.#answer(stream, request);
       stream.close();
     } catch (error) {

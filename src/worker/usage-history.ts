@@ -29,7 +29,8 @@ export interface UsageHistoryOptions {
 
 /** A rate takes two readings. A client waits this long for the first rate of a new task. */
 const firstRateMs = 250;
-const tasksPerTurn = 20;
+/** Reading the files of a container costs as much as this many steps of a `Pace`. */
+const readingSteps = 50;
 
 export class UsageHistory {
   readonly #options: UsageHistoryOptions;
@@ -72,7 +73,7 @@ export class UsageHistory {
   /** Reads the counters of everything that has no sample of this step. */
   async #sample(): Promise<void> {
     const { meter, clock, running } = this.#options;
-    await new Pace(clock, tasksPerTurn).each(running(), (task) => this.#sampleTask(task));
+    await new Pace(clock).each(running(), (task) => this.#sampleTask(task), readingSteps);
     if (this.#host.at(this.#step) === null)
       this.#host.add(this.#step, clock.monotonic(), { ...meter.host(), receivedBytes: 0, sentBytes: 0 });
     for (const [id, { series }] of this.#tasks) {

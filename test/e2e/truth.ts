@@ -132,7 +132,7 @@ function isOver({ Status }: ApiTask): boolean {
 }
 
 function readTask(task: ApiTask, service: string, node: string): Endpoint {
-  const attachments = task.NetworksAttachments ?? [];
+  const attachments = (task.NetworksAttachments ?? []).filter(({ Network }) => Network.ID !== 'ingress');
   return {
     taskId: task.ID,
     service,

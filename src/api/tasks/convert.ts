@@ -1,4 +1,6 @@
+import { isIPv4 } from 'node:net';
 import { defined } from '../../lib/defined.ts';
+import { hasIngressPorts } from '../../model/network.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { stateName } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -42,7 +44,19 @@ export function withAttachments(view: ClusterView, task: Task, json: string): st
     const text = network === undefined ? JSON.stringify({ ID: networkId }) : networkJson(network);
     return `{"Network":${text},"Addresses":${JSON.stringify(addresses)}}`;
   });
-  return `${json.slice(0, -1)},"NetworksAttachments":[${items.join(',')}]}`;
+  return `${json.slice(0, -1)},"NetworksAttachments":[${items.join(',') || ingressAttachment(view, task)}]}`;
+}
+
+/**
+ * Prometheus finds tasks by their attachments, and Docker attaches published ones to `ingress`. Here
+ * such a task has no address that other hosts reach, so it shows its node's: the published ports
+ * answer there. One invalid address would fail the discovery of all tasks.
+ */
+function ingressAttachment(view: ClusterView, task: Task): string {
+  if (!hasIngressPorts(task.endpoint) || !isOnNode(task)) return '';
+  const addr = view.get('node', task.nodeId)?.status.addr ?? '';
+  const Network = { ID: 'ingress', Spec: { Name: 'ingress', Ingress: true } };
+  return isIPv4(addr) ? JSON.stringify({ Network, Addresses: [`${addr}/32`] }) : '';
 }
 
 /** True when its node is down: the observed state may be outdated. */

@@ -3,6 +3,7 @@
 import type { FastifyInstance, InjectOptions } from 'fastify';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { Histogram } from '../../lib/histogram.ts';
 import { silentLog } from '../../lib/log.ts';
 import { seededRandom } from '../../lib/random.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
@@ -234,6 +235,7 @@ function backendOf(node: FakeNode): ManagerBackend {
       return node.store.subscribe(({ events }) => handle(events));
     },
     members: () => node.members,
+    commitSeconds: new Histogram([]),
     backup: async () =>
       (async function* () {
         yield Buffer.from('backup');

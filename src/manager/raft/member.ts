@@ -15,6 +15,7 @@ import type { Clock } from '../../lib/clock.ts';
 import { deadline } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
+import { Histogram } from '../../lib/histogram.ts';
 import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
 import type { RaftMemberInfo } from '../../model/control.ts';
@@ -74,6 +75,7 @@ const transferLimitMs = 1_000;
 const reportEveryMs = 60_000;
 
 export class RaftMember implements Proposer, Consensus {
+  readonly commitSeconds = new Histogram([0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.5, 2.5]);
   readonly #options: RaftMemberOptions;
   readonly #members: Members;
   readonly #changes: MembershipChanges;
@@ -157,7 +159,9 @@ export class RaftMember implements Proposer, Consensus {
       throw new ClusterError('exhausted', 'too many changes are waiting for a majority of the managers');
     this.#proposals += 1;
     try {
+      const start = this.#options.clock.monotonic();
       const { result } = await this.#running().propose(data);
+      this.commitSeconds.add((this.#options.clock.monotonic() - start) / 1_000);
       return result;
     } catch (error) {
       throw fromRaft(error);

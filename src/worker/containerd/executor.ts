@@ -20,7 +20,15 @@ import type { ProcessInfo, Usage } from '../../model/node-stream.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import type { GenericResource, Labels } from '../../model/spec.ts';
 import { isTerminal } from '../../model/task-state.ts';
-import type { Connection, Controller, Dependencies, ExecOptions, Execution, Executor } from '../executor/port.ts';
+import type {
+  Connection,
+  Controller,
+  Dependencies,
+  ExecOptions,
+  Execution,
+  Executor,
+  Meter,
+} from '../executor/port.ts';
 import { canEncrypt } from '../network/kernel/xfrm.ts';
 import type { NetworkDriver } from '../network/network-driver.ts';
 import { readOrUndefined } from '../storage/files.ts';
@@ -90,6 +98,7 @@ export interface ContainerdExecutorOptions {
 }
 
 export interface ContainerdExecutor extends Executor {
+  readonly meter: Meter;
   /** containerd's version; an error with advice when none answers. */
   probe(): Promise<string>;
   /** What starts containers, and what confines them. */
