@@ -106,16 +106,16 @@ test.skipIf(findProgram('prometheus') === undefined)('Prometheus finds nodes, se
       const answer = await fetch(`http://${address}/api/v1/targets`).catch(() => undefined);
       if (answer?.ok !== true) return undefined; // it starts
       const { data } = (await answer.json()) as {
-        data: { activeTargets: { discoveredLabels: Record<string, string> }[] };
+        data: { activeTargets: { scrapePool: string; discoveredLabels: Record<string, string> }[] };
       };
-      const labels = data.activeTargets.map(({ discoveredLabels }) => discoveredLabels);
+      const labels = (role: string) =>
+        data.activeTargets.filter(({ scrapePool }) => scrapePool === role).map((one) => one.discoveredLabels);
       const names = (role: string, key: string) =>
-        [
-          ...new Set(labels.filter(({ job }) => job === role).flatMap((one) => one[`__meta_dockerswarm_${key}`] ?? [])),
-        ].sort();
+        [...new Set(labels(role).flatMap((one) => one[`__meta_dockerswarm_${key}`] ?? []))].sort();
       const [nodes, services] = [names('nodes', 'node_hostname'), names('services', 'service_name')];
-      const ofTasks = labels.filter(({ job }) => job === 'tasks');
-      const tasks = ofTasks.map((one) => `${one['__meta_dockerswarm_service_name']} ${one['__address__']}`).sort();
+      const tasks = labels('tasks')
+        .map((one) => `${one['__meta_dockerswarm_service_name']} ${one['__address__']}`)
+        .sort();
       return [nodes, services, tasks].every(({ length }) => length === 2) ? { nodes, services, tasks } : undefined;
     });
     expect(found).toEqual({

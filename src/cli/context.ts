@@ -15,6 +15,8 @@ export interface Terminal {
   read(signal: AbortSignal): AsyncIterable<Uint8Array>;
   /** Passes on every key, Ctrl-C too, until the returned function is called. */
   setRaw(): Cancel;
+  /** Shows an empty screen, until the returned function is called or the process ends. */
+  fullScreen(): Cancel;
   size(): TerminalSize | undefined;
   onResize(handle: () => void): Cancel;
 }

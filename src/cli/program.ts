@@ -79,13 +79,13 @@ export const topVerbs: readonly TopVerb[] = [
   {
     name: 'stats',
     group: 'Containers',
-    summary: 'Show what containers use',
+    summary: 'Show what containers, services or nodes use',
     load: () => import('./container/stats.ts'),
   },
   {
     name: 'top',
     group: 'Containers',
-    summary: 'Display the running processes of a container',
+    summary: 'Watch the cluster live, or list the processes of a container',
     trailingCommand: true,
     load: () => import('./container/top.ts'),
   },

@@ -1,7 +1,9 @@
 /** The process as the CLI sees it. */
 import { spawnSync } from 'node:child_process';
+import { constants } from 'node:os';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
+import type { Cancel } from '../lib/clock.ts';
 import { realClock } from '../lib/real.ts';
 import type { Terminal, World } from './context.ts';
 import { CliError } from './failure.ts';
@@ -54,6 +56,7 @@ const terminal: Terminal = {
     spawnSync('stty', ['-opost'], { stdio: ['inherit', 'ignore', 'ignore'] });
     return () => process.stdin.setRawMode(false);
   },
+  fullScreen,
   size() {
     const { columns: width, rows: height } = process.stdout;
     return width > 0 && height > 0 ? { width, height } : undefined;
@@ -63,6 +66,21 @@ const terminal: Terminal = {
     return () => process.stdout.off('resize', handle);
   },
 };
+
+/** The alternate screen, without cursor and line wrap. Node itself ends raw mode at the exit. */
+function fullScreen(): Cancel {
+  const signals = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
+  const exit = (signal: NodeJS.Signals) => process.exit(128 + constants.signals[signal]);
+  const leave = () => {
+    for (const signal of signals) process.off(signal, exit);
+    process.off('exit', leave);
+    process.stdout.write('\u001b[?7h\u001b[?25h\u001b[?1049l');
+  };
+  for (const signal of signals) process.on(signal, exit);
+  process.on('exit', leave);
+  process.stdout.write('\u001b[?1049h\u001b[?25l\u001b[?7l');
+  return leave;
+}
 
 function readLine(prompt: string): Promise<string> {
   const { stdin, stdout } = process;

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { realClock } from '../lib/real.ts';
 import { selfId, TestApi, web } from '../api/testing/fake-node.ts';
+import { realClock } from '../lib/real.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import { TaskState } from '../model/task-state.ts';
 import { assignedTask } from '../worker/testing/tasks.ts';
@@ -65,7 +65,8 @@ test('each failure counts once, by its reason', async () => {
 
 test('services beyond the first thousand are summed', async () => {
   const { store } = api.node;
-  const first = store.view.get('service', await api.service(web({ Mode: { Replicated: { Replicas: 2 } } }))) ?? expect.fail();
+  const first =
+    store.view.get('service', await api.service(web({ Mode: { Replicated: { Replicas: 2 } } }))) ?? expect.fail();
   const ids = Array.from({ length: 1_001 }, (_, at) => `s${at}`);
   await store.batch(ids, (tx, id) => tx.create('service', { ...first, id, spec: { ...first.spec, Name: id } }));
   const lines = (await scrape()).match(/^tscluster_service_replicas_desired.*/gm);

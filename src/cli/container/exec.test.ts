@@ -55,6 +55,7 @@ test('the detach keys leave a terminal as it was, and the command running', asyn
       states.push('raw');
       return () => states.push('restored');
     },
+    fullScreen: () => () => {},
     size: () => ({ width: 80, height: 24 }),
     onResize: () => () => {},
   };

@@ -46,7 +46,7 @@ interface Call {
   readonly options: Options;
 }
 
-async function execute(ctx: Context, { container, args, options }: Call): Promise<void> {
+export async function execute(ctx: Context, { container, args, options }: Call): Promise<void> {
   const { detach = false, interactive = false, tty = false } = options;
   const input = interactive && !detach;
   if (tty && input && !ctx.terminal.isTTY) throw new CliError('the input device is not a TTY');

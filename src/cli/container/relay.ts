@@ -6,6 +6,8 @@ import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { untilDetached } from './detach-keys.ts';
 
+export class Detached extends CliError {}
+
 export interface RelayOptions {
   readonly tty: boolean;
   /** False: the program gets no input. */
@@ -14,7 +16,7 @@ export interface RelayOptions {
   resize(size: TerminalSize): Promise<void>;
 }
 
-/** Resolves when the output has ended. Errors: CliError when the user left with the detach keys. */
+/** Resolves when the output has ended. Errors: Detached when the user left with the detach keys. */
 export async function relay(ctx: Context, socket: Socket, options: RelayOptions): Promise<void> {
   const { terminal } = ctx;
   const ended = new AbortController();
@@ -42,7 +44,7 @@ export async function relay(ctx: Context, socket: Socket, options: RelayOptions)
     restore();
     cancelResize();
   }
-  if (isDetached) throw new CliError('read escape sequence');
+  if (isDetached) throw new Detached('read escape sequence');
 }
 
 async function send(socket: Socket, input: AsyncIterable<Uint8Array>): Promise<void> {

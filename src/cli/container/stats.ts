@@ -1,14 +1,18 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import type { ApiStats, Client } from '../../client/index.ts';
 import type { Context } from '../context.ts';
 import { forEach } from '../each.ts';
 import { formatHelp } from '../options.ts';
 import { Display } from '../output/display.ts';
 import { type Column, printList, renderTable } from '../output/table.ts';
-import { naturally, shortId } from '../output/text.ts';
+import { humanSize, naturally, shortId } from '../output/text.ts';
+import { binarySize, percent } from '../output/usage.ts';
+import { showSums } from './stats-sums.ts';
 
 interface Options {
   readonly all?: true;
+  readonly service?: true;
+  readonly node?: true;
   readonly format?: string;
   /** False after `--no-stream`. */
   readonly stream: boolean;
@@ -18,16 +22,20 @@ interface Options {
 /** The list of containers is read once, so new ones do not appear. */
 export function define(command: Command, ctx: Context): void {
   command
-    .usage('[OPTIONS] [CONTAINER...]')
+    .usage('[OPTIONS] [CONTAINER...|SERVICE...|NODE...]')
     .argument('[containers...]')
     .option('-a, --all', 'Show all containers (default shows just running)')
     .option('--format <format>', formatHelp)
     .option('--no-stream', 'Disable streaming stats and only pull the first result')
     .option('--no-trunc', 'Do not truncate output')
+    .option('--service', 'Show services instead: the sums of their tasks')
+    .addOption(new Option('--node', 'Show nodes instead: their whole hosts').conflicts('service'))
     .action((names: string[], options: Options) => showStats(ctx, names, options));
 }
 
 async function showStats(ctx: Context, names: readonly string[], options: Options): Promise<void> {
+  if (options.service ?? options.node)
+    return showSums(ctx, names, { ...options, kind: options.node ? 'nodes' : 'services' });
   const client = await ctx.client();
   const all = options.all === true ? { all: true as const } : {};
   const wanted = names.length > 0 ? names : (await client.containers({}, all)).map(({ Id }) => Id);
@@ -87,16 +95,16 @@ function columnsOf(trunc: boolean): readonly Column<ApiStats>[] {
     column(
       'MemUsage',
       'MEM USAGE / LIMIT',
-      (one) => `${binary(memoryOf(one))} / ${binary(one.memory_stats.limit ?? 0)}`,
+      (one) => `${binarySize(memoryOf(one))} / ${binarySize(one.memory_stats.limit ?? 0)}`,
     ),
     column('MemPerc', 'MEM %', (one) => percent(memoryOf(one) / (one.memory_stats.limit || 1))),
     column('NetIO', 'NET I/O', ({ networks = {} }) => {
       const sum = (key: 'rx_bytes' | 'tx_bytes') => Object.values(networks).reduce((all, one) => all + one[key], 0);
-      return `${decimal(sum('rx_bytes'))} / ${decimal(sum('tx_bytes'))}`;
+      return `${humanSize(sum('rx_bytes'))} / ${humanSize(sum('tx_bytes'))}`;
     }),
     column('BlockIO', 'BLOCK I/O', ({ blkio_stats: { io_service_bytes_recursive: parts = [] } }) => {
       const of = (wanted: string) => parts.find(({ op }) => op === wanted)?.value ?? 0;
-      return `${decimal(of('read'))} / ${decimal(of('write'))}`;
+      return `${humanSize(of('read'))} / ${humanSize(of('write'))}`;
     }),
     column('PIDs', 'PIDS', ({ pids_stats }) => String(pids_stats.current ?? 0)),
   ];
@@ -112,22 +120,4 @@ function cpuShare({ cpu_stats: now, precpu_stats: before }: ApiStats): number {
 /** Without the files that the kernel would give up first. */
 function memoryOf({ memory_stats: { usage = 0, stats = {} } }: ApiStats): number {
   return Math.max(0, usage - (stats.inactive_file ?? 0));
-}
-
-function percent(share: number): string {
-  return `${(share * 100).toFixed(2)}%`;
-}
-
-function binary(bytes: number): string {
-  return scaled(bytes, 1024, ['B', 'KiB', 'MiB', 'GiB', 'TiB']);
-}
-
-function decimal(bytes: number): string {
-  return scaled(bytes, 1000, ['B', 'kB', 'MB', 'GB', 'TB']);
-}
-
-/** Four digits at most, as Docker shows sizes. */
-function scaled(bytes: number, base: number, units: readonly string[]): string {
-  const power = bytes < 1 ? 0 : Math.min(units.length - 1, Math.floor(Math.log(bytes) / Math.log(base)));
-  return `${Number((bytes / base ** power).toPrecision(4))}${units[power]}`;
 }

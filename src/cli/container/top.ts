@@ -4,10 +4,11 @@ import { renderTable } from '../output/table.ts';
 
 export function define(command: Command, ctx: Context): void {
   command
-    .usage('CONTAINER [ps OPTIONS]')
-    .argument('<container>')
+    .usage('[CONTAINER [ps OPTIONS]]')
+    .argument('[container]')
     .argument('[format...]')
-    .action(async (name: string, format: string[]) => {
+    .action(async (name: string | undefined, format: string[]) => {
+      if (name === undefined) return (await import('../top/session.ts')).showTop(ctx);
       const { Titles, Processes } = await (await ctx.client()).top(name, format.join(' '));
       ctx.stdout.write(renderTable([Titles, ...Processes]));
     });

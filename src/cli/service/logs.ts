@@ -40,7 +40,7 @@ export function define(command: Command, ctx: Context): void {
     .action((name: string, options: Options) => showLogs(ctx, name, options));
 }
 
-async function showLogs(ctx: Context, name: string, options: Options): Promise<void> {
+export async function showLogs(ctx: Context, name: string, options: Options): Promise<void> {
   checkTail(options.tail);
   const client = await ctx.client();
   const target = await findTarget(client, name);

@@ -133,6 +133,7 @@ export async function runCommand(
         if (options.stdin !== undefined) yield Buffer.from(options.stdin);
       },
       setRaw: () => () => {},
+      fullScreen: () => () => {},
       size: () => undefined,
       onResize: () => () => {},
     },

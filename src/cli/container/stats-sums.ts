@@ -1,0 +1,76 @@
+/** `stats --service` and `stats --node`: a row for each, from the samples that nodes keep. */
+import type { Client } from '../../client/index.ts';
+import { sleep } from '../../lib/clock.ts';
+import { printable } from '../../lib/text.ts';
+import { sortedByName } from '../../live/select.ts';
+import { type UsageRates, usageStepMs } from '../../model/usage.ts';
+import type { Context } from '../context.ts';
+import { Display } from '../output/display.ts';
+import { type Column, type ListOptions, printList } from '../output/table.ts';
+import { nodeName } from '../output/tasks.ts';
+import { humanSize, shortId } from '../output/text.ts';
+import { binarySize, percent } from '../output/usage.ts';
+
+interface Options extends ListOptions {
+  readonly kind: 'services' | 'nodes';
+  readonly stream: boolean;
+  readonly trunc: boolean;
+}
+
+interface Row {
+  readonly id: string;
+  readonly name: string;
+  readonly totalBytes?: number | undefined;
+  readonly rates?: UsageRates | undefined;
+}
+
+/** Without names it shows all. With `stream` it ends at Ctrl-C, with the process. */
+export async function showSums(ctx: Context, names: readonly string[], options: Options): Promise<void> {
+  const client = await ctx.client();
+  const display = new Display({ ...ctx, stderr: ctx.stdout }, false);
+  for (;;) {
+    const found = await (options.kind === 'nodes' ? nodes(client, names) : services(client, names));
+    const usage = await client.usage();
+    const rows = sortedByName(found).map((row) => ({ ...row, rates: usage[options.kind][row.id] }));
+    const warnings = Object.values(usage.unreported).map((why) => `Warning: usage is missing: ${printable(why)}\n`);
+    if (options.stream && ctx.stdout.isTTY === true) {
+      let text = '';
+      printList({ ...ctx, stdout: { write: (part) => (text += String(part)) } }, columnsOf(options), rows, options);
+      const lines = (text + warnings.join('')).trimEnd().split('\n');
+      display.show(lines.map((line, at) => [String(at), line]));
+    } else {
+      printList(ctx, columnsOf(options), rows, options);
+      ctx.stderr.write(warnings.join(''));
+    }
+    if (!options.stream) return;
+    await sleep(ctx.clock, usageStepMs);
+  }
+}
+
+async function services(client: Client, names: readonly string[]): Promise<Row[]> {
+  const found = await (names.length === 0 ? client.services() : Promise.all(names.map((name) => client.service(name))));
+  return found.map(({ ID, Spec }) => ({ id: ID, name: Spec.Name }));
+}
+
+async function nodes(client: Client, names: readonly string[]): Promise<Row[]> {
+  const found = await (names.length === 0 ? client.nodes() : Promise.all(names.map((name) => client.node(name))));
+  return found.map((one) => ({ id: one.ID, name: nodeName(one), totalBytes: one.Description?.Resources?.MemoryBytes }));
+}
+
+function columnsOf({ kind, trunc }: Options): readonly Column<Row>[] {
+  const measured = (field: string, header: string, text: (rates: UsageRates, row: Row) => string): Column<Row> => ({
+    field,
+    header,
+    shown: field !== 'MemPerc' || kind === 'nodes',
+    value: (row) => (row.rates === undefined ? '--' : text(row.rates, row)),
+  });
+  return [
+    { field: 'ID', header: 'ID', shown: true, value: ({ id }) => (trunc ? shortId(id) : id) },
+    { field: 'Name', header: 'NAME', shown: true, value: ({ name }) => name },
+    measured('CPUPerc', 'CPU %', ({ cpus }) => percent(cpus)),
+    measured('MemUsage', 'MEM USAGE', ({ memoryBytes }) => binarySize(memoryBytes)),
+    measured('MemPerc', 'MEM %', (rates, row) => (row.totalBytes ? percent(rates.memoryBytes / row.totalBytes) : '--')),
+    measured('NetIn', 'NET IN', ({ receivedBytesPerS }) => `${humanSize(receivedBytesPerS)}/s`),
+    measured('NetOut', 'NET OUT', ({ sentBytesPerS }) => `${humanSize(sentBytesPerS)}/s`),
+  ];
+}

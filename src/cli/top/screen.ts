@@ -1,0 +1,135 @@
+/** The lines of a view, and the escape codes that draw them. Pure. Colour only repeats words. */
+import { printable } from '../../lib/text.ts';
+import { count, health, type Level, quorumText } from '../../live/health.ts';
+import { taskName } from '../../live/select.ts';
+import type { ClusterState } from '../../live/state.ts';
+import type { TerminalSize } from '../../model/node-stream.ts';
+import { type ClusterUsage, usageStepMs, usageStepsMax } from '../../model/usage.ts';
+import { ellipsis } from '../output/text.ts';
+import { binarySize, percent } from '../output/usage.ts';
+import { cellsOf, type Data, type Table, tableOf } from './table.ts';
+import { esc, selectedIndex, type View } from './view.ts';
+
+export interface ScreenOptions extends TerminalSize {
+  readonly hasColour: boolean;
+  /** Replaces the list of keys. */
+  readonly notice: string;
+}
+
+type Style = Level | 'heading' | 'selected';
+type Line = readonly [text: string, style?: Style];
+
+const attributes: Partial<Record<Style, number>> = { heading: 1, idle: 2, selected: 7 };
+const colours: Partial<Record<Style, number>> = { critical: 31, warning: 33, busy: 36 };
+const keys = 'enter open  esc back  n nodes  l logs  x shell  e explain  ? help  q quit';
+const help = `j k, arrows   move; also Page Up, Page Down, g, G
+enter, esc    open the row, go back
+n             switch between services and nodes
+/             filter the rows
+s             sort by name, CPU or memory
+l             follow the logs of a service or task
+x             open a shell in a task; exit or Ctrl-] leaves it
+e             explain the state of a service or task
+q             quit
+
+100% CPU is one core. "--" means that no node has reported a value.
+Graphs show the last 15 minutes.`;
+
+/** Exactly `height` lines. This is the one place that escapes and cuts texts. */
+export function screenOf(view: View, data: Data, options: ScreenOptions): string[] {
+  const { width, height, hasColour, notice } = options;
+  const head = headOf(view, data, options);
+  const body: Line[] =
+    view.mode === 'help'
+      ? help.split('\n').map((text) => [text])
+      : [
+          ...tableLines(view, tableOf(view, data), { width, height: height - head.length - 1 }),
+          ...taskLines(view, data, width),
+        ];
+  const lines = [...head, ...body];
+  const hint: Line =
+    notice === '' ? [view.list === 'nodes' ? keys.replace('nodes', 'services') : keys, 'idle'] : [notice, 'warning'];
+  lines[height - 1] = view.mode === 'filter' ? [`/${view.filter}_`] : hint;
+  return Array.from({ length: height }, (_, at) => {
+    const [text, style = 'ok'] = lines[at] ?? [''];
+    const code = attributes[style] ?? (hasColour ? colours[style] : undefined);
+    const fitted = ellipsis(printable(text).trimEnd(), width).padEnd(style === 'selected' ? width : 0);
+    return code === undefined ? fitted : `${esc}[${code}m${fitted}${esc}[m`;
+  });
+}
+
+/** Rewrites the changed lines in one synchronized update. Empty: none has changed. */
+export function redraw(before: readonly string[], after: readonly string[]): string {
+  const changes = after.map((line, at) => (line === before[at] ? '' : `${esc}[${at + 1}H${esc}[2K${line}`)).join('');
+  return changes && `${esc}[?2026h${changes}${esc}[?2026l`;
+}
+
+function headOf(view: View, { state, usage }: Data, { width, height }: TerminalSize): Line[] {
+  const { level, text } = health(state);
+  const missing = Object.keys(usage?.unreported ?? {}).length;
+  const notes = [view.filter && `filter: ${view.filter}`, missing > 0 && `no usage from ${count(missing, 'node')}`];
+  const title: Line = [[pathOf(view, state), ...notes].filter(Boolean).join('  ·  '), 'heading'];
+  if (height < 16) return [[text, level], title];
+  const second = state.error || (state.loaded ? quorumText(state) : '');
+  return [[text, level], [second, 'idle'], [''], title, ...graphs(usage?.history ?? [], width), ['']];
+}
+
+function pathOf({ list, subject, parent }: View, state: ClusterState): string {
+  if (subject === undefined || parent === undefined) return list === 'nodes' ? 'Nodes' : 'Services';
+  const task = state.tasks.get(subject.id);
+  const name = task ? taskName(state, task) : (state.services.get(subject.id) ?? state.nodes.get(subject.id))?.name;
+  return `${pathOf(parent, state)} > ${name ?? '(removed)'}`;
+}
+
+/** A column shows the highest of its samples, so that a narrow graph loses no peak. */
+function graphs(history: ClusterUsage['history'], width: number): Line[] {
+  const last = history.at(-1);
+  if (last === undefined) return [];
+  const stepsPerColumn = Math.ceil(usageStepsMax / Math.max(1, width - 35));
+  const graph = (label: string, key: 'cpus' | 'memoryBytes', format: (value: number) => string): Line => {
+    const columns = Array.from({ length: Math.ceil(usageStepsMax / stepsPerColumn) }, () => -1);
+    for (const sample of history) {
+      const age = Math.floor(Math.round((last.at - sample.at) / usageStepMs) / stepsPerColumn);
+      columns[age] = Math.max(columns[age] ?? -1, sample[key]);
+    }
+    const peak = Math.max(...columns);
+    const bars = columns.reverse().map((value) => (value < 0 ? '·' : '▁▂▃▄▅▆▇'[Math.round((value / (peak || 1)) * 6)]));
+    return [`${label}  ${bars.join('')}  ${format(last[key])}, peak ${format(peak)}`];
+  };
+  return [graph('CPU   ', 'cpus', percent), graph('Memory', 'memoryBytes', binarySize)];
+}
+
+/** The page of rows that has the selected one. */
+function tableLines(view: View, { headers, rows }: Table, { width, height }: TerminalSize): Line[] {
+  if (rows.length === 0) return [[view.filter === '' ? '  None.' : '  No row matches the filter.', 'idle']];
+  const at = selectedIndex(view, rows);
+  const pageSize = Math.max(1, height - 2);
+  const first = at - (at % pageSize);
+  const page = rows.slice(first, first + pageSize);
+  const all = [headers, ...page.map(cellsOf)];
+  const widths = headers.map((_, column) => Math.max(...all.map((cells) => cells[column]?.length ?? 0)));
+  const pad = (cell: string, column: number) => {
+    if (column === 2 || column === 3) return cell.padStart(8); // numbers, which must not move the columns
+    const cellWidth = Math.min(widths[column] ?? 0, Math.ceil(width * 0.4));
+    return column === headers.length - 1 ? cell : ellipsis(cell, cellWidth).padEnd(cellWidth);
+  };
+  const lines = page.map((row): Line => {
+    const text = cellsOf(row).map(pad).join('  ');
+    return row === rows[at] ? [`> ${text}`, 'selected'] : [`  ${text}`, row.level];
+  });
+  const range = page.length < rows.length ? `  ${first + 1}-${first + page.length} of ${rows.length}` : '';
+  return [[`  ${headers.map(pad).join('  ')}`, 'heading'], ...lines, [range, 'idle']];
+}
+
+/** What the row of a single task has no room for. */
+function taskLines({ subject }: View, { state }: Data, width: number): Line[] {
+  const task = state.tasks.get(subject?.id ?? '');
+  if (task === undefined) return [];
+  const error = printable(task.error).match(new RegExp(`.{1,${Math.max(1, width - 11)}}`, 'gu')) ?? [];
+  return [
+    [`  ID       ${task.id}`],
+    [`  Desired  ${task.desired}`],
+    [`  Created  ${new Date(task.createdAt).toJSON()}`],
+    ...error.map((part, at): Line => [`  ${at === 0 ? 'Error' : '     '}    ${part}`]),
+  ];
+}
