@@ -292,6 +292,7 @@ const agentMessages: { readonly [K in AgentMessage['kind']]: Extract<AgentMessag
   status: { kind: 'status', reports: [{ taskId: 't0', status }] },
   networkAck: { kind: 'networkAck', version: 1, problems: [{ serviceId: 'web', networkId: 'app', message: 'no' }] },
   volumes: { kind: 'volumes', volumes: [{ name: 'data', usedBy: 'web.1', usedAt: 1 }] },
+  unusedImages: { kind: 'unusedImages', names: ['docker.io/library/nginx:1'] },
   reply: { kind: 'reply', id: 'r', reply: { error: 'no' } },
   log: {
     kind: 'log',

@@ -2,8 +2,11 @@
  * The `filters` query parameter, in both forms: `{"name":{"web":true}}` (Go) and `{"name":["web"]}`
  * (other clients).
  */
+
 import { ClusterError, invalid } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
+import { durationMs } from '../model/duration.ts';
+import { parseTime } from './query.ts';
 
 /** Values of one key are alternatives. All keys must match. */
 export class Filters {
@@ -76,4 +79,16 @@ function valuesOf(given: unknown): readonly string[] {
   if (Array.isArray(given) && given.every((value) => typeof value === 'string')) return given;
   if (isRecord(given)) return Object.keys(given);
   throw invalid('invalid filter: values must be a list or an object');
+}
+
+/** The `until` filter, a time or an age, in ms since the epoch. Infinite when absent. */
+export function untilFilter(filters: Filters, now: number): number {
+  const values = filters.get('until');
+  if (values.length > 1) throw invalid('more than one until filter specified');
+  const [text] = values;
+  if (text === undefined) return Number.POSITIVE_INFINITY;
+  const age = durationMs(text);
+  const at = age === undefined ? parseTime(text) : now - age;
+  if (at === undefined) throw invalid(`invalid value for "until": ${JSON.stringify(text)}`);
+  return at;
 }

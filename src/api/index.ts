@@ -4,6 +4,7 @@
  * this manager's view. It has no state except caches. It never logs query strings or bodies,
  * because they may contain secrets.
  */
+
 import type { IncomingMessage } from 'node:http';
 import Fastify, { type FastifyInstance } from 'fastify';
 import type { Clock } from '../lib/clock.ts';
@@ -22,6 +23,7 @@ import type { ApiContext } from './context.ts';
 import { engineRoutes } from './engine/routes.ts';
 import { eventRoutes } from './events/routes.ts';
 import { execRoutes } from './exec/routes.ts';
+import { imageRoutes } from './images/routes.ts';
 import { logRoutes } from './logs/routes.ts';
 import { networkRoutes } from './networks/routes.ts';
 import { nodeRoutes } from './nodes/routes.ts';
@@ -78,6 +80,7 @@ const nouns = [
   recoveryRoutes,
   engineRoutes,
   volumeRoutes,
+  imageRoutes,
   eventRoutes,
   accessRoutes,
 ];

@@ -2,13 +2,13 @@
 const instead: Readonly<Record<string, string>> = {
   containers: 'containers are those of services; create, change and remove these',
   exec: 'commands in running tasks cannot be run from here',
-  images: 'nodes pull the images of their tasks by themselves; use `ctr images` on the node',
+  images: 'nodes pull the images of their tasks by themselves; `image ls` lists them, `image prune` removes them',
   volumes: 'a volume does not change; create another one and copy the files',
   networks: 'containers join the networks of their service; change them with `tscluster service update --network-add`',
   build: 'build images elsewhere and push them to a registry',
   session: 'build images elsewhere and push them to a registry',
   commit: 'build images elsewhere and push them to a registry',
-  plugins: 'drivers are built in',
+  plugins: 'log drivers are built in; run a volume plugin on the nodes, with its socket in /run/docker/plugins',
   system: 'use `tscluster info`',
 };
 

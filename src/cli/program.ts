@@ -312,6 +312,15 @@ export const nouns: readonly Noun[] = [
     ],
   },
   {
+    name: 'image',
+    group: 'Services',
+    summary: 'Manage the images on the nodes',
+    verbs: [
+      { name: 'ls', aliases: list, summary: 'List the images of all nodes', load: () => import('./image/ls.ts') },
+      { name: 'prune', summary: 'Remove images that no service needs', load: () => import('./image/prune.ts') },
+    ],
+  },
+  {
     name: 'volume',
     group: 'Services',
     summary: 'Manage volumes',

@@ -3,12 +3,14 @@
  * every method is one request. It does not retry: a failed call throws DaemonError or
  * ConnectionError. Ids may be full ids, exact names or unique id prefixes.
  */
+
 import type { Socket } from 'node:net';
 import { posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { ClusterError } from '../lib/errors.ts';
 import type { PlanRequest } from '../model/control.ts';
 import type { Forecast, ServiceExplanation, TaskExplanation } from '../model/explain.ts';
+import type { ImageList } from '../model/image.ts';
 import type { TerminalSize } from '../model/node-stream.ts';
 import type { ClusterSpec, ConfigSpec, NodeSpec, ServiceSpec } from '../model/spec.ts';
 import type { ClusterUsage } from '../model/usage.ts';
@@ -43,6 +45,7 @@ import type {
   NewAccess,
   NewSecret,
   NewVolume,
+  PrunedImages,
 } from './types.ts';
 
 /** `{ name: ['web'] }`: values of one key are alternatives, keys add up. */
@@ -402,6 +405,14 @@ export class Client {
 
   pruneVolumes(filters?: Filters): Promise<{ VolumesDeleted?: readonly string[] | null; SpaceReclaimed?: number }> {
     return this.#http.json('POST', '/volumes/prune', { query: { filters: filterText(filters) } });
+  }
+
+  images(): Promise<ImageList> {
+    return this.#http.json('GET', '/tscluster/images');
+  }
+
+  pruneImages(filters: Filters): Promise<PrunedImages> {
+    return this.#http.json('POST', '/images/prune', { query: { filters: filterText(filters) } });
   }
 
   networks(filters?: Filters): Promise<ApiNetwork[]> {

@@ -194,6 +194,12 @@ export interface ApiNetwork {
   readonly Labels?: Labels | null;
 }
 
+export interface PrunedImages {
+  readonly ImagesDeleted: readonly { readonly Deleted: string; readonly Node: string }[];
+  readonly SpaceReclaimed: number;
+  readonly Warnings: readonly string[];
+}
+
 export interface ApiVolumes {
   readonly Volumes?: readonly ApiVolume[] | null;
   readonly Warnings?: readonly string[] | null;

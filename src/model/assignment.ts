@@ -4,9 +4,10 @@
  */
 import { defined } from '../lib/defined.ts';
 import type { NetworkSet } from './network.ts';
+import type { NodeReply, NodeRequest } from './node-request.ts';
 import type { NetworkProblem, NodeCertificate, NodeDescription, Task, TaskStatus } from './objects.ts';
 import type { ConfigSpec, NodeRole, SecretSpec } from './spec.ts';
-import type { KnownVolume, NodeReply, NodeRequest } from './volume.ts';
+import type { KnownVolume } from './volume.ts';
 
 /**
  * A task as the agent gets it. It has all that the agent needs to run it, except secrets and
@@ -125,6 +126,8 @@ export type AgentMessage =
   | { readonly kind: 'networkAck'; readonly version: number; readonly problems: readonly NetworkProblem[] }
   /** After the welcome, and when they change. */
   | { readonly kind: 'volumes'; readonly volumes: readonly KnownVolume[] }
+  /** Canonical names of images that the node would remove. The answer is `unneededImages`. */
+  | { readonly kind: 'unusedImages'; readonly names: readonly string[] }
   | { readonly kind: 'reply'; readonly id: string; readonly reply: NodeReply }
   | { readonly kind: 'log'; readonly subscription: string; readonly lines: readonly LogLine[] }
   | { readonly kind: 'logEnd'; readonly subscription: string; readonly error: string };
@@ -168,6 +171,8 @@ export type ManagerMessage =
   | ({ readonly kind: 'certificate' } & DesiredCertificate)
   /** Answered by a `reply` with this id. */
   | { readonly kind: 'request'; readonly id: string; readonly request: NodeRequest }
+  /** Those of `unusedImages` that no service needs, in the same order. */
+  | { readonly kind: 'unneededImages'; readonly names: readonly string[] }
   | {
       readonly kind: 'logOpen';
       readonly subscription: string;

@@ -9,6 +9,7 @@ import type { LogLine, LogQuery } from './assignment.ts';
 import type { ClusterChanges } from './cluster-spec.ts';
 import type { AuditRecord, EventSource } from './event.ts';
 import type { Forecast } from './explain.ts';
+import type { ImageList } from './image.ts';
 import type { NodeStream } from './node-stream.ts';
 import type { ClusterNetwork } from './objects.ts';
 import type {
@@ -64,6 +65,9 @@ export interface ControlMethods {
   'volume.create': { request: { spec: VolumeSpec }; response: { name: string } };
   /** Asks the nodes. */
   'volume.list': { request: { withSizes: boolean }; response: VolumeList };
+  'image.list': { request: Record<string, never>; response: ImageList };
+  /** `all`: imported images too. `until`: only those last used before, ms since the epoch. */
+  'image.prune': { request: { all: boolean; until?: number }; response: ImageList };
   /** With its files: on one node, or on all of them. `force`: also where a node is away. */
   'volume.remove': { request: { name: string; node?: string; force: boolean }; response: Record<string, never> };
   /** Checks each step in this order as if the ones before it were done. Writes nothing. */

@@ -59,6 +59,16 @@ export function familiarRepository(reference: ImageReference): string {
   return official ? reference.repository.slice(officialPrefix.length) : reference.repository;
 }
 
+/** For lists. The name of an imported image need not be a reference: it is shown as it is. */
+export function shownImageName(name: string): Omit<ImageReference, 'registry'> {
+  try {
+    const reference = parseImageReference(name);
+    return { ...reference, repository: familiarRepository(reference) };
+  } catch {
+    return { repository: name, tag: undefined, digest: undefined };
+  }
+}
+
 /** The same image pinned to `digest`; the tag stays, as Docker shows `nginx:latest@sha256:…`. */
 export function withDigest(reference: ImageReference, digest: string): ImageReference {
   if (!digestPattern.test(digest)) throw malformed();

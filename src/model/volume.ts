@@ -23,19 +23,6 @@ export interface VolumeFacts extends KnownVolume {
   readonly sizeBytes?: number;
 }
 
-/** What managers ask of a node, besides its tasks. */
-export type NodeRequest =
-  | { readonly kind: 'listVolumes'; readonly withSizes: boolean }
-  | { readonly kind: 'removeVolume'; readonly name: string };
-
-export interface NodeReply {
-  readonly volumes?: readonly VolumeFacts[];
-  /** False: it had no such volume. */
-  readonly removed?: boolean;
-  /** Why it was not done. */
-  readonly error?: string;
-}
-
 export interface VolumeOnNode extends VolumeFacts {
   readonly nodeId: string;
   readonly hostname: string;

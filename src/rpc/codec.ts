@@ -3,10 +3,12 @@
  * hostile and must at worst end its own stream. Only shapes are checked here; meaning is the
  * receiver's business.
  */
+
 import { channels, type Frame } from '../lib/byte-stream.ts';
 import { ClusterError, errorKinds } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
 import { type AgentMessage, type ManagerMessage, networkProblemsMax } from '../model/assignment.ts';
+import { imagesMax } from '../model/image.ts';
 import { parseAddress } from '../model/ip.ts';
 import { type FromNode, processesMax, type ToNode } from '../model/node-stream.ts';
 import { usageStepsMax } from '../model/usage.ts';
@@ -130,6 +132,7 @@ const volumeFacts = shape({
   ...{ ...knownVolume, createdAt: timestamp, labels: dictionary(text), options: dictionary(text) },
   sizeBytes: optional(whole),
 });
+const image = shape({ name: short, digest: short, storedAt: timestamp, usedAt: optional(timestamp), sizeBytes: whole });
 
 const agentMessages: Readonly<Record<AgentMessage['kind'], Check>> = {
   hello: shape({ description, addr: short }),
@@ -139,10 +142,12 @@ const agentMessages: Readonly<Record<AgentMessage['kind'], Check>> = {
   status: shape({ reports: list(shape({ taskId: short, status }), 1000) }),
   networkAck: shape({ version: count, problems: list(networkProblem, networkProblemsMax) }),
   volumes: shape({ volumes: list(shape(knownVolume), knownVolumesMax) }),
+  unusedImages: shape({ names: list(short, imagesMax) }),
   reply: shape({
     id: short,
     reply: shape({
       ...{ volumes: optional(list(volumeFacts, volumeFactsMax)), removed: optional(flag), error: optional(text) },
+      inventory: optional(shape({ images: list(image, imagesMax), totalBytes: whole })),
     }),
   }),
   log: shape({ subscription: text, lines: list(line, 100_000) }),

@@ -8,6 +8,7 @@
  * again.
  * It never decides what should run, and never keeps secrets on disk.
  */
+
 import { type Clock, deadline } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
@@ -20,16 +21,19 @@ import type {
   ManagerMessage,
   ManagerPeer,
 } from '../model/assignment.ts';
+import type { NodeRequest } from '../model/node-request.ts';
 import type { NodeCertificate, TaskStatus } from '../model/objects.ts';
 import type { NodeRole } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { Dialer } from '../rpc/port.ts';
 import { AssignmentInbox } from './assignments.ts';
 import type { Executor } from './executor/port.ts';
+import { ImageCollector } from './image-collector.ts';
 import { LogSubscriptions } from './log-subscriptions.ts';
 import { ManagerStreams } from './manager-streams.ts';
 import type { NetworkStateDriver } from './network/network-driver.ts';
 import { NodeNetworks } from './node-networks.ts';
+import { replyTo } from './node-requests.ts';
 import { NodeTasks } from './node-tasks.ts';
 import { Reporter } from './reporter.ts';
 import { ManagerSession } from './session.ts';
@@ -119,6 +123,7 @@ class NodeAgent implements Agent {
   readonly #networks: NodeNetworks;
   readonly #tasks: NodeTasks;
   readonly #volumes: VolumeReports;
+  readonly #images: ImageCollector | undefined;
   readonly #inbox = new AssignmentInbox();
   #role: NodeRole | undefined;
   #isRunning = false;
@@ -136,7 +141,10 @@ class NodeAgent implements Agent {
     this.#usage = executor.meter && new UsageHistory({ meter: executor.meter, clock, running });
     this.#streams = new ManagerStreams({ executor, history: this.#usage, dialer, clock, log });
     this.#volumes = new VolumeReports({ volumes: executor.volumes, clock, log, send });
-    this.#networks = new NodeNetworks({ driver: options.network, others: executor.forwarding, clock, log, send });
+    const { images, forwarding } = executor;
+    this.#images = images && new ImageCollector({ images, tasks: this.#tasks, clock, log, send });
+    const others = [this.#images, forwarding].filter((source) => source !== undefined);
+    this.#networks = new NodeNetworks({ driver: options.network, others, clock, log, send });
     this.#session = new ManagerSession({
       dialer,
       addr,
@@ -239,6 +247,7 @@ class NodeAgent implements Agent {
     this.#streams.closeAll();
     this.#volumes.stop();
     this.#usage?.stop();
+    this.#images?.stop();
     await this.#bounded(this.#session.stop());
     await this.#reporter.stop();
     await this.#bounded(this.#networks.stop());
@@ -259,6 +268,7 @@ class NodeAgent implements Agent {
     this.#networks.reset();
     this.#reporter.session((reports) => this.#session.send({ kind: 'status', reports }));
     this.#volumes.opened();
+    this.#images?.start();
     this.#options.log.debug('registered with the managers');
   }
 
@@ -286,7 +296,9 @@ class NodeAgent implements Agent {
       case 'certificate':
         return this.#options.onCertificate?.(message);
       case 'request':
-        return void this.#volumes.answer(message.id, message.request);
+        return void this.#reply(message.id, message.request);
+      case 'unneededImages':
+        return this.#images?.collect(message.names);
       case 'logOpen':
         return this.#logs.open(message.subscription, message.taskIds, message.query);
       case 'logAck':
@@ -304,6 +316,11 @@ class NodeAgent implements Agent {
         // No bug here: a newer manager may send messages that this agent does not know.
         return message satisfies never;
     }
+  }
+
+  async #reply(id: string, request: NodeRequest): Promise<void> {
+    const reply = await replyTo(request, { volumes: this.#options.executor.volumes, images: this.#images });
+    this.#session.send({ kind: 'reply', id, reply });
   }
 
   #assign(part: AssignmentSet): void {

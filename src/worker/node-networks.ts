@@ -11,7 +11,7 @@ import { Loop } from '../lib/loop.ts';
 import { type AgentMessage, boundedProblems } from '../model/assignment.ts';
 import type { NetworkSet, NetworkState } from '../model/network.ts';
 import type { NetworkProblem } from '../model/objects.ts';
-import type { Executor } from './executor/port.ts';
+import type { ProblemSource } from './executor/port.ts';
 import type { NetworkStateDriver } from './network/network-driver.ts';
 import { NetworkInbox } from './network-inbox.ts';
 
@@ -19,7 +19,7 @@ export interface NodeNetworksOptions {
   /** Absent: there is nothing to apply, and every state is in place. */
   readonly driver: NetworkStateDriver | undefined;
   /** Other problems of this node, which go with those of its networks. */
-  readonly others?: Executor['forwarding'] | undefined;
+  readonly others?: readonly ProblemSource[];
   readonly clock: Clock;
   readonly log: Log;
   readonly send: (message: AgentMessage) => void;
@@ -52,7 +52,7 @@ export class NodeNetworks {
       (error) => this.#failed(error),
     );
     options.driver?.onProblems((problems) => this.#acknowledge(problems));
-    options.others?.onProblems(() => this.#acknowledge(this.#problems));
+    for (const other of options.others ?? []) other.onProblems(() => this.#acknowledge(this.#problems));
   }
 
   /** A new session begins, with a full set. */
@@ -107,10 +107,11 @@ export class NodeNetworks {
     this.#problems = problems;
     if (this.#handedOver !== undefined && this.#isInPlace(this.#handedOver)) this.#applied = this.#handedOver.version;
     if (this.#applied === 0 || this.#stopped) return; // nothing of this session is in place
+    const others = (this.#options.others ?? []).flatMap((other) => other.problems());
     this.#options.send({
       kind: 'networkAck',
       version: this.#applied,
-      problems: boundedProblems([...this.#inbox.problems(), ...problems, ...(this.#options.others?.problems() ?? [])]),
+      problems: boundedProblems([...this.#inbox.problems(), ...problems, ...others]),
     });
   }
 }

@@ -3,13 +3,8 @@ import type { Clock } from '../lib/clock.ts';
 import { messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { AgentMessage } from '../model/assignment.ts';
-import {
-  type KnownVolume,
-  knownVolumesMax,
-  type NodeReply,
-  type NodeRequest,
-  volumeFactsMax,
-} from '../model/volume.ts';
+import type { NodeReply, VolumeQuestion } from '../model/node-request.ts';
+import { type KnownVolume, knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
 import type { NodeVolumes } from './executor/port.ts';
 
 export interface VolumeReportsOptions {
@@ -44,11 +39,6 @@ export class VolumeReports {
     this.#cancel?.();
   }
 
-  async answer(id: string, request: NodeRequest): Promise<void> {
-    const reply = await answerTo(this.#options.volumes, request).catch((error) => ({ error: messageOf(error) }));
-    this.#options.send({ kind: 'reply', id, reply });
-  }
-
   #soon(): void {
     this.#cancel ??= this.#options.clock.timer(reportMs, () => {
       this.#cancel = undefined;
@@ -73,7 +63,7 @@ export class VolumeReports {
   }
 }
 
-export async function answerTo(volumes: NodeVolumes | undefined, request: NodeRequest): Promise<NodeReply> {
+export async function answerTo(volumes: NodeVolumes | undefined, request: VolumeQuestion): Promise<NodeReply> {
   switch (request.kind) {
     case 'listVolumes':
       return { volumes: ((await volumes?.list(request.withSizes)) ?? []).slice(0, volumeFactsMax) };

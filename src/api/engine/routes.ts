@@ -1,14 +1,11 @@
-/**
- * Endpoints for one engine that a cluster can answer: the images of its services, and `docker
- * login`.
- */
+/** Endpoints for one engine that a cluster can answer: `docker login` and `docker system df`. */
 import type { FastifyInstance } from 'fastify';
 import { registryOfAddress } from '../../model/registry-auth.ts';
 import { object, string } from '../../model/rules/types.ts';
 import { decodeBody } from '../body.ts';
-import { type ApiContext, freshView } from '../context.ts';
+import { type ApiContext, freshView, manager } from '../context.ts';
+import { imageDocuments } from '../images/convert.ts';
 import { readVolumes } from '../volumes/routes.ts';
-import { imagesInUse } from './convert.ts';
 
 const loginBody = object({ serveraddress: string }, { zero: { serveraddress: '' } });
 
@@ -21,14 +18,13 @@ export function engineRoutes(app: FastifyInstance, context: ApiContext): void {
     return respond.json(reply, { Status: 'Login Succeeded', IdentityToken: '' });
   });
 
-  app.get('/images/json', (_request, reply) => respond.json(reply, imagesInUse(freshView(context))));
-
-  /** Drivers are built in. */
+  /** Lists managed plugins only, as in Docker. There are none here. */
   app.get('/plugins', (_request, reply) => respond.json(reply, []));
 
   app.get('/system/df', async (_request, reply) => {
     const { volumes: Volumes } = await readVolumes(context, true);
-    const Images = imagesInUse(freshView(context));
-    return respond.json(reply, { LayersSize: 0, Images, Containers: [], Volumes, BuildCache: [] });
+    const list = await manager(context).call('image.list', {});
+    const Images = imageDocuments(freshView(context), list);
+    return respond.json(reply, { LayersSize: list.totalBytes, Images, Containers: [], Volumes, BuildCache: [] });
   });
 }

@@ -1,13 +1,12 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { ClusterError, invalid } from '../../lib/errors.ts';
-import { durationMs } from '../../model/duration.ts';
+import { ClusterError } from '../../lib/errors.ts';
 import { find } from '../../model/lookup.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView } from '../context.ts';
-import { type Filters, parseFilters } from '../filters.ts';
-import { flag, param, parseTime, pathId } from '../query.ts';
+import { type Filters, parseFilters, untilFilter } from '../filters.ts';
+import { flag, param, pathId } from '../query.ts';
 import { networkSpec } from '../schemas.ts';
 import { convertNetwork, isPredefined, type NetworkDocument, predefinedNetworks } from './convert.ts';
 import { containersHere, networkDetails } from './verbose.ts';
@@ -109,18 +108,6 @@ function findNetwork(context: ApiContext, reference: string, { scope, verbose }:
     Containers: containersHere(view, network, context.node.info().nodeId),
     ...(verbose ? networkDetails(view, network) : {}),
   };
-}
-
-/** The `until` filter: only networks created before then. */
-function untilFilter(filters: Filters, now: number): number {
-  const values = filters.get('until');
-  if (values.length > 1) throw invalid('more than one until filter specified');
-  const [text] = values;
-  if (text === undefined) return Number.POSITIVE_INFINITY;
-  const age = durationMs(text);
-  const at = age === undefined ? parseTime(text) : now - age;
-  if (at === undefined) throw invalid(`invalid value for "until": ${JSON.stringify(text)}`);
-  return at;
 }
 
 /** Removes unused networks. One that a service has started to use is left. */

@@ -3,7 +3,7 @@ import { time } from '../common.ts';
 import type { ApiContext } from '../context.ts';
 import { apiVersionMax, apiVersionMin } from '../respond.ts';
 import { convertCluster } from '../swarm/convert.ts';
-import { certificateWarnings, natWarnings } from './warnings.ts';
+import { certificateWarnings, natWarnings, problemWarnings } from './warnings.ts';
 
 /** The `Swarm` header of `/_ping`. */
 export function swarmHeader(info: NodeInfo): string {
@@ -38,7 +38,8 @@ export function convertVersion(info: NodeInfo, version: string) {
 export function convertInfo(context: ApiContext, info: NodeInfo, backend: ManagerBackend | undefined) {
   const { running, stopped } = info.containers;
   const certificates = backend === undefined ? [] : certificateWarnings(backend.view, context.clock.now());
-  const warnings = [...info.warnings, ...natWarnings(info), ...managerWarnings(backend), ...certificates];
+  const problems = backend === undefined ? [] : problemWarnings(backend.view);
+  const warnings = [...info.warnings, ...natWarnings(info), ...managerWarnings(backend), ...certificates, ...problems];
   return {
     ID: info.nodeId,
     Containers: running + stopped,

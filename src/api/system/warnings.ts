@@ -1,9 +1,10 @@
-/** Warnings about certificates that will expire, and addresses that others may not reach. */
+/** Warnings about expiring certificates, unreachable addresses and problems of whole nodes. */
 import type { NodeInfo } from '../../model/control.ts';
 import { scopeOf } from '../../model/ip.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { validityOf } from '../../pki/renewal.ts';
+import { hostnameOf } from '../../tasks/name.ts';
 
 /** Nodes renew earlier than this. One that has not was off, or cannot reach a manager. */
 const overduePart = 1 / 5;
@@ -15,6 +16,15 @@ export function certificateWarnings(view: ClusterView, now: number): readonly st
   const rootPem = view.cluster()?.rootCa.certPem;
   const nodes = [...view.list('node')].flatMap((node) => nodeWarning(node, now));
   return rootPem === undefined ? nodes : [...rootWarning(validityOf(rootPem), now), ...nodes];
+}
+
+/** Problems that concern no single service or network, such as a disk that is nearly full. */
+export function problemWarnings(view: ClusterView): readonly string[] {
+  return [...view.list('node')].flatMap((node) =>
+    (node.networkProblems ?? [])
+      .filter(({ serviceId, networkId }) => serviceId === undefined && networkId === undefined)
+      .map(({ message }) => `node ${hostnameOf(node)}: ${message}`),
+  );
 }
 
 function rootWarning({ from, until }: { readonly from: number; readonly until: number }, now: number): string[] {

@@ -2,7 +2,7 @@
 
 import type { FastifyInstance, InjectOptions } from 'fastify';
 import { defined } from '../../lib/defined.ts';
-import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { ClusterError } from '../../lib/errors.ts';
 import { Histogram } from '../../lib/histogram.ts';
 import { silentLog } from '../../lib/log.ts';
 import { seededRandom } from '../../lib/random.ts';
@@ -32,7 +32,7 @@ import { parseRegistryAuth } from '../../model/registry-auth.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { createAuthority } from '../../pki/root.ts';
 import { MemoryVolumes } from '../../worker/executor/memory-volumes.ts';
-import { answerTo } from '../../worker/volume-reports.ts';
+import { replyTo } from '../../worker/node-requests.ts';
 import { createApi } from '../index.ts';
 
 export const selfId = 'n1aaaaaaaaaaaaaaaaaaaaaaa';
@@ -220,7 +220,7 @@ function backendOf(node: FakeNode): ManagerBackend {
     members: () => node.members,
     ask: async (id, request) => {
       const volumes = node.volumes.get(id);
-      return volumes && answerTo(volumes, request).catch((error: unknown) => ({ error: messageOf(error) }));
+      return volumes && replyTo(request, { volumes, images: undefined });
     },
   });
   return {

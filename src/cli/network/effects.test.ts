@@ -92,7 +92,7 @@ describe('what is shown', () => {
     }));
     const { stdout } = await daemon.run(['node', 'inspect', '--pretty', 'node2']);
     expect(stdout).toContain('Gateway Subnet:        172.28.2.0/24\n');
-    expect(stdout).toContain(`Network Problems:\n - ${message}\n`);
+    expect(stdout).toContain(`Problems:\n - ${message}\n`);
   });
 });
 

@@ -58,9 +58,6 @@ function prettyNode(node: ApiNode): string {
       line('Gateway Subnet', node.TsCluster?.GatewaySubnet, 1) +
         line('Ingress Address', node.TsCluster?.IngressAddress, 1),
     ),
-    heading(
-      'Network Problems',
-      (node.TsCluster?.NetworkProblems ?? []).map(({ Message }) => ` - ${Message}\n`).join(''),
-    ),
+    heading('Problems', (node.TsCluster?.NetworkProblems ?? []).map(({ Message }) => ` - ${Message}\n`).join('')),
   ].join('');
 }

@@ -3,8 +3,8 @@ import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { ManagerMessage } from '../../model/assignment.ts';
 import type { ControlMethod, ControlRequest, ControlResponse, GivenRoot, RaftMemberInfo } from '../../model/control.ts';
+import type { NodeReply, NodeRequest } from '../../model/node-request.ts';
 import type { Access, Cluster, Meta, RootCa } from '../../model/objects.ts';
-import type { NodeReply, NodeRequest } from '../../model/volume.ts';
 import type { Store } from '../store/port.ts';
 
 export interface ControlApiOptions {
@@ -28,7 +28,7 @@ export interface ControlApiOptions {
   readonly members?: () => readonly RaftMemberInfo[];
   /** False when the node has no session. Absent in tests without agents. */
   readonly sendTo?: (nodeId: string, message: ManagerMessage) => boolean;
-  /** Asks a node about its volumes. Undefined: it is not connected, or does not answer. */
+  /** Asks a node about its volumes or images. Undefined: it is not connected, or does not answer. */
   readonly ask?: (nodeId: string, request: NodeRequest) => Promise<NodeReply | undefined>;
 }
 

@@ -15,6 +15,7 @@ import { createAccess, removeAccess } from './access.ts';
 import { showUnlockKey, updateCluster } from './cluster.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { dryRunService } from './dry-run.ts';
+import { listImages, pruneImages } from './images.ts';
 import { createNetwork, removeNetwork } from './network.ts';
 import { openStream, readmitNode, removeNode, updateNode } from './node.ts';
 import { checkPlan } from './plan.ts';
@@ -48,6 +49,8 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'volume.create': createVolume,
   'volume.list': listVolumes,
   'volume.remove': removeVolume,
+  'image.list': listImages,
+  'image.prune': pruneImages,
   'plan.check': checkPlan,
   'node.update': updateNode,
   'node.readmit': readmitNode,

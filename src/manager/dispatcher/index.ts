@@ -24,11 +24,13 @@ import type {
   TaskReport,
 } from '../../model/assignment.ts';
 import { nodeGraceMs } from '../../model/cluster-labels.ts';
+import type { NodeReply, NodeRequest } from '../../model/node-request.ts';
 import type { Cluster, NodeDescription } from '../../model/objects.ts';
 import { address, within } from '../../model/parse.ts';
-import type { KnownVolume, NodeReply, NodeRequest } from '../../model/volume.ts';
+import type { KnownVolume } from '../../model/volume.ts';
 import type { LogMessage, NodeSessions, SessionChange } from '../../rpc/node-sessions.ts';
 import type { Identity } from '../../rpc/port.ts';
+import { neededImages } from '../../tasks/images.ts';
 import type { LeaderLoop, Store } from '../store/port.ts';
 import { Admission } from './admission.ts';
 import { Assignments } from './assignments.ts';
@@ -260,6 +262,12 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     if (JSON.stringify(known) === JSON.stringify(volumes)) return;
     this.#admission.charge(session.nodeId); // each may be an entry of the log
     this.#writer.write(session.nodeId, { volumes });
+  }
+
+  unusedImages(session: Session, names: readonly string[]): void {
+    this.#admission.charge(session.nodeId); // each reads all services
+    const needed = neededImages(this.#options.store.view);
+    session.send({ kind: 'unneededImages', names: names.filter((name) => !needed.has(name)) });
   }
 
   reply(session: Session, id: string, reply: NodeReply): void {

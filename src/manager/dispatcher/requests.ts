@@ -3,7 +3,7 @@ import { ClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import type { Random } from '../../lib/random.ts';
 import type { ManagerMessage } from '../../model/assignment.ts';
-import type { NodeReply, NodeRequest } from '../../model/volume.ts';
+import type { NodeReply, NodeRequest } from '../../model/node-request.ts';
 
 export interface NodeRequestsOptions {
   readonly clock: Clock;

@@ -7,8 +7,9 @@ import {
   reportsPerMessageMax,
   type TaskReport,
 } from '../../model/assignment.ts';
+import type { NodeReply } from '../../model/node-request.ts';
 import type { NodeDescription } from '../../model/objects.ts';
-import type { KnownVolume, NodeReply } from '../../model/volume.ts';
+import type { KnownVolume } from '../../model/volume.ts';
 import type { LogMessage } from '../../rpc/node-sessions.ts';
 import type { Identity } from '../../rpc/port.ts';
 
@@ -23,6 +24,7 @@ export interface SessionEvents {
   status(session: Session, reports: readonly TaskReport[]): void;
   networkAck(session: Session, message: NetworkAck): void;
   volumes(session: Session, volumes: readonly KnownVolume[]): void;
+  unusedImages(session: Session, names: readonly string[]): void;
   reply(session: Session, id: string, reply: NodeReply): void;
   log(session: Session, message: LogMessage): void;
   closed(session: Session, error: Error | undefined): void;
@@ -123,6 +125,8 @@ export class Session {
         return this.#events.networkAck(this, message);
       case 'volumes':
         return this.#events.volumes(this, message.volumes);
+      case 'unusedImages':
+        return this.#events.unusedImages(this, message.names);
       case 'reply':
         return this.#events.reply(this, message.id, message.reply);
       case 'log':

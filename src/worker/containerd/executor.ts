@@ -61,6 +61,7 @@ import { Registry } from './registry/registry.ts';
 import { Runtime } from './runtime.ts';
 import { OciRuntimes } from './runtimes.ts';
 import { chooseSnapshotter } from './snapshotter.ts';
+import { StoredImages } from './stored-images.ts';
 import { TaskStates } from './task-state.ts';
 import { cgroupMeter, processesOf, usageOf } from './usage.ts';
 
@@ -131,6 +132,7 @@ export function createContainerdExecutor(options: ContainerdExecutorOptions): Co
 
 class Driver implements ContainerdExecutor {
   readonly volumes: Volumes;
+  readonly images: StoredImages;
   readonly forwarding: LogForwarding;
   readonly #options: ContainerdExecutorOptions;
   readonly #containerd: Containerd;
@@ -196,6 +198,7 @@ class Driver implements ContainerdExecutor {
       forwardLog: (task) => this.#forwardLog(task),
       removeTask: (taskId) => this.#remove(taskId),
     };
+    this.images = new StoredImages(this.#context, stateDir);
     this.#commands = new Commands(this.#context, join(stateDir, 'commands'));
     this.#connections = new Connections(join(stateDir, 'ports'));
   }

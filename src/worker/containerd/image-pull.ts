@@ -2,6 +2,8 @@
  * One pull of an image: its manifest, config and layers from the registry into containerd,
  * unpacked.
  */
+
+import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
 import { canonicalName, type ImageReference } from '../../model/image-reference.ts';
@@ -9,6 +11,7 @@ import type { Containerd } from './client.ts';
 import type { ContentStore } from './content.ts';
 import { ImagesService } from './gen/containerd/images.ts';
 import type { Layers } from './layers.ts';
+import { addToLease } from './lease.ts';
 import type { RegistryAuth } from './registry/auth.ts';
 import {
   chainIds,
@@ -24,6 +27,7 @@ import type { Registry } from './registry/registry.ts';
 
 export interface ImagePullOptions {
   readonly containerd: Containerd;
+  readonly clock: Clock;
   readonly registry: Registry;
   readonly content: ContentStore;
   readonly layers: Layers;
@@ -53,6 +57,8 @@ interface Blob {
   readonly labels: Readonly<Record<string, string>>;
 }
 
+/** Ms since the epoch. Only images that this daemon pulled have it: those it can pull again. */
+export const usedAtLabel = 'tscluster.used-at';
 const layerFetchersMax = 3;
 
 export class ImagePull {
@@ -148,18 +154,19 @@ export class ImagePull {
     const { digest, size, kind, labels } = blob;
     const open = (offset: number) =>
       body === undefined ? registry.blob(reference, digest, offset, auth, signal) : once(body.subarray(offset));
+    await addToLease(this.#options.containerd, lease, { id: digest, type: 'content' });
     await content.write({ digest, size, ref: `${kind}-${digest}`, labels, open }, { lease, signal });
   }
 
   async #record(target: Descriptor): Promise<void> {
-    const { containerd } = this.#options;
+    const { containerd, clock } = this.#options;
     const name = canonicalName(this.#request.reference);
-    const image = { name, labels: {}, target: { ...target, annotations: {} } };
+    const image = { name, labels: { [usedAtLabel]: String(clock.now()) }, target: { ...target, annotations: {} } };
     try {
       await containerd.call(ImagesService.create, { image });
     } catch (error) {
       if (!isKind(error, 'already_exists')) throw error;
-      await containerd.call(ImagesService.update, { image, updateMask: ['target'] });
+      await containerd.call(ImagesService.update, { image, updateMask: ['target', `labels.${usedAtLabel}`] });
     }
   }
 

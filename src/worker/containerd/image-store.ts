@@ -3,12 +3,14 @@
  * until the image record refers to it: neither a crash nor containerd's garbage collector leaves
  * half an image.
  */
+
 import { abortable } from '../../lib/abortable.ts';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
+import { SerialQueue } from '../../lib/serial-queue.ts';
 import { canonicalName, familiarName, type ImageReference, parseImageReference } from '../../model/image-reference.ts';
 import type { Containerd } from './client.ts';
 import { ContentStore } from './content.ts';
@@ -64,6 +66,7 @@ export class ImageStore {
   readonly #content: ContentStore;
   readonly #layers: Layers;
   readonly #pulls = new Map<string, Pull>();
+  readonly #removals = new SerialQueue();
   /** Parsed blobs by digest: they cannot change. */
   readonly #parsed = new BoundedCache<string, UnpackedImage>(cachedMax);
 
@@ -104,6 +107,11 @@ export class ImageStore {
     return { ...descriptor, platforms: await this.#platforms(reference, manifest, auth, signal) };
   }
 
+  /** Deletes the image with this canonical name. A later `ensure` waits, and pulls it again. */
+  async remove(name: string): Promise<void> {
+    await this.#removals.run(() => this.#options.containerd.call(ImagesService.delete, { name, sync: true }));
+  }
+
   /** The files of an image, read-only, while `work` runs. */
   view<T>(chainId: string, snapshotter: string, work: (mounts: readonly Mount[]) => Promise<T>): Promise<T> {
     return this.#layers.view(chainId, snapshotter, work);
@@ -118,6 +126,7 @@ export class ImageStore {
   }
 
   async #ensure(reference: ImageReference, auth: RegistryAuth | undefined, signal: AbortSignal): Promise<LocalImage> {
+    await this.#removals.idle();
     const local = await this.#local(reference);
     if (local !== undefined && reference.digest === local.digest) return local;
     if (reference.digest !== undefined) return this.#pull(reference, reference.digest, auth, signal);

@@ -6,7 +6,7 @@ import type { ContentStore } from './content.ts';
 import { DiffService } from './gen/containerd/diff.ts';
 import { SnapshotsService } from './gen/containerd/snapshots.ts';
 import type { Mount } from './gen/containerd/types.ts';
-import { type LeaseOptions, withLease } from './lease.ts';
+import { addToLease, type LeaseOptions, withLease } from './lease.ts';
 import type { Descriptor } from './registry/manifest.ts';
 
 export interface LayersOptions extends LeaseOptions {
@@ -76,8 +76,9 @@ export class Layers {
   async #unpack(layer: Descriptor, ids: LayerIds, options: Unpacking): Promise<void> {
     const { containerd, content, random } = this.#options;
     const { lease } = options;
-    if (await this.has(ids.chainId)) return;
     const snapshotter = await this.#options.snapshotter();
+    await addToLease(containerd, lease, { id: ids.chainId, type: `snapshots/${snapshotter}` });
+    if (await this.has(ids.chainId)) return;
     const key = `extract-${newId(random)} ${ids.chainId}`;
     const labels = { 'containerd.io/snapshot.ref': ids.chainId };
     const prepare = { snapshotter, key, parent: ids.parent, labels };

@@ -2,7 +2,7 @@ import type { Clock } from '../../lib/clock.ts';
 import { newId } from '../../lib/ids.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Containerd } from './client.ts';
-import { LeasesService } from './gen/containerd/leases.ts';
+import { LeasesService, type Resource } from './gen/containerd/leases.ts';
 
 export interface LeaseOptions {
   readonly containerd: Containerd;
@@ -27,4 +27,12 @@ export async function withLease<T>(
   } finally {
     await containerd.call(LeasesService.delete, { id, sync: false }).catch(() => {});
   }
+}
+
+/**
+ * Adds a blob or snapshot that may exist already. Otherwise the removal of another image could take
+ * a shared layer away in the middle of a pull.
+ */
+export async function addToLease(containerd: Containerd, lease: string, resource: Resource): Promise<void> {
+  await containerd.call(LeasesService.addResource, { id: lease, resource });
 }

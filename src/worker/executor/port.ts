@@ -4,7 +4,9 @@
  * after the agent was killed in the middle. `containerd/` implements it, `executor/memory.ts` does
  * so in memory, `executor/contract.ts` is the suite both pass.
  */
+
 import type { AssignedConfig, AssignedSecret, AssignedTask, LogLine, LogQuery } from '../../model/assignment.ts';
+import type { ImageInventory, StoredImage } from '../../model/image.ts';
 import type { ExecRequest, ProcessInfo, TerminalSize, Usage } from '../../model/node-stream.ts';
 import type { ContainerStatus, NetworkProblem, NodeDescription } from '../../model/objects.ts';
 import type { PortConfig } from '../../model/spec.ts';
@@ -103,11 +105,40 @@ export interface NodeVolumes {
   onChange(handle: () => void): void;
 }
 
+export interface DiskSpace {
+  /** A folder on the file system. */
+  readonly path: string;
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+  readonly hasImages: boolean;
+}
+
+/** The images of this node, by canonical name. */
+export interface NodeImages {
+  list(): Promise<readonly StoredImage[]>;
+  /** The same with sizes, which takes longer. */
+  measure(): Promise<ImageInventory>;
+  /** Sets `usedAt` to now. */
+  markUsed(name: string): Promise<void>;
+  /** Resolves when the space is free. A task that is prepared after the call pulls it again. */
+  remove(name: string): Promise<void>;
+  /** The file systems with images, logs and volumes, each once. */
+  disks(): Promise<readonly DiskSpace[]>;
+}
+
+/** A part of the node that reports problems to the managers. */
+export interface ProblemSource {
+  problems(): readonly NetworkProblem[];
+  onProblems(handle: () => void): void;
+}
+
 export interface Executor {
+  /** Absent: it stores no images. */
+  readonly images?: NodeImages;
   /** Absent: it keeps no volumes. */
   readonly volumes?: NodeVolumes;
   /** What is wrong with the logs that go to servers. Absent: none do. */
-  readonly forwarding?: { problems(): readonly NetworkProblem[]; onProblems(handle: () => void): void };
+  readonly forwarding?: ProblemSource;
   describe(): Promise<NodeDescription>;
   /**
    * Differs after a restart of the host, which ends every container without an exit to learn of:

@@ -9,6 +9,7 @@ import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import type { handleUnaryCall, UntypedServiceImplementation } from "@grpc/grpc-js";
 import { Empty } from "../google/protobuf/empty.ts";
 import { FieldMask } from "../google/protobuf/field_mask.ts";
+import { Timestamp } from "../google/protobuf/timestamp.ts";
 import { Descriptor } from "./types.ts";
 
 export const protobufPackage = "containerd.services.images.v1";
@@ -19,6 +20,7 @@ export interface Image {
   name: string;
   labels: { [key: string]: string };
   target?: Descriptor | undefined;
+  createdAt?: Timestamp | undefined;
 }
 
 export interface Image_LabelsEntry {
@@ -65,7 +67,7 @@ export interface DeleteImageRequest {
 }
 
 function createBaseImage(): Image {
-  return { name: "", labels: {}, target: undefined };
+  return { name: "", labels: {}, target: undefined, createdAt: undefined };
 }
 
 export const Image: MessageFns<Image> = {
@@ -78,6 +80,9 @@ export const Image: MessageFns<Image> = {
     });
     if (message.target !== undefined) {
       Descriptor.encode(message.target, writer.uint32(26).fork()).join();
+    }
+    if (message.createdAt !== undefined) {
+      Timestamp.encode(message.createdAt, writer.uint32(58).fork()).join();
     }
     return writer;
   },
@@ -122,6 +127,14 @@ export const Image: MessageFns<Image> = {
             message.target = Descriptor.decode(reader, reader.uint32());
             continue;
           }
+          case 7: {
+            if (tag !== 58) {
+              break;
+            }
+
+            message.createdAt = Timestamp.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -151,6 +164,9 @@ export const Image: MessageFns<Image> = {
     );
     message.target = (object.target !== undefined && object.target !== null)
       ? Descriptor.fromPartial(object.target)
+      : undefined;
+    message.createdAt = (object.createdAt !== undefined && object.createdAt !== null)
+      ? Timestamp.fromPartial(object.createdAt)
       : undefined;
     return message;
   },

@@ -21,7 +21,13 @@ export interface InitError {
 export interface Plugin {
   type: string;
   id: string;
+  exports: { [key: string]: string };
   initErr?: InitError | undefined;
+}
+
+export interface Plugin_ExportsEntry {
+  key: string;
+  value: string;
 }
 
 export interface PluginsRequest {
@@ -100,7 +106,7 @@ export const InitError: MessageFns<InitError> = {
 };
 
 function createBasePlugin(): Plugin {
-  return { type: "", id: "", initErr: undefined };
+  return { type: "", id: "", exports: {}, initErr: undefined };
 }
 
 export const Plugin: MessageFns<Plugin> = {
@@ -111,6 +117,9 @@ export const Plugin: MessageFns<Plugin> = {
     if (message.id !== "") {
       writer.uint32(18).string(message.id);
     }
+    globalThis.Object.entries(message.exports).forEach(([key, value]: [string, string]) => {
+      Plugin_ExportsEntry.encode({ key: key as any, value }, writer.uint32(42).fork()).join();
+    });
     if (message.initErr !== undefined) {
       InitError.encode(message.initErr, writer.uint32(58).fork()).join();
     }
@@ -146,6 +155,17 @@ export const Plugin: MessageFns<Plugin> = {
             message.id = reader.string();
             continue;
           }
+          case 5: {
+            if (tag !== 42) {
+              break;
+            }
+
+            const entry5 = Plugin_ExportsEntry.decode(reader, reader.uint32());
+            if (entry5.value !== undefined) {
+              message.exports[entry5.key] = entry5.value;
+            }
+            continue;
+          }
           case 7: {
             if (tag !== 58) {
               break;
@@ -173,9 +193,85 @@ export const Plugin: MessageFns<Plugin> = {
     const message = createBasePlugin();
     message.type = object.type ?? "";
     message.id = object.id ?? "";
+    message.exports = (globalThis.Object.entries(object.exports ?? {}) as [string, string][]).reduce(
+      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
+        if (value !== undefined) {
+          acc[key] = globalThis.String(value);
+        }
+        return acc;
+      },
+      {},
+    );
     message.initErr = (object.initErr !== undefined && object.initErr !== null)
       ? InitError.fromPartial(object.initErr)
       : undefined;
+    return message;
+  },
+};
+
+function createBasePlugin_ExportsEntry(): Plugin_ExportsEntry {
+  return { key: "", value: "" };
+}
+
+export const Plugin_ExportsEntry: MessageFns<Plugin_ExportsEntry> = {
+  encode(message: Plugin_ExportsEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Plugin_ExportsEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBasePlugin_ExportsEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  create(base?: DeepPartial<Plugin_ExportsEntry>): Plugin_ExportsEntry {
+    return Plugin_ExportsEntry.fromPartial(base ?? {});
+  },
+  fromPartial(object: DeepPartial<Plugin_ExportsEntry>): Plugin_ExportsEntry {
+    const message = createBasePlugin_ExportsEntry();
+    message.key = object.key ?? "";
+    message.value = object.value ?? "";
     return message;
   },
 };

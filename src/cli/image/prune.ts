@@ -1,0 +1,33 @@
+import type { Command } from 'commander';
+import type { Filters } from '../../client/index.ts';
+import type { Context } from '../context.ts';
+import { CliError } from '../failure.ts';
+import { collectFilter } from '../options.ts';
+import { humanSize } from '../output/text.ts';
+
+interface Options {
+  readonly all?: boolean;
+  readonly filter?: Filters;
+  readonly force?: boolean;
+}
+
+export function define(command: Command, ctx: Context): void {
+  command
+    .usage('[OPTIONS]')
+    .option('-a, --all', 'Also imported images, which no registry may have')
+    .option('--filter <filter>', 'Only those unused for so long: until=24h', collectFilter)
+    .option('-f, --force', 'Do not ask')
+    .action((options: Options) => prune(ctx, options));
+}
+
+async function prune(ctx: Context, { all = false, filter, force = false }: Options): Promise<void> {
+  if (!force) {
+    const which = all ? 'pulled and imported' : 'pulled';
+    throw new CliError(`This removes the ${which} images that no service needs, on every node. To do it, add --force.`);
+  }
+  const pruned = await (await ctx.client()).pruneImages({ ...filter, dangling: [String(!all)] });
+  for (const warning of pruned.Warnings) ctx.stderr.write(`WARNING: ${warning}\n`);
+  const lines = pruned.ImagesDeleted.map(({ Deleted, Node }) => `${Node}: ${Deleted}\n`);
+  if (lines.length > 0) ctx.stdout.write(`Deleted Images:\n${lines.join('')}\n`);
+  ctx.stdout.write(`Total reclaimed space: ${humanSize(pruned.SpaceReclaimed)}\n`);
+}

@@ -1,0 +1,48 @@
+/** The images of all nodes. The store does not have them, so each call asks the nodes. */
+import type { ImageList } from '../../model/image.ts';
+import type { NodeReply } from '../../model/node-request.ts';
+import type { Node } from '../../model/objects.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { imageNameOf, neededImages } from '../../tasks/images.ts';
+import { hostnameOf } from '../../tasks/name.ts';
+import type { Handler } from './context.ts';
+
+export const listImages: Handler<'image.list'> = ({ store, ask }) =>
+  fromAllNodes(store.view, async ({ id }) => ask?.(id, { kind: 'listImages' }));
+
+export const pruneImages: Handler<'image.prune'> = async (options, { all, until = Number.POSITIVE_INFINITY }) => {
+  const { images, warnings } = await listImages(options, {});
+  const unneeded = images.filter(
+    ({ neededBy, usedAt, storedAt }) =>
+      neededBy.length === 0 && (all || usedAt !== undefined) && (usedAt ?? storedAt) <= until,
+  );
+  const removed = await fromAllNodes(options.store.view, async ({ id }) => {
+    const names = unneeded.filter(({ nodeId }) => nodeId === id).map(({ name }) => name);
+    return names.length === 0 ? {} : options.ask?.(id, { kind: 'removeImages', names });
+  });
+  return { ...removed, warnings: [...warnings, ...removed.warnings] };
+};
+
+async function fromAllNodes(
+  view: ClusterView,
+  ask: (node: Node) => Promise<NodeReply | undefined>,
+): Promise<ImageList> {
+  const replies = await Promise.all([...view.list('node')].map(async (node) => ({ node, reply: await ask(node) })));
+  const needed = neededImages(view);
+  const images = replies.flatMap(({ node, reply }) => {
+    const tasks = [...view.tasksOfNode(node.id)].map(({ spec, serviceName }) => ({
+      image: imageNameOf(spec),
+      serviceName,
+    }));
+    return (reply?.inventory?.images ?? []).map((facts) => {
+      const here = tasks.filter(({ image }) => image === facts.name).map(({ serviceName }) => serviceName);
+      const neededBy = [...new Set([...(needed.get(facts.name) ?? []), ...here])].sort();
+      return { ...facts, nodeId: node.id, hostname: hostnameOf(node), neededBy };
+    });
+  });
+  const warnings = replies.flatMap(({ node, reply = { error: 'it does not answer' } }) =>
+    reply.error === undefined ? [] : [`the images of node ${hostnameOf(node)} are left out: ${reply.error}`],
+  );
+  const totalBytes = replies.reduce((sum, { reply }) => sum + (reply?.inventory?.totalBytes ?? 0), 0);
+  return { images, totalBytes, warnings };
+}

@@ -1,0 +1,118 @@
+/** The port `NodeImages` on containerd: which images this node has, and the space they take. */
+import { stat, statfs } from 'node:fs/promises';
+import { BoundedCache } from '../../lib/bounded-cache.ts';
+import { isKind } from '../../lib/errors.ts';
+import { type ImageInventory, imagesMax, type StoredImage } from '../../model/image.ts';
+import type { DiskSpace, NodeImages } from '../executor/port.ts';
+import { isMissing } from '../storage/files.ts';
+import { ContentStore } from './content.ts';
+import type { ExecutorContext } from './context.ts';
+import { ImagesService } from './gen/containerd/images.ts';
+import { IntrospectionService } from './gen/containerd/introspection.ts';
+import { SnapshotsService } from './gen/containerd/snapshots.ts';
+import { usedAtLabel } from './image-pull.ts';
+import { chainIds, choosePlatform, hostPlatform, parseImageConfig, parseManifest } from './registry/manifest.ts';
+
+/** Bytes by blob and by snapshot. */
+type Parts = ReadonlyMap<string, number>;
+
+export class StoredImages implements NodeImages {
+  readonly #context: ExecutorContext;
+  readonly #stateDir: string;
+  readonly #content: ContentStore;
+  /** By the image's digest. */
+  readonly #parts = new BoundedCache<string, Parts>(imagesMax);
+  #folders: readonly Pick<DiskSpace, 'path' | 'hasImages'>[] | undefined;
+
+  constructor(context: ExecutorContext, stateDir: string) {
+    this.#context = context;
+    this.#stateDir = stateDir;
+    this.#content = new ContentStore(context.containerd, context.clock);
+  }
+
+  async list(): Promise<readonly StoredImage[]> {
+    const { images } = await this.#context.containerd.call(ImagesService.list, { filters: [] });
+    return images.map(({ name, target, labels, createdAt }) => {
+      const usedAt = labels[usedAtLabel] ?? '';
+      const image = { name, digest: target?.digest ?? '', storedAt: (createdAt?.seconds ?? 0) * 1000 };
+      return /^\d{1,14}$/.test(usedAt) ? { ...image, usedAt: Number(usedAt) } : image;
+    });
+  }
+
+  async measure(): Promise<ImageInventory> {
+    const all = new Map<string, number>();
+    const images = [];
+    for (const image of (await this.list()).slice(0, imagesMax)) {
+      // An imported image may be incomplete, or for another platform. It is listed without a size.
+      const parts = await this.#partsOf(image.digest).catch((): Parts => new Map());
+      for (const [id, bytes] of parts) all.set(id, bytes);
+      images.push({ ...image, sizeBytes: sum(parts) });
+    }
+    return { images, totalBytes: sum(all) };
+  }
+
+  async markUsed(name: string): Promise<void> {
+    const { containerd, clock } = this.#context;
+    const image = { name, labels: { [usedAtLabel]: String(clock.now()) } };
+    await containerd.call(ImagesService.update, { image, updateMask: [`labels.${usedAtLabel}`] });
+  }
+
+  remove(name: string): Promise<void> {
+    return this.#context.images.remove(name);
+  }
+
+  async disks(): Promise<readonly DiskSpace[]> {
+    this.#folders ??= await this.#findFolders();
+    return Promise.all(
+      this.#folders.map(async (folder) => {
+        const { bavail, blocks, bsize } = await statfs(folder.path);
+        return { ...folder, freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+      }),
+    );
+  }
+
+  /** One for each file system. */
+  async #findFolders() {
+    const filters = ['type==io.containerd.content.v1', `id=="${await this.#context.snapshotter()}"`];
+    const { plugins } = await this.#context.containerd.call(IntrospectionService.plugins, { filters });
+    const byDevice = new Map<number, Pick<DiskSpace, 'path' | 'hasImages'>>();
+    for (const path of [this.#stateDir, ...plugins.flatMap((plugin) => plugin.exports['root'] ?? [])]) {
+      try {
+        const { dev } = await stat(path);
+        byDevice.set(dev, { path: byDevice.get(dev)?.path ?? path, hasImages: path !== this.#stateDir });
+      } catch (error) {
+        if (!isMissing(error)) throw error; // containerd may be in another mount namespace
+      }
+    }
+    return [...byDevice.values()];
+  }
+
+  async #partsOf(digest: string): Promise<Parts> {
+    const parts = this.#parts.get(digest) ?? (await this.#readParts(digest));
+    this.#parts.set(digest, parts);
+    return parts;
+  }
+
+  async #readParts(digest: string): Promise<Parts> {
+    const read = async (blob: string) => (await this.#content.read(blob)) ?? new Uint8Array();
+    const manifest = parseManifest(await read(digest), '');
+    if (manifest.kind === 'index') {
+      return this.#readParts(choosePlatform(manifest.entries, hostPlatform(this.#context.host.arch)).digest);
+    }
+    const parts = new Map([manifest.config, ...manifest.layers].map((blob) => [blob.digest, blob.size]));
+    const snapshotter = await this.#context.snapshotter();
+    for (const key of chainIds(parseImageConfig(await read(manifest.config.digest)).diffIds)) {
+      try {
+        const { size } = await this.#context.containerd.call(SnapshotsService.usage, { snapshotter, key });
+        parts.set(`snapshot ${key}`, size);
+      } catch (error) {
+        if (!isKind(error, 'not_found')) throw error;
+      }
+    }
+    return parts;
+  }
+}
+
+function sum(parts: Parts): number {
+  return [...parts.values()].reduce((total, bytes) => total + bytes, 0);
+}
