@@ -159,6 +159,9 @@ export interface ApiNode extends ApiObject {
     readonly GatewaySubnet?: string;
     readonly IngressAddress?: string;
     readonly Certificate?: { readonly ValidFrom: string; readonly ValidTo: string };
+    readonly Allows?: readonly string[];
+    readonly Runtimes?: readonly string[];
+    readonly CDIDevices?: readonly string[];
     readonly NetworkProblems?: readonly ApiNetworkProblem[];
     readonly Readmission?: { readonly AskedAt?: string; readonly AllowedUntil?: string };
   };

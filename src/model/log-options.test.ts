@@ -19,10 +19,10 @@ test('Docker’s other options are taken and named as without effect', () => {
 });
 
 test('a driver that is not built keeps the log in files, and a warning says that nothing is sent', () => {
-  const driver = { Name: 'journald', Options: { tag: 'x', 'max-file': '2' } };
+  const driver = { Name: 'splunk', Options: { tag: 'x', 'max-file': '2' } };
   expect(logLimits(driver)).toEqual({ ...logLimits(undefined), filesMax: 2 });
   expect(logWarnings(driver)).toEqual([
-    'log driver "journald" is not built yet: nothing is sent there. The nodes keep the log in files, as with json-file; "service logs" shows it',
+    'log driver "splunk" is not built yet: nothing is sent there. The nodes keep the log in files, as with json-file; "service logs" shows it',
   ]);
 });
 

@@ -66,6 +66,9 @@ export function logWarnings({
   Options: options = {},
 }: NonNullable<LogDriver> = {}): readonly string[] {
   if (name === 'none') return [];
+  if (name === 'journald') {
+    return ['journald gets no fields such as CONTAINER_NAME here: set the log option tag, and use "journalctl -t TAG"'];
+  }
   if (logTarget({ Name: name, Options: options }) !== undefined) return [];
   if (!fileDrivers.includes(name)) {
     return [

@@ -32,7 +32,7 @@ describe('log servers', () => {
   });
 
   test('the node’s own syslog, files and drivers that are not built are none', () => {
-    for (const name of ['', 'json-file', 'local', 'none', 'journald', 'syslog']) expect(read(name, {})).toBeUndefined();
+    for (const name of ['', 'json-file', 'local', 'none', 'splunk']) expect(read(name, {})).toBeUndefined();
   });
 
   test.each([

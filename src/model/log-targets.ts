@@ -1,6 +1,6 @@
 /**
  * Log servers that nodes send the output of their tasks to: Docker's options of the drivers
- * `syslog`, `gelf`, `fluentd` and Grafana's `loki`. Pure.
+ * `syslog`, `journald`, `gelf`, `fluentd` and Grafana's `loki`. Pure.
  */
 import { invalid, unsupported } from '../lib/errors.ts';
 import { quote } from '../lib/text.ts';
@@ -8,7 +8,7 @@ import type { Labels, TaskSpec } from './spec.ts';
 import { expandTemplate, type TemplateContext } from './template.ts';
 
 export interface LogAddress {
-  readonly transport: 'udp' | 'tcp' | 'tls' | 'unix';
+  readonly transport: 'udp' | 'tcp' | 'tls' | 'unix' | 'unixgram';
   /** A host, or the path of a socket. */
   readonly host: string;
   readonly port: number;
@@ -33,6 +33,7 @@ export type LogTarget = LogExtras &
         readonly facility: number;
         readonly format: (typeof syslogFormats)[number];
       }
+    | { readonly driver: 'journald' }
     | { readonly driver: 'gelf'; readonly address: LogAddress; readonly compression: 'gzip' | 'zlib' | 'none' }
     | {
         readonly driver: 'fluentd';
@@ -80,11 +81,15 @@ const idle =
 
 const own = {
   syslog: 'address facility format tls-ca-cert tls-cert tls-key tls-skip-verify',
+  journald: '',
   gelf: 'address compression-type compression-level tcp-max-reconnect tcp-reconnect-delay',
   fluentd:
     'address async async-connect async-reconnect-interval buffer-limit max-retries request-ack retry-wait sub-second-precision read-timeout write-timeout',
   loki: 'url external-labels tenant-id batch-size batch-wait min-backoff max-backoff retries timeout',
 } as const satisfies Record<LogTarget['driver'], string>;
+
+/** Every log driver that nodes have. */
+export const logDrivers = ['json-file', 'local', ...Object.keys(own)].sort();
 
 /** Without them other things would arrive, or nothing. */
 const missing = /^((labels|env)-regex|loki-(pipeline-stages|pipeline-stage-file|relabel-config|tls-.+))$/;
@@ -94,7 +99,7 @@ const missing = /^((labels|env)-regex|loki-(pipeline-stages|pipeline-stage-file|
  */
 export function logTarget(driver: TaskSpec['LogDriver']): LogTarget | undefined {
   const { Name: name = '', Options: options = {} } = driver ?? {};
-  if (!isSender(name) || isOfNode(name, options)) return undefined;
+  if (!isSender(name)) return undefined;
   const known = [...own[name].split(' ').map((option) => `${name}-${option}`), ...common, ...idle];
   const unknown = Object.keys(options).find((option) => !known.includes(option));
   if (unknown !== undefined && missing.test(unknown)) throw unsupported(`the log option ${unknown} is`);
@@ -105,10 +110,6 @@ export function logTarget(driver: TaskSpec['LogDriver']): LogTarget | undefined 
   return { tag, labelNames: names('labels'), variableNames: names('env'), ...readers[name](options) };
 }
 
-/** The syslog of the node itself has a socket of a kind that Node.js does not know. */
-function isOfNode(name: string, { 'syslog-address': address = '' }: Labels): boolean {
-  return name === 'syslog' && (address === '' || address.startsWith('unixgram:'));
-}
 
 function isSender(name: string): name is LogTarget['driver'] {
   return Object.hasOwn(own, name);
@@ -127,19 +128,20 @@ type Own<D extends LogTarget['driver']> = Omit<Extract<LogTarget, { driver: D }>
 
 const readers: { readonly [D in LogTarget['driver']]: (options: Labels) => Own<D> } = {
   syslog(options) {
-    const address = options['syslog-address'] ?? '';
+    const address = options['syslog-address'] || 'unixgram:///dev/log';
     const format = syslogFormats.find((one) => one === (options['syslog-format'] ?? ''));
     if (format === undefined) throw invalid('Invalid syslog format');
     const { 'syslog-tls-ca-cert': caFile, 'syslog-tls-cert': certFile, 'syslog-tls-key': keyFile } = options;
     return {
       driver: 'syslog',
-      address: addressOf(address, 'syslog-address', { schemes: ['udp', 'tcp', 'tcp+tls', 'unix'], port: 514 }),
+      address: addressOf(address, 'syslog-address', { schemes: ['udp', 'tcp', 'tcp+tls', 'unix', 'unixgram'], port: 514 }),
       format,
       facility: facilityOf(options['syslog-facility'] ?? 'daemon'),
       // Its presence counts, whatever its value.
       tls: { ...files({ caFile, certFile, keyFile }), isUnverified: options['syslog-tls-skip-verify'] !== undefined },
     };
   },
+  journald: () => ({ driver: 'journald' }),
   gelf(options) {
     const address = options['gelf-address'] ?? '';
     if (!/^(udp|tcp):\/\/[^:]+:\d+$/.test(address)) {
@@ -167,11 +169,12 @@ const readers: { readonly [D in LogTarget['driver']]: (options: Labels) => Own<D
   },
   loki(options) {
     const url = options['loki-url'] ?? '';
-    if (!/^https?:\/\/[^/\s]+/.test(url))
+    if (!/^https?:\/\/[^/\s]+/.test(url) || !URL.canParse(url))
       throw invalid('loki: option loki-url is required: http(s)://HOST:3100/loki/api/v1/push');
     const pairs = (options['loki-external-labels'] ?? '').split(',').filter((pair) => pair !== '');
     const labels = pairs.map((pair): [string, string] => {
       const [name = '', ...value] = pair.split('=');
+      expandTag(value.join('='), anything);
       if (/^[A-Za-z_]\w*$/.test(name) && value.length > 0) return [name, value.join('=')];
       throw invalid(`loki: invalid external label ${quote(pair)}: use NAME=VALUE`);
     });
@@ -192,7 +195,7 @@ function addressOf(text: string, option: string, { schemes, port }: AddressRule)
   const [, scheme = '', rest = ''] = /^([a-z+]+):\/\/(.+)$/.exec(text) ?? [];
   if (!schemes.includes(scheme))
     throw invalid(`${option}: unsupported scheme: '${scheme}' (known: ${schemes.join(', ')})`);
-  if (scheme === 'unix') return { transport: 'unix', host: rest, port: 0 };
+  if (scheme === 'unix' || scheme === 'unixgram') return { transport: scheme, host: rest, port: 0 };
   const [, host = '', given] = /^\[?([^\]/]+?)\]?(?::(\d{1,5}))?\/?$/.exec(rest) ?? [];
   const number = Number(given ?? port);
   if (host === '' || number < 1 || number > 65_535)

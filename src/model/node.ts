@@ -80,6 +80,8 @@ export interface NodeDescription {
   readonly allows?: readonly string[];
   /** Names of its OCI runtimes. Absent: only runc. */
   readonly runtimes?: readonly string[];
+  /** e.g. `nvidia.com/gpu=0`. Absent: the node's version does not report them. */
+  readonly cdiDevices?: readonly string[];
   /** The certificate in use. Absent: the node's version does not report it. */
   readonly certificate?: NodeCertificate;
 }

@@ -73,6 +73,8 @@ export interface Task extends StoreObject {
   readonly attachments?: readonly NetworkAddresses[];
   /** One of its networks is encrypted, so its node must be able to encrypt. */
   readonly encrypted?: true;
+  /** Plugins of volumes that its spec only names: `volume create` or another service chose them. */
+  readonly volumeDrivers?: readonly string[];
   /** The cluster's default when the task was created. Absent: its spec has one. */
   readonly logDriver?: NonNullable<TaskSpec['LogDriver']>;
 }

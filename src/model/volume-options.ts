@@ -3,7 +3,7 @@
  * system instead of using a folder. Pure.
  */
 import { invalid, unsupported } from '../lib/errors.ts';
-import type { Mount } from './spec.ts';
+import type { Labels, Mount } from './spec.ts';
 
 export interface VolumeFileSystem {
   readonly type: string;
@@ -14,6 +14,18 @@ export interface VolumeFileSystem {
 
 export function hasLocalDriver(volume: Mount['VolumeOptions']): boolean {
   return ['', 'local'].includes(volume?.DriverConfig?.Name ?? '');
+}
+
+/** A volume that a plugin provides. Only the plugin knows what its options mean. */
+export interface VolumePlugin {
+  readonly driver: string;
+  readonly options: Labels;
+}
+
+/** Undefined for the driver `local`. Docker's `:latest` after the name of a driver means nothing. */
+export function volumePlugin(volume: Mount['VolumeOptions']): VolumePlugin | undefined {
+  const { Name: name = '', Options: options = {} } = volume?.DriverConfig ?? {};
+  return hasLocalDriver(volume) ? undefined : { driver: name.replace(/:latest$/, ''), options };
 }
 
 /** Docker's rule and words. */
@@ -27,11 +39,10 @@ export function checkVolumeName(name: string): void {
   );
 }
 
-/** Undefined for a plain folder. Errors: `invalid`, `unimplemented`. */
+/** Undefined for a plain folder, and for a plugin. Errors: `invalid`, `unimplemented`. */
 export function volumeFileSystem(volume: Mount['VolumeOptions']): VolumeFileSystem | undefined {
-  const { Name: name = '', Options: given = {} } = volume?.DriverConfig ?? {};
-  if (!hasLocalDriver(volume)) throw unsupported(`volume driver "${name}" is`);
-  if (Object.keys(given).length === 0) return undefined;
+  const { Options: given = {} } = volume?.DriverConfig ?? {};
+  if (!hasLocalDriver(volume) || Object.keys(given).length === 0) return undefined;
   const { type = '', device = '', o: options = '', ...others } = given;
   const [other] = Object.keys(others);
   if (other === 'size') throw unsupported('a size limit of volumes is');
@@ -93,7 +104,16 @@ export function describeFileSystem({ type, device, options }: VolumeFileSystem):
   return `type=${type}, device=${device}${options === '' ? '' : `, o=${withoutPasswords(options)}`}`;
 }
 
-/** Passwords aside: a new one makes no other volume. */
-export function sameFileSystem(one: VolumeFileSystem, other: VolumeFileSystem): boolean {
-  return describeFileSystem(one) === describeFileSystem(other);
+/** `driver_opts` of any driver, for messages and lists. */
+export function shownOptions(options: Labels): Labels {
+  const shown = (key: string, text: string) =>
+    /pass|secret|token|key|credential/i.test(key)
+      ? '********'
+      : withoutPasswords(text).replace(/(:\/\/[^:/@]*):[^/@]*@/g, '$1:********@');
+  return Object.fromEntries(Object.entries(options).map(([key, text]) => [key, shown(key, text)]));
+}
+
+export function describePlugin({ driver, options }: VolumePlugin): string {
+  const pairs = Object.entries(shownOptions(options)).map(([key, text]) => `${key}=${text}`);
+  return [`driver=${driver}`, ...pairs.sort()].join(', ');
 }

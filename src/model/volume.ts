@@ -17,10 +17,17 @@ export interface KnownVolume {
 export interface VolumeFacts extends KnownVolume {
   readonly createdAt: number;
   readonly labels: Labels;
-  /** `driver_opts`, without passwords. Empty: a plain volume. */
+  /** Its plugin. Absent: `local`. */
+  readonly driver?: string;
+  /** `driver_opts`, without passwords. */
   readonly options: Labels;
   /** Absent if it was not requested, would take too long, or the files are remote. */
   readonly sizeBytes?: number;
+}
+
+/** A folder of its node. */
+export function isPlainVolume({ driver, options }: VolumeFacts): boolean {
+  return driver === undefined && Object.keys(options).length === 0;
 }
 
 export interface VolumeOnNode extends VolumeFacts {

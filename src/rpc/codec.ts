@@ -116,6 +116,7 @@ const description = bounded(
       plugins: list(shape({ type: short, name: short }), 1000),
     }),
     allows: optional(list(short, 100)),
+    cdiDevices: optional(list(short, 1000)),
     runtimes: optional(list(short, 1000)),
     certificate: optional(
       shape({ issuerName: base64, issuerKey: base64, trustRoot: text, validFrom: timestamp, expiresAt: timestamp }),
@@ -131,6 +132,7 @@ const knownVolume = { name: short, usedBy: short, usedAt: timestamp };
 const volumeFacts = shape({
   ...{ ...knownVolume, createdAt: timestamp, labels: dictionary(text), options: dictionary(text) },
   sizeBytes: optional(whole),
+  driver: optional(short),
 });
 const image = shape({ name: short, digest: short, storedAt: timestamp, usedAt: optional(timestamp), sizeBytes: whole });
 

@@ -3,6 +3,7 @@
  * reason.
  */
 
+import { ownDrivers } from '../tasks/volumes.ts';
 import { matcherOf } from '../model/constraint.ts';
 import { encryptionPlugin } from '../model/network-options.ts';
 import type { Node, Task } from '../model/objects.ts';
@@ -18,6 +19,7 @@ export type FilterName =
   | 'encryption'
   | 'hostAccess'
   | 'runtime'
+  | 'device'
   | 'constraint'
   | 'platform'
   | 'hostPort'
@@ -43,6 +45,7 @@ export function filtersFor(task: Task): readonly Filter[] {
     ...encryptionFilter(task),
     ...accessFilter(access),
     ...runtimeFilter(access),
+...deviceFilter(access),
     ...constraintFilter(task),
     ...platformFilter(task),
     ...portFilter(task),
@@ -98,12 +101,7 @@ interface Plugin {
 
 /** Log drivers need no plugin: a node without the driver keeps the log itself. */
 export function pluginsWanted(task: Task): readonly Plugin[] {
-  const wanted: Plugin[] = [];
-  for (const mount of task.spec.ContainerSpec.Mounts ?? []) {
-    const driver = mount.Type === 'volume' ? (mount.VolumeOptions?.DriverConfig?.Name ?? '') : '';
-    if (driver !== '' && driver !== 'local') wanted.push({ type: 'Volume', name: driver });
-  }
-  return wanted;
+  return [...ownDrivers(task.spec), ...(task.volumeDrivers ?? [])].map((name) => ({ type: 'Volume', name }));
 }
 
 /** A node that reports no plugins of this type counts as having them all. */
@@ -134,6 +132,16 @@ export function runtimesOf({ description }: Node): readonly string[] {
 
 function runtimeFilter({ runtime }: HostAccess): readonly Filter[] {
   return runtime === '' ? [] : [{ name: 'runtime', passes: ({ node }) => runtimesOf(node).includes(runtime) }];
+}
+
+/** A node that does not report its CDI devices counts as having them all. */
+export function devicesMissing({ cdiDevices }: HostAccess, { description }: Node): readonly string[] {
+  return cdiDevices.filter((name) => description?.cdiDevices?.includes(name) === false);
+}
+
+function deviceFilter(access: HostAccess): readonly Filter[] {
+  if (access.cdiDevices.length === 0) return [];
+  return [{ name: 'device', passes: ({ node }) => devicesMissing(access, node).length === 0 }];
 }
 
 function constraintFilter(task: Task): readonly Filter[] {

@@ -13,7 +13,7 @@ import { displayName, hostnameOf } from '../tasks/name.ts';
 import { isOnNode } from '../tasks/task.ts';
 import type { ClusterIndex } from './cluster-index.ts';
 import type { FilterName } from './filters.ts';
-import { filtersFor, firstRefusal, grantsMissing, hasPlugin, pluginsWanted, runtimesOf } from './filters.ts';
+import { devicesMissing, filtersFor, firstRefusal, grantsMissing, hasPlugin, pluginsWanted, runtimesOf } from './filters.ts';
 import type { NodeInfo } from './node-info.ts';
 import { failuresFaulty, genericCounts, groupKey, hostPortNames } from './node-info.ts';
 
@@ -75,6 +75,8 @@ export function refusalWords(filter: FilterName, info: NodeInfo, task: Task, vie
       return accessWords(info.node, task);
     case 'runtime':
       return runtimeWords(info.node, task);
+    case 'device':
+      return deviceWords(info.node, task);
     case 'constraint':
       return constraintWords(info.node, task);
     case 'platform':
@@ -140,7 +142,7 @@ function bytes(count: number): string {
 function pluginWords(node: Node, task: Task): Words {
   const missing = pluginsWanted(task).filter((plugin) => !hasPlugin(node, plugin));
   const names = missing.map(({ type, name }) => `${type.toLowerCase()} plugin ${name}`).join(', ');
-  return { reason: `missing: ${names}`, remedy: 'use another driver: plugins are not built yet' };
+  return { reason: `missing: ${names}`, remedy: `start it on ${hostnameOf(node)}, with its socket in /run/docker/plugins` };
 }
 
 const encryptionWords: Words = {
@@ -161,6 +163,13 @@ function runtimeWords(node: Node, task: Task): Words {
   return {
     reason: `missing: runtime ${runtime} (it has ${runtimesOf(node).join(', ')})`,
     remedy: `start the daemon of ${hostnameOf(node)} with --runtime ${runtime}=PROGRAM`,
+  };
+}
+
+function deviceWords(node: Node, task: Task): Words {
+  return {
+    reason: `missing: device ${devicesMissing(hostAccess(task.serviceLabels), node).join(', ')}`,
+    remedy: `describe it in /etc/cdi of ${hostnameOf(node)}, with the tool of its vendor`,
   };
 }
 

@@ -30,6 +30,8 @@ export function reason(name: FilterName, count: number): string {
       return `access to the host not allowed on ${nodes}`;
     case 'runtime':
       return `missing runtime on ${nodes}`;
+    case 'device':
+      return `missing device on ${nodes}`;
     case 'constraint':
       return `scheduling constraints not satisfied on ${nodes}`;
     case 'platform':

@@ -1,4 +1,5 @@
 /** Resolves a task's volumes and their definitions. Pure. */
+import { volumePlugin } from '../model/volume-options.ts';
 import type { Node, Task } from '../model/objects.ts';
 import type { Labels, Mount, TaskSpec } from '../model/spec.ts';
 import { expandTemplate } from '../model/template.ts';
@@ -96,4 +97,24 @@ export function withDefinitions(view: Volumes, task: Task): TaskSpec {
     return { ...mount, VolumeOptions: own };
   });
   return { ...task.spec, ContainerSpec: { ...task.spec.ContainerSpec, Mounts: mounts ?? [] } };
+}
+
+/** The volume plugins that the mounts of a spec name. */
+export function ownDrivers({ ContainerSpec: { Mounts: mounts = [] } }: TaskSpec): readonly string[] {
+  return mounts.flatMap(({ VolumeOptions: options }) => volumePlugin(options)?.driver ?? []);
+}
+
+/** The plugins of the volumes that are defined outside the task's spec. */
+export function inheritedDrivers(view: Volumes, task: Named): readonly string[] {
+  return volumesOf(task, undefined).flatMap(({ name, mount }) => {
+    const driver = isDefined(mount) ? undefined : definitionOf(view, name)?.driver;
+    return volumePlugin({ DriverConfig: { Name: driver ?? '' } })?.driver ?? [];
+  });
+}
+
+/** Whether any node has reported this volume plugin. */
+export function isDriverKnown(view: Pick<ClusterView, 'list'>, driver: string): boolean {
+  return [...view.list('node')].some(({ description }) =>
+    description?.engine.plugins.some(({ type, name }) => type === 'Volume' && name === driver),
+  );
 }

@@ -126,6 +126,7 @@ class NodeAgent implements Agent {
   readonly #images: ImageCollector | undefined;
   readonly #inbox = new AssignmentInbox();
   #role: NodeRole | undefined;
+  #stopWatching: (() => void) | undefined;
   #isRunning = false;
   /** The cluster has removed this node. */
   #isRemoved = false;
@@ -170,6 +171,9 @@ class NodeAgent implements Agent {
     await this.#tasks.resume();
     this.#isRunning = true;
     this.#usage?.start();
+    this.#stopWatching = this.#options.executor.watchDescription?.(() => {
+      this.describe().catch((error) => this.#options.log.warn('describing this node', { reason: messageOf(error) }));
+    });
     if (this.#isRemoved) void this.#tasks.removeAll();
     else if (standing === 'member') this.#session.start();
   }
@@ -247,6 +251,7 @@ class NodeAgent implements Agent {
     this.#streams.closeAll();
     this.#volumes.stop();
     this.#usage?.stop();
+    this.#stopWatching?.();
     this.#images?.stop();
     await this.#bounded(this.#session.stop());
     await this.#reporter.stop();

@@ -97,6 +97,12 @@ export const programs: readonly Program[] = [
   { name: 'iptables', package: 'iptables', use: 'peer', without: 'dockerd has no networks' },
   { name: 'ansible-playbook', package: 'ansible python3-docker', use: 'peer', without: 'its modules are not tried' },
   { name: 'prometheus', package: 'prometheus', use: 'peer', without: 'its service discovery is not tried' },
+  { name: 'rclone', package: 'rclone', use: 'peer', without: 'no real volume plugin is tried' },
+  { name: 'fusermount', package: 'fuse3', use: 'peer', without: 'rclone mounts nothing' },
+  { name: 'fusermount3', package: 'fuse3', use: 'peer', without: 'newer versions of rclone mount nothing' },
+  { name: 'runsc', package: 'runsc', use: 'peer', without: 'gVisor is not tried' },
+  { name: 'rpc.nfsd', package: 'nfs-kernel-server', use: 'peer', without: 'NFS is not tried' },
+  { name: 'journalctl', package: 'systemd', use: 'peer', without: 'the log driver journald is not tried' },
   {
     name: 'linux.uml',
     package: 'user-mode-linux',

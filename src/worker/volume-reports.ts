@@ -4,7 +4,7 @@ import { messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { AgentMessage } from '../model/assignment.ts';
 import type { NodeReply, VolumeQuestion } from '../model/node-request.ts';
-import { type KnownVolume, knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
+import { isPlainVolume, type KnownVolume, knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
 import type { NodeVolumes } from './executor/port.ts';
 
 export interface VolumeReportsOptions {
@@ -50,7 +50,7 @@ export class VolumeReports {
     const { volumes, log, send } = this.#options;
     if (volumes === undefined) return;
     try {
-      const plain = (await volumes.list(false)).filter(({ options }) => Object.keys(options).length === 0);
+      const plain = (await volumes.list(false)).filter(isPlainVolume);
       const known: readonly KnownVolume[] = plain
         .map(({ name, usedBy, usedAt }) => ({ name, usedBy, usedAt }))
         .sort((one, other) => other.usedAt - one.usedAt)

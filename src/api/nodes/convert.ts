@@ -54,6 +54,7 @@ function ownFacts({ network, description, networkProblems = [], readmission }: N
         ? {}
         : { Certificate: { ValidFrom: time(certificate.validFrom), ValidTo: time(certificate.expiresAt) } }),
       NetworkProblems: problems,
+      ...defined({ Allows: description?.allows, Runtimes: description?.runtimes, CDIDevices: description?.cdiDevices }),
       ...defined({ Readmission: readmission && convertReadmission(readmission) }),
     },
   };

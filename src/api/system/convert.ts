@@ -1,3 +1,4 @@
+import { logDrivers } from '../../model/log-targets.ts';
 import type { ManagerBackend, NodeInfo } from '../../model/control.ts';
 import { time } from '../common.ts';
 import type { ApiContext } from '../context.ts';
@@ -53,7 +54,7 @@ export function convertInfo(context: ApiContext, info: NodeInfo, backend: Manage
       Volume: ['local'],
       Network: ['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'],
       Authorization: null,
-      Log: ['json-file'],
+      Log: logDrivers,
     },
     ...hostFacts(info),
     SystemTime: time(context.clock.now()),

@@ -2,7 +2,7 @@
 import type { Labels } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { VolumeList, VolumeOnNode } from '../../model/volume.ts';
-import { withoutPasswords } from '../../model/volume-options.ts';
+import { shownOptions } from '../../model/volume-options.ts';
 
 /** Docker's value for sizes and counts that were not calculated. */
 export const unknown = -1;
@@ -49,14 +49,13 @@ function volumeDocument(view: ClusterView, name: string, found: readonly VolumeO
   const [first] = found;
   const created = [...(cluster === undefined ? [] : [cluster.meta.createdAt]), ...found.map((one) => one.createdAt)];
   const sizes = found.flatMap(({ sizeBytes }) => sizeBytes ?? []);
-  const shown = Object.entries(cluster?.spec.DriverOpts ?? {}).map(([key, text]) => [key, withoutPasswords(text)]);
   return {
     Name: name,
-    Driver: cluster?.spec.Driver || 'local',
+    Driver: cluster?.spec.Driver || first?.driver || 'local',
     Mountpoint: '',
     CreatedAt: timeText(Math.min(...created)),
     Labels: cluster?.spec.Labels ?? first?.labels ?? {},
-    Options: cluster === undefined ? (first?.options ?? {}) : (Object.fromEntries(shown) as Labels),
+    Options: cluster === undefined ? (first?.options ?? {}) : shownOptions(cluster.spec.DriverOpts ?? {}),
     Scope: cluster === undefined ? 'local' : 'global',
     Status: { Nodes: found.map(nodeDocument) },
     UsageData: {

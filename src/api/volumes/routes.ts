@@ -92,7 +92,7 @@ function isUnused(context: ApiContext, { Name: name, UsageData: { RefCount: coun
 
 /**
  * Docker's rules: volumes without a name, with `all` (and always for old clients) named ones too,
- * and never one with driver options.
+ * and never one with driver options or of a plugin.
  */
 async function prune(context: ApiContext, request: FastifyRequest, filters: Filters) {
   const minor = /^\/v1\.(\d+)\//.exec(request.originalUrl)?.[1];
@@ -101,7 +101,7 @@ async function prune(context: ApiContext, request: FastifyRequest, filters: Filt
     const { Labels: own, Options: options } = volume;
     const isMeant = isAll || Object.hasOwn(own, anonymousLabel);
     const isExcluded = filters.has('label!') && filters.labels('label!', own);
-    const isPlain = Object.keys(options).length === 0;
+    const isPlain = volume.Driver === 'local' && Object.keys(options).length === 0;
     return isMeant && isPlain && !isExcluded && filters.labels('label', own) && isUnused(context, volume);
   });
   const removed: VolumeDocument[] = [];

@@ -19,6 +19,7 @@ export function define(command: Command, ctx: Context): void {
 
 function prettyNode(node: ApiNode): string {
   const { Description: description, ManagerStatus: manager } = node;
+  const drivers = (description.Engine?.Plugins ?? []).filter(({ Type }) => Type === 'Volume');
   const memory = (description.Resources?.MemoryBytes ?? 0) / 1024 ** 3;
   return [
     line('ID', node.ID),
@@ -51,6 +52,10 @@ function prettyNode(node: ApiNode): string {
       line('Valid From', node.TsCluster?.Certificate?.ValidFrom, 1) +
         line('Valid To', node.TsCluster?.Certificate?.ValidTo, 1),
     ),
+    line('Volume Drivers', drivers.map(({ Name }) => Name).join(', ')),
+    line('Runtimes', node.TsCluster?.Runtimes?.join(', ')),
+    line('Allows', node.TsCluster?.Allows?.join(', ')),
+    line('CDI Devices', node.TsCluster?.CDIDevices?.join(', ')),
     line('Engine Version', description.Engine?.EngineVersion),
     heading('Engine Labels', labelLines(description.Engine?.Labels)),
     heading(

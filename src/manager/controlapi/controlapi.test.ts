@@ -331,8 +331,8 @@ describe('a service is accepted', () => {
     ],
     [
       'a log driver that is not built',
-      template({ LogDriver: { Name: 'journald', Options: { 'syslog-address': 'udp://x' } } }),
-      [expect.stringContaining('log driver "journald" is not built yet')],
+      template({ LogDriver: { Name: 'splunk', Options: { 'syslog-address': 'udp://x' } } }),
+      [expect.stringContaining('log driver "splunk" is not built yet')],
     ],
     [
       'a volume driver that no node has',

@@ -22,5 +22,5 @@ export const dryRunService: Handler<'service.dryRun'> = ({ store }, request) =>
     serviceRules.check(given);
     const spec = resolveReferences(tx, given, service?.id);
     const desired = { spec, now: tx.now, ...defined({ service }) };
-    return { warnings: updateWarnings(spec), forecast: forecast(tx, desired) };
+    return { warnings: updateWarnings(tx, spec), forecast: forecast(tx, desired) };
   });

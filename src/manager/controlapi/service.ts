@@ -13,7 +13,7 @@ import { revisionsOf } from '../../model/revisions.ts';
 import { serviceRules } from '../../model/rules/service.ts';
 import type { ServiceMode, ServiceSpec } from '../../model/spec.ts';
 import { manualRollbackMessage, respecced, rolledBack } from '../../model/update.ts';
-import { hasLocalDriver } from '../../model/volume-options.ts';
+import { isDriverKnown, ownDrivers } from '../../tasks/volumes.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import { quarantineAddresses } from '../store/quarantine.ts';
 import { dropRevisions, keepRevision } from '../store/revisions.ts';
@@ -32,7 +32,7 @@ export const createService: Handler<'service.create'> = async ({ store, random }
     const spec = resolveReferences(tx, given);
     const more = { ...defined({ registryAuth: auth }), ...jobStatusAfter(undefined, spec, tx.now) };
     tx.create('service', { id, spec, specVersion: 1, ...more });
-    return { id, warnings: updateWarnings(spec) };
+    return { id, warnings: updateWarnings(tx, spec) };
   });
 };
 
@@ -49,7 +49,7 @@ export const updateService: Handler<'service.update'> = async ({ store }, reques
     const draft = respecced(service, spec, tx.now, auth ?? keptAuth(service, spec, request.registryAuthFrom));
     if (draft.revision !== service.revision) keepRevision(tx, service);
     tx.update('service', draft);
-    return { warnings: updateWarnings(spec) };
+    return { warnings: updateWarnings(tx, spec) };
   });
 };
 
@@ -92,7 +92,7 @@ function rollBack(
     const rollback = { spec, message: manualRollbackMessage, startedAt: tx.now, by: 'user' } as const;
     const draft = rolledBack(service, rollback, tx.now);
     tx.update('service', auth === undefined ? draft : { ...draft, registryAuth: auth });
-    return { warnings: updateWarnings(spec) };
+    return { warnings: updateWarnings(tx, spec) };
   });
 }
 
@@ -114,12 +114,10 @@ function revisionOf(tx: Transaction, service: Service, number: number): ServiceS
 }
 
 /** Warnings about settings that have no effect, or not the expected one. */
-export function updateWarnings({ UpdateConfig, EndpointSpec, TaskTemplate, Mode }: ServiceSpec): string[] {
+export function updateWarnings(tx: Transaction, { UpdateConfig, EndpointSpec, TaskTemplate, Mode }: ServiceSpec): string[] {
   const { Placement: placement } = TaskTemplate;
   const [probe = ''] = TaskTemplate.ContainerSpec.Healthcheck?.Test ?? [];
-  const volumes = (TaskTemplate.ContainerSpec.Mounts ?? []).flatMap(({ Type, VolumeOptions: options }) =>
-    Type === 'volume' && !hasLocalDriver(options) ? [options?.DriverConfig?.Name] : [],
-  );
+  const volumes = [...new Set(ownDrivers(TaskTemplate))].filter((driver) => !isDriverKnown(tx, driver)  );
   const isIdle = spreadLevels(placement).length < (placement?.Preferences ?? []).length;
   const isBlocked = UpdateConfig?.Order === 'start-first' && fixedHostPortsOf(EndpointSpec).length > 0;
   return [

@@ -10,10 +10,10 @@ import { stackLabel } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { VolumeFacts, VolumeOnNode } from '../../model/volume.ts';
-import { checkVolumeName, describeFileSystem, volumeFileSystem } from '../../model/volume-options.ts';
+import { checkVolumeName, describeFileSystem, volumeFileSystem, describePlugin, volumePlugin } from '../../model/volume-options.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isOnNode } from '../../tasks/task.ts';
-import { definedBy, definitionOf, isDefined, type VolumeDefinition, volumesOf } from '../../tasks/volumes.ts';
+import { definedBy, definitionOf, isDefined, isDriverKnown, type VolumeDefinition, volumesOf } from '../../tasks/volumes.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 
 const volumesMax = 10_000;
@@ -30,11 +30,19 @@ export const createVolume: Handler<'volume.create'> = async ({ store, random }, 
     if (known !== undefined && describe(known) !== text) throw differs(name, known, text);
     if (tx.get('volume', name) !== undefined) return;
     if (tx.count('volume') >= volumesMax) throw invalid(`too many volumes (${volumesMax}): remove some first`);
+    requireDriver(tx, driver);
     if (text !== plain) refuseFiles(tx, name);
     tx.create('volume', { id: name, spec: { ...spec, Name: name, Labels } });
   });
   return { name };
 };
+
+function requireDriver(view: ClusterView, name: string): void {
+  const driver = volumePlugin({ DriverConfig: { Name: name } })?.driver;
+  if (driver === undefined || isDriverKnown(view, driver)) return;
+  const text = `volume plugin "${driver}" not found on any node: start it with its socket in /run/docker/plugins`;
+  throw new ClusterError('not_found', text);
+}
 
 const plain = 'a plain folder';
 
@@ -43,7 +51,10 @@ const plain = 'a plain folder';
  * `unimplemented`.
  */
 function describe({ driver, options }: Pick<VolumeDefinition, 'driver' | 'options'>): string {
-  const fileSystem = volumeFileSystem({ DriverConfig: { Name: driver, Options: options } });
+  const volume = { DriverConfig: { Name: driver, Options: options } };
+  const plugin = volumePlugin(volume);
+  if (plugin !== undefined) return describePlugin(plugin);
+  const fileSystem = volumeFileSystem(volume);
   return fileSystem === undefined ? plain : describeFileSystem(fileSystem);
 }
 
@@ -79,8 +90,8 @@ export function checkVolumes(view: ClusterView, spec: ServiceSpec, serviceId: st
     const { Type: type, Source: name = '' } = mount;
     if (type !== 'volume' || name === '' || name.includes('{{') || !isDefined(mount)) continue;
     const own = definedBy(mount);
-    const known = own.driver === 'local' ? definitionOf(others, name) : undefined;
-    if (known?.driver === 'local' && describe(known) !== describe(own)) throw differs(name, known, describe(own));
+    const known = definitionOf(others, name);
+    if (known !== undefined && describe(known) !== describe(own)) throw differs(name, known, describe(own));
   }
 }
 

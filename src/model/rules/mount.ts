@@ -37,7 +37,7 @@ export const mount = object<Mount>(
         }),
       },
       // A task with another driver waits for a node that has it, as in Swarm.
-      { check: (volume) => hasLocalDriver(volume) && volumeFileSystem(volume) },
+      { check: volumeFileSystem },
     ),
     TmpfsOptions: object<NonNullable<Mount['TmpfsOptions']>>({
       SizeBytes: integer,

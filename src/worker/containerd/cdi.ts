@@ -13,7 +13,7 @@ import { deviceAt, ruleOf } from './device-node.ts';
 import type { Hook, HostMount, HostParts, OciDevice } from './host-parts.ts';
 
 /** Later ones win. */
-const folders = ['/etc/cdi', '/var/run/cdi'];
+export const cdiFolders = ['/etc/cdi', '/var/run/cdi'];
 const filesMax = 100;
 const fileBytesMax = 1024 * 1024;
 /** The runtime's names of the moments when a hook runs. */
@@ -48,7 +48,7 @@ interface DeviceNode extends Partial<Omit<OciDevice, 'type'>> {
 /** By name. A file that cannot be read is left out: `broken` hears of it. */
 export async function cdiDevices(
   broken: (path: string, reason: string) => void,
-  from: readonly string[] = folders,
+  from: readonly string[] = cdiFolders,
 ): Promise<ReadonlyMap<string, CdiDevice>> {
   const devices = new Map<string, CdiDevice>();
   for (const folder of from) {

@@ -5,11 +5,12 @@
  * need this process to live.
  */
 
+import { describeNode, watchNode } from './description.ts';
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
 import type { Clock } from '../../lib/clock.ts';
-import { defined, nonEmpty } from '../../lib/defined.ts';
+import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
@@ -29,13 +30,11 @@ import type {
   Executor,
   Meter,
 } from '../executor/port.ts';
-import { canEncrypt } from '../network/kernel/xfrm.ts';
 import type { NetworkDriver } from '../network/network-driver.ts';
 import { readOrUndefined } from '../storage/files.ts';
 import { TaskFiles } from '../storage/task-files.ts';
 import { Volumes } from '../storage/volumes.ts';
 import { appArmorProfile } from './apparmor.ts';
-import { cdiDevices, gpusOf } from './cdi.ts';
 import { Containerd } from './client.ts';
 import { Commands } from './commands.ts';
 import { Connections } from './connections.ts';
@@ -232,19 +231,12 @@ class Driver implements ContainerdExecutor {
     return this.#chooseSnapshotter();
   }
 
-  async describe(): Promise<NodeDescription> {
-    const { hostname, version, engineLabels, genericResources = [], allows = [] } = this.#options;
-    const description = describeHost(hostname, { version, labels: engineLabels }, await canEncrypt());
-    const hasOwnGpus = genericResources.some((one) => kindOf(one).toLowerCase() === 'gpu');
-    const mayGive = allows.includes('device') || allows.includes('gpu');
-    const gpus =
-      mayGive && !hasOwnGpus ? gpusOf(await cdiDevices((path, reason) => this.#noteBroken(path, reason))) : [];
-    return {
-      ...description,
-      resources: { ...description.resources, ...nonEmpty({ GenericResources: [...genericResources, ...gpus] }) },
-      ...nonEmpty({ allows }),
-      runtimes: this.#context.ociRuntimes.names(),
-    };
+  describe(): Promise<NodeDescription> {
+    return describeNode(this.#context, this.#options);
+  }
+
+  watchDescription(changed: () => void): () => void {
+    return watchNode(this.#context, changed);
   }
 
   #noteBroken(path: string, reason: string): void {
@@ -377,8 +369,4 @@ class Driver implements ContainerdExecutor {
 
 function notRunning(taskId: string): ClusterError {
   return new ClusterError('not_found', `no container of task ${taskId} runs`);
-}
-
-function kindOf({ NamedResourceSpec: named, DiscreteResourceSpec: discrete }: GenericResource): string {
-  return (named ?? discrete)?.Kind ?? '';
 }

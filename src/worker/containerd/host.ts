@@ -1,4 +1,5 @@
 /** What the host is, and what of it a task may see. */
+import { logDrivers } from '../../model/log-targets.ts';
 import { existsSync, readdirSync, readFileSync, readlinkSync, rmdirSync } from 'node:fs';
 import { arch, availableParallelism, machine, release, totalmem } from 'node:os';
 import { allCapabilities } from '../../model/capabilities.ts';
@@ -108,8 +109,7 @@ export function describeHost(
     engine: {
       ...engine,
       plugins: [
-        { type: 'Log', name: 'json-file' },
-        { type: 'Log', name: 'local' },
+...logDrivers.map((name) => ({ type: 'Log', name })),
         { type: 'Network', name: 'bridge' },
         ...(encrypts ? [encryptionPlugin] : []),
         { type: 'Volume', name: 'local' },

@@ -8,7 +8,7 @@ import type { AssignedTask } from '../../model/assignment.ts';
 import { mountError } from '../../model/rules/mount.ts';
 import type { ConfigSpec, FileTarget, Mount, SecretSpec } from '../../model/spec.ts';
 import { expandMount, expandTemplate, type TemplateContext } from '../../model/template.ts';
-import { volumeFileSystem } from '../../model/volume-options.ts';
+import { volumeFileSystem, volumePlugin } from '../../model/volume-options.ts';
 import { displayName } from '../../tasks/name.ts';
 import type { Dependencies } from '../executor/port.ts';
 import type { Sandbox } from '../network/network-driver.ts';
@@ -103,6 +103,7 @@ async function volumeMount(context: MountContext, mount: Mount, at: number): Pro
     name: isAnonymous ? `${taskId}-${at}` : (mount.Source ?? ''),
     labels: options?.Labels ?? {},
     fileSystem: volumeFileSystem(options),
+    plugin: volumePlugin(options),
     target: mount.Target,
     copy: options?.NoCopy !== true,
     subpath: options?.Subpath ?? '',

@@ -140,6 +140,8 @@ export interface Executor {
   /** What is wrong with the logs that go to servers. Absent: none do. */
   readonly forwarding?: ProblemSource;
   describe(): Promise<NodeDescription>;
+  /** Calls `changed` when plugins or devices may have come or gone. The result ends the watch. */
+  watchDescription?(changed: () => void): () => void;
   /**
    * Differs after a restart of the host, which ends every container without an exit to learn of:
    * tasks that ran before are then prepared and started again under the same id. Absent: containers

@@ -26,6 +26,16 @@ export async function readOrUndefined(path: string): Promise<string | undefined>
   }
 }
 
+/** Undefined also for what a power cut has left of the file. */
+export async function readJson<T>(path: string): Promise<T | undefined> {
+  const text = await readOrUndefined(path);
+  try {
+    return text === undefined ? undefined : (JSON.parse(text) as T);
+  } catch {
+    return undefined;
+  }
+}
+
 export async function removeTree(path: string): Promise<void> {
   await rm(path, { recursive: true, force: true });
 }

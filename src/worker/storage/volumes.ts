@@ -1,30 +1,37 @@
 /**
- * Local volumes: named ones live until someone removes them, anonymous ones as long as their task.
+ * Named volumes live until someone removes them, anonymous ones as long as their task.
  * An empty volume starts with what the image has at the mount's target, as Docker fills it, owner
  * and mode included.
  */
+
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
-import type { VolumeFacts } from '../../model/volume.ts';
-import {
-  checkVolumeName,
-  describeFileSystem,
-  type VolumeFileSystem,
-  withoutPasswords,
-} from '../../model/volume-options.ts';
+import { isPlainVolume, type VolumeFacts } from '../../model/volume.ts';
+import { checkVolumeName } from '../../model/volume-options.ts';
 import type { NodeVolumes } from '../executor/port.ts';
 import { FilePrograms } from './file-programs.ts';
-import { isMissing, readOrUndefined, removeTree, writeAtomically } from './files.ts';
+import { removeTree } from './files.ts';
 import { isRemote, mountsIn, mountTable } from './mount-table.ts';
+import { PluginVolumes } from './plugin-volumes.ts';
+import { Plugins } from './plugins.ts';
 import { resolveInRoot } from './rootfs.ts';
 import { memoryFolderName } from './task-files.ts';
 import { VolumeMounts } from './volume-mounts.ts';
+import {
+  checkSamePlugin,
+  isPlain,
+  type VolumeKind,
+  type VolumeRecord,
+  VolumeRecords,
+  volumeDiffers,
+} from './volume-records.ts';
 
-export interface VolumeRequest {
+/** Without a file system or plugin, it asks for whatever the volume of this name is. */
+export interface VolumeRequest extends VolumeKind {
   readonly name: string;
   readonly taskId: string;
   /** The slot of the task, `web.1`. */
@@ -34,25 +41,12 @@ export interface VolumeRequest {
   /** Goes away with its task. */
   readonly isAnonymous: boolean;
   readonly labels: Readonly<Record<string, string>>;
-  /** Undefined: the spec says nothing, so it is what the volume of this name is. */
-  readonly fileSystem: VolumeFileSystem | undefined;
   /** Where it will be mounted, and the path in the image to copy from. */
   readonly target: string;
   readonly copy: boolean;
   /** The folder of the volume that the task gets; empty: all of it. */
   readonly subpath: string;
 }
-
-interface VolumeRecord {
-  readonly name: string;
-  readonly labels: Readonly<Record<string, string>>;
-  readonly taskId?: string;
-  readonly fileSystem?: VolumeFileSystem;
-  /** Absent: an older version made it. */
-  readonly createdAt?: number;
-}
-
-type LastUse = Pick<VolumeFacts, 'usedBy' | 'usedAt'>;
 
 interface Filling {
   readonly image: string;
@@ -72,6 +66,8 @@ const measureLimitS = 10;
 export interface VolumesOptions {
   readonly directory: string;
   readonly clock: Clock;
+  /** Default: those in Docker's folders. */
+  readonly plugins?: Plugins;
   /** Tasks that have the volume since before this agent started. */
   readonly earlierUsersOf?: (name: string) => Promise<readonly string[]>;
 }
@@ -84,6 +80,8 @@ export class Volumes implements NodeVolumes {
   readonly #used = new Map<string, Set<string>>();
   #changed = () => {};
   readonly #mounts: VolumeMounts;
+  readonly #plugins: PluginVolumes;
+  readonly #records: VolumeRecords;
   /** Two tasks that use a new volume at once: the second waits until the first has filled it. */
   readonly #queues = new SerialQueues<string>();
 
@@ -92,6 +90,8 @@ export class Volumes implements NodeVolumes {
     this.#options = options;
     this.#directory = directory;
     this.#programs = new FilePrograms(clock);
+    this.#records = new VolumeRecords(directory);
+    this.#plugins = new PluginVolumes(options.plugins ?? new Plugins(clock), join(directory, '.plugin-mounts.json'));
     const mounts = `/run/${memoryFolderName(directory)}`;
     this.#mounts = new VolumeMounts({ directory: mounts, programs: this.#programs, clock });
   }
@@ -124,9 +124,15 @@ export class Volumes implements NodeVolumes {
   }
 
   /** The task has ended: unmounts what no other task uses. */
-  release(taskId: string): Promise<void> {
+  async release(taskId: string): Promise<void> {
     this.#used.delete(taskId);
-    return this.#mounts.release(taskId);
+    await this.#mounts.release(taskId);
+    await this.#plugins.release(taskId);
+  }
+
+  /** A plugin may be back: unmounts the volumes of tasks that ended while it was away. */
+  pluginsChanged(): Promise<void> {
+    return this.#plugins.releaseStale();
   }
 
   onChange(handle: () => void): void {
@@ -134,18 +140,8 @@ export class Volumes implements NodeVolumes {
   }
 
   async list(withSizes: boolean): Promise<readonly VolumeFacts[]> {
-    const found: VolumeFacts[] = [];
-    for (const name of await this.#names()) {
-      const record = await this.#record(name);
-      if (record === undefined || record.taskId !== undefined) continue;
-      const { labels, fileSystem, createdAt } = record;
-      const { type, device, options: o = '' } = fileSystem ?? {};
-      const options = fileSystem === undefined ? {} : defined({ type, device, o: withoutPasswords(o) || undefined });
-      const last = parsed<LastUse>(await readOrUndefined(this.#lastUseOf(name)));
-      const since = createdAt ?? (await stat(join(this.#directory, name))).birthtimeMs;
-      found.push({ name, labels, options, usedBy: '', usedAt: since, createdAt: since, ...last });
-    }
-    const plain = found.filter(({ options }) => Object.keys(options).length === 0);
+    const found = await this.#records.facts();
+    const plain = found.filter(isPlainVolume);
     const sizes = withSizes ? await this.#measure(plain.map(({ name }) => name)) : new Map<string, number>();
     return found.map((facts) => ({ ...facts, ...defined({ sizeBytes: sizes.get(facts.name) }) }));
   }
@@ -157,7 +153,9 @@ export class Volumes implements NodeVolumes {
       const now = [...this.#used].filter(([, names]) => names.has(name)).map(([taskId]) => taskId);
       const users = new Set([...now, ...((await this.#options.earlierUsersOf?.(name)) ?? [])]);
       if (users.size > 0) throw new ClusterError('conflict', `volume is in use - [${[...users].join(', ')}]`);
-      if ((await this.#record(name)) === undefined) return false;
+      const record = await this.#records.read(name);
+      if (record === undefined) return false;
+      if (record.plugin !== undefined) await this.#plugins.remove(record.plugin.driver, name);
       await this.#removeFolder(name);
       return true;
     });
@@ -179,42 +177,54 @@ export class Volumes implements NodeVolumes {
     );
   }
 
-  #lastUseOf(name: string): string {
-    return join(this.#directory, name, 'used.json');
-  }
-
-  /** Losing it in a power cut costs nothing but the order in which nodes are asked for the data. */
   async #noteUse({ name, slot, isAnonymous }: VolumeRequest): Promise<void> {
     if (isAnonymous) return;
-    const use: LastUse = { usedBy: slot, usedAt: this.#options.clock.now() };
-    await writeAtomically(this.#lastUseOf(name), JSON.stringify(use), false);
+    await this.#records.writeUse(name, { usedBy: slot, usedAt: this.#options.clock.now() });
     this.#changed();
   }
 
-  /** The same, and removes its anonymous volumes. */
+  /** Releases the task, and removes its anonymous volumes. */
   async removeOf(taskId: string): Promise<void> {
     await this.release(taskId);
-    for (const name of await this.#names()) {
+    for (const name of await this.#records.names()) {
       if (!name.startsWith(`${taskId}-`)) continue;
-      const record = await this.#record(name);
-      if (record === undefined || record.taskId === taskId) await this.#removeFolder(name);
+      const record = await this.#records.read(name);
+      if (record !== undefined && record.taskId !== taskId) continue;
+      if (record?.plugin !== undefined) await this.#plugins.remove(record.plugin.driver, name);
+      await this.#removeFolder(name);
     }
   }
 
   async #root(request: VolumeRequest, withImage: WithImage): Promise<string> {
-    const record = await this.#record(request.name);
-    const fileSystem = request.fileSystem ?? record?.fileSystem;
-    if (fileSystem === undefined) return this.#folder(request, withImage, record === undefined);
-    const { name, taskId, copy, target } = request;
-    if (record !== undefined && record.fileSystem === undefined && !(await this.#isEmpty(this.#dataOf(name)))) {
-      throw differs(name, fileSystem);
+    const record = await this.#records.read(request.name);
+    const { name, copy, target } = request;
+    if (record !== undefined) checkSamePlugin(record, request);
+    if (record !== undefined && isPlain(record) && !isPlain(request) && !(await this.#isEmpty(this.#dataOf(name)))) {
+      throw volumeDiffers(name, 'has files of its own', request);
     }
-    const root = await this.#mounts.use(taskId, name, fileSystem);
+    const root = await this.#mount(request, record);
+    if (root === undefined) return this.#folder(request, withImage, record === undefined);
     // Checked even without copy-up, so that a container is not the first to hang on a silent
     // server.
     const isEmpty = await this.#isEmptyApart(root);
     // Other nodes may fill it at the same time: what is there stays.
     if (copy && isEmpty) await withImage((image) => this.#fill({ image, target, volume: root, how: '-an' }));
+    return root;
+  }
+
+  /** Undefined: it is a plain folder. */
+  async #mount(request: VolumeRequest, record: VolumeRecord | undefined): Promise<string | undefined> {
+    const { name, taskId, at } = request;
+    const plugin = record?.plugin ?? request.plugin;
+    if (plugin !== undefined) {
+      await this.#plugins.create(name, plugin);
+      // Before the mount: `volume rm` must reach a volume whose options turn out to be wrong.
+      await this.#write({ ...request, plugin }, record);
+      return this.#plugins.mount({ driver: plugin.driver, name, taskId }, at);
+    }
+    const fileSystem = request.fileSystem ?? record?.fileSystem;
+    if (fileSystem === undefined) return undefined;
+    const root = await this.#mounts.use(taskId, name, fileSystem);
     await this.#write({ ...request, fileSystem }, record);
     return root;
   }
@@ -247,12 +257,12 @@ export class Volumes implements NodeVolumes {
   }
 
   async #write(request: VolumeRequest, before?: VolumeRecord): Promise<void> {
-    const { name, labels, taskId, isAnonymous, fileSystem } = request;
+    const { name, labels, taskId, isAnonymous, fileSystem, plugin } = request;
     const createdAt = before?.createdAt ?? this.#options.clock.now();
-    const own = defined({ fileSystem, taskId: isAnonymous ? taskId : undefined });
+    const own = defined({ fileSystem, plugin, taskId: isAnonymous ? taskId : undefined });
     const record: VolumeRecord = { name, labels, ...own, createdAt };
     if (JSON.stringify(record) === JSON.stringify(before)) return;
-    await writeAtomically(join(this.#directory, name, 'volume.json'), JSON.stringify(record), true);
+    await this.#records.write(record);
   }
 
   /**
@@ -283,33 +293,4 @@ export class Volumes implements NodeVolumes {
     if (left !== undefined) throw new ClusterError('failed_precondition', `${left} is still mounted: unmount it first`);
     await removeTree(folder);
   }
-
-  async #record(name: string): Promise<VolumeRecord | undefined> {
-    return parsed(await readOrUndefined(join(this.#directory, name, 'volume.json')));
-  }
-
-  async #names(): Promise<readonly string[]> {
-    try {
-      return (await readdir(this.#directory)).toSorted();
-    } catch (error) {
-      if (isMissing(error)) return [];
-      throw error;
-    }
-  }
-}
-
-/** Undefined also for what a power cut has left of a file. */
-function parsed<T>(text: string | undefined): T | undefined {
-  try {
-    return text === undefined ? undefined : (JSON.parse(text) as T);
-  } catch {
-    return undefined;
-  }
-}
-
-function differs(name: string, fileSystem: VolumeFileSystem): ClusterError {
-  return new ClusterError(
-    'failed_precondition',
-    `volume "${name}" has files of its own on this node, and the service asks for another file system (${describeFileSystem(fileSystem)}): use another name, or remove the volume, which deletes these files`,
-  );
 }

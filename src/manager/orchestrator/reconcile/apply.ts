@@ -3,6 +3,7 @@
  * cannot make it stale.
  */
 
+import { inheritedDrivers } from '../../../tasks/volumes.ts';
 import { checkStored, unreachable } from '../../../lib/assert.ts';
 import { defined } from '../../../lib/defined.ts';
 import { newId } from '../../../lib/ids.ts';
@@ -76,7 +77,9 @@ function create(
   const waits =
     startsAtOnce(action) && isOccupied(tx, service, slot) ? { desired: TaskState.ready, notBefore: tx.now } : {};
   const options = { ...rest, ...waits, ...iteration, ...defined({ logDriver }) };
-  tx.create('task', newTask({ ...options, id, serviceId: service.id, slot, now: tx.now, template }));
+  const task = newTask({ ...options, id, serviceId: service.id, slot, now: tx.now, template });
+const volumeDrivers = inheritedDrivers(tx, task);
+tx.create('task', volumeDrivers.length === 0 ? task : { ...task, volumeDrivers });
 }
 
 /** Whether the task would start immediately, outside a handover. */

@@ -84,6 +84,8 @@ export class UdpConnection implements Connection {
 export interface StreamOptions {
   readonly to: LogAddress;
   readonly tls?: LogTls;
+  /** For a server that only reads: it is sent first, and the server may close its own side. */
+  readonly header?: string;
   readonly addresses: Addresses;
 }
 
@@ -132,16 +134,18 @@ export class StreamConnection implements Connection {
   }
 
   async #connect(signal: AbortSignal): Promise<void> {
-    const { to, tls, addresses } = this.#options;
+    const { to, tls, addresses, header } = this.#options;
     const where = to.transport === 'unix' ? { path: to.host } : { host: await addresses.of(to.host), port: to.port };
     const secure = to.transport === 'tls' ? await tlsOptions(to, tls) : undefined;
     signal.throwIfAborted();
-    const socket = secure === undefined ? createConnection(where) : connectTls({ ...where, ...secure });
+    const allowHalfOpen = header !== undefined;
+    const socket = secure === undefined ? createConnection({ ...where, allowHalfOpen }) : connectTls({ ...where, ...secure });
     this.#socket = socket;
     socket.on('data', (chunk: Buffer) => {
       this.#answers = Buffer.concat([this.#answers, chunk]).subarray(-answerBytesMax);
       this.#answered();
     });
+    if (header !== undefined) socket.write(header);
     socket.setKeepAlive(true, freshMs);
     socket.unref();
     await new Promise<void>((resolve, reject) => {

@@ -12,7 +12,7 @@ import type { Random } from '../../../../lib/random.ts';
 import { readOrUndefined, writeAtomically } from '../../../storage/files.ts';
 import type { StoredLine } from '../line.ts';
 import type { TaskLog } from '../task-log.ts';
-import type { LogSender } from './senders.ts';
+import type { LogSender } from './sender.ts';
 import { type Offsets, unsentLines } from './unsent.ts';
 
 export interface ForwarderOptions {

@@ -153,6 +153,20 @@ describe('what arrives at a log server', () => {
     });
   });
 
+  test('loki: credentials in the URL become a header, labels are templates, and a 401 loses nothing', async () => {
+    const seen: unknown[] = [];
+    const server = createHttpServer((request, response) => {
+      request.on('data', (data) => seen.push(request.headers.authorization, String(data)));
+      request.on('end', () => response.writeHead(401).end('no'));
+    }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    onTestFinished(() => void server.close());
+    const url = `http://me:a%40b@127.0.0.1:${(server.address() as AddressInfo).port}/push`;
+    const sent = deliver('loki', { 'loki-url': url, 'loki-external-labels': 'on={{.Hostname}}' }, [line('one\n')]);
+    await expect(sent).rejects.toMatchObject({ kind: 'unavailable', message: '401 no' });
+    expect(seen).toEqual([`Basic ${btoa('me:a@b')}`, expect.stringContaining('"on":"n1"')]);
+  });
+
   test('a server that is not there is an error with its reason', async () => {
     const gone = deliver('fluentd', { 'fluentd-address': '127.0.0.1:2' }, [line('one\n')]);
     await expect(gone).rejects.toThrow('ECONNREFUSED');

@@ -1,40 +1,26 @@
 /** How each kind of log server wants to have lines: Docker's messages, without its faults. */
 
+import { hasText, type LogSender, type SenderOptions, severityOf, type TargetOf, textOf } from './sender.ts';
+import { journalSender, localSyslogSender } from './node-senders.ts';
+import { unescape as percentDecoded } from 'node:querystring';
 import { deflateSync, gzipSync } from 'node:zlib';
 import { unreachable } from '../../../../lib/assert.ts';
 import { defined } from '../../../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../../../lib/errors.ts';
 import type { Random } from '../../../../lib/random.ts';
-import { expandTag, type LogFacts, type LogTarget } from '../../../../model/log-targets.ts';
+import { expandTag, type LogTarget } from '../../../../model/log-targets.ts';
 import type { Labels } from '../../../../model/spec.ts';
 import type { StoredLine } from '../line.ts';
 import { type Addresses, type Connection, StreamConnection, UdpConnection } from './connection.ts';
 import { EventTime, pack } from './message-pack.ts';
 
-export interface LogSender {
-  /**
-   * Resolves when the server has the lines, as far as its protocol confirms that. Errors: `invalid`
-   * if it will never accept them.
-   */
-  send(lines: readonly StoredLine[], signal: AbortSignal): Promise<void>;
-  close(): void;
-}
-
-export interface SenderOptions {
-  readonly facts: LogFacts;
-  /** The container's variables, `K=V`. */
-  readonly variables: readonly string[];
-  readonly addresses: Addresses;
-  readonly random: Random;
-}
-
-type TargetOf<D extends LogTarget['driver']> = Extract<LogTarget, { driver: D }>;
-
 export function createSender(target: LogTarget, options: SenderOptions): LogSender {
   const extras = extrasOf(target, options);
   switch (target.driver) {
     case 'syslog':
-      return syslogSender(target, options);
+      return (target.address.transport === 'unixgram' ? localSyslogSender : syslogSender)(target, options);
+    case 'journald':
+      return journalSender(target, options);
     case 'gelf':
       return gelfSender(target, options, extras);
     case 'fluentd':
@@ -57,13 +43,6 @@ function extrasOf({ labelNames, variableNames }: LogTarget, { facts, variables }
   ]) as Labels;
 }
 
-/** Without the newline. */
-const textOf = ({ log }: StoredLine) => log.replace(/\r?\n$/, '');
-/** Docker's: information, or an error. */
-const severityOf = ({ stream }: StoredLine) => (stream === 'stderr' ? 3 : 6);
-/** Syslog and GELF servers have no use for empty lines. */
-const isSaid = (line: StoredLine) => textOf(line) !== '';
-
 function connectionTo(target: TargetOf<'syslog' | 'gelf'>, addresses: Addresses): Connection {
   const { address: to } = target;
   if (to.transport === 'udp') return new UdpConnection(to, addresses);
@@ -82,7 +61,7 @@ function syslogSender(target: TargetOf<'syslog'>, { facts, addresses }: SenderOp
   return {
     close: () => connection.close(),
     async send(lines, signal) {
-      const frames = lines.filter(isSaid).map(frame);
+      const frames = lines.filter(hasText).map(frame);
       if (target.address.transport === 'udp') for (const one of frames) await connection.write(one, signal);
       else if (frames.length > 0) await connection.write(Buffer.concat(frames), signal);
     },
@@ -140,7 +119,7 @@ function gelfSender(target: TargetOf<'gelf'>, { facts, addresses, random }: Send
   return {
     close: () => connection.close(),
     async send(lines, signal) {
-      const messages = lines.filter(isSaid).map(message);
+      const messages = lines.filter(hasText).map(message);
       if (target.address.transport === 'udp') {
         const parts = messages.flatMap((one) => datagrams(compressed(one, target.compression), random));
         for (const part of parts) await connection.write(part, signal);
@@ -215,8 +194,9 @@ function lokiSender(target: TargetOf<'loki'>, { facts }: SenderOptions, extras: 
     ...defined({ swarm_stack: stack }),
     container_name: facts.Name.replace(/\.[^.]*$/, ''),
     ...Object.fromEntries(named),
-    ...target.labels,
+    ...Object.fromEntries(Object.entries(target.labels).map(([name, value]) => [name, expandTag(value, facts)])),
   };
+  const { url, headers } = lokiEndpoint(target);
   const values = (lines: readonly StoredLine[]) => lines.map((line) => [nanosOf(line.time), textOf(line)]);
   return {
     close() {},
@@ -225,19 +205,15 @@ function lokiSender(target: TargetOf<'loki'>, { facts }: SenderOptions, extras: 
         .map((source) => ({ source, own: lines.filter(({ stream }) => stream === source) }))
         .filter(({ own }) => own.length > 0)
         .map(({ source, own }) => ({ stream: { ...labels, source }, values: values(own) }));
-      const headers = {
-        'content-type': 'application/json',
-        ...(target.tenant === '' ? {} : { 'x-scope-orgid': target.tenant }),
-      };
       const request = { method: 'POST', body: JSON.stringify({ streams }), headers, signal };
-      const answer = await fetch(target.url, request).catch((error: unknown) => {
+      const answer = await fetch(url, request).catch((error: unknown) => {
         // The error itself says only that it failed.
         throw new ClusterError('unavailable', messageOf((error as Error).cause ?? error));
       });
       const text = (await answer.text()).trim().slice(0, 200);
       if (answer.ok) return;
-      // It asks for patience, or has a problem of its own; anything else is about these lines.
-      const mayPass = answer.status === 429 || answer.status >= 500;
+      // Only these are about the lines. After a 401 or a proxy's 404, the lines can still arrive.
+      const mayPass = ![400, 413, 422].includes(answer.status);
       throw new ClusterError(mayPass ? 'unavailable' : 'invalid', `${answer.status} ${text}`);
     },
   };
@@ -246,4 +222,16 @@ function lokiSender(target: TargetOf<'loki'>, { facts }: SenderOptions, extras: 
 /** Since the epoch, from RFC 3339 with nine digits. */
 function nanosOf(time: string): string {
   return `${Math.floor(Date.parse(time) / 1000)}${time.slice(20, 29)}`;
+}
+
+/** `fetch` refuses a URL with credentials, and quotes them in its error. */
+function lokiEndpoint({ url, tenant }: TargetOf<'loki'>) {
+  const { username, password, origin, pathname, search } = new URL(url);
+  const credentials = Buffer.from(percentDecoded(`${username}:${password}`)).toString('base64');
+  const headers = {
+    'content-type': 'application/json',
+    ...(username + password === '' ? {} : { authorization: `Basic ${credentials}` }),
+    ...(tenant === '' ? {} : { 'x-scope-orgid': tenant }),
+  };
+  return { url: origin + pathname + search, headers };
 }

@@ -1,0 +1,98 @@
+/** What a node remembers about its volumes: a folder for each, with two small files. */
+import { readdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import { sameSpec } from '../../model/equal.ts';
+import type { Labels } from '../../model/spec.ts';
+import type { VolumeFacts } from '../../model/volume.ts';
+import {
+  describeFileSystem,
+  describePlugin,
+  shownOptions,
+  type VolumeFileSystem,
+  type VolumePlugin,
+} from '../../model/volume-options.ts';
+import { isMissing, readJson, writeAtomically } from './files.ts';
+
+/** At most one of the two. Neither: a plain folder. */
+export interface VolumeKind {
+  readonly fileSystem?: VolumeFileSystem | undefined;
+  readonly plugin?: VolumePlugin | undefined;
+}
+
+export interface VolumeRecord extends VolumeKind {
+  readonly name: string;
+  readonly labels: Labels;
+  /** Set for an anonymous volume. */
+  readonly taskId?: string;
+  /** Absent: an older version made it. */
+  readonly createdAt?: number;
+}
+
+type LastUse = Pick<VolumeFacts, 'usedBy' | 'usedAt'>;
+
+export class VolumeRecords {
+  readonly #directory: string;
+
+  constructor(directory: string) {
+    this.#directory = directory;
+  }
+
+  async names(): Promise<readonly string[]> {
+    try {
+      return (await readdir(this.#directory)).toSorted();
+    } catch (error) {
+      if (isMissing(error)) return [];
+      throw error;
+    }
+  }
+
+  read(name: string): Promise<VolumeRecord | undefined> {
+    return readJson(join(this.#directory, name, 'volume.json'));
+  }
+
+  write(record: VolumeRecord): Promise<void> {
+    return writeAtomically(join(this.#directory, record.name, 'volume.json'), JSON.stringify(record), true);
+  }
+
+  /** Losing it in a power cut costs nothing but the order in which nodes are asked for the data. */
+  writeUse(name: string, use: LastUse): Promise<void> {
+    return writeAtomically(join(this.#directory, name, 'used.json'), JSON.stringify(use), false);
+  }
+
+  /** The named volumes, without sizes. */
+  async facts(): Promise<readonly VolumeFacts[]> {
+    const found: VolumeFacts[] = [];
+    for (const name of await this.names()) {
+      const record = await this.read(name);
+      if (record === undefined || record.taskId !== undefined) continue;
+      const { labels, fileSystem, plugin } = record;
+      const { type, device, options: o } = fileSystem ?? {};
+      const options = shownOptions(plugin?.options ?? defined({ type, device, o: o || undefined }));
+      const createdAt = record.createdAt ?? (await stat(join(this.#directory, name))).birthtimeMs;
+      const last = await readJson<LastUse>(join(this.#directory, name, 'used.json'));
+      const driver = defined({ driver: plugin?.driver });
+      found.push({ name, labels, options, usedBy: '', usedAt: createdAt, createdAt, ...driver, ...last });
+    }
+    return found;
+  }
+}
+
+export const isPlain = ({ fileSystem, plugin }: VolumeKind) => fileSystem === undefined && plugin === undefined;
+
+/** A plugin keeps the options that it got first, and would ignore others silently. */
+export function checkSamePlugin({ name, plugin }: VolumeRecord, wanted: VolumeKind): void {
+  if (plugin === undefined || isPlain(wanted)) return;
+  const { driver, options = {} } = wanted.plugin ?? {};
+  if (driver === plugin.driver && (Object.keys(options).length === 0 || sameSpec(options, plugin.options))) return;
+  throw volumeDiffers(name, `exists with ${describePlugin(plugin)}`, wanted);
+}
+
+export function volumeDiffers(name: string, present: string, { fileSystem, plugin }: VolumeKind): ClusterError {
+  const wanted = plugin ? describePlugin(plugin) : fileSystem && describeFileSystem(fileSystem);
+  return new ClusterError(
+    'failed_precondition',
+    `volume "${name}" ${present} on this node, and the service asks for another file system (${wanted}): use another name, or remove the volume, which deletes these files`,
+  );
+}
