@@ -29,7 +29,7 @@ const more = {
     'test/{clients,crowd,demo}.test.ts',
   ],
   sim: ['test/sim/{seeds-*,networks,updates,recovery}.test.ts'],
-  contract: ['test/contract/{host-network*,overlay,encrypted-overlay,containerd-pull}.test.ts'],
+  contract: ['test/contract/{host-network*,overlay,encrypted-overlay,containerd-pull,nfs,volume-plugins}.test.ts'],
   e2e: ['test/e2e/!(cluster).test.ts'],
 };
 

@@ -1,7 +1,7 @@
 /** What this machine lets tests and the demo do. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
-import { findProgram, isNeeded, programs } from '../src/worker/programs.ts';
+import { findProgram, isNeeded, notInstalled, programs } from '../src/worker/programs.ts';
 
 /** The bits of Linux's capability sets, as `/proc/PID/status` shows them. */
 const capabilities = { CAP_NET_ADMIN: 12n, CAP_SYS_ADMIN: 21n };
@@ -26,4 +26,11 @@ export function missingForContainers(): string | undefined {
     (program) => program.use !== 'peer' && isNeeded(program) && findProgram(program.name) === undefined,
   );
   return missing.length === 0 ? undefined : missing.map(({ name }) => name).join(', ');
+}
+
+/** For `skipIf`: true when one of these programs is missing, and says which. */
+export function lacks(...names: readonly string[]): boolean {
+  const missing = names.filter((name) => findProgram(name) === undefined);
+  for (const name of missing) process.stderr.write(`Tests are skipped: ${notInstalled(name)}\n`);
+  return missing.length > 0;
 }

@@ -30,8 +30,7 @@ test('a log that is sent to a server is kept as well, as long as its cache optio
   const driver = { Name: 'fluentd', Options: { 'fluentd-address': 'x:24224', 'cache-max-size': '1m' } };
   expect(logLimits(driver)).toEqual({ fileBytesMax: 1_000_000, filesMax: 5, discards: false });
   expect(logWarnings(driver)).toEqual([]);
-  // The node's own syslog: its socket cannot be used from here.
-  expect(logWarnings({ Name: 'syslog' })).toEqual([expect.stringContaining('"syslog" is not built yet')]);
+  expect(logWarnings({ Name: 'syslog' })).toEqual([]);
 });
 
 test('the driver none keeps nothing', () => {

@@ -110,7 +110,6 @@ export function logTarget(driver: TaskSpec['LogDriver']): LogTarget | undefined 
   return { tag, labelNames: names('labels'), variableNames: names('env'), ...readers[name](options) };
 }
 
-
 function isSender(name: string): name is LogTarget['driver'] {
   return Object.hasOwn(own, name);
 }
@@ -134,7 +133,10 @@ const readers: { readonly [D in LogTarget['driver']]: (options: Labels) => Own<D
     const { 'syslog-tls-ca-cert': caFile, 'syslog-tls-cert': certFile, 'syslog-tls-key': keyFile } = options;
     return {
       driver: 'syslog',
-      address: addressOf(address, 'syslog-address', { schemes: ['udp', 'tcp', 'tcp+tls', 'unix', 'unixgram'], port: 514 }),
+      address: addressOf(address, 'syslog-address', {
+        schemes: ['udp', 'tcp', 'tcp+tls', 'unix', 'unixgram'],
+        port: 514,
+      }),
       format,
       facility: facilityOf(options['syslog-facility'] ?? 'daemon'),
       // Its presence counts, whatever its value.

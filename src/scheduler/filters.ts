@@ -3,12 +3,12 @@
  * reason.
  */
 
-import { ownDrivers } from '../tasks/volumes.ts';
 import { matcherOf } from '../model/constraint.ts';
 import { encryptionPlugin } from '../model/network-options.ts';
 import type { Node, Task } from '../model/objects.ts';
 import { platformMatches } from '../model/platform.ts';
 import { type HostAccess, hostAccess, missingGrants } from '../model/rules/host.ts';
+import { ownDrivers } from '../tasks/volumes.ts';
 import type { NodeInfo } from './node-info.ts';
 import { genericCounts, hostPortNames } from './node-info.ts';
 
@@ -45,7 +45,7 @@ export function filtersFor(task: Task): readonly Filter[] {
     ...encryptionFilter(task),
     ...accessFilter(access),
     ...runtimeFilter(access),
-...deviceFilter(access),
+    ...deviceFilter(access),
     ...constraintFilter(task),
     ...platformFilter(task),
     ...portFilter(task),

@@ -13,7 +13,15 @@ import { displayName, hostnameOf } from '../tasks/name.ts';
 import { isOnNode } from '../tasks/task.ts';
 import type { ClusterIndex } from './cluster-index.ts';
 import type { FilterName } from './filters.ts';
-import { devicesMissing, filtersFor, firstRefusal, grantsMissing, hasPlugin, pluginsWanted, runtimesOf } from './filters.ts';
+import {
+  devicesMissing,
+  filtersFor,
+  firstRefusal,
+  grantsMissing,
+  hasPlugin,
+  pluginsWanted,
+  runtimesOf,
+} from './filters.ts';
 import type { NodeInfo } from './node-info.ts';
 import { failuresFaulty, genericCounts, groupKey, hostPortNames } from './node-info.ts';
 
@@ -142,7 +150,10 @@ function bytes(count: number): string {
 function pluginWords(node: Node, task: Task): Words {
   const missing = pluginsWanted(task).filter((plugin) => !hasPlugin(node, plugin));
   const names = missing.map(({ type, name }) => `${type.toLowerCase()} plugin ${name}`).join(', ');
-  return { reason: `missing: ${names}`, remedy: `start it on ${hostnameOf(node)}, with its socket in /run/docker/plugins` };
+  return {
+    reason: `missing: ${names}`,
+    remedy: `start it on ${hostnameOf(node)}, with its socket in /run/docker/plugins`,
+  };
 }
 
 const encryptionWords: Words = {

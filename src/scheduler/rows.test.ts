@@ -1,4 +1,5 @@
 /** Behaviours of Swarm's scheduler, row by row (design/rows.md). */
+
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { nginx, World } from '../manager/orchestrator/testing/world.ts';
@@ -8,6 +9,8 @@ import type { EndpointSpec, Labels, TaskSpec } from '../model/spec.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
 import { isOnNode } from '../tasks/task.ts';
 import { ClusterIndex } from './cluster-index.ts';
+import { filtersFor, firstRefusal } from './filters.ts';
+import { NodeInfo } from './node-info.ts';
 import { explanation } from './refusal-text.ts';
 import { scheduleGroup } from './schedule.ts';
 import { node, pendingTask } from './testing/objects.ts';
@@ -244,6 +247,20 @@ describe('filters', () => {
     expect(on('', 'arm64')).toEqual(['n3']);
     expect(on('plan9', '')).toEqual([]);
     expect(cluster.why).toBe('no suitable node (unsupported platform on 3 nodes)');
+  });
+
+  test.each([
+    ['runtime', { 'tscluster.runtime': 'crun' }, { runtimes: ['runc', 'crun'] }],
+    ['device', { 'tscluster.devices': 'a.com/fpga=0' }, { cdiDevices: ['a.com/fpga=0'] }],
+  ])('a task needs a node with its %s', (filter, serviceLabels, offer) => {
+    const { description = expect.fail(), ...rest } = node('n1');
+    const filters = filtersFor({ ...pendingTask('t1', 'a'), serviceLabels });
+    const refusal = (own: object) =>
+      firstRefusal(
+        filters,
+        new NodeInfo({ ...rest, description: { ...description, allows: ['device'], cdiDevices: [], ...own } }),
+      );
+    expect([refusal({}), refusal(offer)]).toEqual([filter, undefined]);
   });
 
   test('S23 S24: plugins; binds, the local driver and no log driver need none', () => {

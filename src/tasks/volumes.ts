@@ -1,9 +1,9 @@
 /** Resolves a task's volumes and their definitions. Pure. */
-import { volumePlugin } from '../model/volume-options.ts';
 import type { Node, Task } from '../model/objects.ts';
 import type { Labels, Mount, TaskSpec } from '../model/spec.ts';
 import { expandTemplate } from '../model/template.ts';
 import type { ClusterView } from '../model/view.ts';
+import { volumePlugin } from '../model/volume-options.ts';
 import { templateContext } from './name.ts';
 
 type Named = Parameters<typeof templateContext>[0] & { readonly spec: TaskSpec };

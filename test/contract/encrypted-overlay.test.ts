@@ -4,9 +4,9 @@
  * kernel that is a program. That one has no nftables for IP, so the script leaves them out.
  */
 
-import { mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { emptyNetworkState, type NetworkState } from '../../src/model/network.ts';
 import type { NetworkKey } from '../../src/model/objects.ts';
@@ -18,7 +18,8 @@ import { Encryption } from '../../src/worker/network/overlay/encryption.ts';
 import { planNetwork, remoteEntries } from '../../src/worker/network/overlay/plan.ts';
 import { applyPlan } from '../../src/worker/network/overlay/sync.ts';
 import { findProgram, notInstalled } from '../../src/worker/programs.ts';
-import { execute, hangMs } from '../e2e/hosts.ts';
+import { execute } from '../e2e/hosts.ts';
+import { runOnUml } from './user-mode-linux.ts';
 
 const quoted = (word: string) => `'${word.replaceAll("'", `'\\''`)}'`;
 
@@ -158,23 +159,6 @@ async function script(): Promise<string> {
 async function runHere(path: string): Promise<string> {
   const lines = `mount -t tmpfs run /run && mkdir /run/netns && sh ${path} 2>&1`;
   return (await execute('unshare', ['--net', '--mount', 'sh', '-c', lines])).stdout;
-}
-
-/** The script can read this machine's files, and change none. The kernel loads its own modules. */
-const init = (path: string, modules: string) => `#!/bin/sh
-export PATH=/usr/sbin:/usr/bin:/sbin:/bin
-mount -t proc proc /proc; mount -t sysfs sys /sys; mount -t tmpfs run /run
-mkdir -p /run/netns /run/lib; ln -s ${modules} /run/lib/modules
-printf '#!/bin/sh\\nexec modprobe -d /run "$@"\\n' > /run/modprobe; chmod +x /run/modprobe
-echo /run/modprobe > /proc/sys/kernel/modprobe
-sh ${path} 2>&1
-busybox poweroff -f
-`;
-
-async function runOnUml(uml: string, path: string): Promise<string> {
-  writeFileSync(`${path}-init`, init(path, join(dirname(realpathSync(uml)), '../lib/uml/modules')), { mode: 0o755 });
-  const options = 'mem=256M rootfstype=hostfs ro quiet con=null con0=fd:0,fd:1'.split(' ');
-  return (await execute(uml, [...options, `init=${path}-init`], { timeoutMs: 6 * hangMs })).stdout;
 }
 
 test('what leaves a host is encrypted, also while keys change, and what comes in clear is dropped', async (context) => {

@@ -1,5 +1,5 @@
-import { logDrivers } from '../../model/log-targets.ts';
 import type { ManagerBackend, NodeInfo } from '../../model/control.ts';
+import { logDrivers } from '../../model/log-targets.ts';
 import { time } from '../common.ts';
 import type { ApiContext } from '../context.ts';
 import { apiVersionMax, apiVersionMin } from '../respond.ts';

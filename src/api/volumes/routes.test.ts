@@ -126,7 +126,11 @@ describe('a volume that was created', () => {
   });
 
   test.each([
-    [{ Driver: 'rexray' }, 404, 'volume plugin "rexray" not found on any node: start it with its socket in /run/docker/plugins'],
+    [
+      { Driver: 'rexray' },
+      404,
+      'volume plugin "rexray" not found on any node: start it with its socket in /run/docker/plugins',
+    ],
     [{ DriverOpts: { type: 'nfs' } }, 400, 'missing required option: "device"'],
     [{ ClusterVolumeSpec: { Group: 'x' } }, 501, 'cluster volumes (CSI) are not supported yet'],
     [{ Name: 'x' }, 400, 'volume name is too short, names should be at least two alphanumeric characters'],

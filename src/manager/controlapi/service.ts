@@ -114,10 +114,13 @@ function revisionOf(tx: Transaction, service: Service, number: number): ServiceS
 }
 
 /** Warnings about settings that have no effect, or not the expected one. */
-export function updateWarnings(tx: Transaction, { UpdateConfig, EndpointSpec, TaskTemplate, Mode }: ServiceSpec): string[] {
+export function updateWarnings(
+  tx: Transaction,
+  { UpdateConfig, EndpointSpec, TaskTemplate, Mode }: ServiceSpec,
+): string[] {
   const { Placement: placement } = TaskTemplate;
   const [probe = ''] = TaskTemplate.ContainerSpec.Healthcheck?.Test ?? [];
-  const volumes = [...new Set(ownDrivers(TaskTemplate))].filter((driver) => !isDriverKnown(tx, driver)  );
+  const volumes = [...new Set(ownDrivers(TaskTemplate))].filter((driver) => !isDriverKnown(tx, driver));
   const isIdle = spreadLevels(placement).length < (placement?.Preferences ?? []).length;
   const isBlocked = UpdateConfig?.Order === 'start-first' && fixedHostPortsOf(EndpointSpec).length > 0;
   return [

@@ -10,10 +10,23 @@ import { stackLabel } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { VolumeFacts, VolumeOnNode } from '../../model/volume.ts';
-import { checkVolumeName, describeFileSystem, volumeFileSystem, describePlugin, volumePlugin } from '../../model/volume-options.ts';
+import {
+  checkVolumeName,
+  describeFileSystem,
+  describePlugin,
+  volumeFileSystem,
+  volumePlugin,
+} from '../../model/volume-options.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isOnNode } from '../../tasks/task.ts';
-import { definedBy, definitionOf, isDefined, isDriverKnown, type VolumeDefinition, volumesOf } from '../../tasks/volumes.ts';
+import {
+  definedBy,
+  definitionOf,
+  isDefined,
+  isDriverKnown,
+  type VolumeDefinition,
+  volumesOf,
+} from '../../tasks/volumes.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 
 const volumesMax = 10_000;

@@ -5,7 +5,6 @@
  * need this process to live.
  */
 
-import { describeNode, watchNode } from './description.ts';
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
@@ -40,6 +39,7 @@ import { Commands } from './commands.ts';
 import { Connections } from './connections.ts';
 import type { Accounts, ExecutorContext } from './context.ts';
 import { ContainerController } from './controller.ts';
+import { describeNode, watchNode } from './description.ts';
 import {
   canProtectSubmounts,
   describeHost,

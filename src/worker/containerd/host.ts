@@ -1,8 +1,9 @@
 /** What the host is, and what of it a task may see. */
-import { logDrivers } from '../../model/log-targets.ts';
+
 import { existsSync, readdirSync, readFileSync, readlinkSync, rmdirSync } from 'node:fs';
 import { arch, availableParallelism, machine, release, totalmem } from 'node:os';
 import { allCapabilities } from '../../model/capabilities.ts';
+import { logDrivers } from '../../model/log-targets.ts';
 import { encryptionPlugin } from '../../model/network-options.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { findProgram, initPrograms } from '../programs.ts';
@@ -109,7 +110,7 @@ export function describeHost(
     engine: {
       ...engine,
       plugins: [
-...logDrivers.map((name) => ({ type: 'Log', name })),
+        ...logDrivers.map((name) => ({ type: 'Log', name })),
         { type: 'Network', name: 'bridge' },
         ...(encrypts ? [encryptionPlugin] : []),
         { type: 'Volume', name: 'local' },

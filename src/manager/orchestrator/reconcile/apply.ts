@@ -3,7 +3,6 @@
  * cannot make it stale.
  */
 
-import { inheritedDrivers } from '../../../tasks/volumes.ts';
 import { checkStored, unreachable } from '../../../lib/assert.ts';
 import { defined } from '../../../lib/defined.ts';
 import { newId } from '../../../lib/ids.ts';
@@ -14,6 +13,7 @@ import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { slotKey, tasksInSlot } from '../../../tasks/slot.ts';
 import { isWanted, mayRunOn } from '../../../tasks/task.ts';
+import { inheritedDrivers } from '../../../tasks/volumes.ts';
 import type { Transaction } from '../../store/port.ts';
 import { newTask, templateOf } from '../task.ts';
 import type { Action, Creation } from './action.ts';
@@ -78,8 +78,8 @@ function create(
     startsAtOnce(action) && isOccupied(tx, service, slot) ? { desired: TaskState.ready, notBefore: tx.now } : {};
   const options = { ...rest, ...waits, ...iteration, ...defined({ logDriver }) };
   const task = newTask({ ...options, id, serviceId: service.id, slot, now: tx.now, template });
-const volumeDrivers = inheritedDrivers(tx, task);
-tx.create('task', volumeDrivers.length === 0 ? task : { ...task, volumeDrivers });
+  const volumeDrivers = inheritedDrivers(tx, task);
+  tx.create('task', volumeDrivers.length === 0 ? task : { ...task, volumeDrivers });
 }
 
 /** Whether the task would start immediately, outside a handover. */

@@ -139,7 +139,8 @@ export class StreamConnection implements Connection {
     const secure = to.transport === 'tls' ? await tlsOptions(to, tls) : undefined;
     signal.throwIfAborted();
     const allowHalfOpen = header !== undefined;
-    const socket = secure === undefined ? createConnection({ ...where, allowHalfOpen }) : connectTls({ ...where, ...secure });
+    const socket =
+      secure === undefined ? createConnection({ ...where, allowHalfOpen }) : connectTls({ ...where, ...secure });
     this.#socket = socket;
     socket.on('data', (chunk: Buffer) => {
       this.#answers = Buffer.concat([this.#answers, chunk]).subarray(-answerBytesMax);

@@ -15,7 +15,10 @@ const messageBytesMax = 64 * 1024;
 const oneLine = (text: string) => text.replace(/[\0\n]/g, ' ');
 
 function prefixed(lines: readonly StoredLine[], facility: number): string {
-  return lines.filter(hasText).map((line) => `<${facility * 8 + severityOf(line)}>${oneLine(textOf(line))}\n`).join('');
+  return lines
+    .filter(hasText)
+    .map((line) => `<${facility * 8 + severityOf(line)}>${oneLine(textOf(line))}\n`)
+    .join('');
 }
 
 /** One run of logger(1) for each batch of lines. */

@@ -16,7 +16,8 @@ import type { StoredLine } from '../line.ts';
 import { TaskLog } from '../task-log.ts';
 import { Addresses } from './connection.ts';
 import { Forwarder } from './forwarder.ts';
-import { createSender, datagrams, type LogSender } from './senders.ts';
+import type { LogSender } from './sender.ts';
+import { createSender, datagrams } from './senders.ts';
 
 const facts: LogFacts = {
   ...{ ID: 'c0ffee', FullID: 'c0ffeec0ffee', Name: 'web.1.t1', Command: 'run', Hostname: 'n1', DaemonName: 'docker' },

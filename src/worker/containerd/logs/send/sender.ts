@@ -29,4 +29,3 @@ export const textOf = ({ log }: StoredLine) => log.replace(/\r?\n$/, '');
 export const severityOf = ({ stream }: StoredLine) => (stream === 'stderr' ? 3 : 6);
 /** Syslog and GELF servers have no use for empty lines. */
 export const hasText = (line: StoredLine) => textOf(line) !== '';
-

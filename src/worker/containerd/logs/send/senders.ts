@@ -1,7 +1,5 @@
 /** How each kind of log server wants to have lines: Docker's messages, without its faults. */
 
-import { hasText, type LogSender, type SenderOptions, severityOf, type TargetOf, textOf } from './sender.ts';
-import { journalSender, localSyslogSender } from './node-senders.ts';
 import { unescape as percentDecoded } from 'node:querystring';
 import { deflateSync, gzipSync } from 'node:zlib';
 import { unreachable } from '../../../../lib/assert.ts';
@@ -13,6 +11,8 @@ import type { Labels } from '../../../../model/spec.ts';
 import type { StoredLine } from '../line.ts';
 import { type Addresses, type Connection, StreamConnection, UdpConnection } from './connection.ts';
 import { EventTime, pack } from './message-pack.ts';
+import { journalSender, localSyslogSender } from './node-senders.ts';
+import { hasText, type LogSender, type SenderOptions, severityOf, type TargetOf, textOf } from './sender.ts';
 
 export function createSender(target: LogTarget, options: SenderOptions): LogSender {
   const extras = extrasOf(target, options);
