@@ -15,7 +15,7 @@ import { serveLocalImages } from '../test/e2e/images.ts';
 const count = 100;
 const rounds = 10;
 
-/** Of the main thread, which does this work. */
+/** Reads the CPU time of the main thread, which does this work. */
 function cpuMs(pid: number | undefined): number {
   return Number.parseInt(readFileSync(`/proc/${pid}/schedstat`, 'utf8'), 10) / 1e6;
 }

@@ -135,3 +135,8 @@ test('the example stack for monitoring deploys without a warning', async () => {
   const { code, stderr } = await host.cli(['stack', 'deploy', '--resolve-image=never', '-c', file, 'monitoring']);
   expect([code, stderr]).toEqual([0, expect.not.stringMatching(/warning|ignor/i)]);
 });
+
+test('the nodes of tscluster dev report usage', async () => {
+  const text = await host.ok(['stats', '--node', '--no-stream', '--format', '{{.Name}} {{.MemUsage}}']);
+  expect(text).toMatch(/^n1 [\d.]+[MG]iB\nn2 [\d.]+[MG]iB\n$/);
+});

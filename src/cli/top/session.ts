@@ -1,12 +1,12 @@
 /** `tscluster top`: connects keys, the live state and usage with the screen. It changes nothing. */
 import { PassThrough } from 'node:stream';
-import { Detached } from '../container/relay.ts';
 import type { Client } from '../../client/index.ts';
 import { type Cancel, sleep } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { emptyState } from '../../live/state.ts';
 import { watchCluster } from '../../live/watch.ts';
 import { type ClusterUsage, usageStepMs } from '../../model/usage.ts';
+import { Detached } from '../container/relay.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { type Action, actions } from './actions.ts';
@@ -120,7 +120,9 @@ class Session {
     try {
       await action(this.#ctx, row, input);
     } catch (error) {
-      if (!(error instanceof Detached)) this.#notice = messageOf(error);
+      if (error instanceof Detached)
+        this.#ctx.stdout.write('\r\n'); // ends the shell's prompt
+      else this.#notice = messageOf(error);
     }
     input.end();
     this.#actionInput = undefined;

@@ -1,0 +1,31 @@
+# Recorded: the requests of Prometheus 2.42 with test/fixtures/clients/prometheus.yml, through a proxy.
+HEAD /_ping:
+GET /v1.41/nodes:
+  0.Spec.Role: manager
+  0.Spec.Availability: active
+  0.Description.Hostname: n1
+  0.Description.Platform.OS: \w+
+  0.Description.Engine.EngineVersion: .+
+  0.Status.State: ready
+  0.Status.Addr: 127.0.0.1
+  0.ManagerStatus.Leader: true
+GET /v1.41/services:
+  0.Spec.Name: web
+  0.Endpoint.Ports.0.Protocol: tcp
+  0.Endpoint.Ports.0.PublishedPort: 8097
+  0.Endpoint.VirtualIPs.0.Addr: $CIDR
+  0.Endpoint.VirtualIPs.1.Addr: $CIDR
+GET /v1.41/networks:
+  0.Id: .+
+  0.Internal: false
+  0.Ingress: false
+GET /v1.41/tasks:
+  0.ServiceID: $SERVICE
+  0.NodeID: $NODE
+  0.Slot: 1
+  0.DesiredState: running
+  0.Status.ContainerStatus.ContainerID: $CONTAINER
+  0.NetworksAttachments.0.Addresses.0: $CIDR
+# Not recorded: newer versions send this for each task (discovery/moby/tasks.go at 024aca39).
+GET /v1.50/containers/$CONTAINER/json:
+  Config.Labels.team: shop

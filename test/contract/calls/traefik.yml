@@ -1,0 +1,20 @@
+# Recorded: the requests of Traefik 3.7.1 with --providers.swarm, through a proxy.
+HEAD /_ping:
+GET /v1.50/version:
+  ApiVersion: 1\.\d+
+GET /v1.50/services:
+  0.ID: $SERVICE
+  0.Spec.Name: web
+  0.Spec.EndpointSpec.Mode: vip
+  0.Endpoint.VirtualIPs.0.NetworkID: $NETWORK
+  0.Endpoint.VirtualIPs.0.Addr: $CIDR
+GET /v1.50/networks?filters={"scope":{"swarm":true}}:
+  0.Id: $NETWORK
+  0.Name: lan
+GET /v1.50/tasks?filters={"desired-state":{"running":true},"service":{"$SERVICE":true}}:
+  length: 1
+  0.Status.State: running
+  0.NetworksAttachments.0.Network.ID: $NETWORK
+  0.NetworksAttachments.0.Addresses.0: $CIDR
+GET /v1.50/nodes/$NODE:
+  Status.Addr: 127.0.0.1
