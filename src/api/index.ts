@@ -101,7 +101,7 @@ export function createApi(options: ApiOptions): FastifyInstance {
   app.addHook('onRoute', assertDecided);
   app.addHook('onRequest', async (request) => authorize(context, request));
   acceptAnyContentType(app);
-  acceptUpgrades(app);
+  acceptUpgrades(app, options.clock);
   app.setErrorHandler((error, request, reply) => respond.error(reply, error, request.method, request.url));
   app.setNotFoundHandler((request, reply) => {
     if (request.url.startsWith(unspoken)) throw versionError(request.url.slice(unspoken.length));

@@ -3,21 +3,25 @@
  * `attach` (`Upgrade: tcp`). Node hands them over without a body or an answer. They still pass the
  * routes and their hooks, so their rights are checked in the same place as all others.
  */
+import type { Clock } from '../lib/clock.ts';
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { Readable, type Writable } from 'node:stream';
 import type { FastifyInstance, FastifyReply } from 'fastify';
 import type { Headers } from './respond.ts';
 
+const probeMs = 2_000;
+const keepAliveMs = 30_000;
 const upgraded = new WeakMap<IncomingMessage, Socket>();
 
-export function acceptUpgrades(app: FastifyInstance): void {
+export function acceptUpgrades(app: FastifyInstance, clock: Clock): void {
   const open = new Set<Socket>();
   app.server.on('upgrade', (request: IncomingMessage, stream, head) => {
     const socket = stream as Socket;
     open.add(socket);
     socket.on('error', () => socket.destroy());
     socket.on('close', () => open.delete(socket));
+    closeWhenGone(socket, clock);
     if (head.length > 0) socket.unshift(head);
     upgraded.set(request, socket);
     const response = new ServerResponse(request);
@@ -98,4 +102,19 @@ export async function pass(input: Readable, write: (bytes: Uint8Array) => Promis
     // The other end is done, or the client has left.
   }
   await write(Buffer.alloc(0)).catch(() => {});
+}
+
+/**
+ * A client that has closed its side may still read, or may be gone. Only a write tells, and a silent
+ * command makes none. An empty write fails in the same way, and the client does not see it.
+ */
+function closeWhenGone(socket: Socket, clock: Clock): void {
+  let cancel = () => {};
+  const probe = () => {
+    if (!socket.writable) return;
+    if (socket.writableLength === 0) socket.write(Buffer.alloc(0));
+    cancel = clock.timer(probeMs, probe);
+  };
+  socket.setKeepAlive(true, keepAliveMs);
+  socket.once('end', probe).once('close', () => cancel());
 }

@@ -2,6 +2,7 @@
  * What the Docker Engine API answers (1.50), as far as the CLI reads it. Specs are those of
  * `src/model/spec.ts`.
  */
+import type { ApiTaskOutput } from '../model/explain.ts';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -66,6 +67,7 @@ export interface ApiTask extends ApiObject {
     readonly State: string;
     readonly Message?: string;
     readonly Err?: string;
+    readonly Output?: ApiTaskOutput;
     readonly ContainerStatus?: {
       readonly ContainerID?: string;
       readonly PID?: number;

@@ -16,6 +16,12 @@ export interface NodeFit {
   readonly Note?: string;
 }
 
+/** What a failed task wrote last: untrusted text of several lines. */
+export interface ApiTaskOutput {
+  readonly Log: string;
+  readonly HealthCheck?: string;
+}
+
 export interface TaskExplanation {
   readonly ID: string;
   /** `web.1`; of a global service `web.HOST`. */
@@ -31,6 +37,7 @@ export interface TaskExplanation {
   readonly Until?: number;
   /** Why the task is on its node. Absent: it has no node. */
   readonly Placement?: string;
+  readonly Output?: ApiTaskOutput;
   /** Why each node cannot run the task. */
   readonly Nodes?: readonly NodeFit[];
 }
@@ -48,6 +55,8 @@ export interface ServiceExplanation {
   readonly Tasks: readonly TaskExplanation[];
   /** Running tasks that the list leaves out. */
   readonly More: number;
+  /** The task that failed last, unless `Tasks` has it. */
+  readonly LastFailure?: TaskExplanation;
   /** Nodes without a task of a global service, with the reason. Absent: there are none. */
   readonly Nodes?: readonly NodeFit[];
   /** Nodes that the list leaves out. */

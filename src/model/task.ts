@@ -77,6 +77,15 @@ export interface Task extends StoreObject {
   readonly volumeDrivers?: readonly string[];
   /** The cluster's default when the task was created. Absent: its spec has one. */
   readonly logDriver?: NonNullable<TaskSpec['LogDriver']>;
+  /** Only failed tasks have it, and older ones lose it (`manager/orchestrator/outputs.ts`). */
+  readonly output?: TaskOutput;
+}
+
+/** What a failed task wrote last. The container chose this text: escape it before showing it. */
+export interface TaskOutput {
+  readonly log: string;
+  /** The result of the probe that made the container unhealthy. */
+  readonly healthCheck?: string;
 }
 
 export interface TaskStatus {
@@ -89,6 +98,8 @@ export interface TaskStatus {
   readonly container?: ContainerStatus;
   /** Host-mode ports in use. */
   readonly ports?: readonly PortConfig[];
+  /** Only in an agent's report. The store has it in `Task.output`, which no assignment carries. */
+  readonly output?: TaskOutput;
 }
 
 export interface ContainerStatus {

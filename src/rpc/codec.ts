@@ -96,6 +96,7 @@ const status = shape({
   err: text,
   container: optional(shape({ containerId: short, pid: whole, exitCode: whole, gateway: optional(address) })),
   ports: optional(list(port, 1000)),
+  output: optional(shape({ log: text, healthCheck: optional(text) })),
 });
 const genericResource = shown({
   NamedResourceSpec: optional(shown({ Kind: short, Value: short })),

@@ -24,7 +24,8 @@ export class ClusterIndex {
     for (const node of nodes) index.putNode(node);
     for (const task of tasks) {
       index.changeTask(undefined, task);
-      if (task.meta.updatedAt > now - failureWindowMs) index.noteFailure(task, task.meta.updatedAt);
+      const endedAt = task.endedAt ?? task.meta.updatedAt;
+if (endedAt > now - failureWindowMs) index.noteFailure(task, endedAt);
     }
     return index;
   }

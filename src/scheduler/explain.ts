@@ -3,6 +3,7 @@
  * answer. It scans all nodes and tasks: do not call it from a control loop. Pure.
  */
 
+import { outputField } from '../tasks/output.ts';
 import { defined } from '../lib/defined.ts';
 import { constraintsMatch } from '../model/constraint.ts';
 import { effectiveRestartPolicy } from '../model/defaults.ts';
@@ -36,11 +37,12 @@ export function explainService(view: ClusterView, service: Service, now: number)
   const troubled = current.filter((task) => !isFine(view, task));
   const fine = current.filter((task) => isFine(view, task));
   const shown = [...troubled, ...fine].slice(0, tasksMax);
+  const failed = lastFailure(view, service);
   const explained = new Set<string>();
   const tasks = shown.map((task) => {
     const isFirst = isPending(task) && !explained.has(groupKey(task)) && explained.size < fitsMax;
     if (isFirst) explained.add(groupKey(task));
-    return explain(task, { view, index, now, withNodes: isFirst || task.pinned === true });
+    return explain(task, { view, index, now, withNodes: isFirst || task.pinned === true, withOutput: task === failed });
   });
   const { running, desired, completed } = countTasks(view, service);
   return {
@@ -53,6 +55,7 @@ export function explainService(view: ClusterView, service: Service, now: number)
     Findings: findings(view, service, { current, troubled, desired }),
     Tasks: tasks,
     More: current.length - shown.length,
+ ...(failed === undefined || shown.includes(failed) ? {} : { LastFailure: explain(failed, { view, index, now, withNodes: false, withOutput: true }) }),
     ...(isGlobal(service) ? emptyNodes(service, current, { view, index, now }) : {}),
   };
 }
@@ -93,9 +96,14 @@ function asTask({ id, spec, specVersion }: Service, { view, now }: FitContext): 
   };
 }
 
+function lastFailure(view: ClusterView, service: Service): Task | undefined {
+  const failed = [...view.tasksOfService(service.id)].filter(({ status }) => status.state === TaskState.failed);
+  return failed.sort((a, b) => (a.endedAt ?? 0) - (b.endedAt ?? 0)).at(-1);
+}
+
 export function explainTask(view: ClusterView, task: Task, now: number): TaskExplanation {
   const index = ClusterIndex.of(view.list('node'), view.list('task'), now);
-  return explain(task, { view, index, now, withNodes: true });
+  return explain(task, { view, index, now, withNodes: true, withOutput: true });
 }
 
 interface Context {
@@ -103,6 +111,7 @@ interface Context {
   readonly index: ClusterIndex;
   readonly now: number;
   readonly withNodes: boolean;
+  readonly withOutput: boolean;
 }
 
 function explain(task: Task, context: Context): TaskExplanation {
@@ -117,6 +126,7 @@ function explain(task: Task, context: Context): TaskExplanation {
     Name: displayName(task, node),
     State: stateName(task.status.state),
     DesiredState: stateName(task.desired),
+    ...(context.withOutput ? outputField(task.output) : {}),
     Since: task.status.timestamp,
     NodeID: task.nodeId,
     Hostname: node === undefined ? '' : hostnameOf(node),

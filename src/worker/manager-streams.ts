@@ -24,8 +24,11 @@ export interface ManagerStreamsOptions {
 const sampleMs = 1_000;
 /** For each chunk of output that nobody reads. */
 const discardMs = 10;
-/** Commands of one task whose output nobody reads. They end with the task. */
-const leftAloneMax = 16;
+/**
+ * Commands without a client that keep their stream, for the exit code. Older ones go on without it,
+ * so that they never use up the streams of this node.
+ */
+const detachedMax = 16;
 
 export class ManagerStreams {
   readonly #options: ManagerStreamsOptions;
@@ -33,7 +36,8 @@ export class ManagerStreams {
   readonly #open = new Map<ManagerStream, ToNode['kind'] | undefined>();
   /** A connection for all streams to one manager, by its address. */
   readonly #connections = new Map<string, { readonly peer: Peer; streams: number }>();
-  readonly #commands = new Set<{ readonly taskId: string; isAlone: boolean }>();
+  /** Oldest first. */
+  readonly #detached = new Set<ManagerStream>();
 
   constructor(options: ManagerStreamsOptions) {
     this.#options = options;
@@ -70,7 +74,12 @@ export class ManagerStreams {
 
   async #serve(id: string, stream: ManagerStream): Promise<void> {
     const isFull = this.#open.size >= nodeStreamsMax;
+    if (stream.ended.aborted) return;
     this.#open.set(stream, undefined);
+    stream.ended.addEventListener('abort', () => {
+      this.#open.delete(stream);
+      this.#detached.delete(stream);
+    });
     stream.send({
       kind: 'hello',
       id,
@@ -84,7 +93,6 @@ export class ManagerStreams {
     } catch (error) {
       stream.close(error);
     }
-    this.#open.delete(stream);
   }
 
   #answer(stream: ManagerStream, request: ToNode): Promise<void> {
@@ -149,38 +157,31 @@ export class ManagerStreams {
   }
 
   async #exec(stream: ManagerStream, request: ExecRequest): Promise<void> {
-    const { taskId } = request;
-    const alone = [...this.#commands].filter((other) => other.taskId === taskId && other.isAlone);
-    if (alone.length >= leftAloneMax)
-      throw new ClusterError('exhausted', `${leftAloneMax} commands go on in this container without a client`);
-    const execution = await this.#options.executor.exec(taskId, request);
-    const command = { taskId, isAlone: !request.output };
-    this.#commands.add(command);
+    const execution = await this.#options.executor.exec(request.taskId, request);
     stream.send({ kind: 'started', pid: execution.pid });
-    const leave = () => {
-      command.isAlone = true;
-    };
-    stream.ended.addEventListener('abort', leave);
+    if (!request.output) this.#detach(stream);
     stream.onMessage((message) => {
-      if (message.kind === 'detach') leave();
+      if (message.kind === 'detach') this.#detach(stream);
       if (message.kind === 'resize') execution.resize(message).catch(() => {}); // it may have ended
     });
     // A command that nobody reads continues. Its output is thrown away slowly, which costs nothing.
     const forward = async (channel: Channel, output: AsyncIterable<Uint8Array>) => {
       for await (const bytes of output) {
-        if (command.isAlone) await sleep(this.#options.clock, discardMs);
+        if (stream.ended.aborted || this.#detached.has(stream)) await sleep(this.#options.clock, discardMs);
         else await stream.write(channel, bytes).catch(() => {});
       }
     };
     void feed(stream, execution, request);
-    try {
       const { stdout, stderr } = execution;
       const outputs = [forward(channels.output, stdout), forward(channels.errors, stderr)];
       const [exitCode] = await Promise.all([execution.exitCode, ...outputs]);
       stream.send({ kind: 'exit', exitCode });
-    } finally {
-      this.#commands.delete(command);
-    }
+  }
+
+  #detach(stream: ManagerStream): void {
+    if (stream.ended.aborted) return;
+    const [oldest] = this.#detached.add(stream);
+    if (this.#detached.size > detachedMax) oldest?.close();
   }
 }
 

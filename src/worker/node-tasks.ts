@@ -3,6 +3,7 @@
  * continues. An assignment is on disk before it takes effect. Nothing is removed before a manager
  * has sent the full set of assignments.
  */
+import { lastOutput } from './last-output.ts';
 import { assert } from '../lib/assert.ts';
 import type { Clock } from '../lib/clock.ts';
 import { messageOf } from '../lib/errors.ts';
@@ -212,11 +213,13 @@ export class NodeTasks {
   #manage({ task, status, bootId }: StoredTask): void {
     const { executor, clock, random } = this.#options;
     assert(!this.#tasks.has(task.id), `task ${task.id} has two managers: its container would start twice`);
+    const controller = executor.controller(task, this.#dependencies);
     const manager = new TaskManager({
       task,
       status,
       lost: bootId !== '' && bootId !== this.#bootId,
-      controller: executor.controller(task, this.#dependencies),
+      controller,
+lastOutput: () => lastOutput({ executor, clock }, task.id, controller.failedProbe?.()),
       clock,
       random,
       preparing: this.#preparing,

@@ -1,13 +1,16 @@
+import type { TaskOutput } from '../model/task.ts';
 import type { Clock } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
 import type { ContainerStatus, TaskStatus } from '../model/objects.ts';
-import { isTerminal, type TaskState } from '../model/task-state.ts';
+import { isTerminal, TaskState } from '../model/task-state.ts';
 import type { Controller } from './executor/port.ts';
 import { advance } from './task-step.ts';
 
 export interface ObservedStatusOptions {
   readonly initial: TaskStatus;
   readonly controller: Pick<Controller, 'status' | 'ports'>;
+  /** What the task wrote last. Called when it has failed. */
+  readonly lastOutput: () => Promise<TaskOutput | undefined>;
   readonly clock: Clock;
   /** Called with every new status. */
   readonly observed: (status: TaskStatus) => void;
@@ -55,6 +58,7 @@ export class ObservedStatus {
   async reachWithContainer(state: TaskState, { message, err = '', at, exitCode }: Details): Promise<void> {
     const known = (await this.#container()) ?? this.#current.container;
     const container = known === undefined || exitCode === undefined ? known : { ...known, exitCode };
+    const output = state === TaskState.failed ? await this.#options.lastOutput() : undefined;
     const now = this.#options.clock.now();
     const ports = isTerminal(state) ? [] : this.#options.controller.ports();
     this.#set({
@@ -62,7 +66,7 @@ export class ObservedStatus {
       timestamp: at !== undefined && at > 0 && at < now ? at : now,
       message,
       err,
-      ...defined({ container }),
+      ...defined({ container, output }),
       ...(ports.length === 0 ? {} : { ports }),
     });
   }

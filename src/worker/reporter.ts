@@ -110,7 +110,10 @@ export class Reporter {
     for (const [taskId, entry] of this.#entries) {
       if (entry.sent || entry.delayed) continue;
       entry.sent = true;
-      reports.push({ taskId, status: entry.status });
+      const report = { taskId, status: entry.status };
+      // Many outputs together would exceed the size limit of a message.
+      if (entry.status.output === undefined) reports.push(report);
+      else send([report]);
     }
     for (let at = 0; at < reports.length; at += reportsPerMessageMax)
       send(reports.slice(at, at + reportsPerMessageMax));

@@ -24,6 +24,7 @@ test('a task has not failed as long as what is left of it cannot be stopped', as
       status: () => Promise.resolve(undefined),
       ports: () => [],
     },
+    lastOutput: () => Promise.resolve(undefined),
     preparing: new Semaphore(1),
     dependencies: () => Promise.resolve(),
     observed: (_, { state }) => states.push(state),

@@ -4,6 +4,7 @@
  * interrupts the step under way. Stopping the manager leaves the container alone.
  */
 
+import type { TaskOutput } from '../model/task.ts';
 import { assert } from '../lib/assert.ts';
 import { Backoff } from '../lib/backoff.ts';
 import { type Clock, sleep } from '../lib/clock.ts';
@@ -25,6 +26,8 @@ export interface TaskManagerOptions {
   /** The host restarted since the status was observed. */
   readonly lost: boolean;
   readonly controller: Controller;
+  /** What the task wrote last. Called when it has failed. */
+  readonly lastOutput: () => Promise<TaskOutput | undefined>;
   readonly clock: Clock;
   readonly random: Random;
   /** Limits how many tasks of the node prepare at a time. */
@@ -58,9 +61,9 @@ export class TaskManager {
   constructor(options: TaskManagerOptions) {
     this.#options = options;
     this.#backoff = new Backoff({ ...retryMs, random: options.random });
-    const { task, status, controller, clock } = options;
+    const { task, status, controller, clock, lastOutput } = options;
     const observed = (next: TaskStatus) => options.observed(task.id, next);
-    this.#status = new ObservedStatus({ initial: status, controller, clock, observed });
+    this.#status = new ObservedStatus({ initial: status, controller, clock, observed, lastOutput });
     this.#desired = desiredOf(task);
     this.#lost = options.lost && status.state > TaskState.accepted && !isTerminal(status.state);
   }

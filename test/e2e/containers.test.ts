@@ -121,7 +121,7 @@ describe.skipIf(findProgram('docker') === undefined)("Docker's client", () => {
     const file = join(host.dir, 'file');
     await writeFile(file, 'content');
     expect((await docker(['cp', file, 'web.2:/tmp/copied'])).code).toBe(0);
-    expect((await docker(['cp', 'web.2:/tmp/copied', `${file}2`])).code).toBe(0);
+    expect((await docker(['cp', 'web.2:tmp/copied', `${file}2`])).code).toBe(0);
     expect(await readFile(`${file}2`, 'utf8')).toBe('content');
     const missing = await docker(['cp', 'web.2:/nofile', '-']);
     expect([missing.code, missing.stderr]).toEqual([
@@ -190,6 +190,36 @@ describe('our client', () => {
     forward.kill('SIGINT');
     await once(forward, 'exit');
   });
+});
+
+test('every manager knows who did what, also after a crash', async () => {
+  await host.ok(['service', 'update', '-d', '--label-add', 'a=b', 'web']);
+  await host.cli(['exec', '-e', 'PASSWORD=hidden', 'web.2', 'sh', '-c', 'exit 42']);
+  const other = hosts.host(3);
+  const history = () => other.ok(['events', '--since', '2d', '--until', '0s', '--service', 'web']);
+  const before = await until('the end is recorded', async () => /.*exitCode=42.*/s.exec(await history())?.[0]);
+  expect(before).toMatch(/service update \w+ \(by=socket\S*@n2/);
+  expect(before).toMatch(/task create \w+ \(by=orchestrator.*by=scheduler.*by=dispatcher/s);
+  expect(before).toMatch(/container exec_start: sh -c exit 42 \w+ \(by=socket\S*@n2/);
+  expect(before).not.toContain('hidden');
+  await other.stop('SIGKILL');
+  await other.start();
+  await until('it has caught up', () => other.ok(['exec', 'web.2', 'true']));
+  const after = await history();
+  expect([after.startsWith(before), after.match(/service create/g)]).toEqual([true, ['service create']]);
+});
+
+test('a failed task keeps its last lines and the output of its probe', async () => {
+  const health = ['--health-cmd', 'echo no database >&2; exit 7', '--health-interval', '200ms', '--health-retries', '2'];
+  const flags = ['--restart-condition', 'none', '--stop-grace-period', '100ms', '--entrypoint', 'sh', ...health];
+  await host.ok(['service', 'create', '-d', '--name', 'sick', ...flags, 'nginx', '-c', 'seq 60; sleep 999']);
+  const { stderr } = await until('it has failed', async () => {
+    const listed = await host.cli(['service', 'ps', '--no-trunc', 'sick']);
+    return listed.stdout.includes('Failed') ? listed : undefined;
+  });
+  const output = /unhealthy container.*Last output:\s+\| 11\n.*\| 60\s+Health check:\s+\| no database\s+\| \(exit code 7\)/s;
+  expect(stderr).toMatch(output);
+  expect(await host.ok(['service', 'explain', 'sick'])).toMatch(output);
 });
 
 test('a node that is away is named, and its containers are known', async () => {

@@ -19,13 +19,15 @@ import { findContainer } from './find.ts';
 import { openStream } from './node.ts';
 
 const errorCharsMax = 500;
+const statChunksMax = 16;
 
 export function archiveRoutes(app: FastifyInstance, context: ApiContext): void {
   const { respond } = context;
 
   const target = (request: FastifyRequest) => {
-    const path = param(request, 'path');
-    if (!path.startsWith('/')) throw invalid('bad parameter: path is an absolute path in the container');
+    const given = param(request, 'path');
+    if (given === '') throw invalid('bad parameter: path cannot be empty');
+    const path = given.startsWith('/') ? given : `/${given}`;
     return { task: findContainer(freshView(context), pathId(request)), name: pathId(request), path };
   };
 
@@ -84,7 +86,8 @@ async function statOf(context: ApiContext, { task, path, name }: Target, flags: 
   const output = await run(context, task, ['stat', ...flags, '-c', '%f %s %Y %N', '--', path]);
   const chunks: Uint8Array[] = [];
   try {
-    for await (const bytes of output) chunks.push(bytes);
+    // The container's own program answers, and may never stop.
+    for await (const bytes of output) if (chunks.push(bytes) >= statChunksMax) break;
   } catch (cause) {
     if (!(cause instanceof ClusterError) || !/No such file|Not a directory/.test(cause.message)) throw cause;
     throw new ClusterError('not_found', `Could not find the file ${path} in container ${name}`, { cause });

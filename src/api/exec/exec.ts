@@ -6,6 +6,8 @@ import type { ExecRequest, NodeStream, TerminalSize } from '../../model/node-str
 
 /** Docker's code for a command that could not start. */
 const notStarted = 126;
+/** The stream ended before the command did. `ssh` uses the same code. */
+const unknownCode = 255;
 
 export interface ExecClient {
   /** Resolves when there is room for more. */
@@ -18,7 +20,7 @@ export class Exec {
   readonly id: string;
   readonly request: ExecRequest;
   readonly #stream: NodeStream;
-  readonly #ended = deferred<void>();
+  readonly #ended = deferred<boolean>();
   #pid = 0;
   #exitCode: number | null = null;
   #state: 'created' | 'running' | 'exited' = 'created';
@@ -33,7 +35,8 @@ export class Exec {
     return this.#state;
   }
 
-  get ended(): Promise<void> {
+  /** False: its stream ended first, and the command may still run. */
+  get ended(): Promise<boolean> {
     return this.#ended.promise;
   }
 
@@ -83,10 +86,10 @@ export class Exec {
   }
 
   close(): void {
-    this.#exitCode ??= notStarted;
+    this.#ended.resolve(this.#exitCode !== null || this.#pid === 0);
+    this.#exitCode ??= this.#pid === 0 ? notStarted : unknownCode;
     this.#state = 'exited';
     this.#stream.close();
-    this.#ended.resolve();
   }
 
   async #untilEnd(): Promise<void> {

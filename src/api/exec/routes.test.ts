@@ -110,6 +110,16 @@ describe('a command in a container', () => {
     expect(await answerOf(post(`/exec/${bad}/start`, { Detach: true }))).toMatchObject({ status: 400 });
   });
 
+  test('still starts after many silent commands have lost their clients', async () => {
+    for (let count = 0; count < 80; count++) {
+      const { socket } = await start(await create(['sleep', '1000']));
+      await once(socket.end(), 'finish');
+      await api.node.clock.advance(2_000);
+      socket.destroy();
+    }
+    expect(await (await start(await create(['echo', 'hi']))).text()).toContain('hi');
+  });
+
   test('is recorded: who and what, neither input nor environment', async () => {
     const id = await create(['sh', '-c', 'exit 0'], { Env: ['PASSWORD=secret'] });
     await (await start(id)).text();

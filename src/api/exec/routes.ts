@@ -107,8 +107,9 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
     if (exec.state !== 'created') throw new ClusterError('conflict', `Error: Exec command ${exec.id} has already run`);
     const record = auditor(context, request, task);
     record(`exec_start: ${shortened(exec.request.args.join(' '))}`, detailsOf(exec));
-    void exec.ended.then(() => {
-      record('exec_die', { execID: exec.id, exitCode: String(exec.exitCode) });
+    void exec.ended.then((hasExited) => {
+      if (hasExited) record('exec_die', { execID: exec.id, exitCode: String(exec.exitCode) });
+else record('exec_detach', { execID: exec.id });
       forgetLater(exec);
     });
     if (!Detach) return attach(exec, { reply, request, size: sizeOf(ConsoleSize) });

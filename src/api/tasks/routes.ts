@@ -1,3 +1,4 @@
+import { outputField } from '../../tasks/output.ts';
 import type { FastifyInstance } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
@@ -11,7 +12,7 @@ import { isUpToDate } from '../../tasks/up-to-date.ts';
 import { jsonArray, memoJson } from '../cache.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { type Filters, parseFilters } from '../filters.ts';
-import { param, pathId } from '../query.ts';
+import { flag, param, pathId } from '../query.ts';
 import { convertTask, isUnknown, withAttachments } from './convert.ts';
 
 const filterKeys = new Set(['id', 'name', 'label', 'service', 'node', 'desired-state', 'runtime', '_up-to-date']);
@@ -19,8 +20,10 @@ const knownJson = memoJson((task: Task) => convertTask(task));
 /** Caches the JSON of tasks on down nodes, which clients read often. */
 const unknownJson = new WeakMap<Task, { readonly node: Node; readonly json: string }>();
 
-function taskJson(view: ClusterView, task: Task): string {
-  return withAttachments(view, task, ownJson(view, task));
+function taskJson(view: ClusterView, task: Task, withOutput: boolean): string {
+  if (!withOutput || task.output === undefined) return withAttachments(view, task, ownJson(view, task));
+  const plain = convertTask(task);
+  return withAttachments(view, task, JSON.stringify({ ...plain, Status: { ...plain.Status, ...outputField(task.output) } }));
 }
 
 function ownJson(view: ClusterView, task: Task): string {
@@ -39,9 +42,10 @@ export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
   app.get('/tasks', (request, reply) => {
     const view = freshView(context);
     const text = param(request, 'filters');
+    const withOutput = flag(request, 'output');
     return respond.buffer(
       reply,
-      cache.get(view, `tasks ${text}`, () => listTasks(view, text)),
+      cache.get(view, `tasks ${withOutput} ${text}`, () => listTasks(view, text, withOutput)),
     );
   });
 
@@ -52,11 +56,11 @@ export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
 
   app.get('/tasks/:id', (request, reply) => {
     const view = freshView(context);
-    return respond.buffer(reply, Buffer.from(taskJson(view, lookup(view, 'task', pathId(request)))));
+    return respond.buffer(reply, Buffer.from(taskJson(view, lookup(view, 'task', pathId(request)), true)));
   });
 }
 
-function listTasks(view: ClusterView, text: string): string {
+function listTasks(view: ClusterView, text: string, withOutput: boolean): string {
   const filters = parseFilters(text, filterKeys);
   const services = resolve(view, filters, 'service');
   const nodes = resolve(view, filters, 'node');
@@ -66,7 +70,7 @@ function listTasks(view: ClusterView, text: string): string {
     if (services !== undefined && !services.has(task.serviceId)) continue;
     if (nodes !== undefined && !nodes.has(task.nodeId)) continue;
     if (states.size > 0 && !states.has(stateName(task.desired))) continue;
-    if (!isRemnant(task) && matches(view, task, filters)) items.push(taskJson(view, task));
+    if (!isRemnant(task) && matches(view, task, filters)) items.push(taskJson(view, task, withOutput));
   }
   return jsonArray(items);
 }

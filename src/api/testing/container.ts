@@ -21,13 +21,16 @@ export async function runContainer(api: TestApi): Promise<void> {
   const { signal } = new AbortController();
   await controller.prepare(signal);
   await controller.start(signal);
+  const ends: unknown[] = [];
+  const dialer = { dial: () => ({ openStream: () => ends.pop(), close: () => {} }) as unknown as Peer };
+    const node = new ManagerStreams({ executor, dialer, clock: realClock, log: silentLog });
   api.node.openStream = async () => {
     const { left, right } = memoryDuplex<Frame<FromNode>, Frame<ToNode>>(realClock);
-    const dialer = { dial: () => ({ openStream: () => left, close: () => {} }) as unknown as Peer };
-    const node = new ManagerStreams({ executor, dialer, clock: realClock, log: silentLog });
+    ends.push(left);
     void node.open('id', 'm1');
     const stream: NodeStream = new ByteStream(right);
-    await stream.messages().next(); // hello
+    const { value: hello } = await stream.messages().next();
+    if (hello?.kind === 'hello' && hello.refusal !== undefined) throw new Error(hello.refusal);
     return stream;
   };
 }

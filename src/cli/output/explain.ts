@@ -1,6 +1,6 @@
 /** Explanations and forecasts as text. */
 import { humanDuration } from '../../model/duration.ts';
-import type { Forecast, NodeFit, ServiceExplanation, TaskExplanation } from '../../model/explain.ts';
+import type { ApiTaskOutput, Forecast, NodeFit, ServiceExplanation, TaskExplanation } from '../../model/explain.ts';
 import { renderTable } from './table.ts';
 import { capitalize, naturally, shortId } from './text.ts';
 
@@ -17,6 +17,7 @@ export function serviceText(service: ServiceExplanation, now: number): string {
   );
   for (const task of tasks) lines.push('', ...taskLines(task, now).map((line) => `${taskIndent}${line}`));
   if (service.More > 0) lines.push('', `${taskIndent}and ${service.More} more that run`);
+  if (service.LastFailure !== undefined) lines.push('', 'Last failure:', ...taskLines(service.LastFailure, now).map((line) => `${taskIndent}${line}`));
   const { Nodes: nodes = [], MoreNodes: more = 0 } = service;
   if (nodes.length > 0) lines.push('', `${taskIndent}Nodes without a task:`, ...fitLines(nodes, taskIndent.repeat(2)));
   if (more > 0) lines.push(`${taskIndent.repeat(2)}and ${more} more`);
@@ -34,7 +35,14 @@ function taskLines(task: TaskExplanation, now: number): string[] {
   if (task.WaitsFor !== '') lines.push(`  Waits for: ${task.WaitsFor}${until(task.Until, now)}`);
   if (task.Placement !== undefined) lines.push(`  Why there: ${task.Placement}`);
   if (task.Nodes !== undefined) lines.push(...fitLines(task.Nodes, '  '));
-  return lines;
+  return [...lines, ...outputLines(task.Output)];
+}
+
+/** The caller escapes these lines. */
+export function outputLines(output: ApiTaskOutput | undefined): string[] {
+  const block = (title: string, text = '') =>
+    text === '' ? [] : [`  ${title}:`, ...text.split(/\r?\n/).map((line) => `    | ${line.replaceAll('\t', '    ')}`)];
+  return [...block('Last output', output?.Log), ...block('Health check', output?.HealthCheck)];
 }
 
 function until(at: number | undefined, now: number): string {

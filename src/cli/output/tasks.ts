@@ -1,4 +1,6 @@
 /** The task tables of `service ps`, `node ps` and `stack ps`. */
+import { printableLines } from '../../lib/text.ts';
+import { outputLines } from './explain.ts';
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { displayName, taskName } from '../../tasks/name.ts';
@@ -27,6 +29,8 @@ interface Row {
 }
 
 const errorWidth = 30;
+/** Slots whose last failure `--no-trunc` shows. */
+const failuresMax = 10;
 
 /** What tasks refer to by id. */
 interface Referents {
@@ -49,6 +53,19 @@ export async function printTasks(
     return;
   }
   printList(ctx, columns(ctx, options), rows, { format: options.format });
+  if (!options.trunc && options.format === undefined) await printFailures(ctx, rows);
+}
+
+/** These go to the error stream, so that scripts read Docker's table and nothing else. */
+async function printFailures(ctx: Context, rows: readonly Row[]): Promise<void> {
+  const client = await ctx.client();
+  const failed = rows.filter(({ task }) => task.Status.State === 'failed');
+  const newest = failed.filter(({ name }, at) => failed[at - 1]?.name !== name);
+  for (const { task, fullName } of newest.slice(0, failuresMax)) {
+    const whole = await client.task(task.ID).catch(() => task); // the history may have dropped it since
+    const lines = outputLines(whole.Status.Output);
+    if (lines.length > 0) ctx.stderr.write(printableLines(`\n${fullName}: ${task.Status.Err ?? ''}\n${lines.join('\n')}\n`));
+  }
 }
 
 async function fetchReferents(ctx: Context): Promise<Referents> {

@@ -1,3 +1,4 @@
+import { boundedOutput } from '../../tasks/output.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
@@ -149,13 +150,14 @@ const textMax = 4096;
 
 /** Only known fields of bounded length: every manager stores them. */
 function cleanStatus(status: TaskStatus): TaskStatus {
-  const { state, timestamp, message, err, container, ports } = status;
+  const { state, timestamp, message, err, container, ports, output } = status;
   return {
     state,
     timestamp,
     message: message.slice(0, textMax),
     err: err.slice(0, textMax),
     ...defined({ container: container && cleanContainer(container), ports: ports?.map(cleanPort) }),
+...defined({ output: output && boundedOutput(output) }),
   };
 }
 

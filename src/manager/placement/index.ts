@@ -156,9 +156,10 @@ class PlacementLoop implements LeaderLoop {
   #adopt(task: Task, began: { readonly version: number; readonly now: number }): void {
     this.#index.changeTask(undefined, task);
     if (isPending(task)) this.#pending.put(task);
-    const isRecent = task.meta.updatedAt > began.now - failureWindowMs;
+    const endedAt = task.endedAt ?? task.meta.updatedAt;
+const isRecent = endedAt > began.now - failureWindowMs;
     // `#recordTask` has already counted failures that happened during the build.
-    if (isRecent && task.meta.version <= began.version) this.#index.noteFailure(task, task.meta.updatedAt);
+    if (isRecent && task.meta.version <= began.version) this.#index.noteFailure(task, endedAt);
   }
 
   *#steps(): Generator<Step<Placement | Refused>, void> {

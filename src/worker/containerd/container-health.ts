@@ -1,4 +1,6 @@
 /** The health of one container. An unhealthy one is stopped: the managers replace its task. */
+import { join } from 'node:path';
+import { captureOutput } from './probe-output.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { ExecutorContext } from './context.ts';
 import { type HealthPlan, watchHealth } from './health.ts';
@@ -18,10 +20,15 @@ export class ContainerHealth {
   readonly #container: CheckedContainer;
   #healthy: Promise<void> | undefined;
   #isUnhealthy = false;
+  #lastProbe = '';
 
   constructor(context: ExecutorContext, container: CheckedContainer) {
     this.#context = context;
     this.#container = container;
+  }
+
+  get failedProbe(): string | undefined {
+    return this.#isUnhealthy ? this.#lastProbe : undefined;
   }
 
   get isUnhealthy(): boolean {
@@ -32,6 +39,21 @@ export class ContainerHealth {
   watch(plan: HealthPlan): Promise<void> {
     this.#healthy ??= this.#check(plan);
     return this.#healthy;
+  }
+
+  /** Output needs a pipe, which the probes of a healthy container do without. */
+  async #probeWithOutput({ args, timeoutMs }: HealthPlan, signal: AbortSignal): Promise<number> {
+    const { clock, states } = this.#context;
+    const { id } = this.#container;
+    const outputPipe = join(states.home(id), 'probe');
+    // A full disk must not make the container unhealthy.
+    const finish = await captureOutput(clock, outputPipe).catch(() => undefined);
+    const { code, result } = await execute(this.#context, id, args, { timeoutMs, signal, ...(finish && { outputPipe }) }).then(
+      (exitCode) => ({ code: exitCode, result: `exit code ${exitCode}` }),
+      (error: unknown) => ({ code: -1, result: messageOf(error) }),
+    );
+    this.#lastProbe = `${(await finish?.())?.trimEnd() ?? ''}\n(${result})`.trimStart();
+    return code;
   }
 
   #check(plan: HealthPlan): Promise<void> {
@@ -50,8 +72,8 @@ export class ContainerHealth {
           log.warn('stopping an unhealthy container', { task: id, error: messageOf(error) });
         });
       };
-      const probe = (timeoutMs: number, signal: AbortSignal) =>
-        execute(this.#context, id, plan.args, { timeoutMs, signal });
+      const probe = (timeoutMs: number, signal: AbortSignal, isDecisive: boolean) =>
+ isDecisive ? this.#probeWithOutput(plan, signal) :        execute(this.#context, id, plan.args, { timeoutMs, signal });
       watchHealth({ clock, plan, probe, report }, until.signal).catch((error: unknown) => {
         if (!until.signal.aborted) log.warn('checking health', { task: id, error: messageOf(error) });
       });

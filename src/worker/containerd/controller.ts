@@ -143,6 +143,10 @@ export class ContainerController implements Controller {
     return { containerId: id, pid: this.#pid, exitCode: 0, ...defined({ gateway }) };
   }
 
+  failedProbe(): string | undefined {
+    return this.#health.failedProbe;
+  }
+
   ports(): readonly PortConfig[] {
     return this.#exit === undefined ? (this.#record?.ports ?? []) : [];
   }

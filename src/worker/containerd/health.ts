@@ -71,9 +71,9 @@ export interface HealthOptions {
   readonly plan: HealthPlan;
   /**
    * Runs the check once: its exit code; rejects when it could not run or took longer than
-   * `timeoutMs`.
+   * `timeoutMs`. `isDecisive`: if this one fails, the container is unhealthy.
    */
-  probe(timeoutMs: number, signal: AbortSignal): Promise<number>;
+  probe(timeoutMs: number, signal: AbortSignal, isDecisive: boolean): Promise<number>;
   /** Called at every change, first from unknown. */
   report(health: Health): void;
 }
@@ -95,7 +95,8 @@ export async function watchHealth(options: HealthOptions, signal: AbortSignal): 
     const starting = health === undefined && clock.monotonic() - startedMs < graceMs;
     await sleep(clock, starting ? early.nextMs() : plan.intervalMs, signal);
     const counts = health !== undefined || clock.monotonic() - startedMs >= graceMs;
-    const code = await options.probe(plan.timeoutMs, signal).catch(() => -1);
+    const isDecisive = counts && failures + 1 >= plan.retries;
+    const code = await options.probe(plan.timeoutMs, signal, isDecisive).catch(() => -1);
     if (signal.aborted) return;
     if (code === 0) {
       failures = 0;

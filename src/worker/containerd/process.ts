@@ -1,4 +1,4 @@
-/** Running one more process in a container, without input or output: what health checks use. */
+/** Running one more process in a container, without input: what health checks use. */
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
@@ -24,20 +24,20 @@ export interface ExecOptions {
 }
 
 /**
- * Runs `args` in the container as its own process runs, without input or output, and returns the
+ * Runs `args` in the container as its own process runs, without input, and returns the
  * exit code.
  */
 export async function execute(
   options: ExecOptions,
   containerId: string,
   args: readonly string[],
-  limit: { readonly timeoutMs: number; readonly signal: AbortSignal },
+  limit: { readonly timeoutMs: number; readonly signal: AbortSignal; readonly outputPipe?: string },
 ): Promise<number> {
   const { containerd, random, clock } = options;
   const spec = await processSpec(containerd, containerId, (process) => ({ ...process, args, terminal: false }));
   const execId = `exec-${newId(random)}`;
   const request = { containerId, execId };
-  const io = { stdin: '', stdout: '', stderr: '', terminal: false };
+  const io = { stdin: '', stdout: limit.outputPipe ?? '', stderr: limit.outputPipe ?? '', terminal: false };
   await containerd.call(TasksService.exec, { ...request, ...io, spec });
   let timedOut = false;
   const kill = () => {

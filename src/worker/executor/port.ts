@@ -62,6 +62,8 @@ export interface Controller {
   status(): Promise<ContainerStatus | undefined>;
   /** Host-mode ports that are bound now. */
   ports(): readonly PortConfig[];
+  /** The result of the probe that made the container unhealthy, if one did. */
+  failedProbe?(): string | undefined;
 }
 
 export type ExecOptions = Omit<ExecRequest, 'kind' | 'taskId'>;

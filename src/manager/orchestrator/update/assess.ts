@@ -85,7 +85,7 @@ function progressOf(
 function belongsToUpdate(task: Task, { service, startedAt }: AssessContext): boolean {
   const { specVersion, updateBegunAt } = task;
   if (specVersion !== service.specVersion || updateBegunAt === undefined || startedAt === undefined) return false;
-  return updateBegunAt >= startedAt || task.meta.updatedAt > startedAt;
+  return updateBegunAt >= startedAt || endOf(task) > startedAt;
 }
 
 function failureOf(made: readonly Task[], context: AssessContext): Failure | undefined {

@@ -1,0 +1,76 @@
+/** Bounds the output of failed tasks in the store, which every manager has in memory. */
+import type { Task } from '../../model/objects.ts';
+import type { ChangeEvent } from '../../model/view.ts';
+import { CommitLoop } from '../store/commit-loop.ts';
+import type { LeaderLoop, Transaction } from '../store/port.ts';
+import type { OrchestratorOptions } from './options.ts';
+import { endOf } from './restart-policy.ts';
+
+/** At most 4 MiB together. */
+export const outputsMax = 256;
+
+/**
+ * The tasks that lose their output: the oldest of the services that have most. A large service in a
+ * crash loop therefore does not displace the only failure of another one.
+ */
+function excessOutputs(tasks: readonly Task[]): readonly Task[] {
+  const counts = new Map<string, number>();
+  const ranked = tasks.toSorted((a, b) => endOf(b) - endOf(a)).map((task) => {
+    const rank = counts.get(task.serviceId) ?? 0;
+    counts.set(task.serviceId, rank + 1);
+    return { task, rank };
+  });
+  return ranked.sort((a, b) => a.rank - b.rank).slice(outputsMax).map(({ task }) => task);
+}
+
+function dropOutput(tx: Transaction, id: string): void {
+  const task = tx.get('task', id);
+  if (task?.output === undefined) return;
+  const { output: _, ...rest } = task;
+  tx.update('task', rest);
+}
+
+export class OutputsLoop implements LeaderLoop {
+  readonly name = 'outputs';
+  readonly #options: OrchestratorOptions;
+  readonly #loop: CommitLoop;
+  /** The tasks that have output, by id. */
+  readonly #tasks = new Map<string, Task>();
+
+  constructor(options: OrchestratorOptions) {
+    this.#options = options;
+    this.#loop = new CommitLoop({
+      ...options,
+      doing: 'dropping the output of old tasks',
+      record: (events) => this.#record(events),
+      markAll: () => this.#markAll(),
+      run: () => this.#loop.work(this.#steps(), { write: dropOutput }),
+    });
+  }
+
+  start(): void {
+    this.#loop.start();
+  }
+
+  stop(): Promise<void> {
+    return this.#loop.stop();
+  }
+
+  #record(events: readonly ChangeEvent[]): boolean {
+    for (const { table, before, after } of events) {
+      if (table !== 'task') continue;
+      if (after?.output !== undefined) this.#tasks.set(after.id, after);
+      else if (before?.output !== undefined) this.#tasks.delete(before.id);
+    }
+    return this.#tasks.size > outputsMax;
+  }
+
+  #markAll(): readonly undefined[] {
+    for (const task of this.#options.store.view.list('task')) if (task.output !== undefined) this.#tasks.set(task.id, task);
+    return [];
+  }
+
+  *#steps(): Generator<readonly string[], void> {
+    for (const { id } of excessOutputs([...this.#tasks.values()])) yield [id];
+  }
+}

@@ -1,0 +1,24 @@
+/** How much of a failed task's output is kept. Pure. */
+import { defined } from '../lib/defined.ts';
+import type { ApiTaskOutput } from '../model/explain.ts';
+import type { TaskOutput } from '../model/task.ts';
+
+export const outputLinesMax = 50;
+/** 16 KiB together. */
+export const logBytesMax = 12 * 1024;
+export const healthCheckBytesMax = 4 * 1024;
+
+export function boundedOutput({ log, healthCheck }: TaskOutput): TaskOutput {
+  const own = { log: endOf(log, logBytesMax) };
+  return healthCheck === undefined ? own : { ...own, healthCheck: endOf(healthCheck, healthCheckBytesMax) };
+}
+
+function endOf(text: string, bytesMax: number): string {
+  // The cut may split a character.
+  return Buffer.from(text.trimEnd()).subarray(-bytesMax).toString().replace(/^\ufffd+/, '');
+}
+
+/** The field `Output` of the API's documents. */
+export function outputField(output: TaskOutput | undefined): { readonly Output?: ApiTaskOutput } {
+  return output === undefined ? {} : { Output: { Log: output.log, ...defined({ HealthCheck: output.healthCheck }) } };
+}

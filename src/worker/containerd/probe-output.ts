@@ -1,0 +1,31 @@
+import { constants, openSync } from 'node:fs';
+import { Socket } from 'node:net';
+import { type Clock, deadline } from '../../lib/clock.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import { healthCheckBytesMax } from '../../tasks/output.ts';
+import { run } from '../run.ts';
+import { removeTree } from '../storage/files.ts';
+
+/** A child of the probe may keep the pipe open. */
+const drainLimitMs = 1_000;
+
+/**
+ * Creates a pipe at `path` for the output of one probe. Returns the function that closes it and
+ * gives the end of what was written.
+ */
+export async function captureOutput(clock: Clock, path: string): Promise<() => Promise<string>> {
+  await removeTree(path);
+  await run('mkfifo', ['-m', '600', path]);
+  const pipe = new Socket({ fd: openSync(path, constants.O_RDONLY | constants.O_NONBLOCK), writable: false });
+  let text = '';
+  pipe.setEncoding('utf8').on('error', () => {});
+  pipe.on('data', (more: string) => {
+    text = (text + more).slice(-healthCheckBytesMax);
+  });
+  const closed = new Promise((resolve) => pipe.once('close', resolve));
+  return async () => {
+    await deadline(clock, drainLimitMs, closed, () => new ClusterError('deadline', 'reading a probe')).catch(() => {});
+    pipe.destroy();
+    return text;
+  };
+}
