@@ -46,6 +46,7 @@ export const cases: Readonly<Record<string, Case>> = {
     must: peer(1 / 2),
     should: peer(1 / 5),
   },
+  exec: { work: 'docker exec web.1 true', unit: 'ms', better: 'less', must: peer(2) },
   failover: {
     work: 'cable of a host cut, replacements running',
     unit: 'ms',

@@ -4,7 +4,7 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ApiConfig, ApiNode, ApiService, ApiTask } from '../src/client/index.ts';
-import { type Host, until } from '../test/e2e/hosts.ts';
+import { execute, type Host, until } from '../test/e2e/hosts.ts';
 import { call, get } from '../test/e2e/truth.ts';
 import { median } from './report.ts';
 import { addressOf, type Ground } from './subject.ts';
@@ -19,6 +19,7 @@ export const tests: Readonly<Record<string, Test>> = {
   'create 30': (ground) => create(ground, 30),
   'create 100': (ground) => create(ground, 100),
   'update 6': (ground) => update(ground, 6),
+  exec,
   failover: (ground) => failover(ground, 6),
   leader: loseLeader,
   'writes 1': (ground) => writes(ground, 1),
@@ -60,6 +61,28 @@ async function update(ground: Ground, replicas: number): Promise<Figures> {
   await call(leader, 'DELETE', `/services/${ID}`);
   await pause(3_000);
   return { [`update ${replicas}`]: ms };
+}
+
+/**
+ * Docker's client, from its start to its exit. The container is on the leader's host, because an
+ * engine reaches no other.
+ */
+async function exec(ground: Ground): Promise<Figures> {
+  const { leader } = ground;
+  const node = (await get<ApiNode[]>(leader, '/nodes')).find((one) => addressOf(one) === leader.address);
+  const spec = serviceSpec(ground, 'web', 1);
+  const TaskTemplate = { ...spec.TaskTemplate, Placement: { Constraints: [`node.id==${node?.ID}`] } };
+  await createService(ground, { ...spec, TaskTemplate });
+  const [task] = await get<ApiTask[]>(leader, '/tasks');
+  const times: number[] = [];
+  for (let round = 0; round < 21; round++) {
+    const start = performance.now();
+    const run = await execute('docker', ['-H', `unix://${leader.socket}`, 'exec', `web.1.${task?.ID}`, 'true']);
+    if (run.code !== 0) throw new Error(`docker exec: ${run.stdout}${run.stderr}`);
+    times.push(performance.now() - start);
+  }
+  await call(leader, 'DELETE', '/services/web');
+  return { exec: median(times) ?? 0 };
 }
 
 /** From the pulled cable of a host to as many replicas running on the others. */

@@ -3,11 +3,12 @@
  * `attach` (`Upgrade: tcp`). Node hands them over without a body or an answer. They still pass the
  * routes and their hooks, so their rights are checked in the same place as all others.
  */
-import type { Clock } from '../lib/clock.ts';
+
 import { type IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { Readable, type Writable } from 'node:stream';
 import type { FastifyInstance, FastifyReply } from 'fastify';
+import type { Clock } from '../lib/clock.ts';
 import type { Headers } from './respond.ts';
 
 const probeMs = 2_000;

@@ -110,18 +110,14 @@ describe('a stream to a node', () => {
     await expect(clock.settle(reading)).rejects.toThrow('no request waits for this stream');
   });
 
-  test('ends when the client has gone, and the command goes on: at most 16 of one task', async () => {
+  test('is free again when its client has gone, although the command goes on', async () => {
     const { clock, manager } = await setUp();
-    for (let count = 0; count < 16; count++) {
+    for (let count = 0; count < 70; count++) {
       const stream = await clock.settle(manager.open('n1'));
       stream.send({ ...request, args: ['sh', '-c', 'sleep 50; echo late'] });
       await clock.advance(1);
       stream.close();
     }
-    const refused = await clock.settle(manager.open('n1'));
-    refused.send({ ...request, args: ['true'] });
-    await expect(clock.settle(result(refused))).rejects.toMatchObject({ kind: 'exhausted' });
-    await clock.advance(60_000);
     const next = await clock.settle(manager.open('n1'));
     next.send({ ...request, args: ['true'] });
     expect(await clock.settle(result(next))).toMatchObject({ exitCode: 0 });

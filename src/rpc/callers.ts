@@ -30,7 +30,8 @@ const anyone = ['rootCa', 'issueCertificate'] as const;
 const worker: Rights = {
   methods: [...anyone, 'session', 'withdraw', 'stream'],
   messageBytesMax: 2 << 20,
-  callsMax: nodeStreamsMax, // on the connection that its streams share
+  // Its streams share a connection, and a node that has too many needs another one to say so.
+  callsMax: nodeStreamsMax + 8,
   connectionsMax: 4,
   limitMs: 30_000,
 };

@@ -25,7 +25,7 @@ export class ClusterIndex {
     for (const task of tasks) {
       index.changeTask(undefined, task);
       const endedAt = task.endedAt ?? task.meta.updatedAt;
-if (endedAt > now - failureWindowMs) index.noteFailure(task, endedAt);
+      if (endedAt > now - failureWindowMs) index.noteFailure(task, endedAt);
     }
     return index;
   }

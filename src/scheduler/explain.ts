@@ -3,7 +3,6 @@
  * answer. It scans all nodes and tasks: do not call it from a control loop. Pure.
  */
 
-import { outputField } from '../tasks/output.ts';
 import { defined } from '../lib/defined.ts';
 import { constraintsMatch } from '../model/constraint.ts';
 import { effectiveRestartPolicy } from '../model/defaults.ts';
@@ -15,6 +14,7 @@ import { isTerminal, stateName, TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { countTasks } from '../tasks/count.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
+import { outputField } from '../tasks/output.ts';
 import { currentTask, isGlobal, slotOf, slotsOf, tasksInSlot } from '../tasks/slot.ts';
 import { isOnNode, isPending, isRunningOn, isWanted } from '../tasks/task.ts';
 import { ClusterIndex } from './cluster-index.ts';
@@ -55,7 +55,9 @@ export function explainService(view: ClusterView, service: Service, now: number)
     Findings: findings(view, service, { current, troubled, desired }),
     Tasks: tasks,
     More: current.length - shown.length,
- ...(failed === undefined || shown.includes(failed) ? {} : { LastFailure: explain(failed, { view, index, now, withNodes: false, withOutput: true }) }),
+    ...(failed === undefined || shown.includes(failed)
+      ? {}
+      : { LastFailure: explain(failed, { view, index, now, withNodes: false, withOutput: true }) }),
     ...(isGlobal(service) ? emptyNodes(service, current, { view, index, now }) : {}),
   };
 }

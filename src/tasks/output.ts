@@ -15,7 +15,10 @@ export function boundedOutput({ log, healthCheck }: TaskOutput): TaskOutput {
 
 function endOf(text: string, bytesMax: number): string {
   // The cut may split a character.
-  return Buffer.from(text.trimEnd()).subarray(-bytesMax).toString().replace(/^\ufffd+/, '');
+  return Buffer.from(text.trimEnd())
+    .subarray(-bytesMax)
+    .toString()
+    .replace(/^\ufffd+/, '');
 }
 
 /** The field `Output` of the API's documents. */

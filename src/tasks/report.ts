@@ -1,6 +1,6 @@
-import { boundedOutput } from './output.ts';
 import type { Task, TaskStatus } from '../model/objects.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
+import { boundedOutput } from './output.ts';
 
 /** Applies a status report to the task. `now` is the leader's time. */
 export function reported(task: Task, { output, ...status }: TaskStatus, now: number): Task {

@@ -2,6 +2,7 @@
  * What managers ask of this node beside its tasks, see `model/node-stream.ts`. The streams end
  * neither with the session nor with the leader.
  */
+import { abortable } from '../lib/abortable.ts';
 import { ByteStream, type Channel, channels } from '../lib/byte-stream.ts';
 import { type Clock, sleep } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
@@ -87,8 +88,8 @@ export class ManagerStreams {
     });
     try {
       const { value: request } = await stream.messages().next();
-      this.#open.set(stream, request?.kind);
-      if (request !== undefined) await this.#answer(stream, request);
+      // A command may outlive its stream, and must not keep the connection open.
+      if (request !== undefined) await abortable(this.#answer(stream, request), stream.ended);
       stream.close();
     } catch (error) {
       stream.close(error);
@@ -172,10 +173,10 @@ export class ManagerStreams {
       }
     };
     void feed(stream, execution, request);
-      const { stdout, stderr } = execution;
-      const outputs = [forward(channels.output, stdout), forward(channels.errors, stderr)];
-      const [exitCode] = await Promise.all([execution.exitCode, ...outputs]);
-      stream.send({ kind: 'exit', exitCode });
+    const { stdout, stderr } = execution;
+    const outputs = [forward(channels.output, stdout), forward(channels.errors, stderr)];
+    const [exitCode] = await Promise.all([execution.exitCode, ...outputs]);
+    stream.send({ kind: 'exit', exitCode });
   }
 
   #detach(stream: ManagerStream): void {

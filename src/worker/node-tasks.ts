@@ -3,7 +3,7 @@
  * continues. An assignment is on disk before it takes effect. Nothing is removed before a manager
  * has sent the full set of assignments.
  */
-import { lastOutput } from './last-output.ts';
+
 import { assert } from '../lib/assert.ts';
 import type { Clock } from '../lib/clock.ts';
 import { messageOf } from '../lib/errors.ts';
@@ -19,6 +19,7 @@ import { id } from '../model/parse.ts';
 import { TaskState } from '../model/task-state.ts';
 import { DependencyStore } from './assignments.ts';
 import type { Executor } from './executor/port.ts';
+import { lastOutput } from './last-output.ts';
 import type { Reporter } from './reporter.ts';
 import type { StoredTask, TaskDb, TaskDbChange } from './task-db.ts';
 import { TaskManager } from './task-manager.ts';
@@ -219,7 +220,7 @@ export class NodeTasks {
       status,
       lost: bootId !== '' && bootId !== this.#bootId,
       controller,
-lastOutput: () => lastOutput({ executor, clock }, task.id, controller.failedProbe?.()),
+      lastOutput: () => lastOutput({ executor, clock }, task.id, controller.failedProbe?.()),
       clock,
       random,
       preparing: this.#preparing,

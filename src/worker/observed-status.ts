@@ -1,7 +1,7 @@
-import type { TaskOutput } from '../model/task.ts';
 import type { Clock } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
 import type { ContainerStatus, TaskStatus } from '../model/objects.ts';
+import type { TaskOutput } from '../model/task.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
 import type { Controller } from './executor/port.ts';
 import { advance } from './task-step.ts';

@@ -4,7 +4,6 @@
  * interrupts the step under way. Stopping the manager leaves the container alone.
  */
 
-import type { TaskOutput } from '../model/task.ts';
 import { assert } from '../lib/assert.ts';
 import { Backoff } from '../lib/backoff.ts';
 import { type Clock, sleep } from '../lib/clock.ts';
@@ -14,6 +13,7 @@ import type { Semaphore } from '../lib/semaphore.ts';
 import { Signal } from '../lib/signal.ts';
 import type { AssignedTask } from '../model/assignment.ts';
 import type { TaskStatus } from '../model/objects.ts';
+import type { TaskOutput } from '../model/task.ts';
 import { type DesiredState, isTerminal, TaskState } from '../model/task-state.ts';
 import { isWanted } from '../tasks/task.ts';
 import type { Controller } from './executor/port.ts';

@@ -74,13 +74,13 @@ describe.skipIf(findProgram('docker') === undefined)("Docker's client", () => {
     expect((await docker(['exec', '-w', '/nodir', 'web.1', 'true'])).stdout).toContain('/nodir');
   });
 
-  test('runs a command in the background, and follows none of it', async () => {
-    expect(await docker(['exec', '-d', 'web.2', 'sh', '-c', 'echo done > /tmp/mark'])).toMatchObject({
+  test.each(['-d', '-dt'])('runs a command in the background with %s', async (flag) => {
+    expect(await docker(['exec', flag, 'web.2', 'sh', '-c', `echo done > /tmp/mark${flag}`])).toMatchObject({
       code: 0,
       stdout: '',
     });
     await until('it has run', async () =>
-      (await docker(['exec', 'web.2', 'cat', '/tmp/mark'])).code === 0 ? true : undefined,
+      (await docker(['exec', 'web.2', 'cat', `/tmp/mark${flag}`])).code === 0 ? true : undefined,
     );
   });
 
@@ -210,22 +210,34 @@ test('every manager knows who did what, also after a crash', async () => {
 });
 
 test('a failed task keeps its last lines and the output of its probe', async () => {
-  const health = ['--health-cmd', 'echo no database >&2; exit 7', '--health-interval', '200ms', '--health-retries', '2'];
+  const health = [
+    '--health-cmd',
+    'echo no database >&2; exit 7',
+    '--health-interval',
+    '200ms',
+    '--health-retries',
+    '2',
+  ];
   const flags = ['--restart-condition', 'none', '--stop-grace-period', '100ms', '--entrypoint', 'sh', ...health];
   await host.ok(['service', 'create', '-d', '--name', 'sick', ...flags, 'nginx', '-c', 'seq 60; sleep 999']);
   const { stderr } = await until('it has failed', async () => {
     const listed = await host.cli(['service', 'ps', '--no-trunc', 'sick']);
     return listed.stdout.includes('Failed') ? listed : undefined;
   });
-  const output = /unhealthy container.*Last output:\s+\| 11\n.*\| 60\s+Health check:\s+\| no database\s+\| \(exit code 7\)/s;
+  const output =
+    /unhealthy container.*Last output:\s+\| 11\n.*\| 60\s+Health check:\s+\| no database\s+\| \(exit code 7\)/s;
   expect(stderr).toMatch(output);
   expect(await host.ok(['service', 'explain', 'sick'])).toMatch(output);
 });
 
 test('a node that is away is named, and its containers are known', async () => {
   const away = hosts.host(3);
-  await away.stop('SIGKILL');
   const task = (await running(host, 'web')).find(({ node }) => node === 'n3');
+  const name = task?.name ?? '';
+  const interrupted = host.cli(['exec', name, 'sleep', '777']);
+  await until('the command runs', async () => /sleep 777/.exec(await host.ok(['top', name]))?.[0]);
+  await away.stop('SIGKILL');
+  expect(await interrupted).toEqual({ code: 255, stdout: '', stderr: expect.stringMatching(/\w/) });
   const { code, stderr } = await host.cli(['exec', task?.name ?? '', 'true']);
   expect([code, stderr]).toEqual([1, expect.stringContaining('node n3 does not answer')]);
   await away.start();

@@ -138,7 +138,7 @@ async function run(context: ApiContext, task: Task, args: readonly string[], inp
     ...{ terminal: false, input: input !== undefined, output: true },
   };
   return (async function* (): AsyncGenerator<Buffer> {
-    let exitCode = 0;
+    let exitCode: number | undefined;
     let complaint = '';
     stream.onMessage((message) => {
       if (message.kind === 'exit') exitCode = message.exitCode;
@@ -153,6 +153,7 @@ async function run(context: ApiContext, task: Task, args: readonly string[], inp
     } finally {
       stream.close();
     }
+    if (exitCode === undefined) throw new ClusterError('unavailable', 'the connection to the node broke');
     if (exitCode !== 0) throw invalid(complaint.trim() || `${args[0]} ended with ${exitCode}`);
   })();
 }

@@ -1,7 +1,7 @@
 /** One command in a container, from its creation until some time after its end. */
 import { type Channel, channels } from '../../lib/byte-stream.ts';
 import { deferred } from '../../lib/deferred.ts';
-import { messageOf } from '../../lib/errors.ts';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { ExecRequest, NodeStream, TerminalSize } from '../../model/node-stream.ts';
 
 /** Docker's code for a command that could not start. */
@@ -60,8 +60,11 @@ export class Exec {
       for await (const { channel, bytes } of this.#stream.chunks()) {
         if (!client.gone.aborted) await client.write(channel, bytes);
       }
+      if (this.#exitCode === null) throw new ClusterError('unavailable', 'the connection to the node broke');
     } catch (error) {
-      await client.write(channels.output, Buffer.from(`${messageOf(error)}\r\n`));
+      // Docker reports a failed start as output. Later errors must not mix with a command's data.
+      const channel = this.#pid === 0 ? channels.output : channels.errors;
+      if (!client.gone.aborted) await client.write(channel, Buffer.from(`${messageOf(error)}\r\n`));
     }
     this.close();
   }

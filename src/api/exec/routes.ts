@@ -109,7 +109,7 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
     record(`exec_start: ${shortened(exec.request.args.join(' '))}`, detailsOf(exec));
     void exec.ended.then((hasExited) => {
       if (hasExited) record('exec_die', { execID: exec.id, exitCode: String(exec.exitCode) });
-else record('exec_detach', { execID: exec.id });
+      else record('exec_detach', { execID: exec.id });
       forgetLater(exec);
     });
     if (!Detach) return attach(exec, { reply, request, size: sizeOf(ConsoleSize) });

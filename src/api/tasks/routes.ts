@@ -1,4 +1,3 @@
-import { outputField } from '../../tasks/output.ts';
 import type { FastifyInstance } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
@@ -7,6 +6,7 @@ import { stateName, stateOf } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { explainTask } from '../../scheduler/index.ts';
 import { taskName } from '../../tasks/name.ts';
+import { outputField } from '../../tasks/output.ts';
 import { isRemnant } from '../../tasks/task.ts';
 import { isUpToDate } from '../../tasks/up-to-date.ts';
 import { jsonArray, memoJson } from '../cache.ts';
@@ -23,7 +23,11 @@ const unknownJson = new WeakMap<Task, { readonly node: Node; readonly json: stri
 function taskJson(view: ClusterView, task: Task, withOutput: boolean): string {
   if (!withOutput || task.output === undefined) return withAttachments(view, task, ownJson(view, task));
   const plain = convertTask(task);
-  return withAttachments(view, task, JSON.stringify({ ...plain, Status: { ...plain.Status, ...outputField(task.output) } }));
+  return withAttachments(
+    view,
+    task,
+    JSON.stringify({ ...plain, Status: { ...plain.Status, ...outputField(task.output) } }),
+  );
 }
 
 function ownJson(view: ClusterView, task: Task): string {

@@ -23,7 +23,7 @@ export async function runContainer(api: TestApi): Promise<void> {
   await controller.start(signal);
   const ends: unknown[] = [];
   const dialer = { dial: () => ({ openStream: () => ends.pop(), close: () => {} }) as unknown as Peer };
-    const node = new ManagerStreams({ executor, dialer, clock: realClock, log: silentLog });
+  const node = new ManagerStreams({ executor, dialer, clock: realClock, log: silentLog });
   api.node.openStream = async () => {
     const { left, right } = memoryDuplex<Frame<FromNode>, Frame<ToNode>>(realClock);
     ends.push(left);

@@ -1,11 +1,12 @@
 /** The task tables of `service ps`, `node ps` and `stack ps`. */
-import { printableLines } from '../../lib/text.ts';
-import { outputLines } from './explain.ts';
+
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
+import { printableLines } from '../../lib/text.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { displayName, taskName } from '../../tasks/name.ts';
 import type { Context } from '../context.ts';
 import { readTask } from '../read-task.ts';
+import { outputLines } from './explain.ts';
 import { hostText } from './services.ts';
 import { type Column, printList } from './table.ts';
 import { capitalize, imageWithoutDigest, naturally, shortId } from './text.ts';
@@ -64,7 +65,8 @@ async function printFailures(ctx: Context, rows: readonly Row[]): Promise<void> 
   for (const { task, fullName } of newest.slice(0, failuresMax)) {
     const whole = await client.task(task.ID).catch(() => task); // the history may have dropped it since
     const lines = outputLines(whole.Status.Output);
-    if (lines.length > 0) ctx.stderr.write(printableLines(`\n${fullName}: ${task.Status.Err ?? ''}\n${lines.join('\n')}\n`));
+    if (lines.length > 0)
+      ctx.stderr.write(printableLines(`\n${fullName}: ${task.Status.Err ?? ''}\n${lines.join('\n')}\n`));
   }
 }
 

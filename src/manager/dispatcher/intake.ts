@@ -1,4 +1,3 @@
-import { boundedOutput } from '../../tasks/output.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
@@ -10,6 +9,7 @@ import type { ContainerStatus, Task, TaskStatus } from '../../model/objects.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { boundedOutput } from '../../tasks/output.ts';
 import { reported } from '../../tasks/report.ts';
 import type { Store, Transaction } from '../store/port.ts';
 
@@ -157,7 +157,7 @@ function cleanStatus(status: TaskStatus): TaskStatus {
     message: message.slice(0, textMax),
     err: err.slice(0, textMax),
     ...defined({ container: container && cleanContainer(container), ports: ports?.map(cleanPort) }),
-...defined({ output: output && boundedOutput(output) }),
+    ...defined({ output: output && boundedOutput(output) }),
   };
 }
 

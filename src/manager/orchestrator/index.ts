@@ -5,10 +5,11 @@
  * dispatcher only through the store. They set the observed state only of tasks that no agent has,
  * or will report on.
  */
-import { OutputsLoop } from './outputs.ts';
+
 import type { LeaderLoop } from '../store/port.ts';
 import { NodesLoop } from './nodes.ts';
 import type { OrchestratorOptions } from './options.ts';
+import { OutputsLoop } from './outputs.ts';
 import { ReaperLoop } from './reaper.ts';
 import { ReconcileLoop } from './reconcile/loop.ts';
 import { UpdateLoop } from './update/loop.ts';
@@ -16,5 +17,11 @@ import { UpdateLoop } from './update/loop.ts';
 export type { OrchestratorOptions } from './options.ts';
 
 export function createOrchestrators(options: OrchestratorOptions): LeaderLoop[] {
-  return [new ReconcileLoop(options), new UpdateLoop(options), new NodesLoop(options), new ReaperLoop(options), new OutputsLoop(options)];
+  return [
+    new ReconcileLoop(options),
+    new UpdateLoop(options),
+    new NodesLoop(options),
+    new ReaperLoop(options),
+    new OutputsLoop(options),
+  ];
 }

@@ -15,12 +15,17 @@ export const outputsMax = 256;
  */
 function excessOutputs(tasks: readonly Task[]): readonly Task[] {
   const counts = new Map<string, number>();
-  const ranked = tasks.toSorted((a, b) => endOf(b) - endOf(a)).map((task) => {
-    const rank = counts.get(task.serviceId) ?? 0;
-    counts.set(task.serviceId, rank + 1);
-    return { task, rank };
-  });
-  return ranked.sort((a, b) => a.rank - b.rank).slice(outputsMax).map(({ task }) => task);
+  const ranked = tasks
+    .toSorted((a, b) => endOf(b) - endOf(a))
+    .map((task) => {
+      const rank = counts.get(task.serviceId) ?? 0;
+      counts.set(task.serviceId, rank + 1);
+      return { task, rank };
+    });
+  return ranked
+    .sort((a, b) => a.rank - b.rank)
+    .slice(outputsMax)
+    .map(({ task }) => task);
 }
 
 function dropOutput(tx: Transaction, id: string): void {
@@ -66,7 +71,8 @@ export class OutputsLoop implements LeaderLoop {
   }
 
   #markAll(): readonly undefined[] {
-    for (const task of this.#options.store.view.list('task')) if (task.output !== undefined) this.#tasks.set(task.id, task);
+    for (const task of this.#options.store.view.list('task'))
+      if (task.output !== undefined) this.#tasks.set(task.id, task);
     return [];
   }
 

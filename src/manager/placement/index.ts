@@ -157,7 +157,7 @@ class PlacementLoop implements LeaderLoop {
     this.#index.changeTask(undefined, task);
     if (isPending(task)) this.#pending.put(task);
     const endedAt = task.endedAt ?? task.meta.updatedAt;
-const isRecent = endedAt > began.now - failureWindowMs;
+    const isRecent = endedAt > began.now - failureWindowMs;
     // `#recordTask` has already counted failures that happened during the build.
     if (isRecent && task.meta.version <= began.version) this.#index.noteFailure(task, endedAt);
   }

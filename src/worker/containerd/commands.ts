@@ -45,7 +45,7 @@ export class Commands {
     const request = { containerId: taskId, execId };
     // The name of the folder tells the next agent what to end.
     const home = join(this.#directory, `${taskId}.${execId}`);
-    const pipes = options.output ? await openPipes(home, options) : undefined;
+    const pipes = options.output || options.terminal ? await openPipes(home, options) : undefined;
     try {
       const { terminal } = options;
       await containerd.call(TasksService.exec, { ...request, ...nothing, ...pipes?.paths, terminal, spec });

@@ -1,9 +1,9 @@
 /** The health of one container. An unhealthy one is stopped: the managers replace its task. */
 import { join } from 'node:path';
-import { captureOutput } from './probe-output.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { ExecutorContext } from './context.ts';
 import { type HealthPlan, watchHealth } from './health.ts';
+import { captureOutput } from './probe-output.ts';
 import { execute } from './process.ts';
 
 export interface CheckedContainer {
@@ -48,7 +48,11 @@ export class ContainerHealth {
     const outputPipe = join(states.home(id), 'probe');
     // A full disk must not make the container unhealthy.
     const finish = await captureOutput(clock, outputPipe).catch(() => undefined);
-    const { code, result } = await execute(this.#context, id, args, { timeoutMs, signal, ...(finish && { outputPipe }) }).then(
+    const { code, result } = await execute(this.#context, id, args, {
+      timeoutMs,
+      signal,
+      ...(finish && { outputPipe }),
+    }).then(
       (exitCode) => ({ code: exitCode, result: `exit code ${exitCode}` }),
       (error: unknown) => ({ code: -1, result: messageOf(error) }),
     );
@@ -73,7 +77,7 @@ export class ContainerHealth {
         });
       };
       const probe = (timeoutMs: number, signal: AbortSignal, isDecisive: boolean) =>
- isDecisive ? this.#probeWithOutput(plan, signal) :        execute(this.#context, id, plan.args, { timeoutMs, signal });
+        isDecisive ? this.#probeWithOutput(plan, signal) : execute(this.#context, id, plan.args, { timeoutMs, signal });
       watchHealth({ clock, plan, probe, report }, until.signal).catch((error: unknown) => {
         if (!until.signal.aborted) log.warn('checking health', { task: id, error: messageOf(error) });
       });
