@@ -18,7 +18,9 @@ const floodMs = 15_000;
 
 /** Returns the MiB that the command wrote, until its end or for `limitMs`. */
 async function drain(api: Transport, Cmd: readonly string[], limitMs: number): Promise<number> {
-  const { Id } = await api.json<{ Id: string }>('POST', '/containers/web.1/exec', { body: { Cmd, AttachStdout: true } });
+  const { Id } = await api.json<{ Id: string }>('POST', '/containers/web.1/exec', {
+    body: { Cmd, AttachStdout: true },
+  });
   const end = performance.now() + limitMs;
   let bytes = 0;
   for await (const chunk of await api.hijack(`/exec/${Id}/start`, {})) {

@@ -4,7 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readdir, readFile, writeFile } from 'node:fs/promises';
+import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { findProgram } from '../../src/worker/programs.ts';
@@ -155,6 +155,15 @@ describe('our client', () => {
     expect(await host.ok(['exec', 'web.1', 'cat', '/tmp/new-file', '/tmp/new-folder/file'])).toBe('contentcontent');
     await host.ok(['cp', 'web.1:/tmp/new-folder', `${folder}-back`]);
     expect(await readFile(join(`${folder}-back`, 'file'), 'utf8')).toBe('content');
+  });
+
+  test('copies the contents of `folder/.`, and no setuid bit out of a container', async () => {
+    const folder = join(host.dir, 'contents');
+    await host.ok(['exec', 'web.1', 'sh', '-c', 'mkdir /tmp/from /tmp/to; touch /tmp/from/f; chmod 4755 /tmp/from/f']);
+    for (const _ of ['new', 'existing']) await host.ok(['cp', 'web.1:/tmp/from/.', folder]);
+    expect((await stat(join(folder, 'f'))).mode & 0o4100).toBe(0o100);
+    await host.ok(['cp', `${folder}/.`, 'web.1:/tmp/to']);
+    expect(await host.ok(['exec', 'web.1', 'ls', '/tmp/to'])).toBe('f\n');
   });
 
   test('copies through a link to a folder, and leaves the link', async () => {

@@ -26,7 +26,13 @@ interface ContainerPath {
 /** Undefined: a path on this machine. */
 function inContainer(text: string): ContainerPath | undefined {
   const [, container, path] = /^([^:./][^:/]*):(.*)$/s.exec(text) ?? [];
-  return container === undefined || path === undefined ? undefined : { container, path: posix.join('/', path) };
+  if (container === undefined || path === undefined) return undefined;
+  return { container, path: posix.join('/', path) + (meansContents(path) ? '/.' : '') };
+}
+
+/** As in Docker, `folder/.` is what the folder contains. */
+function meansContents(path: string): boolean {
+  return path === '.' || path.endsWith('/.');
 }
 
 async function copy(ctx: Context, source: string, destination: string): Promise<void> {
@@ -48,11 +54,11 @@ async function download(
     return;
   }
   const target = resolve(ctx.cwd, to);
-  if (await isDirectory(target)) return tar(['-C', target, '-xf', '-'], archive);
+  if (await isDirectory(target)) return unpack(target, archive);
   // Beside its destination, so that it can be renamed.
   const scratch = await mkdtemp(join(dirname(target), '.tscluster-cp-'));
   try {
-    await tar(['-C', scratch, '-xf', '-'], archive);
+    await unpack(scratch, archive);
     await rename(join(scratch, posix.basename(path)), target);
   } finally {
     await rm(scratch, { recursive: true, force: true });
@@ -67,8 +73,9 @@ async function upload(
   const put = (directory: string, archive: Readable) => client.putArchive(container, directory, archive);
   if (from === '-') return put(path, Readable.from(ctx.terminal.read(new AbortController().signal)));
   const source = resolve(ctx.cwd, from);
+  const [parent, name] = meansContents(from) ? [source, '.'] : [dirname(source), basename(source)];
   if (await client.isDirectory(container, path).catch(orMissing))
-    return pack(['-C', dirname(source), '-cf', '-', '--', basename(source)], (archive) => put(path, archive));
+    return pack(['-C', parent, '-cf', '-', '--', name], (archive) => put(path, archive));
   if (await isDirectory(source)) {
     const exec = { Env: [], User: '0:0', WorkingDir: '/', Privileged: false, Tty: false };
     const quiet = { AttachStdin: false, AttachStdout: true, AttachStderr: true };
@@ -98,7 +105,9 @@ async function isDirectory(path: string): Promise<boolean> {
   );
 }
 
-async function tar(args: readonly string[], input: AsyncIterable<Buffer>): Promise<void> {
+/** Root's tar would otherwise create the container's setuid files on this machine. */
+async function unpack(directory: string, input: AsyncIterable<Buffer>): Promise<void> {
+  const args = ['-C', directory, '--no-same-owner', '--no-same-permissions', '-xf', '-'];
   const child = spawn('tar', args, { stdio: ['pipe', 'ignore', 'inherit'] });
   const ended = once(child, 'close') as Promise<[number]>;
   await pipeline(input, child.stdin);
