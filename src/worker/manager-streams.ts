@@ -88,6 +88,7 @@ export class ManagerStreams {
     });
     try {
       const { value: request } = await stream.messages().next();
+      if (this.#open.has(stream)) this.#open.set(stream, request?.kind);
       // A command may outlive its stream, and must not keep the connection open.
       if (request !== undefined) await abortable(this.#answer(stream, request), stream.ended);
       stream.close();
