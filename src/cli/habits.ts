@@ -4,9 +4,11 @@ import { findCommand } from './argv.ts';
 /** What to use instead. */
 const substitutes: Readonly<Record<string, string>> = {
   compose: 'stack deploy -c FILE STACK',
+  images: 'image ls',
   kill: 'service scale SERVICE=0',
   restart: 'service update --force',
   rm: 'service rm',
+  rmi: 'image prune',
   run: 'service create',
   start: 'service scale SERVICE=1',
   stop: 'service scale SERVICE=0',

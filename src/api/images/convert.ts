@@ -9,7 +9,7 @@ import { unknown } from '../volumes/convert.ts';
 interface ImageDocument {
   readonly RepoTags: string[];
   readonly RepoDigests: string[];
-  /** When the last node got it, in seconds since the epoch. */
+  /** When the last node got it, or else its service, in seconds since the epoch. */
   Created: number;
   Size: number;
   Containers: number;
@@ -32,10 +32,12 @@ export function imageDocuments(view: ClusterView, { images }: ImageList) {
     document.Size = Math.max(document.Size, sizeBytes);
   }
   const digests = new Map(images.map(({ name, digest }) => [name, digest]));
-  for (const { id, spec } of view.list('service')) {
+  for (const { id, spec, meta } of view.list('service')) {
     const name = imageNameOf(spec.TaskTemplate);
     const running = [...view.tasksOfService(id)].filter(({ status }) => status.state === TaskState.running);
-    documentOf(name, digests.get(name)).Containers += running.length;
+    const document = documentOf(name, digests.get(name));
+    document.Created ||= Math.floor(meta.updatedAt / 1000);
+    document.Containers += running.length;
   }
   return [...byId].map(([Id, document]) => ({ Id, ParentId: '', ...document, SharedSize: unknown, Labels: {} }));
 }

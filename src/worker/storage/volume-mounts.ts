@@ -97,8 +97,10 @@ export class VolumeMounts {
     await this.#queues.run(key, async () => {
       // Noted first: an agent that is killed in between finds it when the task goes.
       await this.#notes.run(() => this.#note(taskId, key));
+      // Even `mkdir` must not touch a mounted path: it calls `stat`, which waits for the server.
+      if (await isMounted(path)) return;
       await mkdir(path, { recursive: true, mode: 0o700 });
-      if (!(await isMounted(path))) await mount(path);
+      await mount(path);
     });
     return path;
   }
@@ -170,7 +172,7 @@ export class VolumeMounts {
     if (await isMounted(path)) {
       await programs
         .run('umount', ['-i', '-c', '--', path])
-        .catch(() => programs.run('umount', ['-i', '-l', '--', path]));
+        .catch(() => programs.run('umount', ['-i', '-c', '-l', '--', path]));
     }
     // Never recursive: where it is still mounted, this fails.
     await rmdir(path).catch((error: unknown) => {
