@@ -119,7 +119,7 @@ export class ClusterNode implements NodeBackend {
 
   async join(request: JoinRequest): Promise<{ nodeId: string }> {
     const member = this.#member;
-    if (member === undefined) return this.#exclusively(() => this.#join(request));
+    if (member === undefined || this.#isBusy) return this.#exclusively(() => this.#join(request));
     // Users type the command again after a reboot, and when the managers have moved.
     const { standing, current, subject } = member.identity;
     if (standing !== 'member') throw new ClusterError('unavailable', member.info().error || lockedMessage);
