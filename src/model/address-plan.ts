@@ -15,7 +15,7 @@ export interface HostNetwork {
 }
 
 const dataPathPorts = { first: 1024, last: 49_151 } as const;
-/** Below this a subnet has no room for a gateway, a virtual address and a task. */
+/** A longer prefix leaves no room for a gateway, a virtual IP and a task. */
 const subnetSizeMax = 29;
 const gatewaySubnetSize = 24;
 const ingressSizeMax = 30;
@@ -39,8 +39,8 @@ interface Asked {
 }
 
 /**
- * The checks that need no knowledge of the host. Errors: `invalid`, in Docker's words where it has
- * some.
+ * The checks that need no knowledge of the host. Errors: `invalid`, with Docker's message where one
+ * exists.
  */
 export function checkAddressPlan(given: Partial<ClusterNetwork>): void {
   askedBlocks(given);
@@ -55,7 +55,8 @@ export function checkAddressPlan(given: Partial<ClusterNetwork>): void {
 /**
  * The whole plan. `routes`: networks that the host reaches through a gateway. A given block may
  * overlap them. A default does so only when nothing else is free, because many hosts have a route
- * to all private addresses. Errors: `invalid`, with the interface and the flag that helps.
+ * to all private addresses. Errors: `invalid`, naming the conflicting interface and the flag to
+ * set.
  */
 export function planAddresses(
   given: Partial<ClusterNetwork>,
@@ -130,11 +131,11 @@ interface Search {
   readonly avoided: readonly Block[];
   /** Avoided unless nothing else is left. */
   readonly spared: readonly Block[];
-  /** Parts with a longer prefix than this are of no use. */
+  /** The longest usable prefix length. */
   readonly longest: number;
 }
 
-/** The free part of the first candidate that has one. */
+/** The free blocks of the first candidate that has any. */
 function freeParts(flag: Flag, { candidates, avoided, spared, longest }: Search): readonly string[] {
   for (const blocks of [[...avoided, ...spared], avoided]) {
     for (const candidate of blocksOf(candidates)) {
@@ -153,7 +154,7 @@ function freeWhole(avoided: readonly Block[], spared: readonly Block[]): string 
   throw invalid('this host is on all networks that addresses could be taken from: name a free one with --ingress-pool');
 }
 
-/** `block` less `avoided`, as blocks in order of address. */
+/** Subtracts `avoided` from `block`. Returns the remaining blocks in address order. */
 function without(block: Block, avoided: readonly Block[], longest: number): readonly Block[] {
   const inside = avoided.filter((other) => overlaps(block, other));
   if (inside.length === 0) return [block];
@@ -163,7 +164,7 @@ function without(block: Block, avoided: readonly Block[], longest: number): read
   return [...without(half, inside, longest), ...without(upper, inside, longest)];
 }
 
-/** With the host bits cut off. */
+/** Clears the host bits. */
 function canonical(text: string): string {
   const block = parseBlock(text);
   return block === undefined ? text : formatBlock(block);

@@ -116,7 +116,7 @@ export type AgentMessage =
   | { readonly kind: 'hello'; readonly description: NodeDescription; readonly addr: string }
   | { readonly kind: 'describe'; readonly description: NodeDescription }
   | { readonly kind: 'beat' }
-  /** The daemon stops on purpose. Its containers run on, and it will return. */
+  /** The daemon is shutting down cleanly. Its containers keep running, and it will reconnect. */
   | { readonly kind: 'leaving' }
   | { readonly kind: 'status'; readonly reports: readonly TaskReport[] }
   /**
@@ -124,7 +124,7 @@ export type AgentMessage =
    * change.
    */
   | { readonly kind: 'networkAck'; readonly version: number; readonly problems: readonly NetworkProblem[] }
-  /** After the welcome, and when they change. */
+  /** Sent after `welcome`, and whenever the node's volumes change. */
   | { readonly kind: 'volumes'; readonly volumes: readonly KnownVolume[] }
   /** Canonical names of images that the node would remove. The answer is `unneededImages`. */
   | { readonly kind: 'unusedImages'; readonly names: readonly string[] }
@@ -162,12 +162,12 @@ export type ManagerMessage =
   | { readonly kind: 'assignments'; readonly set: AssignmentSet }
   /** Sent before the assignments that need it. */
   | { readonly kind: 'network'; readonly set: NetworkSet }
-  /** The Raft log has these reports. The agent forgets them. */
+  /** These reports are committed, so the agent can drop them. */
   | { readonly kind: 'statusAck'; readonly reports: readonly { readonly taskId: string; readonly state: number }[] }
   | { readonly kind: 'managers'; readonly peers: readonly ManagerPeer[] }
   /** The role that this node should have. When it changes, the agent renews its certificate. */
   | { readonly kind: 'role'; readonly role: NodeRole }
-  /** Where it differs, the agent renews its certificate or changes the roots that it trusts. */
+  /** The agent renews its certificate or updates its trusted roots to match. */
   | ({ readonly kind: 'certificate' } & DesiredCertificate)
   /** Answered by a `reply` with this id. */
   | { readonly kind: 'request'; readonly id: string; readonly request: NodeRequest }
@@ -193,14 +193,11 @@ export type ManagerMessage =
  * broker's memory.
  */
 export const logWindow = 16;
-/** Network problems in one message. Further ones are left out. */
+/** Maximum network problems per message. The rest are dropped. */
 export const networkProblemsMax = 100;
 const problemCharsMax = 500;
 
-/**
- * What a node reports of its problems, and what a manager keeps of such a report: every manager
- * stores it.
- */
+/** Truncates a node's problem report, because every manager stores it. */
 export function boundedProblems(problems: readonly NetworkProblem[]): readonly NetworkProblem[] {
   return problems.slice(0, networkProblemsMax).map(({ serviceId, networkId, message }) => ({
     ...defined({ serviceId, networkId }),

@@ -1,6 +1,4 @@
-/**
- * Cluster labels that mean something to the managers: settings that Docker's spec has no field for.
- */
+/** Cluster labels for settings that Docker's spec has no field for. */
 import { durationLabel } from './duration-label.ts';
 import { defaultClusterNetwork } from './network.ts';
 import type { ClusterNetwork } from './objects.ts';
@@ -13,10 +11,7 @@ export function nodeGraceMs(labels: Labels | undefined): number | undefined {
   return nodeGraceLabel.read(labels);
 }
 
-/**
- * How long after its end a node's certificate is still renewed without a user's word. `0` = not at
- * all.
- */
+/** How long after expiry a node's certificate can be renewed without readmission. `0` = never. */
 export const certGraceLabel = durationLabel('tscluster.cert-grace');
 const certGraceDefaultMs = 90 * 24 * 3600_000;
 
@@ -41,7 +36,7 @@ export function addedAddressPools(labels: Labels = {}): readonly string[] {
     .filter((pool) => pool !== '');
 }
 
-/** Where the cluster takes addresses from, with the pools that were added later. */
+/** The cluster's address plan, including pools added after `init`. */
 export function clusterNetworkOf(
   cluster: { readonly network?: ClusterNetwork; readonly spec: { readonly Labels: Labels } } | undefined,
 ): ClusterNetwork {

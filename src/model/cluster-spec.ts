@@ -1,4 +1,4 @@
-/** The settings of a cluster: what a request changes, and what is refused. Pure. */
+/** Merges and validates changes to the cluster spec. Pure. */
 import { invalid, unsupported } from '../lib/errors.ts';
 import { certGraceLabel, nodeGraceLabel, nodeGraceMs } from './cluster-labels.ts';
 import { defaultClusterSpec, nanosToMs } from './defaults.ts';

@@ -16,22 +16,22 @@ export interface Cluster extends StoreObject {
    * epoch).
    */
   readonly removedNodes: Readonly<Record<string, number>>;
-  /** The same for removed nodes that were managers: removed workers never push them out. */
+  /** Removed managers, kept separately so that removed workers never displace them. */
   readonly removedManagers?: Readonly<Record<string, number>>;
   /** The longest certificate lifetime that was ever set, in ns. Absent: it was never lowered. */
   readonly longestCertExpiry?: number;
   /** The next Raft member id. No id is used twice. */
   readonly nextRaftId: number;
   /**
-   * When it was last recovered or restored, ms since the epoch. Absent: never. Each time begins a
-   * new Raft group, and the latest one counts.
+   * When it was last recovered or restored, ms since the epoch. Absent: never. Each recovery starts
+   * a new Raft group, which supersedes the earlier ones.
    */
   readonly recoveredAt?: number;
   /** Chosen at `init`; absent: the defaults (`defaultClusterNetwork`). */
   readonly network?: ClusterNetwork;
   /**
-   * Subnets of removed nodes, by node id, and the time until which no other node gets them (ms
-   * since the epoch).
+   * Quarantined subnets of removed nodes, by node id, with the end of the quarantine (ms since the
+   * epoch).
    */
   readonly restingPlaces?: Readonly<Record<string, NodeNetwork & { readonly until: number }>>;
   /** Absent: there was no encrypted network yet. */

@@ -16,7 +16,7 @@ export interface Constraint {
 const keyPattern = /^[a-zA-Z_][a-zA-Z0-9_.-]+$/;
 const valuePattern = /^[a-zA-Z0-9:_\s.*()?+[\]\\^$|/-]+$/;
 
-/** Throws `invalid` with Docker's words. */
+/** Throws `invalid` with Docker's message. */
 export function parseConstraint(expression: string): Constraint {
   const operator = (['==', '!='] as const).find((candidate) => expression.includes(candidate));
   const refused = (reason: string) => invalid(`${reason}: ${JSON.stringify(expression)}`);
@@ -35,7 +35,7 @@ export function nodeMatches(constraints: readonly Constraint[], node: Node): boo
 }
 
 type Matcher = (node: Node) => boolean;
-/** By the list itself, which belongs to a spec that never changes. */
+/** Keyed by array identity, which is safe because specs are immutable. */
 const matchers = new WeakMap<readonly string[], Matcher>();
 
 /** Compiles the constraints of a stored spec once. See `readConstraints`. */
@@ -52,14 +52,14 @@ export function matcherOf(expressions: readonly string[]): Matcher {
 }
 
 /**
- * The constraints of a stored spec; one that cannot be read (written by an older version) matches
- * no node.
+ * Matches a node against a stored spec's constraints. An unparsable one (from an older version)
+ * matches no node.
  */
 export function constraintsMatch(expressions: readonly string[] | undefined, node: Node): boolean {
   return expressions === undefined || expressions.length === 0 || matcherOf(expressions)(node);
 }
 
-/** Like `parseConstraints`, but what cannot be read becomes a constraint that nothing meets. */
+/** Like `parseConstraints`, but an unparsable expression matches no node instead of throwing. */
 export function readConstraints(expressions: readonly string[]): readonly Constraint[] {
   return expressions.map((expression) => {
     try {
@@ -84,7 +84,7 @@ function compiled(constraint: Constraint): Matcher {
   };
 }
 
-/** What the node has under the constraint's key; undefined for an unknown key. */
+/** The node's value for the constraint's key; undefined for an unknown key. */
 export function nodeValue({ key }: Constraint, node: Node): string | undefined {
   const lower = key.toLowerCase();
   return lower === 'node.ip' ? node.status.addr : attribute(lower, key)?.(node);
@@ -128,8 +128,8 @@ function own(labels: Readonly<Record<string, string>> | undefined, name: string)
 }
 
 /**
- * What tasks are spread over, the widest first. Swarm passes over anything but labels: over nodes
- * they are spread anyway.
+ * The spread descriptors, outermost first. Like Swarm, ignores all but labels: tasks always spread
+ * over nodes.
  */
 export function spreadLevels(placement: Placement | undefined): readonly string[] {
   return (placement?.Preferences ?? [])

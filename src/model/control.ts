@@ -26,8 +26,8 @@ import type { ChangeEvent, ClusterView } from './view.ts';
 import type { VolumeList } from './volume.ts';
 
 /**
- * The id of the new object, from the manager that the user asked. A request that is repeated
- * because its outcome was unknown then creates nothing twice.
+ * The manager that received the request chooses the new object's id, so that retries are
+ * idempotent.
  */
 interface Creating {
   readonly id?: string;
@@ -61,14 +61,17 @@ export interface ControlMethods {
   'config.remove': { request: { id: string }; response: Record<string, never> };
   'network.create': { request: Creating & { spec: NetworkSpec }; response: { id: string; warnings: string[] } };
   'network.remove': { request: { id: string }; response: Record<string, never> };
-  /** The same spec again changes nothing. An empty name gets one. */
+  /** Idempotent for an equal spec. Generates a name if it is empty. */
   'volume.create': { request: { spec: VolumeSpec }; response: { name: string } };
   /** Asks the nodes. */
   'volume.list': { request: { withSizes: boolean }; response: VolumeList };
   'image.list': { request: Record<string, never>; response: ImageList };
   /** `all`: imported images too. `until`: only those last used before, ms since the epoch. */
   'image.prune': { request: { all: boolean; until?: number }; response: ImageList };
-  /** With its files: on one node, or on all of them. `force`: also where a node is away. */
+  /**
+   * Deletes the volume and its data on one node or all. `force` tolerates unreachable nodes and a
+   * missing volume.
+   */
   'volume.remove': { request: { name: string; node?: string; force: boolean }; response: Record<string, never> };
   /** Checks each step in this order as if the ones before it were done. Writes nothing. */
   'plan.check': { request: PlanRequest; response: Record<string, never> };
@@ -93,7 +96,7 @@ export interface ControlMethods {
   };
   /** Empty without autolock. The leader answers, because a follower may have an old key. */
   'cluster.unlockKey': { request: object; response: { unlockKey: string } };
-  /** A certificate for the key of `csrPem` that opens the API on other machines. */
+  /** Issues a client certificate for `csrPem` that grants remote API access. */
   'access.create': {
     request: { name: string; readOnly: boolean; csrPem: string };
     response: { id: string; certPem: string; caPem: string };
@@ -105,7 +108,7 @@ export interface ControlMethods {
    * false when the node has no session.
    */
   'node.openStream': { request: { id: string; streamId: string; addr: string }; response: { isAsked: boolean } };
-  /** Makes an event on every manager. Changes no object. */
+  /** Emits an event on every manager. Changes no object. */
   'container.record': { request: { by: string; record: AuditRecord }; response: Record<string, never> };
 }
 
@@ -141,7 +144,7 @@ export interface PlannedService {
 }
 
 export type ControlMethod = keyof ControlMethods;
-/** `by`: who asks, see `Origin`. */
+/** `by`: the caller, see `Origin`. */
 export type ControlRequest<M extends ControlMethod> = ControlMethods[M]['request'] & { readonly by?: string };
 export type ControlResponse<M extends ControlMethod> = ControlMethods[M]['response'];
 
@@ -161,16 +164,16 @@ export interface RaftMemberInfo {
   readonly reachability: 'reachable' | 'unreachable' | 'unknown';
 }
 
-/** What is known before a cluster without a majority continues with this manager alone. */
+/** The checks made before a cluster that lost its quorum is recovered from this manager. */
 export interface RecoveryReport {
-  /** Why it must not. Empty: it may. */
+  /** Why recovery is refused. Empty: it is allowed. */
   readonly refusal: string;
   readonly managers: readonly SurveyedManager[];
   /**
    * When this manager last knew a leader, ms since the epoch. Absent: not since its daemon started.
    */
   readonly ledUntil?: number;
-  /** All other nodes, and how many of them looked for a leader here lately. */
+  /** The number of other nodes, and how many of them recently asked this manager for a leader. */
   readonly otherNodes: number;
   readonly searchingNodes: number;
 }
@@ -200,7 +203,7 @@ export interface ManagerBackend extends Control {
   onCommit(handle: (events: readonly ChangeEvent[]) => void): () => void;
   readonly events: EventSource;
   members(): readonly RaftMemberInfo[];
-  /** How long the changes took that this manager proposed as the leader. */
+  /** Commit latency of the changes that this manager proposed as leader. */
   readonly commitSeconds: Histogram;
   /**
    * An encrypted copy of the whole state, with everything that was acknowledged before the call
@@ -248,12 +251,12 @@ export interface NodeBackend {
   restore(
     request: AddressRequest & { readonly file: Uint8Array; readonly secret: string },
   ): Promise<{ nodeId: string }>;
-  /** Errors: `unauthenticated` for another key, `conflict` where nothing is locked. */
+  /** Errors: `unauthenticated` for a wrong key, `conflict` if the node is not locked. */
   unlock(key: string): Promise<void>;
   /** Resolves an image on its registry, or undefined quickly when it cannot be reached. */
   resolveImage(reference: string, auth: string | undefined): Promise<ResolvedImage>;
   /**
-   * Resolves when the registry takes the credentials. `host` as in image names; `auth` as in
+   * Resolves when the registry accepts the credentials. `host` as in image names; `auth` as in
    * `registry-auth.ts`.
    */
   login(host: string, auth: string): Promise<void>;
@@ -293,7 +296,7 @@ export interface NodeInfo {
   readonly state: 'inactive' | 'pending' | 'active' | 'error' | 'locked';
   readonly role: NodeRole | undefined;
   readonly error: string;
-  /** What this node cannot do, though it takes part. */
+  /** Limitations of this node that do not prevent membership. */
   readonly warnings: readonly string[];
   readonly managers: readonly { readonly nodeId: string; readonly addr: string }[];
   readonly clusterId: string;
@@ -323,10 +326,10 @@ export interface NodeInfo {
   readonly insecureRegistries: readonly string[];
 }
 
-/** What a manager wrote before it left its cluster. */
+/** The backup that a manager wrote before leaving its cluster. */
 export interface FinalBackup {
   /** A path on that node. */
   readonly file: string;
-  /** Opens the file. No cluster is left that could show it. */
+  /** Decrypts the file. Returned here because no cluster remains to ask for it. */
   readonly token: string;
 }

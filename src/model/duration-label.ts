@@ -5,10 +5,7 @@ import type { Labels } from './spec.ts';
 
 export interface DurationLabel {
   readonly name: string;
-  /**
-   * Milliseconds, at most the greatest allowed. Undefined for a label that is absent or cannot be
-   * read.
-   */
+  /** Milliseconds, capped at the maximum. Undefined if the label is absent or invalid. */
   read(labels: Labels | undefined): number | undefined;
   /** Errors: `invalid`. */
   check(labels: Labels | undefined): void;

@@ -22,7 +22,7 @@ function read(text: string): number | undefined {
   return Math.round(match[1] === '-' ? -nanos : nanos);
 }
 
-/** Nanoseconds. Errors: `invalid`, in Go's words. */
+/** Returns nanoseconds. Errors: `invalid`, with Go's message. */
 export function parseDuration(text: string): number {
   const nanos = read(text);
   if (nanos === undefined) throw invalid(`time: invalid duration "${text}"`);
@@ -30,7 +30,7 @@ export function parseDuration(text: string): number {
   return nanos;
 }
 
-/** Milliseconds. Undefined for a text that is no duration, or a negative one. */
+/** Returns milliseconds, or undefined for an invalid or negative duration. */
 export function durationMs(text: string): number | undefined {
   const nanos = read(text);
   return nanos === undefined || nanos < 0 ? undefined : Math.round(nanos / 1e6);

@@ -1,6 +1,6 @@
 /**
- * Equality of specs as users mean it. An absent key equals null and an empty string, list or map.
- * The order of keys does not matter.
+ * Semantic equality of specs. An absent key equals null and an empty string, list or map. The order
+ * of keys does not matter.
  */
 import { isRecord } from '../lib/record.ts';
 import { jobSizeOf, replicasOf } from './defaults.ts';
@@ -30,7 +30,7 @@ export function sameEndpoint(a: EndpointSpec | undefined, b: EndpointSpec | unde
   return same(onHosts(a), onHosts(b), isNothing);
 }
 
-/** True when `b` asks for nothing that `a` did not ask for. */
+/** Whether the specs are equal once defaults are applied. */
 export function sameService(a: ServiceSpec, b: ServiceSpec): boolean {
   return same(complete(a), complete(b), isNothing);
 }

@@ -24,11 +24,11 @@ const tagPattern = /^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$/;
 const digestPattern = /^sha256:[a-f0-9]{64}$|^sha384:[a-f0-9]{96}$|^sha512:[a-f0-9]{128}$/;
 
 /**
- * Reads what a user writes: `nginx`, `nginx:1.27`, `host:5000/a/b@sha256:…`. Throws `invalid` in
- * Docker's words.
+ * Parses a reference: `nginx`, `nginx:1.27`, `host:5000/a/b@sha256:…`. Throws `invalid` with
+ * Docker's message.
  */
 export function parseImageReference(text: string): ImageReference {
-  // No pattern sees more than the longest name, tag and digest.
+  // Bounds the input before any regular expression runs on it.
   if (text.length > nameLengthMax + 300) throw tooLong();
   const at = text.indexOf('@');
   const digest = at < 0 ? undefined : text.slice(at + 1);

@@ -1,7 +1,4 @@
-/**
- * Arithmetic on IP addresses and blocks of them, both families. Text in, text out; numbers are
- * bigint inside.
- */
+/** IPv4 and IPv6 address and CIDR arithmetic. Addresses are strings outside and bigints inside. */
 import ipaddr from 'ipaddr.js';
 import { quote } from '../lib/text.ts';
 
@@ -91,9 +88,8 @@ export function withoutPrefix(address: string): string {
 }
 
 /**
- * The hardware address that belongs to an IP address in the cluster: `02:42:` and the IPv4 address,
- * or the last four bytes of the IPv6 one. A function of the address, so that neighbour caches stay
- * right when a task moves.
+ * The MAC address for an IP address: `02:42:` and its last four bytes. Deriving it keeps neighbour
+ * caches valid when a task moves.
  */
 export function macOf(address: string): string {
   const value = parseAddress(address)?.value ?? 0n;

@@ -21,7 +21,7 @@ const defaults = { fileBytesMax: 10 * 1000 * 1000, filesMax: 3 };
 const filesMost = 1000;
 
 /** Docker's other options of these drivers. They have no effect here. */
-const idle = new Set([
+const ignoredOptions = new Set([
   'cache-compress',
   'cache-disabled',
   'cache-max-file',
@@ -38,7 +38,7 @@ const idle = new Set([
 
 /**
  * `max-size` and `max-file`. Logs are always bounded. A log that goes to a server is kept in files,
- * too: `service logs` shows it, and the server may be away. Errors: `invalid`.
+ * too: `service logs` shows it, and the server may be unreachable. Errors: `invalid`.
  */
 export function logLimits(driver: LogDriver): LogLimits {
   const name = driver?.Name ?? '';
@@ -48,7 +48,9 @@ export function logLimits(driver: LogDriver): LogLimits {
   const isSent = logTarget(driver) !== undefined;
   const cache = isSent ? { 'max-size': cacheSize ?? '20m', 'max-file': cacheFiles ?? '5' } : {};
   const { 'max-size': size, 'max-file': files, ...others } = { ...cache, ...given };
-  const unknown = fileDrivers.includes(name) ? Object.keys(others).find((option) => !idle.has(option)) : undefined;
+  const unknown = fileDrivers.includes(name)
+    ? Object.keys(others).find((option) => !ignoredOptions.has(option))
+    : undefined;
   if (unknown !== undefined) {
     throw invalid(`unknown log opt '${unknown}' for ${name || 'json-file'} log driver`);
   }
@@ -75,7 +77,7 @@ export function logWarnings({
       `log driver "${name}" is not built yet: nothing is sent there. The nodes keep the log in files, as with json-file; "service logs" shows it`,
     ];
   }
-  const without = Object.keys(options).filter((option) => idle.has(option));
+  const without = Object.keys(options).filter((option) => ignoredOptions.has(option));
   return [
     ...(without.length > 0 ? [`log options without effect here: ${without.sort().join(', ')}`] : []),
     ...(Number(options['max-file']) > filesMost ? [`at most ${filesMost} log files of a task are kept`] : []),

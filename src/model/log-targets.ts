@@ -44,7 +44,7 @@ export type LogTarget = LogExtras &
     | { readonly driver: 'loki'; readonly url: string; readonly labels: Labels; readonly tenant: string }
   );
 
-/** What goes with each line. */
+/** Metadata sent with each line. */
 export interface LogExtras {
   /** A template, see `LogFacts`. */
   readonly tag: string;
@@ -54,7 +54,9 @@ export interface LogExtras {
   readonly variableNames: readonly string[];
 }
 
-/** What a tag may name: Docker's fields of the container, and those of other templates. */
+/**
+ * The fields available to a tag template: Docker's container fields and the usual template context.
+ */
 export interface LogFacts extends TemplateContext {
   readonly ID: string;
   readonly FullID: string;
@@ -73,8 +75,8 @@ export function expandTag(tag: string, facts: LogFacts): string {
 }
 
 const common = ['tag', 'labels', 'env'];
-/** They change nothing here: no container ever waits for a log server. */
-const idle =
+/** Accepted but irrelevant to forwarding: containers never block on a log server. */
+const ignoredOptions =
   'mode max-buffer-size cache-disabled cache-compress cache-max-size cache-max-file max-size max-file no-file keep-file'.split(
     ' ',
   );
@@ -91,8 +93,8 @@ const own = {
 /** Every log driver that nodes have. */
 export const logDrivers = ['json-file', 'local', ...Object.keys(own)].sort();
 
-/** Without them other things would arrive, or nothing. */
-const missing = /^((labels|env)-regex|loki-(pipeline-stages|pipeline-stage-file|relabel-config|tls-.+))$/;
+/** Rejected rather than ignored, because they would change which logs arrive. */
+const unsupportedOptions = /^((labels|env)-regex|loki-(pipeline-stages|pipeline-stage-file|relabel-config|tls-.+))$/;
 
 /**
  * Undefined for a driver that sends nothing. Errors: `invalid`.
@@ -100,9 +102,9 @@ const missing = /^((labels|env)-regex|loki-(pipeline-stages|pipeline-stage-file|
 export function logTarget(driver: TaskSpec['LogDriver']): LogTarget | undefined {
   const { Name: name = '', Options: options = {} } = driver ?? {};
   if (!isSender(name)) return undefined;
-  const known = [...own[name].split(' ').map((option) => `${name}-${option}`), ...common, ...idle];
+  const known = [...own[name].split(' ').map((option) => `${name}-${option}`), ...common, ...ignoredOptions];
   const unknown = Object.keys(options).find((option) => !known.includes(option));
-  if (unknown !== undefined && missing.test(unknown)) throw unsupported(`the log option ${unknown} is`);
+  if (unknown !== undefined && unsupportedOptions.test(unknown)) throw unsupported(`the log option ${unknown} is`);
   if (unknown !== undefined) throw invalid(`unknown log opt '${unknown}' for ${name} log driver`);
   const names = (option: string) => (options[option] ?? '').split(',').filter((one) => one !== '');
   const tag = options['tag'] ?? '{{.ID}}';
@@ -139,7 +141,7 @@ const readers: { readonly [D in LogTarget['driver']]: (options: Labels) => Own<D
       }),
       format,
       facility: facilityOf(options['syslog-facility'] ?? 'daemon'),
-      // Its presence counts, whatever its value.
+      // `syslog-tls-skip-verify` applies if present, whatever its value.
       tls: { ...files({ caFile, certFile, keyFile }), isUnverified: options['syslog-tls-skip-verify'] !== undefined },
     };
   },

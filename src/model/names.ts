@@ -1,4 +1,4 @@
-/** Names of objects: Docker's rules and words. */
+/** Validates object names with Docker's rules and messages. */
 import { invalid } from '../lib/errors.ts';
 
 const dnsName = /^[a-zA-Z0-9](?:[-_]*[A-Za-z0-9])*$/;

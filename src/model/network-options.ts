@@ -19,7 +19,7 @@ export const vxlanIdMax = 2 ** 24 - 1;
  * so this works. A service cannot be on both.
  */
 export const sharedSubnetOption = 'tscluster.shared-subnet';
-/** What the network sends between nodes is encrypted. As in Docker, the name alone says so. */
+/** Encrypts the network's traffic between nodes. As in Docker, the option needs no value. */
 export const encryptedOption = 'encrypted';
 
 export function isEncrypted(options: Labels = {}): boolean {

@@ -1,9 +1,9 @@
 /**
- * What passes between a manager and a node on a stream of its own, beside bytes. The session with
- * the leader carries none of it, so a full stream delays no heartbeat.
+ * Control messages on a stream between a manager and a node. Streams are separate from the session,
+ * so back-pressure never delays a heartbeat.
  *
- * Nodes have no server. The leader asks the node to open a stream to the manager, and the node
- * names the request that it answers (`hello`). The manager sends what it wants, once.
+ * Nodes have no server. The leader asks the node to dial the manager, and the node identifies the
+ * stream in `hello`. The manager then sends its request.
  */
 import type { ByteStream } from '../lib/byte-stream.ts';
 import type { NodeUsage, UsageQuery } from './usage.ts';
@@ -20,15 +20,15 @@ export interface ExecRequest {
   readonly args: readonly string[];
   /** `K=V`, added to the container's own. */
   readonly env: readonly string[];
-  /** Empty: as the container itself. */
+  /** Empty: the container's user. */
   readonly user: string;
-  /** Empty: as the container itself. */
+  /** Empty: the container's working directory. */
   readonly directory: string;
   readonly privileged: boolean;
-  /** It gets a terminal, which merges output and errors. */
+  /** Allocates a TTY, which merges stdout and stderr. */
   readonly terminal: boolean;
   readonly size?: TerminalSize;
-  /** It gets what the client writes. Otherwise its input is empty. */
+  /** Attaches the client to stdin. Otherwise stdin is empty. */
   readonly input: boolean;
   /** False: the command's output is discarded. */
   readonly output: boolean;
@@ -49,7 +49,7 @@ export interface ProcessInfo {
   readonly command: string;
 }
 
-/** What a container has used since its start, and uses now. */
+/** A container's cumulative and current resource usage. */
 export interface Usage {
   /** Ms since the epoch. */
   readonly at: number;
@@ -58,7 +58,7 @@ export interface Usage {
   readonly hostCpuNs: number;
   readonly hostCpus: number;
   readonly memoryBytes: number;
-  /** The part of it that the kernel would give up first: cached files. */
+  /** Inactive page cache, which the kernel reclaims first. */
   readonly inactiveFileBytes: number;
   /** The host's memory where the container has no limit. */
   readonly memoryLimitBytes: number;
@@ -78,7 +78,7 @@ export type ToNode =
   | { readonly kind: 'stats'; readonly taskIds: readonly string[] }
   /** Answered with `rates`. More of them may follow on the same stream. */
   | { readonly kind: 'queryRates'; readonly query: UsageQuery }
-  /** Bytes pass to a port of the container, also one that only the container itself can reach. */
+  /** Forwards bytes to a container port, even one bound to the container's loopback. */
   | { readonly kind: 'forward'; readonly taskId: string; readonly port: number }
   | ({ readonly kind: 'resize' } & TerminalSize)
   /** The client has left. The command keeps running, and nobody reads its output any more. */
@@ -86,7 +86,7 @@ export type ToNode =
 
 /** Node → manager: `hello` first. */
 export type FromNode =
-  /** `refusal`: the node serves no more streams. */
+  /** `refusal`: the node has reached its stream limit. */
   | { readonly kind: 'hello'; readonly id: string; readonly refusal?: string }
   | { readonly kind: 'started'; readonly pid: number }
   | { readonly kind: 'exit'; readonly exitCode: number }

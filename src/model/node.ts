@@ -1,4 +1,4 @@
-/** A node: what its user asked for, and what it reported about itself. */
+/** A node: its spec, and its self-reported description. */
 import type { Labels, NodeRole, NodeSpec, Resources } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
 import type { KnownVolume } from './volume.ts';
@@ -76,7 +76,7 @@ export interface NodeDescription {
     readonly labels: Labels;
     readonly plugins: readonly { readonly type: string; readonly name: string }[];
   };
-  /** What its owner allows tasks to use, in the words of `daemon --allow`. Absent: nothing. */
+  /** The host access granted to tasks, as values of `daemon --allow`. Absent: none. */
   readonly allows?: readonly string[];
   /** Names of its OCI runtimes. Absent: only runc. */
   readonly runtimes?: readonly string[];

@@ -31,8 +31,7 @@ export interface Network extends StoreObject {
   /** Why there is no allocation, e.g. `address pools are exhausted`. */
   readonly allocationError?: string;
   /**
-   * Freed virtual IPs (without prefix), and the time until which no service gets them, ms since the
-   * epoch.
+   * Quarantined virtual IPs (without prefix), with the end of the quarantine in ms since the epoch.
    */
   readonly resting?: Readonly<Record<string, number>>;
 }

@@ -128,8 +128,8 @@ export const hostsLine: Reader<string> = (value) => {
 };
 
 /**
- * Returns the same document, or throws. The kernel ends a text at a null character, so it would use
- * another text than the one that was checked.
+ * Throws if any string in the document contains NUL. The kernel would truncate it there and use a
+ * value that was never validated.
  */
 export function withoutNull<T>(document: T): T {
   JSON.stringify(document, (name, value: unknown) => {
@@ -139,7 +139,7 @@ export function withoutNull<T>(document: T): T {
   return document;
 }
 
-/** `what` begins the error. */
+/** Prefixes errors with `what`. */
 export function within<T>(what: string, read: () => T): T {
   try {
     return read();

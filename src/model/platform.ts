@@ -2,7 +2,7 @@ import type { Platform } from '../model/spec.ts';
 
 const aliases: Readonly<Record<string, string>> = { x86_64: 'amd64', aarch64: 'arm64' };
 
-/** uname's and Go's names for one architecture are the same. */
+/** Maps uname's and Go's names for an architecture to one name. */
 export function canonicalArchitecture(name: string): string {
   const lower = name.toLowerCase();
   return aliases[lower] ?? lower;

@@ -38,7 +38,7 @@ export function collide(one: PortConfig, other: PortConfig): boolean {
   return publishMode(one) === 'ingress' || publishMode(other) === 'ingress';
 }
 
-/** Docker's words. */
+/** Uses Docker's error message. */
 export function portInUse(
   published: number,
   { name, id, mode }: { readonly name: string; readonly id: string; readonly mode: PublishMode },
@@ -47,7 +47,7 @@ export function portInUse(
   return `port '${published}' is already in use by service '${name}' (${id}) ${how}`;
 }
 
-/** Every node answers it for the whole service. */
+/** A port that every node serves for the whole service. */
 export interface IngressPort {
   readonly protocol: 'tcp' | 'udp';
   readonly published: number;
@@ -57,7 +57,7 @@ export interface IngressPort {
   readonly hostIp?: string;
 }
 
-/** Only the task's node answers it. */
+/** A port that only the task's node serves. */
 export interface HostPort {
   /** 0: the node chooses a free one. */
   readonly port: number;

@@ -40,8 +40,8 @@ export function parseRegistryAuth(header: string): RegistryCredentials | undefin
 }
 
 /**
- * The host in image names of what `docker login` calls a server address, e.g.
- * `https://index.docker.io/v1/`.
+ * Converts a `docker login` server address, e.g. `https://index.docker.io/v1/`, to the registry
+ * host used in image names.
  */
 export function registryOfAddress(address: string): string {
   const [host = ''] = address.replace(/^https?:\/\//, '').split('/');

@@ -1,7 +1,4 @@
-/**
- * Service labels that mean something to the orchestrator: settings that Docker's spec has no field
- * for.
- */
+/** Service labels for orchestrator settings that Docker's spec has no field for. */
 import { invalid } from '../lib/errors.ts';
 import { durationLabel } from './duration-label.ts';
 import { hostAccess } from './rules/host.ts';
@@ -32,8 +29,8 @@ export function progressDeadlineMs(labels: Labels | undefined): number {
 }
 
 /**
- * How long a task runs on after the last node has stopped routing to it: requests under way get
- * their answer.
+ * How long a task keeps running after the last node stops routing to it, so that in-flight requests
+ * finish.
  */
 export const drainDelayLabel = durationLabel('tscluster.drain-delay', '60s');
 const drainDelayDefaultMs = 1000;
@@ -47,11 +44,11 @@ export function drainDelayMs(labels: Labels | undefined): number {
  * `db=service_healthy,queue=service_started`.
  */
 export const dependsOnLabel = 'tscluster.depends-on';
-/** Compose's words. */
+/** Compose's `depends_on` conditions. */
 export const startConditions = ['service_started', 'service_healthy', 'service_completed_successfully'] as const;
 export type StartCondition = (typeof startConditions)[number];
 
-/** Leaves out what it cannot read; `checkServiceLabels` refuses that. */
+/** Skips invalid entries; `checkServiceLabels` rejects them. */
 export function dependenciesOf(
   labels: Labels | undefined,
 ): readonly { readonly name: string; readonly condition: StartCondition }[] {

@@ -210,9 +210,11 @@ export interface PortConfig {
   readonly TargetPort: number;
   readonly PublishedPort?: number;
   readonly PublishMode?: string;
-  /** Ours: publish on this address of the hosts only. */
+  /** Extension: publish on this host address only. */
   readonly HostIP?: string;
-  /** Ours, for ingress ports: the source address that the container sees. Absent: `preserve`. */
+  /**
+   * Extension for ingress ports: the source address that the container sees. Absent: `preserve`.
+   */
   readonly Source?: 'preserve' | 'masquerade' | 'local';
 }
 
@@ -242,10 +244,7 @@ export interface ConfigSpec {
   readonly Templating?: { readonly Name: string; readonly Options?: Labels };
 }
 
-/**
- * A volume that every task of the cluster finds under its name. Each node makes it when a task
- * needs it.
- */
+/** A cluster-wide volume definition. Each node creates the volume when a task needs it. */
 export interface VolumeSpec {
   readonly Name: string;
   readonly Labels: Labels;

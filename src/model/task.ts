@@ -32,7 +32,10 @@ export interface Task extends StoreObject {
    * MaxAttempts (or 1).
    */
   readonly restarts: readonly number[];
-  /** Set on a replacement: desired `running` is due then (restart delay), ms since the epoch. */
+  /**
+   * On a replacement: when the restart delay ends and the desired state may become `running`, ms
+   * since the epoch.
+   */
   readonly notBefore?: number;
   /** The task that this one replaces, until it has stopped. */
   readonly replaces?: string;
@@ -103,7 +106,7 @@ export interface TaskStatus {
 }
 
 export interface ContainerStatus {
-  /** The runtime's id of it. Clients know it by another one (`tasks/container-id.ts`). */
+  /** The runtime's container id. Clients see a different one (`tasks/container-id.ts`). */
   readonly containerId: string;
   readonly pid: number;
   readonly exitCode: number;

@@ -19,8 +19,8 @@ export interface TemplateContext {
   /** In the tags of logs only. */
   readonly ContainerLabels?: Labels;
   /**
-   * What `{{env "NAME"}}`, `{{secret "FILE"}}` and `{{config "FILE"}}` stand for: in the content of
-   * secrets and configs only.
+   * Implements `{{env "NAME"}}`, `{{secret "FILE"}}` and `{{config "FILE"}}`. Only available in the
+   * content of secrets and configs.
    */
   readonly functions?: Readonly<Record<TemplateFunction, (name: string) => string>>;
   /** Expands all branches, to check a template: only the node knows which one a task takes. */
@@ -105,7 +105,7 @@ function evaluate(expr: Expr, context: TemplateContext): unknown {
   }
 }
 
-/** A label that a service does not have is empty; any other unknown field is a mistake. */
+/** A missing label expands to nothing; any other unknown field is an error. */
 function fieldOf(base: unknown, name: string, context: TemplateContext): unknown {
   if (typeof base === 'object' && base !== null && Object.hasOwn(base, name)) return base[name as keyof typeof base];
   if (isLabels(base, context)) return '';

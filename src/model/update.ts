@@ -1,5 +1,5 @@
 /**
- * The states of a service update, in Docker's words. The control API and the update loop share
+ * The states of a service update, as Docker names them. The control API and the update loop share
  * them. Pure.
  */
 import { defined } from '../lib/defined.ts';
@@ -74,7 +74,7 @@ export function respecced(
     previousRegistryAuth,
     ...draft
   } = service;
-  const same = tasksStayRight(service.spec, spec);
+  const same = tasksStayUpToDate(service.spec, spec);
   const next = {
     ...draft,
     spec,
@@ -92,8 +92,8 @@ export function respecced(
   };
 }
 
-/** Scaling makes no task outdated, nor do service labels, but for those about the host. */
-function tasksStayRight(one: ServiceSpec, other: ServiceSpec): boolean {
+/** Scaling does not outdate tasks. Nor do service labels, except those for host access. */
+function tasksStayUpToDate(one: ServiceSpec, other: ServiceSpec): boolean {
   return (
     sameTaskSpec(one.TaskTemplate, other.TaskTemplate) &&
     sameEndpoint(one.EndpointSpec, other.EndpointSpec) &&

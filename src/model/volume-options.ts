@@ -28,7 +28,7 @@ export function volumePlugin(volume: Mount['VolumeOptions']): VolumePlugin | und
   return hasLocalDriver(volume) ? undefined : { driver: name.replace(/:latest$/, ''), options };
 }
 
-/** Docker's rule and words. */
+/** Uses Docker's rule and message. */
 export function checkVolumeName(name: string): void {
   if (name.length === 1) {
     throw invalid('volume name is too short, names should be at least two alphanumeric characters');
@@ -57,7 +57,7 @@ export function volumeFileSystem(volume: Mount['VolumeOptions']): VolumeFileSyst
 const isNfs = (type: string) => /^nfs4?$/.test(type);
 const isSmb = (type: string) => /^(cifs|smb3)$/.test(type);
 
-/** The kernel says no more than "invalid argument". */
+/** Checked here because the kernel would only report "invalid argument". */
 function checkServer(fileSystem: VolumeFileSystem): void {
   const { type, device } = fileSystem;
   if (isSmb(type) && /^\/\/[^/]*:\d+(\/|$)/.test(device)) {
@@ -70,7 +70,7 @@ function checkServer(fileSystem: VolumeFileSystem): void {
   }
 }
 
-/** The name or address of the machine that has the files. Undefined: it is the node, or unknown. */
+/** The file server's name or address. Undefined: a local file system, or no server given. */
 export function serverOf({ type, device, options }: VolumeFileSystem): string | undefined {
   if (!isNfs(type) && !isSmb(type)) return undefined;
   const [, given] = addressOption.exec(options) ?? [];
@@ -80,7 +80,7 @@ export function serverOf({ type, device, options }: VolumeFileSystem): string | 
 
 const addressOption = /(?<=^|,)(?:addr|ip)=([^,]*)/;
 
-/** The same file system with its server's address: the kernel knows no names of hosts. */
+/** Adds the server's resolved address, because the kernel cannot resolve hostnames. */
 export function withAddress(fileSystem: VolumeFileSystem, address: string): VolumeFileSystem {
   const { options } = fileSystem;
   const own = `addr=${address}`;
@@ -88,18 +88,18 @@ export function withAddress(fileSystem: VolumeFileSystem, address: string): Volu
   return { ...fileSystem, options: options === '' ? own : `${options},${own}` };
 }
 
-/** Where its server listens, as far as the options say. */
+/** The server's port, according to the type and mount options. */
 export function serverPort({ type, options }: VolumeFileSystem): number {
   const given = /(?:^|,)port=(\d+)/.exec(options)?.[1];
   return Number(given ?? (isNfs(type) ? 2049 : 445));
 }
 
-/** For messages and lists. */
+/** Redacts passwords for display. */
 export function withoutPasswords(options: string): string {
   return options.replace(/(^|[\s,])(pass|password2?|secret)=[^,\s]*/g, '$1$2=********');
 }
 
-/** As `driver_opts` has it. */
+/** Formats the file system in terms of `driver_opts`. */
 export function describeFileSystem({ type, device, options }: VolumeFileSystem): string {
   return `type=${type}, device=${device}${options === '' ? '' : `, o=${withoutPasswords(options)}`}`;
 }

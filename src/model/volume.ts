@@ -1,9 +1,9 @@
-/** Volumes as nodes and managers speak of them. Each node has its own files under a name. */
+/** Volume messages between nodes and managers. Each node has its own data for a volume name. */
 import type { Labels } from './spec.ts';
 
 /**
- * A plain volume of a node, in the node's object: the scheduler sends tasks back to their data. It
- * does not need volumes that are a file system of their own.
+ * A plain volume, recorded on its node so that the scheduler can return tasks to their data.
+ * Volumes that mount a file system are not recorded.
  */
 export interface KnownVolume {
   readonly name: string;
@@ -13,7 +13,7 @@ export interface KnownVolume {
   readonly usedAt: number;
 }
 
-/** What a node says of a volume when it is asked. */
+/** Volume details that a node returns on request. */
 export interface VolumeFacts extends KnownVolume {
   readonly createdAt: number;
   readonly labels: Labels;
@@ -33,17 +33,17 @@ export function isPlainVolume({ driver, options }: VolumeFacts): boolean {
 export interface VolumeOnNode extends VolumeFacts {
   readonly nodeId: string;
   readonly hostname: string;
-  /** Names of the tasks that have it now, `web.1`. */
+  /** Names of the tasks that use it, e.g. `web.1`. */
   readonly tasks: readonly string[];
 }
 
 export interface VolumeList {
   readonly volumes: readonly VolumeOnNode[];
-  /** Hostnames of nodes that did not answer: what is known of their volumes may be old. */
+  /** Hostnames of nodes that did not answer. Their volume information may be stale. */
   readonly silent: readonly string[];
 }
 
-/** Volumes in one report; the ones that were used last. */
+/** Maximum volumes per report. The most recently used are kept. */
 export const knownVolumesMax = 1_000;
 /** Volumes in one reply. */
 export const volumeFactsMax = 2_000;

@@ -4,7 +4,7 @@
  * issuer's name, whatever its key.
  */
 import { createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { ClusterError } from '../lib/errors.ts';
+import { ClusterError, invalid } from '../lib/errors.ts';
 import { generateKey } from './certificate.ts';
 import {
   type Asn1,
@@ -129,8 +129,4 @@ function caExtensions(): Asn1[] {
     extension(oid.basicConstraints, true, sequence([isCa])),
     extension(oid.keyUsage, true, bitString('\x01\x06')), // keyCertSign, cRLSign
   ];
-}
-
-function invalid(message: string): ClusterError {
-  return new ClusterError('invalid', message);
 }

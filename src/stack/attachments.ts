@@ -8,9 +8,7 @@ import { type ConvertInput, scopedName } from './names.ts';
 
 type Uses = Readonly<Record<string, NetworkUse | null>>;
 
-/**
- * By their names in the file; empty for a service that is on the host's own network, or on none.
- */
+/** The service's networks, by their key in the file. Empty for `host` and `none`. */
 export function networkUses(entry: ServiceEntry, file: StackFile): Uses {
   if (hostNetwork(entry, file) !== undefined) return {};
   const { networks = {} } = entry;

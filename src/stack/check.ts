@@ -8,25 +8,25 @@ import type { Data } from './document.ts';
 import { type Path, PathError } from './location.ts';
 import { fileShape, type Shape } from './schema.ts';
 
-/** Throws at the first invalid part. `x-…` keys are free, but for ours. */
+/** Throws at the first invalid value. Unknown `x-…` keys are not validated. */
 export function checkFile(data: Data, { raw }: { readonly raw: boolean }): CheckedFile {
-  const idle = new Set<string>();
-  const checked = conform(data, fileShape, { path: [], words: [], idle, raw });
-  return { data: checked as Data, idle: [...idle].map((words) => words.replace(/^services\./, '')) };
+  const ignored = new Set<string>();
+  const checked = conform(data, fileShape, { path: [], words: [], ignored, raw });
+  return { data: checked as Data, ignored: [...ignored].map((words) => words.replace(/^services\./, '')) };
 }
 
 interface CheckedFile {
   readonly data: Data;
-  /** Keys that are read and have no effect. */
-  readonly idle: readonly string[];
+  /** Keys that are accepted but have no effect. */
+  readonly ignored: readonly string[];
 }
 
 interface Position {
   readonly path: Path;
   /** The path without the names that the user chose. */
   readonly words: readonly string[];
-  readonly idle: Set<string>;
-  /** Variables are not replaced yet, so a text with one is valid everywhere. */
+  readonly ignored: Set<string>;
+  /** The data is not interpolated, so a string with a variable is valid for any type. */
   readonly raw: boolean;
 }
 
@@ -104,7 +104,7 @@ function conformObject(value: unknown, shape: Extract<Shape, { kind: 'object' }>
     const inner = { ...below(position, key), words: [...position.words, key] };
     if (known === undefined && !shape.open)
       throw new PathError(inner.path, `: Additional property ${key} is not allowed`);
-    if (known === undefined || known.kind === 'anything') position.idle.add(inner.words.join('.'));
+    if (known === undefined || known.kind === 'anything') position.ignored.add(inner.words.join('.'));
     entries.push([key, known === undefined ? item : conform(item, known, inner)]);
   }
   const missing = shape.required.find((key) => !entries.some(([name]) => name === key));

@@ -1,3 +1,4 @@
+import { compareStrings } from '../lib/compare.ts';
 import { defined, nonEmpty } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import { parseDuration } from '../model/duration.ts';
@@ -28,9 +29,9 @@ import { convertMount, convertTmpfs } from './convert-mount.ts';
 import type { Deploy, FileEntry, FileUse, ServiceEntry, StackFile, UpdateEntry } from './document.ts';
 import { type ConvertInput, imageLabel, scopedName, stackLabels } from './names.ts';
 import { checkHostIp } from './ports.ts';
-import { gpuCount, isSecurityOption } from './remarks.ts';
 import { hasConditions, runsOnce, startOrder } from './start-order.ts';
 import { effectiveCapabilities, parseBytes, parseCpus } from './values.ts';
+import { gpuCount, isSecurityOption } from './warnings.ts';
 
 export function convertService(key: string, input: ConvertInput): ServiceSpec {
   const entry = input.file.services[key] ?? {};
@@ -61,7 +62,7 @@ export function convertService(key: string, input: ConvertInput): ServiceSpec {
   return spec;
 }
 
-/** What Docker's specs have no field for. */
+/** Labels for settings that Docker's spec has no field for. */
 function ownLabels(entry: ServiceEntry): Labels {
   const text = (value: boolean | undefined) => (value === undefined ? undefined : String(value));
   return defined({
@@ -251,7 +252,7 @@ function healthcheck({ healthcheck: entry }: ServiceEntry): Healthcheck | undefi
   });
 }
 
-/** Words of `restart` that people write in `deploy.restart_policy.condition`. */
+/** Values of `restart` that people write in `deploy.restart_policy.condition`. */
 const restartWords: Readonly<Record<string, string>> = { always: 'any', 'unless-stopped': 'any', no: 'none' };
 
 /**
@@ -298,7 +299,7 @@ function resources(entry: ServiceEntry): ResourceRequirements {
 
 /** Sorted, so that the order in the file does not matter. */
 function sorted<T>(items: readonly T[], nameOf: (item: T) => string): T[] {
-  return items.toSorted((a, b) => (nameOf(a) < nameOf(b) ? -1 : nameOf(a) > nameOf(b) ? 1 : 0));
+  return items.toSorted((a, b) => compareStrings(nameOf(a), nameOf(b)));
 }
 
 const readOnlyForAll = 0o444;

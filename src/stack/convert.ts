@@ -10,7 +10,7 @@ import { convertService } from './convert-service.ts';
 import type { FileEntry, NetworkEntry, Pairs, StackFile } from './document.ts';
 import { at, PathError } from './location.ts';
 import { type ConvertInput, scopedName, stackLabels } from './names.ts';
-import { isOneHosts } from './remarks.ts';
+import { isBridgeNetwork } from './warnings.ts';
 
 /** Services refer to other objects by name, because only the cluster knows ids. */
 export interface ServicePlan {
@@ -84,7 +84,7 @@ function usedNetworks(file: StackFile): string[] {
 function networkPlan(stack: string, key: string, entry: NetworkEntry): NetworkPlan {
   return {
     Name: scopedName(stack, key, entry),
-    ...(isOneHosts(entry)
+    ...(isBridgeNetwork(entry)
       ? { Driver: 'overlay', Options: {} }
       : { Driver: entry.driver ?? 'overlay', Options: entry.driver_opts ?? {} }),
     Labels: stackLabels(stack, entry.labels),

@@ -10,7 +10,7 @@ export interface StackFile {
   readonly configs: Readonly<Record<string, FileEntry>>;
 }
 
-/** The file must be there, unless the entry says otherwise. */
+/** The file must exist unless `required` is false. */
 export type EnvFile = string | { readonly path: string; readonly required: false };
 export type Pairs = Readonly<Record<string, string>>;
 /** A name without a value takes it from the environment of the command. */
@@ -72,7 +72,7 @@ export interface ServiceEntry {
   readonly runtime?: string;
   /** `2` or `all`, or as in `deploy`. */
   readonly gpus?: string | readonly GpuUse[];
-  /** Ours: whether tasks return to the node with their volume. */
+  /** Extension: whether tasks return to the node with their volume. */
   readonly 'x-sticky'?: boolean;
   readonly credential_spec?: { readonly config?: string; readonly file?: string; readonly registry?: string };
 }
@@ -84,7 +84,7 @@ export interface PortEntry {
   readonly protocol?: string;
   readonly mode?: string;
   readonly host_ip?: string;
-  /** Ours: what the container sees as the client's address. */
+  /** Extension: the source address that the container sees. */
   readonly source?: PortConfig['Source'];
 }
 

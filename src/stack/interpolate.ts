@@ -3,7 +3,7 @@ import { type Path, PathError } from './location.ts';
 
 export type Variables = Readonly<Record<string, string | undefined>>;
 
-/** `data` with every text below it changed by `change`. */
+/** Applies `change` to every string in `data`, recursively. */
 export function changeTexts(data: unknown, path: Path, change: (text: string, path: Path) => string): unknown {
   if (typeof data === 'string') return change(data, path);
   if (Array.isArray(data))

@@ -2,7 +2,9 @@
  * Merges several files. Later files win for single values, mappings merge, lists append (a few
  * merge by a key).
  */
-import { isRecord } from '../lib/record.ts';
+
+import { compareStrings } from '../lib/compare.ts';
+import { asList, isRecord } from '../lib/record.ts';
 import type { Data, ServiceEntry, StackFile } from './document.ts';
 import type { Path } from './location.ts';
 
@@ -110,9 +112,5 @@ export function mergeValue(base: unknown, other: unknown): unknown {
 
 function sortBy(value: unknown, key: string): unknown[] {
   const text = (item: unknown) => (isRecord(item) ? String(item[key]) : '');
-  return [...asList(value)].sort((a, b) => (text(a) < text(b) ? -1 : text(a) > text(b) ? 1 : 0));
-}
-
-function asList(value: unknown): readonly unknown[] {
-  return Array.isArray(value) ? value : [];
+  return [...asList(value)].sort((a, b) => compareStrings(text(a), text(b)));
 }

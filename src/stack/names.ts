@@ -1,4 +1,4 @@
-/** What conversion starts from, and how a stack's objects are named and labelled. */
+/** The input of conversion, and the names and labels of a stack's objects. */
 import { stackLabel } from '../model/service-labels.ts';
 import type { Pairs, StackFile } from './document.ts';
 

@@ -1,7 +1,7 @@
-/** Writes short forms out. The data has passed `check.ts`. */
+/** Expands short syntax to long syntax. The data has passed `check.ts`. */
 import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
-import { isRecord } from '../lib/record.ts';
+import { asList, isRecord } from '../lib/record.ts';
 import { propagations } from '../model/rules/mount.ts';
 import { startConditions } from '../model/service-labels.ts';
 import type {
@@ -76,24 +76,24 @@ const readers: Readonly<Record<string, Reader>> = {
   command: words,
   entrypoint: words,
   environment,
-  env_file: (value, paths) => (typeof value === 'string' ? [value] : list(value)).map((item) => envFile(item, paths)),
+  env_file: (value, paths) => (typeof value === 'string' ? [value] : asList(value)).map((item) => envFile(item, paths)),
   labels: pairs,
   sysctls: pairs,
   dns: strings,
   dns_search: strings,
   tmpfs: strings,
   depends_on: dependencies,
-  devices: (value) => list(value).map(device),
+  devices: (value) => asList(value).map(device),
   extends: (value, paths) => {
     if (!isRecord(value)) return { service: value };
     return typeof value['file'] === 'string' ? { ...value, file: paths(value['file']) } : value;
   },
   extra_hosts: extraHosts,
-  ports: (value) => list(value).flatMap((port, index) => at([String(index)], () => ports(port))),
-  volumes: (value, paths) => list(value).map((volume, index) => at([String(index)], () => volumeUse(volume, paths))),
+  ports: (value) => asList(value).flatMap((port, index) => at([String(index)], () => ports(port))),
+  volumes: (value, paths) => asList(value).map((volume, index) => at([String(index)], () => volumeUse(volume, paths))),
   networks: networkUses,
-  secrets: (value) => list(value).map(fileUse),
-  configs: (value) => list(value).map(fileUse),
+  secrets: (value) => asList(value).map(fileUse),
+  configs: (value) => asList(value).map(fileUse),
   healthcheck: (value) =>
     isRecord(value) && value['test'] !== undefined ? { ...value, test: healthTest(value['test']) } : value,
   logging: (value) =>
@@ -144,12 +144,8 @@ function dependencies(value: unknown): ServiceEntry['depends_on'] {
   );
 }
 
-function list(value: unknown): readonly unknown[] {
-  return Array.isArray(value) ? value : [];
-}
-
 function strings(value: unknown): string[] {
-  return typeof value === 'string' ? [value] : list(value).map(String);
+  return typeof value === 'string' ? [value] : asList(value).map(String);
 }
 
 /** As `SOURCE:TARGET:PERMISSIONS`. */
@@ -160,24 +156,24 @@ function device(value: unknown): string {
 }
 
 function words(value: unknown): string[] {
-  return typeof value === 'string' ? splitWords(value) : list(value).map(String);
+  return typeof value === 'string' ? splitWords(value) : asList(value).map(String);
 }
 
 function healthTest(value: unknown): string[] {
-  return typeof value === 'string' ? ['CMD-SHELL', value] : list(value).map(String);
+  return typeof value === 'string' ? ['CMD-SHELL', value] : asList(value).map(String);
 }
 
 /** A mapping, or a list of `k=v`. */
 function pairs(value: unknown): Pairs {
   if (isRecord(value))
     return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, item === null ? '' : String(item)]));
-  return Object.fromEntries(list(value).map((item): [string, string] => splitPair(String(item), '')));
+  return Object.fromEntries(asList(value).map((item): [string, string] => splitPair(String(item), '')));
 }
 
 function environment(value: unknown): Environment {
   if (isRecord(value))
     return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, item === null ? null : String(item)]));
-  return Object.fromEntries(list(value).map((item): [string, string | null] => splitPair(String(item), null)));
+  return Object.fromEntries(asList(value).map((item): [string, string | null] => splitPair(String(item), null)));
 }
 
 function splitPair<T>(text: string, missing: T): [string, string | T] {
@@ -191,7 +187,7 @@ function extraHosts(value: unknown): string[] {
     return Object.entries(value)
       .map(([host, ip]) => `${host}:${String(ip)}`)
       .sort();
-  return list(value).map((item) => String(item).replace(/^([^:=]+)=/, '$1:'));
+  return asList(value).map((item) => String(item).replace(/^([^:=]+)=/, '$1:'));
 }
 
 function ports(value: unknown): PortEntry[] {
@@ -212,7 +208,7 @@ function portEntry(port: FullPort): PortEntry {
 }
 
 function networkUses(value: unknown): Record<string, NetworkUse | null> {
-  if (!isRecord(value)) return Object.fromEntries(list(value).map((name) => [String(name), null]));
+  if (!isRecord(value)) return Object.fromEntries(asList(value).map((name) => [String(name), null]));
   return Object.fromEntries(
     Object.entries(value).map(([name, use]) => [
       name,
@@ -248,7 +244,7 @@ function volumeUse(value: unknown, paths: PathResolver): VolumeUse {
  * here.
  */
 function shortVolume(text: string, paths: PathResolver): VolumeUse {
-  // `C:\data` is a path, though no node has it.
+  // Parse `C:\data` as one path, although no node runs Windows.
   const drive = /^[A-Za-z]:[\\/][^:]*(?=:\/)/.exec(text)?.[0];
   const parts = drive === undefined ? text.split(':') : [drive, ...text.slice(drive.length + 1).split(':')];
   if (parts.length > 3 || parts.some((part) => part === '') || parts[2]?.startsWith('/') === true) {

@@ -25,8 +25,8 @@ export interface ParsedSource extends MergePart {
   readonly name: string;
   readonly file: StackFile;
   readonly includes: readonly Include[];
-  /** Keys that are read and have no effect. */
-  readonly idle: readonly string[];
+  /** Keys that are accepted but have no effect. */
+  readonly ignored: readonly string[];
   readonly warnings: readonly string[];
   readonly locate: ParsedYaml['locate'];
 }
@@ -42,9 +42,17 @@ export function parseSource(source: Source, variables: Variables | undefined, pa
   try {
     yaml = parseYaml(text);
     const raw = variables === undefined ? yaml.data : interpolateSections(yaml.data, variables);
-    const { data, idle } = checkFile(raw, { raw: variables === undefined });
+    const { data, ignored } = checkFile(raw, { raw: variables === undefined });
     const { cleared, warnings, locate } = yaml;
-    return { name, file: normalize(data, paths), cleared, includes: includesOf(data, paths), idle, warnings, locate };
+    return {
+      name,
+      file: normalize(data, paths),
+      cleared,
+      includes: includesOf(data, paths),
+      ignored,
+      warnings,
+      locate,
+    };
   } catch (error) {
     if (error instanceof PathError && yaml !== undefined) throw locatedError(error, name, yaml.locate(error.path).line);
     throw error instanceof ClusterError
@@ -53,7 +61,7 @@ export function parseSource(source: Source, variables: Variables | undefined, pa
   }
 }
 
-/** A `$` in a free `x-…` section is no variable. */
+/** Top-level `x-…` sections are not interpolated. */
 function interpolateSections(data: Data, variables: Variables): Data {
   const own = Object.entries(data).filter(([key]) => !key.startsWith('x-'));
   return Object.fromEntries(

@@ -10,7 +10,7 @@ import { locatedError, PathError } from './location.ts';
 import { mergeFiles, mergeService, without } from './merge.ts';
 import { scopedName } from './names.ts';
 import { type ParsedSource, parseSource } from './parse.ts';
-import { idleLists, remarks } from './remarks.ts';
+import { ignoredDependsOn, stackWarnings } from './warnings.ts';
 
 export interface ReadRequest {
   /** Paths, or `-` for standard input. */
@@ -45,13 +45,13 @@ export async function loadStack(request: ReadRequest): Promise<LoadedStack> {
       request.skipInterpolation === true
         ? merged
         : await settled(merged, { variables: environment, shell: request.environment });
-    const idle = [...new Set(parts.flatMap((part) => part.idle)), ...idleLists(file)].sort();
+    const ignored = [...new Set(parts.flatMap((part) => part.ignored)), ...ignoredDependsOn(file)].sort();
     return {
       file,
       warnings: [
-        ...(idle.length > 0 ? [`Ignoring unsupported options: ${idle.join(', ')}`] : []),
+        ...(ignored.length > 0 ? [`Ignoring unsupported options: ${ignored.join(', ')}`] : []),
         ...parts.flatMap((part) => part.warnings),
-        ...remarks(file),
+        ...stackWarnings(file),
       ],
       environment,
       located,
@@ -61,7 +61,7 @@ export async function loadStack(request: ReadRequest): Promise<LoadedStack> {
   }
 }
 
-/** Reads what the file refers to and converts it. */
+/** Loads the files that the stack refers to, and converts the stack to API requests. */
 export async function planStack(stack: string, { file, environment, located }: LoadedStack): Promise<StackPlan> {
   const contents = new Map<string, Uint8Array>();
   for (const entry of [...Object.values(file.secrets), ...Object.values(file.configs)]) {
@@ -189,7 +189,7 @@ async function settled(file: StackFile, values: Values): Promise<StackFile> {
 
 interface Values {
   readonly variables: Variables;
-  /** Without those of `.env`. */
+  /** The process environment, without `.env`. */
   readonly shell: Variables;
 }
 

@@ -1,4 +1,4 @@
-/** The small languages of Docker's flags and Compose files: sizes, CPU counts, shell words. */
+/** Parsers for values in Docker's flags and Compose files: sizes, CPU counts, shell words. */
 import { invalid } from '../lib/errors.ts';
 import { capability } from '../model/capabilities.ts';
 
@@ -87,7 +87,7 @@ export function splitCsv(text: string): string[] {
   return fields;
 }
 
-/** `true`, `1`, `t` … in Go's reading. */
+/** Accepts Go's boolean spellings: `true`, `1`, `t` … */
 export function parseBool(text: string): boolean {
   if (['1', 't', 'T', 'true', 'TRUE', 'True'].includes(text)) return true;
   if (['0', 'f', 'F', 'false', 'FALSE', 'False'].includes(text)) return false;

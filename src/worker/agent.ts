@@ -43,7 +43,7 @@ import { VolumeReports } from './volume-reports.ts';
 
 export interface AgentOptions {
   readonly nodeId: string;
-  /** Where others reach this node: `host:port` or an address. */
+  /** This node's advertised address, with or without a port. */
   readonly addr: string;
   readonly dialer: Dialer;
   /** The managers known so far. */
@@ -58,7 +58,7 @@ export interface AgentOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
-  /** The role that the managers desire: called with the first one of a run, and when it changes. */
+  /** Called with the desired role, once after start and then on every change. */
   readonly onRole: (role: NodeRole) => void;
   readonly onCertificate?: (desired: DesiredCertificate) => void;
   /** The managers of the cluster, to be saved for the next start. */
@@ -66,11 +66,11 @@ export interface AgentOptions {
   /** See `SessionOptions`; to be saved for the next start. */
   readonly recoveredAt?: number;
   readonly onRecovered?: (recoveredAt: number) => void;
-  /** The cluster has removed this node. The agent removes the tasks once this has saved it. */
+  /** Persists that this node was removed. The agent removes the tasks after it resolves. */
   readonly onRemoved: () => Promise<unknown>;
   /**
-   * `removed`: `onRemoved` has saved it. `alone`: no session is possible, tasks keep running.
-   * Default: `member`.
+   * `removed`: `onRemoved` has persisted the removal. `alone`: no session is possible, tasks keep
+   * running. Default: `member`.
    */
   readonly standing?: 'member' | 'removed' | 'alone';
 }
@@ -78,7 +78,7 @@ export interface AgentOptions {
 export interface Agent {
   /** Resumes the tasks on disk, then looks for a manager. Resolves once the tasks are resumed. */
   start(): Promise<void>;
-  /** Withdraws from the managers, and leaves the containers running. */
+  /** Ends the session and leaves the containers running. */
   stop(): Promise<void>;
   /**
    * Stops and removes every container, then forgets the tasks. Errors: `deadline` when some could
@@ -98,15 +98,12 @@ export interface Agent {
   streams(): Readonly<Record<'exec' | 'forward' | 'logs', number>>;
 }
 
-/** What metrics read of an agent. */
+/** The part of an agent that metrics read. */
 export type AgentActivity = Pick<Agent, 'tasks' | 'streams'>;
 
-/** How long `stop` waits for the message that it stops. */
+/** How long `stop` waits to send `leaving`. */
 const stopLimitMs = 3_000;
-/**
- * How long `leave` waits for the containers, besides their own time to stop: containerd may be
- * gone.
- */
+/** How long `leave` waits beyond the stop grace period, in case containerd is down. */
 const leaveLimitMs = 20_000;
 
 export function createAgent(options: AgentOptions): Agent {
@@ -209,7 +206,7 @@ class NodeAgent implements Agent {
     );
   }
 
-  /** Saves the removal first: a daemon that restarts in the middle continues with it. */
+  /** Persists the removal first, so that a restarted daemon finishes it. */
   async #removed(): Promise<void> {
     const { log, onRemoved } = this.#options;
     if (!this.#isRunning || this.#isRemoved) return;
@@ -258,7 +255,7 @@ class NodeAgent implements Agent {
     await this.#bounded(this.#networks.stop());
   }
 
-  /** Work that should end by itself, and must not keep the daemon from stopping. */
+  /** Awaits `work` with a timeout, so that it cannot block shutdown. */
   async #bounded(work: Promise<unknown>): Promise<void> {
     const { clock, log } = this.#options;
     try {
@@ -318,7 +315,7 @@ class NodeAgent implements Agent {
       case 'removed':
         return; // the session has handled them
       default:
-        // No bug here: a newer manager may send messages that this agent does not know.
+        // Ignored: a newer manager may send unknown messages.
         return message satisfies never;
     }
   }

@@ -2,7 +2,7 @@ import { Signal } from '../lib/signal.ts';
 import type { AssignedConfig, AssignedSecret, AssignedTask, AssignmentSet } from '../model/assignment.ts';
 import type { Dependencies } from './executor/port.ts';
 
-/** Puts the parts of sets together, and notices when one is missing. */
+/** Reassembles multi-part assignment sets and detects gaps. */
 export class AssignmentInbox {
   #version = 0;
   #parts: AssignmentSet[] = [];
@@ -52,7 +52,7 @@ export class DependencyStore implements Dependencies {
   /** By task. */
   readonly #credentials = new Map<string, string>();
   readonly #changed = new Signal();
-  /** A full set has arrived: what is missing does not exist. */
+  /** A full set has arrived, so missing dependencies will not come. */
   #complete = false;
 
   secret(id: string): AssignedSecret | undefined {
@@ -94,8 +94,8 @@ export class DependencyStore implements Dependencies {
   }
 
   /**
-   * Waits for the task's secrets and configs until the first full set. The controller refuses what
-   * is missing then.
+   * Waits until the task's secrets and configs, or the first full set, have arrived. The controller
+   * reports any still missing.
    */
   ready(task: AssignedTask, signal: AbortSignal): Promise<void> {
     const { Secrets = [], Configs = [] } = task.spec.ContainerSpec;

@@ -109,7 +109,7 @@ class Subscription {
     }
   }
 
-  /** Lines of one turn make one message. */
+  /** Batches the lines of one event loop turn into one message. */
   #flushSoon(): void {
     if (this.#flushing || this.#lines.length === 0) return;
     this.#flushing = true;
@@ -120,7 +120,7 @@ class Subscription {
     });
   }
 
-  /** True when nothing waits any more. */
+  /** Returns true if no lines remain buffered. */
   #flush(): boolean {
     if (this.#stopping.signal.aborted) return false;
     if (this.#lines.length === 0) return true;

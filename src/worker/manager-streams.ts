@@ -1,6 +1,6 @@
 /**
- * What managers ask of this node beside its tasks, see `model/node-stream.ts`. The streams end
- * neither with the session nor with the leader.
+ * Serves the managers' streams to this node, see `model/node-stream.ts`. Streams survive session
+ * and leader changes.
  */
 import { abortable } from '../lib/abortable.ts';
 import { ByteStream, type Channel, channels } from '../lib/byte-stream.ts';
@@ -23,7 +23,7 @@ export interface ManagerStreamsOptions {
 
 /** Between two samples of a container's usage, as in Docker. */
 const sampleMs = 1_000;
-/** For each chunk of output that nobody reads. */
+/** Delay per discarded chunk of a detached command's output. */
 const discardMs = 10;
 /**
  * Commands without a client that keep their stream, for the exit code. Older ones go on without it,
@@ -33,7 +33,7 @@ const detachedMax = 16;
 
 export class ManagerStreams {
   readonly #options: ManagerStreamsOptions;
-  /** With the kind of its request, once that has come. */
+  /** Open streams, with the kind of their request once it has arrived. */
   readonly #open = new Map<ManagerStream, ToNode['kind'] | undefined>();
   /** A connection for all streams to one manager, by its address. */
   readonly #connections = new Map<string, { readonly peer: Peer; streams: number }>();
@@ -113,7 +113,7 @@ export class ManagerStreams {
       case 'detach':
         throw new ClusterError('invalid', 'the stream has no request');
       default:
-        // A newer manager may ask for more.
+        // A newer manager may send unknown requests.
         throw new ClusterError('unimplemented', `this node cannot do ${(request as ToNode).kind}: update it`);
     }
   }
@@ -166,7 +166,7 @@ export class ManagerStreams {
       if (message.kind === 'detach') this.#detach(stream);
       if (message.kind === 'resize') execution.resize(message).catch(() => {}); // it may have ended
     });
-    // A command that nobody reads continues. Its output is thrown away slowly, which costs nothing.
+    // A detached command keeps running. Its output is discarded slowly to save CPU.
     const forward = async (channel: Channel, output: AsyncIterable<Uint8Array>) => {
       for await (const bytes of output) {
         if (stream.ended.aborted || this.#detached.has(stream)) await sleep(this.#options.clock, discardMs);
@@ -188,8 +188,7 @@ export class ManagerStreams {
 }
 
 /**
- * Passes the client's input on. It ends with the client. A terminal has no end of input: Docker
- * leaves it open, too.
+ * Copies the client's input to stdin, then closes stdin. With a TTY it stays open, as in Docker.
  */
 async function feed(stream: ManagerStream, execution: Execution, { terminal }: ExecRequest): Promise<void> {
   try {

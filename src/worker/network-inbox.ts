@@ -1,6 +1,6 @@
 /**
- * Joins the parts of network sets, and applies the sets to the state that the driver gets. An equal
- * record keeps its object, and so does a map without changes: the driver sees at once what is new.
+ * Reassembles network sets and applies them to the driver's state. Unchanged records and maps keep
+ * their identity, so the driver can diff by reference.
  */
 import { defined } from '../lib/defined.ts';
 import { messageOf } from '../lib/errors.ts';
@@ -20,7 +20,7 @@ export class NetworkInbox {
   readonly #tasks = new Records('task', 'taskId', recordReaders.tasks);
   readonly #services = new Records('service', 'id', recordReaders.services);
 
-  /** A new session starts with a full set. What is known stays until that is here. */
+  /** A new session starts with a full set. Existing records stay until it arrives. */
   reset(): void {
     this.#version = 0;
     this.#parts = [];
@@ -40,7 +40,7 @@ export class NetworkInbox {
     return 'applied';
   }
 
-  /** As it is now; does not change any more. Undefined before the first full set of a session. */
+  /** An immutable snapshot. Undefined before the first full set of a session. */
   state(): NetworkState | undefined {
     const self = this.#self;
     if (this.#version === 0) return undefined;
@@ -56,7 +56,7 @@ export class NetworkInbox {
     };
   }
 
-  /** Records that make no sense: they are left out, and the others count. */
+  /** Reports the invalid records, which are skipped. The others still apply. */
   problems(): readonly NetworkProblem[] {
     const all = [this.#peers, this.#networks, this.#tasks, this.#services].flatMap((records) => records.problems());
     const unreachable = this.#unreachable().map(({ nodeId, underlay }) =>
@@ -103,7 +103,7 @@ export class NetworkInbox {
 }
 
 interface Merge<R> {
-  /** What is not put is gone. */
+  /** Records missing from `put` are removed. */
   readonly full: boolean;
   readonly put: readonly R[];
   readonly removed: readonly string[];
@@ -116,7 +116,7 @@ class Records<R extends object> {
   readonly #read: Reader<R>;
   #map = new Map<string, R>();
   #shared = false;
-  /** By id: what is wrong with the record that was received last. */
+  /** Validation errors, by record id. */
   readonly #bad = new Map<string, string>();
 
   constructor(what: string, key: keyof R, read: Reader<R>) {
@@ -176,10 +176,7 @@ function leftOut(what: string, error: unknown): string {
   return `the managers' record of ${what} is left out: ${messageOf(error)}`;
 }
 
-/**
- * Both were made by the same code, so that their keys come in the same order; if not, the record is
- * merely new.
- */
+/** The same reader built both, so key order matches. A mismatch only causes a redundant update. */
 function same(a: unknown, b: unknown): boolean {
   return a === b || JSON.stringify(a) === JSON.stringify(b);
 }

@@ -1,8 +1,7 @@
 /**
- * Hands the managers' states to the network driver, one at a time: of those that wait, only the
- * newest is applied. It acknowledges the version that is in place, with what could not be done, and
- * again when that changes. A version that is not in place is not acknowledged: the managers would
- * stop a task that this node still sends connections to.
+ * Passes network states to the driver one at a time, skipping to the newest. Acknowledges the
+ * applied version with its problems, and again when they change. Never acknowledges an unapplied
+ * version: the managers would stop a task that this node still routes to.
  */
 import type { Clock } from '../lib/clock.ts';
 import { messageOf } from '../lib/errors.ts';
@@ -16,9 +15,9 @@ import type { NetworkStateDriver } from './network/network-driver.ts';
 import { NetworkInbox } from './network-inbox.ts';
 
 export interface NodeNetworksOptions {
-  /** Absent: there is nothing to apply, and every state is in place. */
+  /** Absent: every state counts as applied at once. */
   readonly driver: NetworkStateDriver | undefined;
-  /** Other problems of this node, which go with those of its networks. */
+  /** Log forwarding problems, reported together with the network problems. */
   readonly others?: readonly ProblemSource[];
   readonly clock: Clock;
   readonly log: Log;
@@ -32,14 +31,12 @@ export class NodeNetworks {
   readonly #options: NodeNetworksOptions;
   readonly #inbox = new NetworkInbox();
   readonly #loop: Loop;
-  /**
-   * Versions count within a session: one of an earlier session must not be acknowledged in this.
-   */
+  /** Versions are per session, so those of an earlier session must not be acknowledged. */
   #session = 0;
   #waiting = false;
-  /** The last state of this session, in place or not. */
+  /** The last state passed to the driver in this session, applied or not. */
   #handedOver: NetworkState | undefined;
-  /** The last version of this session that was in place. */
+  /** The last version applied in this session. */
   #applied = 0;
   #stopped = false;
   #problems: readonly NetworkProblem[] = [];
@@ -64,7 +61,7 @@ export class NodeNetworks {
     this.#waiting = false;
   }
 
-  /** False: something is missing. */
+  /** Returns false on a gap. */
   add(part: NetworkSet): boolean {
     const outcome = this.#inbox.add(part);
     if (outcome === 'applied') this.#take();

@@ -79,7 +79,7 @@ export class NodeTasks {
     }
   }
 
-  /** Stores a set of assignments and carries it out, after those that came before it. */
+  /** Persists and applies an assignment set, in order of arrival. */
   apply(set: AssignmentSet): void {
     this.#applying
       .run(() => this.#apply(set))
@@ -91,7 +91,7 @@ export class NodeTasks {
     if (this.#mode === 'running') this.#mode = 'stopping';
   }
 
-  /** No task is started from now on: what is resumed is only removed. */
+  /** Starts no more tasks. Resumed tasks are only removed. */
   removeOnly(): void {
     this.#mode = 'removing';
   }
@@ -147,12 +147,12 @@ export class NodeTasks {
     }
   }
 
-  /** Asked again after each wait: the mode may have changed meanwhile. */
+  /** Check after every await, because the mode may have changed. */
   #hasStopped(): boolean {
     return this.#mode !== 'running';
   }
 
-  /** Directories, cgroups and namespaces have the id in their names. */
+  /** Validates the id, which becomes part of directory, cgroup and namespace names. */
   #hasId(task: AssignedTask): boolean {
     try {
       return id(task.id) !== '';
@@ -191,7 +191,7 @@ export class NodeTasks {
     const { reporter } = this.#options;
     // The managers already have this status.
     if (task.status.state >= manager.status.state) reporter.forget(task.id);
-    // They had it before the cluster was recovered from an older copy.
+    // The managers lost this status in a recovery from older state.
     else if (!reporter.has(task.id)) reporter.put(task.id, manager.status);
   }
 
@@ -240,7 +240,7 @@ export class NodeTasks {
     if (!manager.unassigned) this.#options.reporter.put(taskId, status);
   }
 
-  /** A task that ended with its host keeps the mark of the earlier boot until it runs again. */
+  /** A task interrupted by a reboot stays marked with an earlier boot until it runs again. */
   #bootOf(manager: TaskManager): string {
     return manager.lost ? 'earlier' : this.#bootId;
   }

@@ -24,7 +24,7 @@ interface Details {
   readonly exitCode?: number;
 }
 
-/** The observed status of one task. Its state never goes back, and ends once. */
+/** The observed status of one task. Its state is monotonic, and terminal states are final. */
 export class ObservedStatus {
   readonly #options: ObservedStatusOptions;
   #current: TaskStatus;
@@ -42,7 +42,7 @@ export class ObservedStatus {
     return this.#current.state;
   }
 
-  /** The task has reached `state`. What is known of its container stays. */
+  /** Advances to `state`, keeping the container status. */
   reach(state: TaskState, message: string): void {
     const { container, ports } = this.#current;
     this.#set({
@@ -54,7 +54,7 @@ export class ObservedStatus {
     });
   }
 
-  /** The same, with what the executor knows of the container now. */
+  /** Like `reach`, but refreshes the container status from the executor. */
   async reachWithContainer(state: TaskState, { message, err = '', at, exitCode }: Details): Promise<void> {
     const known = (await this.#container()) ?? this.#current.container;
     const container = known === undefined || exitCode === undefined ? known : { ...known, exitCode };

@@ -1,35 +1,32 @@
 /**
  * Every program that the daemon and the tests start: the only list. Set-up installs from it, tests
  * find nothing else on their `PATH`, and the README's line for hosts and the daemon's check at
- * start are made of it. A system's basic tools (`sh`, `cp`) are not listed.
+ * start derive from it. A system's basic tools (`sh`, `cp`) are not listed.
  */
 import { accessSync, constants, existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { ClusterError } from '../lib/errors.ts';
 
 export interface Program {
-  /** As it is called. */
+  /** The executable's name. */
   readonly name: string;
-  /** Others that do as well. */
+  /** Acceptable alternatives. */
   readonly or?: readonly string[];
-  /** The Debian package that brings it; after a space, others that it needs. */
+  /** The Debian packages to install, separated by spaces. */
   readonly package: string;
   /**
-   * `runtime`: containerd and what it starts, which need not be on this `PATH`; `daemon`: it does
-   * not run without; `optional`: it does; `test`: only tests and the demo start it; `peer`: what
+   * `runtime`: containerd and what it starts, which need not be on this `PATH`; `daemon`: required;
+   * `optional`: the daemon runs without it; `test`: only tests and the demo start it; `peer`: what
    * tests and benchmarks compare with; `systemd`: started only on hosts that systemd runs.
    */
   readonly use: 'runtime' | 'daemon' | 'optional' | 'systemd' | 'test' | 'peer';
   /** What does not work without it. */
   readonly without: string;
-  /** It is for hosts only that have this path. */
+  /** Only needed on hosts where this path exists. */
   readonly where?: string;
 }
 
-/**
- * What `--init` puts before a container's own program. Static ones first: it has to run in any
- * image.
- */
+/** Init binaries for `--init`. Static ones come first, because they run in any image. */
 export const initPrograms = ['tini-static', 'docker-init', 'tini'];
 
 const noNetworks = 'no container has a network';
@@ -128,7 +125,7 @@ function isExecutable(path: string): boolean {
   }
 }
 
-/** On this host. */
+/** Whether this host needs the program. */
 export function isNeeded({ where }: Program): boolean {
   return where === undefined || existsSync(where);
 }
@@ -148,15 +145,14 @@ export function notInstalled(name: string): string {
 export const hostPrograms = programs.filter(({ use }) => ['runtime', 'daemon', 'optional'].includes(use));
 
 export interface HostFacts {
-  /** containerd's socket is there: its programs are somewhere. */
+  /** containerd's socket exists, so its programs count as installed. */
   readonly hasContainerd: boolean;
   readonly find?: (name: string) => string | undefined;
 }
 
 /**
- * Returns a line for each program that this host lacks and the daemon can do without. Errors:
- * `failed_precondition` when it cannot: names all that are missing, and the command that installs
- * them.
+ * Returns a warning for each missing optional program. Errors: `failed_precondition` if a required
+ * one is missing, naming all missing programs and the install command.
  */
 export function checkPrograms({ hasContainerd, find = findProgram }: HostFacts): readonly string[] {
   const isThere = ({ name, or = [], use }: Program) =>

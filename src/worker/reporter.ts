@@ -9,20 +9,20 @@ interface Entry {
   sent: boolean;
   /** Newer than what was sent. */
   changed: boolean;
-  /** Waits for what comes next. */
+  /** Deferred, because the next status will probably supersede it. */
   delayed: boolean;
 }
 
 /**
- * How long a task may stay in a passing state before it is reported. Each report is an entry of the
- * log, and usually only the next state matters.
+ * How long a task may stay in a transient state before it is reported. Each report is an entry of
+ * the log, and usually only the next state matters.
  */
-const passingMs = 100;
+const transientMs = 100;
 
 /**
- * The newest status of each task, until the managers have stored it. A passing state is reported
- * only when the task stays in it. Each task has one report on the way at a time; the
- * acknowledgement releases the next. A new session gets everything again.
+ * The newest status of each task, until the managers have stored it. A transient state is reported
+ * only when the task stays in it. Each task has one report in flight at a time; the acknowledgement
+ * releases the next. A new session gets everything again.
  */
 export class Reporter {
   readonly #entries = new Map<string, Entry>();
@@ -47,7 +47,7 @@ export class Reporter {
 
   put(taskId: string, status: TaskStatus): void {
     const entry = this.#entries.get(taskId);
-    const delayed = isPassing(status);
+    const delayed = isTransient(status);
     if (entry === undefined) {
       this.#entries.set(taskId, { status, sent: false, changed: false, delayed });
     } else {
@@ -77,7 +77,7 @@ export class Reporter {
     this.#loop.trigger();
   }
 
-  /** A session has begun (without `send`: ended): earlier reports do not count. */
+  /** Starts a session, or ends it if `send` is undefined. Unacknowledged reports will be resent. */
   session(send: ((reports: readonly TaskReport[]) => void) | undefined): void {
     this.#send = send;
     for (const entry of this.#entries.values()) {
@@ -94,9 +94,9 @@ export class Reporter {
     return this.#loop.stop();
   }
 
-  /** One timer for all tasks: the last one waits less. */
+  /** All tasks share one timer, so later ones wait less. */
   #releaseLater(): void {
-    this.#cancelRelease ??= this.#clock.timer(passingMs, () => {
+    this.#cancelRelease ??= this.#clock.timer(transientMs, () => {
       this.#cancelRelease = undefined;
       for (const entry of this.#entries.values()) entry.delayed = false;
       this.#loop.trigger();
@@ -121,6 +121,6 @@ export class Reporter {
 }
 
 /** The task leaves the state by itself. In `ready` it waits for the end of its predecessor. */
-function isPassing({ state }: TaskStatus): boolean {
+function isTransient({ state }: TaskStatus): boolean {
   return state < TaskState.running && state !== TaskState.ready;
 }

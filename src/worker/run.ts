@@ -1,6 +1,6 @@
 /**
- * Every program that the daemon needs runs here, in one of a few shells that stay. So the daemon
- * itself starts none while it works.
+ * Runs the daemon's external programs in a pool of long-lived shells, so that the daemon itself
+ * need not fork.
  */
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError, toClusterError } from '../lib/errors.ts';
@@ -12,7 +12,7 @@ import { type Result, Shell } from './shell.ts';
 /** Most programs take milliseconds. More of them at a time would only share the processors. */
 const atATime = 4;
 const turns = new Semaphore(atATime);
-/** Two more watch the host's network, and one is for a program that takes long. */
+/** Two extra shells monitor the host's network, and one serves slow programs. */
 const preparedShells = atATime + 3;
 const idle: Shell[] = [];
 
@@ -23,7 +23,7 @@ let stuck = 0;
 export interface RunOptions {
   /** For its standard input. */
   readonly input?: string;
-  /** If another program holds a lock of the kernel, a task must not wait for ever. */
+  /** Timeout, in case the program blocks on a kernel lock. */
   readonly limitMs?: number;
   /** For tests. */
   readonly clock?: Clock;
@@ -42,7 +42,7 @@ export function prepareShells(): void {
 }
 
 /**
- * Runs a program and returns what it printed. Errors: `internal`, with what it said;
+ * Runs a program and returns its stdout. Errors: `internal`, with its error output;
  * `failed_precondition` if it is not installed; `deadline` if it did not end and was killed;
  * `unavailable` if its shell ended: it may have done its work.
  */
@@ -57,9 +57,9 @@ export async function run(program: string, args: readonly string[], options: Run
 }
 
 /**
- * The same for a program that waits for a disk or another host: no other program waits for it. The
- * message of an error is what the program said, and nothing else. Errors: `exhausted` while too
- * many programs cannot even be killed.
+ * Like `run`, but outside the concurrency limit, for programs that wait on a disk or another host.
+ * Error messages are the program's own, without prefix. Errors: `exhausted` while too many programs
+ * are unkillable.
  */
 export async function runApart(program: string, args: readonly string[], options: RunOptions = {}): Promise<string> {
   if (stuck < stuckMax) return finish([program, ...args], options);
@@ -76,7 +76,7 @@ export function start(program: string, args: readonly string[], onLine: (line: s
   const follow = async () => {
     const result = await shell.talk([program, ...args], onLine);
     if (state === 'ending') idle.push(shell);
-    // What the program has started may still read the shell's input.
+    // The program's children may still be reading the shell's stdin.
     else shell.kill(new ClusterError('cancelled', 'its program ended by itself'));
     state = 'ended';
     outputOf(result);

@@ -18,15 +18,15 @@ export interface SessionOptions {
   /** The address at which others reach this node. */
   readonly addr: string;
   readonly describe: () => Promise<NodeDescription>;
-  /** The certificate that a session opened now would show. */
+  /** The certificate that a new session would present. */
   readonly certificate: () => NodeCertificate | undefined;
   readonly managers: readonly ManagerPeer[];
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
   /**
-   * The last recovery of the cluster that this node knows, ms since the epoch; 0: none. A manager
-   * from before it may come back and not know of it yet: there is no session with that one.
+   * The last recovery of the cluster that this node knows, ms since the epoch; 0: none. The agent
+   * refuses sessions with managers that are unaware of it.
    */
   readonly recoveredAt: number;
   /** The managers know of a later recovery. */
@@ -40,7 +40,7 @@ export interface SessionOptions {
 }
 
 const retryMs = { firstMs: 100, maxMs: 2_000 };
-/** From the first byte to `welcome`: a manager that does not answer costs this much. */
+/** Timeout from the first byte to `welcome`. */
 const welcomeLimitMs = 3_000;
 /** Redirects followed in a row without a pause. */
 const redirectsMax = 3;
@@ -54,7 +54,9 @@ export class ManagerSession {
   readonly #options: SessionOptions;
   readonly #stopping = new AbortController();
   #managers: readonly ManagerPeer[];
-  /** By address: which try failed there last. The least recently failed one is tried first. */
+  /**
+   * The number of the last failed attempt, by address. The least recently failed is tried first.
+   */
   readonly #failures = new Map<string, number>();
   #tries = 0;
   #logged = '';
@@ -104,7 +106,7 @@ export class ManagerSession {
     return certificate === undefined ? host : { ...host, certificate };
   }
 
-  /** Gives this session up for a new one, e.g. after a gap, or to show a new certificate. */
+  /** Replaces the session, e.g. after a gap or to present a new certificate. */
   restart(reason: string): void {
     this.#connection?.finish({ error: new ClusterError('cancelled', reason) });
   }
@@ -169,10 +171,7 @@ export class ManagerSession {
     opened();
   }
 
-  /**
-   * Logs why there is no session, once per reason: an agent without a session is neither silent nor
-   * fills the log.
-   */
+  /** Logs why there is no session, suppressing repeats of the same reason. */
   #explain(
     manager: ManagerPeer | undefined,
     { end, welcomed }: { readonly end: End; readonly welcomed: boolean },
@@ -263,8 +262,8 @@ class Connection {
     this.#unanswered = 0;
     if (message.kind === 'redirect')
       return this.finish({ redirect: message.leader, error: new ClusterError('unavailable', 'not the leader') });
-    // Only this message: an error, even a refusal, may come from a network or a clock that is
-    // wrong.
+    // Only this message proves removal. Errors, even refusals, may stem from the network or clock
+    // skew.
     if (message.kind === 'removed') return this.finish({ removed: true });
     if (message.kind === 'welcome') return this.#welcome(message);
     if (message.kind === 'beatAck') return this.#newPeriod(message.heartbeatMs);
@@ -293,8 +292,7 @@ class Connection {
   }
 
   /**
-   * Counts heartbeats, not time: after a pause of this process it first reads the answers that
-   * wait.
+   * Counts heartbeats, not time, so that a paused process reads pending answers before timing out.
    */
   #tick(): void {
     if (this.#unanswered >= missedHeartbeatsMax - 1) {

@@ -1,7 +1,7 @@
 /**
- * A `sh` that stays and runs programs for the daemon, one at a time. When a process starts a
- * program, Linux first copies its page tables. The daemon would stand still meanwhile: 7 ms at
- * 50 MB, 20 ms at 200 MB. The shell has 1 MB.
+ * A long-lived `sh` that runs programs for the daemon, one at a time. When a process starts a
+ * program, Linux first copies its page tables. The daemon would block meanwhile: 7 ms at 50 MB, 20
+ * ms at 200 MB. The shell has 1 MB.
  *
  * Each word of a command is a line that the shell puts into a variable. It interprets none of them.
  */
@@ -17,8 +17,8 @@ import { ClusterError, invalid } from '../lib/errors.ts';
 import { quote } from '../lib/text.ts';
 
 /**
- * A request is the number of words and where the program reads from, then the words. The answer is
- * what the program prints, its exit code, and what it prints as errors, with a NUL after each.
+ * Request: the word count and stdin mode, then one word per line. Response: stdout, exit code and
+ * stderr, each terminated by NUL.
  */
 const script = String.raw`
 exec 4>&1
@@ -47,7 +47,7 @@ export interface Result {
 interface Job {
   readonly result: Deferred<Result>;
   readonly onLine: ((line: string) => void) | undefined;
-  /** Output, exit code and errors, as far as they are here. */
+  /** Stdout, exit code and stderr, as received so far. */
   readonly parts: Buffer[][];
   bytes: number;
 }
@@ -98,9 +98,7 @@ export class Shell {
     }
   }
 
-  /**
-   * The same for a program that reads what `say` gives it. Its output is passed on, and not kept.
-   */
+  /** Like `run`, but interactive: `say` writes to stdin, and output goes to `onLine`. */
   talk(words: readonly string[], onLine: (line: string) => void): Promise<Result> {
     return this.#start(words, 'live', onLine);
   }
@@ -129,7 +127,7 @@ export class Shell {
 
   #read(chunk: Buffer): void {
     const job = this.#job;
-    // A program has left another one behind, whose output would get into the next answer.
+    // Output from a leftover child process would corrupt the next response.
     if (job === undefined) return this.kill(new ClusterError('internal', 'nothing was asked'));
     let rest = chunk;
     for (let end = rest.indexOf(0); end >= 0; end = rest.indexOf(0)) {
@@ -166,9 +164,7 @@ function passLines(output: Buffer[], onLine: (line: string) => void): number {
   return text.length - end;
 }
 
-/**
- * A file without a name, in memory: a write does not wait for a disk, and nothing is left behind.
- */
+/** An unlinked file on tmpfs: writes never wait for a disk, and nothing is left behind. */
 function openInput(): number {
   const path = join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), `tscluster-${randomUUID()}`);
   const file = openSync(path, 'wx+', 0o600);

@@ -1,7 +1,7 @@
 /**
  * The task database on disk: a journal of JSON lines, each with its own checksum, rewritten when
- * most of it is history. A batch is one line: a torn tail loses a whole batch or nothing. Writes
- * that come together share one fsync.
+ * most of it is obsolete. A batch is one line: a torn tail loses a whole batch or nothing.
+ * Concurrent writes share one fsync.
  */
 import { createHash } from 'node:crypto';
 import { type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
@@ -99,7 +99,7 @@ class FileTaskDb implements TaskDb {
     while (this.#waiting.length > 0) {
       const batch = this.#waiting;
       this.#waiting = [];
-      // Memory first: after a failed write, the rewrite of the next one makes up for it.
+      // Update memory first: if this write fails, the next one rewrites the file from memory.
       for (const { changes } of batch) for (const change of changes) applyTaskDbChange(this.#tasks, change);
       try {
         await this.#persist(batch);

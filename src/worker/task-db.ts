@@ -1,7 +1,6 @@
 /**
- * What the agent remembers over its own restarts and the host's: its tasks and what became of them.
- * Never secrets or configs. `task-db-file.ts` keeps it on disk, the memory one serves tests and the
- * simulator.
+ * The agent's persistent state: its tasks and their statuses. Never secrets or configs.
+ * `task-db-file.ts` keeps it on disk, the memory one serves tests and the simulator.
  */
 import type { AssignedTask } from '../model/assignment.ts';
 import type { TaskStatus } from '../model/objects.ts';
@@ -27,11 +26,11 @@ export interface TaskDb {
    * the calls; many calls may be under way. A status of an unknown task is ignored.
    */
   write(changes: readonly TaskDbChange[]): Promise<void>;
-  /** After everything under way is written. Twice does no harm. */
+  /** Waits for pending writes. Idempotent. */
   close(): Promise<void>;
 }
 
-/** Applies a change to tasks in memory; the meaning of every implementation. */
+/** Applies a change in memory. All implementations share these semantics. */
 export function applyTaskDbChange(tasks: Map<string, StoredTask>, change: TaskDbChange): void {
   if (change.kind === 'put') {
     tasks.set(change.entry.task.id, change.entry);

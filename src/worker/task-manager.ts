@@ -41,13 +41,13 @@ export interface TaskManagerOptions {
 }
 
 const retryMs = { firstMs: 1_000, maxMs: 30_000 };
-/** Tries of a step before the container runs. */
+/** Maximum attempts per step before the container runs. */
 const attemptsMax = 10;
 
 export class TaskManager {
   readonly #options: TaskManagerOptions;
   readonly #backoff: Backoff;
-  /** What the managers desire has changed, or this manager stops. */
+  /** Fires when the desired state changes or this task manager stops. */
   readonly #changed = new Signal();
   readonly #status: ObservedStatus;
   #desired: DesiredState;
@@ -237,8 +237,7 @@ export class TaskManager {
       return;
     }
     const before = this.#status.state < TaskState.starting;
-    // What a failed step left running must not run beside the replacement: until it has stopped,
-    // the task has not ended.
+    // Stop the container before reporting the failure, or it could run beside its replacement.
     if (!before && !(await this.#stopRest(signal))) return;
     const shown = step === 'wait' ? 'started' : before ? 'preparing' : 'starting';
     await this.#status.reachWithContainer(before ? TaskState.rejected : TaskState.failed, {
@@ -251,7 +250,7 @@ export class TaskManager {
     await sleep(this.#options.clock, this.#backoff.nextMs(), signal).catch(() => {});
   }
 
-  /** False: it continues for now, and the step is tried again. */
+  /** Returns false if the container could not be stopped. The step is then retried. */
   async #stopRest(signal: AbortSignal): Promise<boolean> {
     try {
       await this.#options.controller.shutdown();
@@ -264,7 +263,7 @@ export class TaskManager {
   }
 }
 
-/** A task that ended for the managers is to stop here, whatever its desired state. */
+/** A task that the managers consider terminal must stop, whatever its desired state. */
 function desiredOf(task: AssignedTask): DesiredState {
   return isTerminal(task.status.state) && isWanted(task) ? TaskState.shutdown : task.desired;
 }

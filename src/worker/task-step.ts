@@ -27,13 +27,13 @@ export function nextStep({ state, desired, unassigned, lost }: Situation): Step 
   return state === TaskState.starting ? 'start' : 'wait';
 }
 
-/** States only grow, and end once. */
+/** Asserts that states are monotonic and terminal states are final. */
 export function advance(from: TaskState, to: TaskState): TaskState {
   assert(to >= from && !(isTerminal(from) && to !== from), `task state moved from ${from} to ${to}`);
   return to;
 }
 
-/** Docker's words for how a container ended. */
+/** Maps an exit to a task state and Docker's messages. */
 export function outcome(exit: Exit): { readonly state: TaskState; readonly message: string; readonly err: string } {
   if (exit.exitCode === 0 && exit.reason === undefined)
     return { state: TaskState.complete, message: 'finished', err: '' };

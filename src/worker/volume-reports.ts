@@ -15,12 +15,12 @@ export interface VolumeReportsOptions {
   readonly send: (message: AgentMessage) => boolean;
 }
 
-/** Changes within this time make one report. */
+/** Changes within this time are batched into one report. */
 const reportMs = 2_000;
 
 export class VolumeReports {
   readonly #options: VolumeReportsOptions;
-  /** As the managers have it. */
+  /** The last report sent, as JSON. */
   #sent = '[]';
   #cancel: (() => void) | undefined;
 

@@ -1,5 +1,6 @@
 /** The service tables of `service ls` and `stack services`. */
 import type { ApiService } from '../../client/index.ts';
+import { compareStrings } from '../../lib/compare.ts';
 import { jobSizeOf } from '../../model/defaults.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
@@ -68,7 +69,7 @@ export function portsText(ports: readonly PortConfig[]): string {
       published: PublishedPort,
       target: TargetPort,
     }))
-    .sort((a, b) => compare(a.tail, b.tail) || compare(a.head, b.head) || a.published - b.published);
+    .sort((a, b) => compareStrings(a.tail, b.tail) || compareStrings(a.head, b.head) || a.published - b.published);
   const groups: { head: string; tail: string; published: number; target: number; count: number }[] = [];
   for (const port of sorted) {
     const last = groups.at(-1);
@@ -93,8 +94,4 @@ export function portsText(ports: readonly PortConfig[]): string {
 export function hostText(address = ''): string {
   if (address === '') return '*';
   return address.includes(':') ? `[${address}]` : address;
-}
-
-function compare(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
 }

@@ -1,3 +1,5 @@
+import { compareStrings } from '../../lib/compare.ts';
+
 const idLength = 12;
 
 export function shortId(id: string): string {
@@ -13,7 +15,7 @@ const collator = new Intl.Collator('en', { numeric: true });
 
 /** `web.2` before `web.10`. */
 export function naturally(a: string, b: string): number {
-  return collator.compare(a, b) || (a < b ? -1 : a > b ? 1 : 0);
+  return collator.compare(a, b) || compareStrings(a, b);
 }
 
 /** Cuts to `width` characters, marking the cut. */

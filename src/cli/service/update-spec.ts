@@ -2,6 +2,8 @@
  * `service update` flags applied to the spec as it stands. Pure; references to other objects are
  * resolved by the caller.
  */
+
+import { compareStrings } from '../../lib/compare.ts';
 import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import { publishMode } from '../../model/ports.ts';
@@ -306,11 +308,7 @@ function changedMounts(current: readonly Mount[], flags: UpdateFlags): Mount[] {
   const mounts = keyedChange(current, (mount) => mount.Target, { add, remove: undefined });
   return mounts
     .filter((mount) => !remove.includes(mount.Target))
-    .sort((a, b) => compare(a.Source ?? '', b.Source ?? '') || compare(a.Target, b.Target));
-}
-
-function compare(a: string, b: string): number {
-  return a < b ? -1 : a > b ? 1 : 0;
+    .sort((a, b) => compareStrings(a.Source ?? '', b.Source ?? '') || compareStrings(a.Target, b.Target));
 }
 
 /** Adding a dropped capability only cancels the drop, and the other way round. */

@@ -1,6 +1,6 @@
 /**
- * The options of a container. What Docker refuses is refused in its words; what is not built is
- * refused by name.
+ * Container options. Invalid values get Docker's error messages; errors for unsupported options
+ * name the option.
  */
 import { invalid, isKind, unsupported } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
@@ -38,7 +38,7 @@ import {
 const millisecond = 1_000_000;
 const strings = list(string);
 
-/** A list of texts that `read` accepts. `prefix` begins the error. */
+/** A list of strings validated by `read`. Errors start with `prefix`. */
 function texts(prefix: string, read: (value: string) => unknown): Type<readonly string[]> {
   return option(strings, { check: (values, key) => within(`${prefix}: ${key}`, () => values.map(read)) });
 }

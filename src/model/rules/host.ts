@@ -1,7 +1,7 @@
 /**
- * What a task gets of its host beyond what every container has. Docker's service specs have no
- * fields for it, so it is in service labels: every client keeps them. A node gives only what its
- * owner allowed (`daemon --allow`).
+ * Extra host access for a task, such as devices and namespaces. Docker's service spec has no fields
+ * for it, so it lives in service labels, which every client preserves. A node grants only the
+ * access listed in `daemon --allow`.
  */
 import { invalid } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
@@ -39,7 +39,7 @@ export interface DeviceRule {
 
 export interface HostAccess {
   readonly devices: readonly DeviceUse[];
-  /** Names of devices that a file of their vendor describes: `nvidia.com/gpu=0`. */
+  /** CDI device names, e.g. `nvidia.com/gpu=0`. */
   readonly cdiDevices: readonly string[];
   readonly deviceRules: readonly DeviceRule[];
   readonly isPrivileged: boolean;
@@ -119,7 +119,7 @@ function deviceRule(text: string): DeviceRule {
 
 export type SecurityOption = 'seccomp' | 'apparmor' | 'no-new-privileges';
 
-/** Docker's text; undefined for one that has no effect here. Errors: `unimplemented`. */
+/** Parses a value of Docker's `--security-opt`. Errors: `invalid`, also for unsupported options. */
 export function securityOption(text: string): SecurityOption {
   if (/^no-new-privileges([:=]true)?$/.test(text)) return 'no-new-privileges';
   const [, kind] = /^(seccomp|apparmor)[:=]unconfined$/.exec(text) ?? [];
@@ -129,17 +129,15 @@ export function securityOption(text: string): SecurityOption {
   );
 }
 
-/** True when tasks with the labels `a` have what `b` asks for, and no more. */
+/** Whether both label sets request the same host access. */
 export function sameHostAccess(a: Labels, b: Labels): boolean {
   return Object.values(hostLabels).every((name) => (a[name] ?? '') === (b[name] ?? ''));
 }
 
-/** What `--allow` may say: `device` for all devices, `device=/dev/dri` for these. */
+/** Valid `--allow` values. `device` grants all devices, `device=/dev/dri` only that path. */
 export const allowPattern = /^(device(=\/dev\/[^\s,]+)?|gpu|privileged|pid|ipc)$/;
 
-/**
- * What the node's owner would have to allow, in words of `--allow`. Empty: the node gives it all.
- */
+/** The `--allow` values that the node lacks for this access. */
 export function missingGrants(access: HostAccess, allowed: readonly string[] = []): readonly string[] {
   const has = (word: string) => allowed.includes(word);
   const hasDevice = (path: string) =>

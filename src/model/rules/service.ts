@@ -1,8 +1,8 @@
 /**
- * The rule book for services: each option that a service may have is a row, with its type, its
- * check and its default. The API decodes by it, stack files, the control API and nodes check by it,
- * and two specs are compared by it. So a service is accepted exactly when the cluster can carry it
- * out. What depends on other objects of the cluster is checked by the control API.
+ * The rule book for services: one row per option, with its type, check and default. It drives API
+ * decoding, spec comparison, and validation in stack files, the control API and nodes, so a service
+ * is accepted exactly when the cluster can run it. The control API adds the checks that depend on
+ * other objects.
  */
 import { invalid, unsupported } from '../../lib/errors.ts';
 import { parseConstraint } from '../constraint.ts';
@@ -155,7 +155,7 @@ const updateConfig = object<UpdateConfig>(
     Monitor: option(integer, {
       check: notNegative('TaskSpec: update-monitor'),
       default: defaultUpdateConfig.Monitor,
-      idle: [0],
+      defaultAliases: [0],
     }),
     MaxFailureRatio: option(float, {
       check(ratio) {
@@ -189,7 +189,7 @@ export const portRules = object<PortConfig>(
       },
     }),
     PublishMode: choice(['ingress', 'host'], (mode) => invalid(`invalid publish mode: "${mode}"`)),
-    HostIP: option(string, { check: checkHostIp, idle: ['0.0.0.0', '::'] }),
+    HostIP: option(string, { check: checkHostIp, defaultAliases: ['0.0.0.0', '::'] }),
     Source: choice(portSources, (source) =>
       invalid(`EndpointSpec: invalid source of a port: "${source}", it must be one of ${portSources.join(', ')}`),
     ),

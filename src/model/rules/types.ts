@@ -1,9 +1,8 @@
 /**
- * What a value in one of Docker's documents may be: its type in JSON, its check and its default.
- * Decoding follows Go's JSON decoder, because Docker's clients rely on it: keys match without
- * regard to case, null is absence, unknown keys are ignored. What comes out has Docker's spelling
- * of the keys. Documents of our own have neither defaults nor other spellings: `parse.ts` reads
- * them.
+ * Schemas for values in Docker's documents: JSON type, check and default. Decoding follows Go's
+ * JSON decoder, because Docker's clients rely on it: keys match without regard to case, null is
+ * absence, unknown keys are ignored. The result uses Docker's spelling of the keys. Documents of
+ * our own have neither defaults nor other spellings: `parse.ts` reads them.
  */
 import { type ClusterError, invalid, unsupported } from '../../lib/errors.ts';
 import { isRecord } from '../../lib/record.ts';
@@ -11,9 +10,9 @@ import { isRecord } from '../../lib/record.ts';
 export interface Type<T> {
   /** Reads a JSON value. Errors: `invalid`, naming the path. */
   decode(value: unknown, path: string): T;
-  /** Refuses what the cluster cannot carry out. Errors: `invalid`, `unimplemented`. */
+  /** Rejects values that the cluster cannot run. Errors: `invalid`, `unimplemented`. */
   check(value: T, key?: string): void;
-  /** Writes the defaults out: values that mean the same become equal. */
+  /** Fills in defaults, so that equivalent values compare equal. */
   complete(value: T | undefined): unknown;
   /** The options inside an object, or inside the objects of a list. */
   readonly options?: Readonly<Record<string, Type<unknown>>>;
@@ -51,29 +50,26 @@ export function literal<T extends string>(): Type<T> {
   return string as unknown as Type<T>;
 }
 
-export interface Meaning<T> {
-  /**
-   * Where a value is turned into something else when it is used, the check is the function that
-   * does so.
-   */
+export interface OptionRules<T> {
+  /** For a value that is parsed before use, pass that parser as the check. */
   readonly check?: (value: T, key: string) => unknown;
   /** What an absent value means. */
   readonly default?: T;
-  /** Further values that mean the default. The empty text always does. */
-  readonly idle?: readonly T[];
+  /** Other values that mean the default. The empty string always does. */
+  readonly defaultAliases?: readonly T[];
 }
 
-export function option<T>(type: Type<T>, { check, default: preset, idle = [] }: Meaning<T>): Type<T> {
-  const says = (value: T | undefined): value is T =>
-    value !== undefined && (value as unknown) !== '' && !idle.includes(value);
+export function option<T>(type: Type<T>, { check, default: preset, defaultAliases = [] }: OptionRules<T>): Type<T> {
+  const isSet = (value: T | undefined): value is T =>
+    value !== undefined && (value as unknown) !== '' && !defaultAliases.includes(value);
   return {
     ...type,
     check(value, key = '') {
-      if (!says(value)) return;
+      if (!isSet(value)) return;
       type.check(value, key);
       check?.(value, key);
     },
-    complete: (value) => type.complete(says(value) ? value : preset),
+    complete: (value) => type.complete(isSet(value) ? value : preset),
   };
 }
 

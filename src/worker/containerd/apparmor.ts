@@ -1,22 +1,16 @@
-/**
- * AppArmor's part of a container's confinement: what Docker's `docker-default` allows, under a name
- * of our own.
- */
+/** The AppArmor profile for containers: the permissions of `docker-default` under our own name. */
 import { existsSync, readFileSync } from 'node:fs';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { run } from '../run.ts';
 
 const profileName = 'tscluster-default';
-/**
- * Seen from a network namespace made by `ip netns exec`, /sys is another one: pid 1 still has the
- * host's.
- */
+/** `ip netns exec` remounts /sys. The host's is still reachable through pid 1. */
 const systemFolders = ['/sys', '/proc/1/root/sys'];
 
 /**
- * Containers do as they like with their files, network and capabilities, but change nothing of the
- * kernel through /proc and /sys, mount nothing, and touch no process that is confined otherwise.
+ * Allows files, network and capabilities. Denies mounts, kernel changes through /proc and /sys, and
+ * access to processes under other profiles.
  */
 const profile = `
 profile ${profileName} flags=(attach_disconnected,mediate_deleted) {
@@ -51,8 +45,8 @@ profile ${profileName} flags=(attach_disconnected,mediate_deleted) {
 `;
 
 /**
- * The profile's name, once the kernel has it; undefined: containers run without. Other programs may
- * unload it at any time.
+ * Loads the profile if needed and returns its name, or undefined without AppArmor. Not cached,
+ * because other programs may unload it.
  */
 export async function appArmorProfile(log: Log): Promise<string | undefined> {
   try {

@@ -1,7 +1,7 @@
 /**
- * Devices that need more than a device node, GPUs above all: files on the node say what a container
- * needs for them (Container Device Interface, github.com/cncf-tags/container-device-interface). For
- * clients of containerd's own API containerd does nothing with them.
+ * The Container Device Interface (github.com/cncf-tags/container-device-interface): spec files on
+ * the node describe the container edits for devices such as GPUs. containerd does not apply them
+ * for clients of its native API.
  */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,8 +16,8 @@ import type { Hook, HostMount, HostParts, OciDevice } from './host-parts.ts';
 export const cdiFolders = ['/etc/cdi', '/var/run/cdi'];
 const filesMax = 100;
 const fileBytesMax = 1024 * 1024;
-/** The runtime's names of the moments when a hook runs. */
-const moments = ['prestart', 'createRuntime', 'createContainer', 'startContainer', 'poststart', 'poststop'];
+/** The OCI hook stages. */
+const hookStages = ['prestart', 'createRuntime', 'createContainer', 'startContainer', 'poststart', 'poststop'];
 
 type CdiHook = Hook & { readonly hookName: string };
 
@@ -45,7 +45,7 @@ interface DeviceNode extends Partial<Omit<OciDevice, 'type'>> {
   readonly permissions?: string;
 }
 
-/** By name. A file that cannot be read is left out: `broken` hears of it. */
+/** Loads the devices, by name. Skips invalid files and reports them to `broken`. */
 export async function cdiDevices(
   broken: (path: string, reason: string) => void,
   from: readonly string[] = cdiFolders,
@@ -94,7 +94,7 @@ async function devicesIn(path: string): Promise<readonly CdiDevice[]> {
   }));
 }
 
-/** The names of the devices behind the generic resources that a task got. */
+/** The CDI devices for a task's assigned generic resources. */
 export function assignedDevices(
   assigned: readonly GenericResource[],
   devices: ReadonlyMap<string, CdiDevice>,
@@ -105,7 +105,7 @@ export function assignedDevices(
     if (devices.has(value)) return [value];
     const isOfKind = (device: CdiDevice) => device.kind === kind || device.kind.endsWith(`/${kind.toLowerCase()}`);
     const found = [...devices.values()].find((device) => isOfKind(device) && device.name === `${device.kind}=${value}`);
-    // An owner may count what has no file.
+    // A generic resource need not be a CDI device.
     return found === undefined ? [] : [found.name];
   });
 }
@@ -132,17 +132,17 @@ export async function partsOf(names: readonly string[], devices: ReadonlyMap<str
     throw new ClusterError('failed_precondition', text);
   }
   const chosen = [...new Set(names)].flatMap((name) => devices.get(name) ?? []);
-  // The edits of a file count once, and before those of its devices.
+  // File-level edits apply once, before device-level edits.
   const edits = [...new Set(chosen.map(({ edits: [common] }) => common)), ...chosen.map(({ edits: [, own] }) => own)];
   const nodes = await Promise.all(edits.flatMap(({ deviceNodes = [] }) => deviceNodes).map(deviceOf));
-  const hooks = edits.flatMap((edit) => edit.hooks ?? []).filter(({ hookName }) => moments.includes(hookName));
+  const hooks = edits.flatMap((edit) => edit.hooks ?? []).filter(({ hookName }) => hookStages.includes(hookName));
   return {
     devices: nodes.map(({ device }) => device),
     rules: nodes.map(ruleOf),
     env: edits.flatMap(({ env = [] }) => env),
     mounts: edits.flatMap(({ mounts = [] }) => mounts).map(mountOf),
     hooks: Object.fromEntries(
-      moments.flatMap((moment) => {
+      hookStages.flatMap((moment) => {
         const own = hooks.filter(({ hookName }) => hookName === moment).map(withoutName);
         return own.length === 0 ? [] : [[moment, own]];
       }),

@@ -1,7 +1,7 @@
 /**
  * One gRPC channel to the local containerd. Every answer is typed, every error a ClusterError,
  * every unary call has a deadline unless it says otherwise. The channel reconnects by itself;
- * streams and waits fail with `unavailable` when the daemon goes and their callers open them again.
+ * streams and waits fail with `unavailable` when containerd stops, and callers reopen them.
  */
 import { Client, type ClientDuplexStream, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import type { Clock } from '../../lib/clock.ts';
@@ -134,7 +134,7 @@ export class Containerd {
     return this.#error(error);
   }
 
-  /** The daemon's version; an error that says what to do when none answers. */
+  /** Returns containerd's version. Throws with advice if it is unreachable. */
   async probe(): Promise<string> {
     try {
       const answer = await this.call(VersionService.version, {}, { timeoutMs: 3_000 });

@@ -1,7 +1,4 @@
-/**
- * Commands in containers, with input and output. The kernel's pipes hold back a program whose
- * output nobody reads.
- */
+/** Exec processes with stdio. Pipes provide back-pressure when the output is not read. */
 
 import { constants, openSync } from 'node:fs';
 import { mkdir, readdir } from 'node:fs/promises';
@@ -43,7 +40,7 @@ export class Commands {
     const spec = await this.#specOf(taskId, options);
     const execId = newId(random);
     const request = { containerId: taskId, execId };
-    // The name of the folder tells the next agent what to end.
+    // The directory name lets a restarted agent find and kill the process.
     const home = join(this.#directory, `${taskId}.${execId}`);
     const pipes = options.output || options.terminal ? await openPipes(home, options) : undefined;
     try {
@@ -53,7 +50,7 @@ export class Commands {
       return this.#running(request, { pid, pipes });
     } catch (error) {
       await this.#remove(request, pipes);
-      // The text of the runtime is what Docker shows.
+      // Pass on the runtime's message, as Docker does.
       throw isKind(error, 'internal')
         ? new ClusterError('failed_precondition', error.message, { cause: error })
         : error;
@@ -99,7 +96,7 @@ export class Commands {
     }
   }
 
-  /** Ends what was started for clients of an earlier agent. */
+  /** Kills the exec processes left by a previous agent. */
   async #clear(): Promise<void> {
     const { containerd, log } = this.#context;
     try {
@@ -131,7 +128,7 @@ export class Commands {
     }));
   }
 
-  /** By the files that the container has now. */
+  /** Resolves the user against the container's current /etc/passwd and /etc/group. */
   async #user(taskId: string, name: string) {
     const pid = processIn(`${this.#context.cgroupParent}/${taskId}`);
     const root = `/proc/${pid}/root`;
@@ -161,8 +158,8 @@ interface OpenPipes {
 }
 
 /**
- * Only a socket on a descriptor that never blocks reads a pipe that has no writer yet. A file
- * stream would end at once, or hold a thread of the pool.
+ * Reads the FIFOs through non-blocking sockets, because they have no writer yet. A file stream
+ * would see EOF at once or block a pool thread.
  */
 async function openPipes(directory: string, { input, terminal }: ExecOptions): Promise<OpenPipes> {
   const [inPath, outPath, errPath] = [join(directory, 'stdin'), join(directory, 'stdout'), join(directory, 'stderr')];

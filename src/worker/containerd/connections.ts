@@ -1,7 +1,6 @@
 /**
- * Connections to ports of containers, made inside their network: a program may listen there on
- * 127.0.0.1 alone. Node cannot enter another network, so a helper does. It passes on what comes to
- * its own socket, a file that every network sees.
+ * Connects to container ports from inside their network namespace, since a program may listen on
+ * 127.0.0.1 only. Node.js cannot switch namespaces, so a helper process proxies from a Unix socket.
  */
 import { once } from 'node:events';
 import { mkdir } from 'node:fs/promises';
@@ -12,10 +11,7 @@ import { ClusterError } from '../../lib/errors.ts';
 import type { Connection } from '../executor/port.ts';
 import { start } from '../run.ts';
 
-/**
- * The helper's first byte says that the port has accepted. It ends a minute after its last
- * connection, and with the daemon.
- */
+/** The helper sends one byte once connected. It exits after an idle minute, or with the daemon. */
 const program = `
 const { connect, createServer } = require('node:net');
 const { rmSync } = require('node:fs');

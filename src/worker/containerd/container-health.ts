@@ -11,7 +11,7 @@ export interface CheckedContainer {
   /** Settles when the process has ended. */
   readonly ended: () => Promise<unknown>;
   readonly shutdown: () => Promise<void>;
-  /** Aborts when the container is watched no more. */
+  /** Aborts when monitoring stops. */
   readonly stopped: AbortSignal;
 }
 

@@ -12,7 +12,7 @@ import { ContentService, WriteAction, type WriteContentResponse } from './gen/co
 export interface Blob {
   readonly digest: string;
   readonly size: number;
-  /** Name of the write, the key under which an interrupted one continues. */
+  /** The ingest key, under which an interrupted write resumes. */
   readonly ref: string;
   readonly labels: Readonly<Record<string, string>>;
   /** The bytes from `offset` on. */
@@ -40,7 +40,7 @@ export class ContentStore {
     this.#clock = clock;
   }
 
-  /** Blob whole; undefined when containerd does not have it in this namespace. */
+  /** Reads a whole blob. Undefined if it is not in this namespace. */
   async read(digest: string): Promise<Buffer | undefined> {
     const parts: Buffer[] = [];
     let sizeBytes = 0;
@@ -86,7 +86,7 @@ export class ContentStore {
 
   async #afterFailure(blob: Blob, error: unknown, backoff: Backoff, options: WriteOptions): Promise<void> {
     const mismatch = isKind(error, 'failed_precondition');
-    // What failed its digest would be resumed as it is: start over.
+    // Abort after a digest mismatch, or the retry would resume the corrupt data.
     if (mismatch) await this.#containerd.call(ContentService.abort, { ref: blob.ref }).catch(() => {});
     const retryable = error instanceof ClusterError && (error.retryable || error.kind === 'conflict');
     if (!retryable || backoff.failures >= attemptsMax - 1 || options.signal?.aborted) throw error;

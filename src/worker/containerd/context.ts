@@ -34,14 +34,14 @@ export interface ExecutorContext {
   readonly states: TaskStates;
   readonly volumes: Volumes;
   readonly taskFiles: TaskFiles;
-  /** User files of images that were looked at lately, by snapshot. */
+  /** Caches the passwd and group files of images, by snapshot. */
   readonly accounts: { of(key: string, read: () => Promise<Accounts>): Promise<Accounts> };
   readonly host: HostFacts;
   readonly platform: { readonly architecture: string; readonly os: string };
   readonly cgroupParent: string;
   readonly devices: DeviceOptions;
   readonly scratchDirectory: string;
-  /** What `--init` puts before a container's own program. Undefined: this host has none. */
+  /** The init binary for `--init`. Undefined: this host has none. */
   initProgram(): string | undefined;
   /** Whether the kernel and the runtime know recursively read-only mounts. */
   canProtectSubmounts(): Promise<boolean>;
@@ -50,10 +50,10 @@ export interface ExecutorContext {
   /** Aborts when the agent stops. */
   readonly stopped: AbortSignal;
   snapshotter(): Promise<string>;
-  /** One object per task; limits count when it is made. */
+  /** Returns one shared log per task. `limits` only applies on the first call. */
   logOf(taskId: string, limits?: LogLimits): TaskLog;
   /** Sends the task's log to its server, if it has one. */
   forwardLog(task: AssignedTask): void;
-  /** Everything of a task, whatever state it is in. */
+  /** Removes all resources of a task, in any state. */
   removeTask(taskId: string): Promise<void>;
 }

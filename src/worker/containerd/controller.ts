@@ -1,7 +1,4 @@
-/**
- * One task's container on containerd: what the Controller port asks, each step safe to repeat at
- * any time.
- */
+/** The `Controller` for one task's container on containerd. Every step is idempotent. */
 
 import { abortable } from '../../lib/abortable.ts';
 import { Backoff } from '../../lib/backoff.ts';
@@ -34,13 +31,13 @@ export class ContainerController implements Controller {
   readonly #task: AssignedTask;
   readonly #dependencies: Dependencies;
   readonly #health: ContainerHealth;
-  /** Ends the watching of process and health: at removal, and when the agent stops. */
+  /** Cancels exit and health monitoring, on removal or agent shutdown. */
   readonly #stop = new AbortController();
   #record: ContainerRecord | undefined;
   #pid = 0;
   #exit: ExitRecord | undefined;
-  /** Looked for on disk; from then on only this object writes it. */
-  #hasLooked = false;
+  /** The exit record was looked up on disk. From then on, only this object writes it. */
+  #isExitLoaded = false;
   /** Made by this object and not started yet: containerd need not be asked. */
   #isNew = false;
   #exiting: Promise<Exit> | undefined;
@@ -66,8 +63,8 @@ export class ContainerController implements Controller {
     const { id } = this.#task;
     const known = await states.container(id);
     const process = known === undefined ? undefined : await runtime.process(id);
-    // A try that failed after containerd had made the container has taken its network away: it is
-    // made anew.
+    // A failed attempt may have created the container and then released its network. Such a
+    // container is recreated.
     const isWhole = process !== undefined && (await network.list()).includes(id);
     if (isWhole && known !== undefined) return this.#adopt(known, process.pid);
     taskRules.check(this.#task.spec);
@@ -93,7 +90,7 @@ export class ContainerController implements Controller {
   async wait(signal: AbortSignal): Promise<Exit> {
     const exited = await this.#exited();
     if (exited !== undefined) {
-      // An agent killed between writing the exit down and this leaves it to the next one.
+      // A previous agent may have died between recording the exit and releasing resources.
       await release(this.#context, this.#task.id);
       return exited;
     }
@@ -129,7 +126,7 @@ export class ContainerController implements Controller {
     await this.#context.removeTask(this.#task.id);
     this.#record = undefined;
     this.#exit = undefined;
-    this.#hasLooked = false;
+    this.#isExitLoaded = false;
     this.#isNew = false;
   }
 
@@ -151,10 +148,7 @@ export class ContainerController implements Controller {
     return this.#exit === undefined ? (this.#record?.ports ?? []) : [];
   }
 
-  /**
-   * The same object that serves the task's readers; made when first used, so that a bad option is
-   * an error of prepare.
-   */
+  /** Shared with the log's readers. Created lazily, so that an invalid option fails `prepare`. */
   get #log(): TaskLog {
     return this.#context.logOf(this.#task.id, logLimits(this.#task.spec.LogDriver));
   }
@@ -185,7 +179,7 @@ export class ContainerController implements Controller {
     await runtime.start(id);
   }
 
-  /** Not before its start: the task that it replaces may have the same ports until then. */
+  /** Publishes host ports only at start, because the replaced task may use them until then. */
   async #publish(): Promise<void> {
     const { network, states } = this.#context;
     const { id, endpoint } = this.#task;
@@ -201,7 +195,7 @@ export class ContainerController implements Controller {
     this.#context.forwardLog(this.#task);
   }
 
-  /** What an earlier agent left. */
+  /** Adopts the container of a previous agent, if any. */
   async #load(): Promise<void> {
     if (this.#record !== undefined) return;
     const record = await this.#context.states.container(this.#task.id);
@@ -211,10 +205,10 @@ export class ContainerController implements Controller {
   }
 
   async #exited(): Promise<ExitRecord | undefined> {
-    if (!this.#hasLooked) {
+    if (!this.#isExitLoaded) {
       const exit = await this.#context.states.exit(this.#task.id);
       this.#exit ??= exit;
-      this.#hasLooked = true;
+      this.#isExitLoaded = true;
     }
     return this.#exit;
   }
@@ -229,7 +223,7 @@ export class ContainerController implements Controller {
     return this.#exiting;
   }
 
-  /** Writes the end down before containerd forgets it. */
+  /** Waits for the exit and persists it before deleting containerd's task. */
   async #untilExit(): Promise<Exit> {
     const end = await waitProcess(this.#context, this.#task.id, this.#stop.signal);
     const exitCode = end?.exitStatus ?? lostExitCode;
@@ -255,7 +249,7 @@ export class ContainerController implements Controller {
     return plan === undefined || this.#exit !== undefined ? undefined : this.#health.watch(plan);
   }
 
-  /** Until the process has ended or its time to stop is over. */
+  /** Waits until the process exits or the stop grace period ends. */
   async #grace(): Promise<void> {
     const over = new AbortController();
     const ended = this.#watchExit().then(() => over.abort());
@@ -275,7 +269,7 @@ async function release({ network, taskFiles, volumes, log }: ExecutorContext, ta
   await network.detach(task).catch(report);
 }
 
-/** Waits over restarts of containerd. Undefined: the container is gone. */
+/** Waits for the exit, across containerd restarts. Undefined: the container is gone. */
 async function waitProcess({ runtime, clock, log }: ExecutorContext, task: string, signal: AbortSignal) {
   const backoff = new Backoff(retryMs);
   for (;;) {

@@ -12,7 +12,8 @@ export function ruleOf({ device: { type, major, minor }, access }: Found): OciDe
 }
 
 /**
- * Undefined: it is no device. Owner and group are the host's: a program needs that group's number.
+ * Undefined if `host` is not a device. Keeps the host's uid and gid, so programs need that numeric
+ * group.
  */
 export async function deviceAt(host: string, path: string): Promise<OciDevice | undefined> {
   const stats = await lstat(host);

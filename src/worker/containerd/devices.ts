@@ -1,4 +1,4 @@
-/** Devices of the host for a container: what the runtime needs to know of each. */
+/** Resolves a container's host devices to OCI device entries. */
 import { readdir, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClusterError } from '../../lib/errors.ts';
@@ -12,14 +12,14 @@ import { type HostParts, joined, noParts } from './host-parts.ts';
 const devicesMax = 4_096;
 
 export interface DeviceOptions {
-  /** In words of `daemon --allow`. */
+  /** The values of `daemon --allow`. */
   readonly allowed: readonly string[];
   readonly broken: (path: string, reason: string) => void;
 }
 
 /**
- * What the task has of this host. Managers choose the node, its owner decides. Errors:
- * `permission_denied`; `failed_precondition` for a device that is not there.
+ * Resolves the task's host access. The node enforces `--allow` itself, whatever the scheduler
+ * chose. Errors: `permission_denied`; `failed_precondition` for a missing device.
  */
 export async function hostPartsOf(
   task: AssignedTask,

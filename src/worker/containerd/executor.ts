@@ -90,7 +90,7 @@ export interface ContainerdExecutorOptions {
   readonly cgroupParent?: string;
   readonly engineLabels: Labels;
   readonly genericResources?: readonly GenericResource[];
-  /** What tasks may have of this host, in words of `daemon --allow`. Default: nothing. */
+  /** The values of `daemon --allow`. Default: none. */
   readonly allows?: readonly string[];
   /** Default: the kernel's. */
   readonly bootId?: string;
@@ -101,23 +101,23 @@ export interface ContainerdExecutor extends Executor {
   readonly meter: Meter;
   /** containerd's version; an error with advice when none answers. */
   probe(): Promise<string>;
-  /** What starts containers, and what confines them. */
+  /** The runc version, and whether AppArmor is in use. */
   isolation(): Promise<{ readonly runc?: string; readonly appArmor: boolean }>;
   /**
    * The snapshotter in use. Errors: `failed_precondition` when containerd has none that works here.
    */
   snapshotter(): Promise<string>;
-  /** What a reference points to at its registry. */
+  /** Resolves a reference at its registry. */
   resolveImage(reference: string, auth?: RegistryAuth, signal?: AbortSignal): Promise<ResolvedImage>;
   /** Resolves when the registry accepts the credentials. */
   login(host: string, auth: RegistryAuth): Promise<void>;
-  /** The image unpacked on this node; what `prepare` does first. */
+  /** Pulls and unpacks an image, as `prepare` does. */
   pullImage(
     reference: string,
     auth: RegistryAuth | undefined,
     signal: AbortSignal,
   ): Promise<{ readonly digest: string }>;
-  /** One of the container's processes; undefined: none is to be seen. */
+  /** The pid of a process in the container, if one is visible. */
   processOf(taskId: string): number | undefined;
   /** Stops watching; containers keep running. */
   close(): Promise<void>;
@@ -126,10 +126,10 @@ export interface ContainerdExecutor extends Executor {
 const accountsMax = 256;
 
 export function createContainerdExecutor(options: ContainerdExecutorOptions): ContainerdExecutor {
-  return new Driver(options);
+  return new ContainerdTaskExecutor(options);
 }
 
-class Driver implements ContainerdExecutor {
+class ContainerdTaskExecutor implements ContainerdExecutor {
   readonly volumes: Volumes;
   readonly images: StoredImages;
   readonly forwarding: LogForwarding;
@@ -324,7 +324,7 @@ class Driver implements ContainerdExecutor {
     this.forwarding.start(task, log, join(this.#context.states.home(task.id), 'sent.json'));
   }
 
-  /** An earlier agent may have left something of a task that has ended. */
+  /** Forwards the log lines of an ended task that a previous agent left unsent. */
   async #forwardRest(task: AssignedTask): Promise<void> {
     if (logTarget(task.spec.LogDriver) === undefined) return;
     try {

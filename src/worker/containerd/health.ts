@@ -1,6 +1,6 @@
 /**
- * Health checks by Docker's rules. The probe is a port: this decides when to ask and what the
- * answers mean.
+ * Health checks by Docker's rules. The probe is a port: this decides when to probe and interprets
+ * the results.
  */
 import { Backoff } from '../../lib/backoff.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
@@ -21,8 +21,8 @@ const defaults = { intervalMs: 30_000, timeoutMs: 30_000, startPeriodMs: 0, star
 const firstProbeMs = 200;
 
 /**
- * What to ask how often; undefined = the container has no health check. The task's fields win over
- * the image's.
+ * The probe command and its timing; undefined = the container has no health check. The task's
+ * fields win over the image's.
  */
 export function healthPlan(own: Healthcheck | undefined, image: ImageConfig): HealthPlan | undefined {
   const base = fromImage(image.healthcheck);

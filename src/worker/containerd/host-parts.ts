@@ -1,13 +1,13 @@
-/** What is added to the runtime's spec of a container that has a part of its host. */
+/** Additions to the OCI spec of a container with host access. */
 import type { DeviceRule } from '../../model/rules/host.ts';
 
 export interface HostParts {
   readonly devices: readonly OciDevice[];
-  /** A device node is not enough: without its rule, opening it is refused. */
+  /** Device cgroup rules. Without one, a device node cannot be opened. */
   readonly rules: readonly OciDeviceRule[];
   readonly env: readonly string[];
   readonly mounts: readonly HostMount[];
-  /** Programs of the host that prepare the container, by the runtime's name of the moment. */
+  /** OCI hooks, by stage. */
   readonly hooks: Readonly<Record<string, readonly Hook[]>>;
   readonly gids: readonly number[];
 }
@@ -42,7 +42,7 @@ export interface Hook {
 
 export const noParts: HostParts = { devices: [], rules: [], env: [], mounts: [], hooks: {}, gids: [] };
 
-/** With one device of each path: the later one. */
+/** Merges both. For devices with the same path, `other` wins. */
 export function joined(one: HostParts, other: HostParts): HostParts {
   const devices = new Map([...one.devices, ...other.devices].map((device) => [device.path, device]));
   return {

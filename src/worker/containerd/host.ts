@@ -1,4 +1,4 @@
-/** What the host is, and what of it a task may see. */
+/** Inspects the host: resources, limits, cgroups and namespaces. */
 
 import { existsSync, readdirSync, readFileSync, readlinkSync, rmdirSync } from 'node:fs';
 import { arch, availableParallelism, machine, release, totalmem } from 'node:os';
@@ -13,10 +13,7 @@ import type { HostFacts } from './spec.ts';
 
 /** Docker's default. */
 const nofileMax = 1024 * 1024;
-/**
- * Seen from a network namespace made by `ip netns exec`, /sys is another one: pid 1 still has the
- * host's.
- */
+/** `ip netns exec` remounts /sys. The host's is still reachable through pid 1. */
 const cgroupRoots = ['/sys/fs/cgroup', '/proc/1/root/sys/fs/cgroup'];
 
 export function hostFacts(hostname: string): HostFacts {
@@ -31,18 +28,18 @@ export function hostFacts(hostname: string): HostFacts {
   };
 }
 
-/** The path of the program that `--init` puts before a container's own. */
+/** The path of the init binary for `--init`. */
 export function initProgram(): string | undefined {
   return initPrograms.map(findProgram).find((path) => path !== undefined);
 }
 
-/** Undefined where containerd finds it and we do not. */
+/** Undefined if runc is not on our `PATH`. It may still be on containerd's. */
 export async function runcVersion(): Promise<string | undefined> {
   const output = await run('runc', ['--version']).catch(() => '');
   return /^runc version (\S+)/.exec(output)?.[1];
 }
 
-/** Undefined: the version of runc is not known. */
+/** Whether recursive read-only mounts are supported. False if the runc version is unknown. */
 export function canProtectSubmounts(kernel: string, runc: string | undefined): boolean {
   return isAtLeast(kernel, 5, 12) && isAtLeast(runc ?? '', 1, 1);
 }
@@ -58,10 +55,7 @@ export function processIn(cgroupsPath: string): number | undefined {
   return Number.parseInt(readCgroup(cgroupsPath, 'memory', 'cgroup.procs'), 10) || undefined;
 }
 
-/**
- * A file of a cgroup. The first version has a folder for each controller, and other names for some
- * files. Empty: there is none.
- */
+/** Reads a cgroup file, named `one` in cgroup v1 and `two` in v2. Empty if it does not exist. */
 export function readCgroup(cgroupsPath: string, controller: string, one: string, two = one): string {
   for (const root of cgroupRoots) {
     for (const path of [`${root}/${controller}${cgroupsPath}/${one}`, `${root}${cgroupsPath}/${two}`]) {
@@ -73,10 +67,7 @@ export function readCgroup(cgroupsPath: string, controller: string, one: string,
   return '';
 }
 
-/**
- * The parent of all containers' cgroups stays behind when the last is gone: runc does not remove
- * what it made on the way.
- */
+/** Removes the containers' parent cgroup, which runc creates but never removes. */
 export function removeEmptyCgroup(parent: string): void {
   for (const root of cgroupRoots) {
     for (const directory of [root, ...subdirectories(root)]) {
@@ -119,7 +110,7 @@ export function describeHost(
   };
 }
 
-/** What the kernel and this process's own hard limit allow. */
+/** The lower of the kernel's limit and this process's hard limit. */
 function nofileLimit(): number {
   try {
     const kernel = Number(readFileSync('/proc/sys/fs/nr_open', 'utf8').trim());
@@ -130,7 +121,7 @@ function nofileLimit(): number {
   }
 }
 
-/** Those this process may hand on, which are those containerd may: `ALL` cannot mean more. */
+/** This process's bounding set, assumed to equal containerd's. `ALL` expands to it. */
 function knownCapabilities(): readonly string[] {
   try {
     const mask = /^CapBnd:\s+([0-9a-f]+)$/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1];
@@ -142,8 +133,8 @@ function knownCapabilities(): readonly string[] {
 }
 
 /**
- * The network namespace that "the host's network" means: the daemon's own. Undefined when that is
- * the machine's, which is containerd's too and need not be named.
+ * The namespace for host networking: the daemon's own. Undefined if it is pid 1's, which containers
+ * inherit from containerd.
  */
 export function hostNetns(): string | undefined {
   const own = `/proc/${process.pid}/ns/net`;

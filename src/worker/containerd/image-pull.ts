@@ -38,7 +38,7 @@ export interface ImagePullOptions {
 export interface PullRequest {
   readonly reference: ImageReference;
   readonly auth: RegistryAuth | undefined;
-  /** Keeps what is stored until the image record does. */
+  /** Protects content from garbage collection until the image record refers to it. */
   readonly lease: string;
   readonly signal: AbortSignal;
 }
@@ -78,7 +78,7 @@ export class ImagePull {
     return image;
   }
 
-  /** A manifest from the content store or the registry, stored. */
+  /** Reads a manifest from the content store, or fetches and stores it. */
   async #fetchManifest(digest: string): Promise<{ manifest: Manifest; descriptor: Descriptor }> {
     const { registry, content, platform } = this.#options;
     const { reference, auth, signal } = this.#request;

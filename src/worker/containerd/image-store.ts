@@ -1,5 +1,5 @@
 /**
- * Images on this node. Pulls of the same image are joined. What a pull stores belongs to a lease
+ * Images on this node. Concurrent pulls of an image are shared. Pulled content belongs to a lease
  * until the image record refers to it: neither a crash nor containerd's garbage collector leaves
  * half an image.
  */
@@ -38,7 +38,7 @@ export interface LocalImage extends UnpackedImage {
 }
 
 export interface ResolvedImage extends Descriptor {
-  /** Platforms the image runs on; empty = it does not say. */
+  /** Platforms the image runs on; empty = unspecified. */
   readonly platforms: readonly { readonly os: string; readonly architecture: string; readonly variant: string }[];
 }
 
@@ -77,8 +77,8 @@ export class ImageStore {
   }
 
   /**
-   * The image unpacked on this node, pulled when needed. A tag is asked for at the registry; if
-   * that fails, what is here is used.
+   * Pulls and unpacks the image if needed. Resolves tags at the registry, falling back to the local
+   * image.
    */
   async ensure(image: string, auth: RegistryAuth | undefined, signal: AbortSignal): Promise<LocalImage> {
     const reference = parseImageReference(image);
@@ -90,7 +90,7 @@ export class ImageStore {
     } finally {
       pull.waiting -= 1;
       if (pull.waiting === 0) {
-        // A task that comes later begins another one.
+        // A later task starts a new pull.
         this.#pulls.delete(key);
         pull.controller.abort(signal.reason);
       }
@@ -143,7 +143,7 @@ export class ImageStore {
     return this.#pull(reference, target.digest, auth, signal);
   }
 
-  /** With the image at hand, a registry that hangs is not waited for as long. */
+  /** Uses a shorter registry timeout when a local image is available. */
   async #resolveQuickly(
     reference: ImageReference,
     auth: RegistryAuth | undefined,
@@ -160,7 +160,7 @@ export class ImageStore {
     }
   }
 
-  /** The image as recorded here, if all of it is here. */
+  /** The local image, if it is complete. */
   async #local(reference: ImageReference): Promise<LocalImage | undefined> {
     const { containerd } = this.#options;
     try {
@@ -235,7 +235,7 @@ export class ImageStore {
   }
 }
 
-/** Registry failures name the image; Docker's `No such image` stays what it is. */
+/** Prefixes retryable registry errors with Docker's `No such image: NAME`. */
 function unavailableImage(reference: ImageReference, error: unknown): unknown {
   if (!(error instanceof ClusterError) || !error.retryable || error.message.startsWith('No such image')) return error;
   const text = `No such image: ${familiarName(reference)}: ${error.message}`;

@@ -32,7 +32,7 @@ const applyTimeoutMs = 30 * 60_000;
 
 export class Layers {
   readonly #options: LayersOptions;
-  /** By chain id: of pulls that share a layer, the second finds the snapshot of the first. */
+  /** Serialised by chain id, so that concurrent pulls unpack a shared layer once. */
   readonly #unpacking = new SerialQueues<string>();
 
   constructor(options: LayersOptions) {

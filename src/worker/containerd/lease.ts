@@ -12,9 +12,7 @@ export interface LeaseOptions {
 
 const lifeMs = 24 * 3600_000;
 
-/**
- * Runs `work` under a lease of its own: containerd collects nothing that belongs to it meanwhile.
- */
+/** Runs `work` under a new lease, which protects its resources from garbage collection. */
 export async function withLease<T>(
   { containerd, clock, random }: LeaseOptions,
   work: (lease: string) => Promise<T>,

@@ -25,7 +25,7 @@ export interface MountContext {
   readonly taskFiles: Pick<TaskFiles, 'write'>;
   readonly dependencies: Dependencies;
   readonly sandbox: Sandbox;
-  /** Whether this node makes what is mounted below a read-only mount read-only, too. */
+  /** Whether this node supports recursive read-only mounts. */
   canProtectSubmounts(): Promise<boolean>;
   withImage(work: (root: string) => Promise<void>): Promise<void>;
 }
@@ -79,7 +79,7 @@ async function bindMount(context: MountContext, mount: Mount): Promise<OciMount>
   };
 }
 
-/** Docker's: read-only with everything mounted below, where the kernel and the runtime can. */
+/** As in Docker, read-only is recursive if the kernel and the runtime support it. */
 async function access(
   context: MountContext,
   { ReadOnly: isReadOnly, BindOptions: options }: Mount,
@@ -139,7 +139,7 @@ function filesOf({ task, dependencies, templates }: MountContext): readonly Task
     ...secrets.map((use) => fileOf('secret', use.SecretName, { use, object: dependencies.secret(use.SecretID) })),
     ...configs.map((use) => fileOf('config', use.ConfigName, { use, object: dependencies.config(use.ConfigID) })),
   ];
-  // By the names of the files in the container, as Docker has it.
+  // Templates refer to secrets and configs by target file name, as in Docker.
   const content = (kind: string) => (name: string) => {
     const file = found.find((one) => one.kind === kind && (one.file?.Name || one.name) === name);
     if (file === undefined) throw invalid(`a template names ${kind} "${name}", which the service does not have`);

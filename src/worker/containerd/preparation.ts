@@ -198,7 +198,7 @@ export function sandboxRequest({ id, spec, endpoint, attachments }: AssignedTask
   };
 }
 
-/** `host` and `none` stand alone; `bridge` is what every container has anyway. */
+/** `host` and `none` exclude other networks. Every other container gets `bridge` implicitly. */
 function networkMode(spec: TaskSpec): SandboxRequest['mode'] {
   const targets = (spec.Networks ?? []).map(({ Target }) => Target);
   if (targets.includes('host')) return 'host';

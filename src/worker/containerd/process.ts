@@ -7,7 +7,7 @@ import type { Containerd } from './client.ts';
 import { ContainersService } from './gen/containerd/containers.ts';
 import { TasksService } from './gen/containerd/tasks.ts';
 
-/** As the runtime spec has it; only what commands change. */
+/** The fields of the OCI process spec that exec overrides. */
 export interface OciProcess {
   readonly env: readonly string[];
   readonly cwd: string;

@@ -1,7 +1,4 @@
-/**
- * Single containerd operations on containers, each tolerant of being repeated after a crash in the
- * middle.
- */
+/** Container operations on containerd. Each is safe to retry after a crash. */
 
 import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
@@ -77,8 +74,9 @@ export class Runtime {
   /** The process as containerd knows it; undefined = there is none. */
   async process(id: string): Promise<Process | undefined> {
     try {
-      return (await this.#overShimsEnd(() => this.#containerd.call(TasksService.get, { containerId: id, execId: '' })))
-        .process;
+      return (
+        await this.#retryOnShimExit(() => this.#containerd.call(TasksService.get, { containerId: id, execId: '' }))
+      ).process;
     } catch (error) {
       if (isKind(error, 'not_found')) return undefined;
       throw error;
@@ -98,15 +96,15 @@ export class Runtime {
     return { exitStatus: answer.exitStatus, at };
   }
 
-  /** To the first process, or to all of the container's. Gone already = fine. */
+  /** Signals the main process, or all processes. Succeeds if they are already gone. */
   async kill(id: string, signal: number, all: boolean): Promise<void> {
     const request = { containerId: id, execId: '', signal, all };
-    await tolerate(this.#overShimsEnd(() => this.#containerd.call(TasksService.kill, request)));
+    await tolerate(this.#retryOnShimExit(() => this.#containerd.call(TasksService.kill, request)));
   }
 
   /** Frees the shim. The process must have ended or never started. */
   async deleteTask(id: string): Promise<void> {
-    await tolerate(this.#overShimsEnd(() => this.#containerd.call(TasksService.delete, { containerId: id })));
+    await tolerate(this.#retryOnShimExit(() => this.#containerd.call(TasksService.delete, { containerId: id })));
   }
 
   /** The task first: without its record a running one could not be reached any more. */
@@ -145,14 +143,14 @@ export class Runtime {
 
   async #ended(id: string): Promise<void> {
     const wait = () => this.#containerd.call(TasksService.wait, { containerId: id, execId: '' }, { timeoutMs: 10_000 });
-    await tolerate(this.#overShimsEnd(wait));
+    await tolerate(this.#retryOnShimExit(wait));
   }
 
   /**
    * Deleting a task stops its shim. A concurrent call first fails because the connection is closed,
    * then with `not_found`.
    */
-  async #overShimsEnd<T>(call: () => Promise<T>): Promise<T> {
+  async #retryOnShimExit<T>(call: () => Promise<T>): Promise<T> {
     for (let attempt = 0; ; attempt++) {
       try {
         return await call();
@@ -198,7 +196,7 @@ async function tolerate(work: Promise<unknown>): Promise<void> {
   }
 }
 
-/** What the runtime complains about is final: the same container would fail the same way. */
+/** Runtime errors are not retryable: the same container would fail again. */
 function startError(error: unknown): unknown {
   if (!(error instanceof ClusterError) || error.kind !== 'internal') return error;
   const text = `starting container failed: ${messageOf(error)}`;

@@ -22,7 +22,7 @@ export interface OciMount {
   readonly options: readonly string[];
 }
 
-/** What the host is; asked once. */
+/** Host properties, read once. */
 export interface HostFacts {
   readonly hostname: string;
   /** Node's name of the architecture. */
@@ -44,7 +44,7 @@ export interface SpecInput {
   readonly templates: TemplateContext;
   /** Undefined: the namespace that containerd is in. */
   readonly netnsPath: string | undefined;
-  /** The host's network: its settings are not the container's to change. */
+  /** The container uses the host's network, whose settings it must not change. */
   readonly isHostNetwork?: boolean;
   readonly cgroupsPath: string;
   /** Volumes, binds, secrets, configs, /etc files. */
@@ -53,7 +53,7 @@ export interface SpecInput {
   readonly appArmorProfile?: string | undefined;
   /** Host path of the init program, when asked for. */
   readonly initPath: string | undefined;
-  /** Absent: what every container has. */
+  /** Absent: no extra host access. */
   readonly access?: HostAccess;
   readonly parts?: HostParts;
 }
@@ -83,7 +83,7 @@ export const readonlyPaths: readonly string[] = [
   '/proc/irq',
   '/proc/sys',
   '/proc/sysrq-trigger',
-  // The folder of the first version's controllers is a memory of its own that would take files.
+  // Under cgroup v1 this is a tmpfs, which would otherwise be writable.
   '/sys/fs/cgroup',
 ];
 
@@ -117,7 +117,7 @@ export function containerSpec(input: SpecInput): Record<string, unknown> {
   });
 }
 
-/** The process part: also what a health check runs with, but for its arguments. */
+/** The OCI process spec. Health checks reuse it with other arguments. */
 function processOf(input: SpecInput, capabilities: readonly string[]): Record<string, unknown> {
   const { task, image, user, appArmorProfile, access, parts = noParts } = input;
   const container = task.spec.ContainerSpec;
@@ -167,7 +167,7 @@ export function environmentOf(
   ]);
 }
 
-/** Later entries win by key; a bare `K` takes the variable away. */
+/** Later entries win by key; a bare `K` unsets the variable. */
 export function mergedEnvironment(entries: readonly string[]): readonly string[] {
   const variables = new Map<string, string>();
   for (const entry of entries) {
@@ -188,7 +188,7 @@ function genericEnvironment(assigned: readonly GenericResource[]): readonly stri
   return [...values].map(([kind, own]) => `DOCKER_RESOURCE_${kind.toUpperCase()}=${own.join(',')}`);
 }
 
-/** Message queues are those of the IPC namespace by themselves. */
+/** Only /dev/shm needs a bind mount: message queues follow the IPC namespace. */
 const hostMemory: OciMount = {
   ...{ destination: '/dev/shm', type: 'bind', source: '/dev/shm', options: ['rbind', 'rprivate', 'rw'] },
 };
@@ -238,7 +238,7 @@ function mountsOf(input: SpecInput): readonly OciMount[] {
   return [...(input.access?.isPrivileged === true ? basic.map(writable) : basic), ...sorted];
 }
 
-/** /sys and the control groups are the host's. */
+/** Privileged containers may write to /sys and the cgroups. */
 function writable(mount: OciMount): OciMount {
   return { ...mount, options: mount.options.filter((option) => option !== 'ro') };
 }
@@ -275,7 +275,7 @@ function resourcesOf(task: AssignedTask, host: HostFacts, rules: readonly OciDev
   const pids = limits?.Pids ?? 0;
   const swap = host.swapAccounting && memory > 0 ? { swap: memory * 2 } : {};
   return {
-    // The one that denies everything comes first.
+    // The deny-all rule comes first.
     devices: [...deviceRules, ...rules],
     ...(memory > 0 || reservation > 0
       ? {

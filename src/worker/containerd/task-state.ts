@@ -1,6 +1,6 @@
 /**
- * What the driver keeps of a task on disk, to find it again after a restart of the agent, of
- * containerd or of the host.
+ * The executor's per-task state on disk. It survives restarts of the agent, containerd and the
+ * host.
  */
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -37,7 +37,7 @@ export class TaskStates {
     return join(this.#directory, taskId);
   }
 
-  /** The same: a folder of its own would be one more for each container. */
+  /** Logs share the task's directory, which saves a directory per container. */
   logDirectory(taskId: string): string {
     return this.home(taskId);
   }
@@ -53,7 +53,7 @@ export class TaskStates {
     return path;
   }
 
-  /** Before there is a container: one that a kill left in pieces is as good as none. */
+  /** Not atomic: a torn record is treated as missing. */
   async saveContainer(taskId: string, record: ContainerRecord): Promise<void> {
     await mkdir(this.home(taskId), { recursive: true, mode: 0o700 });
     await writeFile(join(this.home(taskId), 'container.json'), JSON.stringify(record), { mode: 0o600 });

@@ -1,6 +1,6 @@
 /**
- * What the kernel counts for a container, in both versions of cgroups. Its small files are read at
- * once: asynchronous reads would take seven times as much of the processor.
+ * Reads container usage from cgroup v1 or v2. Reads are synchronous: asynchronous ones cost seven
+ * times the CPU.
  */
 import { readFileSync, statSync } from 'node:fs';
 import { availableParallelism, freemem, totalmem } from 'node:os';
@@ -8,7 +8,7 @@ import { type ProcessInfo, processesMax, type Usage } from '../../model/node-str
 import type { Meter } from '../executor/port.ts';
 import { readCgroup } from './host.ts';
 
-/** The kernel counts time in hundredths of a second for programs. */
+/** USER_HZ is 100. */
 const tickMs = 10;
 const commandCharsMax = 1_000;
 
@@ -118,7 +118,7 @@ function networkBytes(text: string): Pick<Usage, 'receivedBytes' | 'sentBytes'> 
   return { receivedBytes: sum(others.map((line) => line[1])), sentBytes: sum(others.map((line) => line[9])) };
 }
 
-/** The first version of cgroups has a sum with its subgroups below (`total_`). */
+/** The last match: cgroup v1 lists hierarchical sums (`total_`) after the group's own values. */
 function last(text: string, pattern: RegExp): number {
   return Number(matches(text, pattern).at(-1) ?? 0);
 }

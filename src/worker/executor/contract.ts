@@ -17,10 +17,7 @@ interface AttachedTasks {
 
 export interface ExecutorHarness {
   readonly executor: Executor;
-  /**
-   * The same host seen by an agent that has just started: nothing of the old object is used any
-   * more.
-   */
+  /** A new executor on the same host, as after an agent restart. The old one is no longer used. */
   restarted(): Promise<Executor>;
   /** A task whose process runs until it is stopped. A fresh id each time. */
   longTask(): AssignedTask;
@@ -33,7 +30,7 @@ export interface ExecutorHarness {
   finish(taskId: string): void;
   /** A task that writes `line-1` … `line-3` to stdout and then ends (`finish`) with code 0. */
   printingTask(): AssignedTask;
-  /** A task whose image cannot be had. */
+  /** A task whose image cannot be pulled. */
   badTask(): AssignedTask;
   /**
    * Two tasks on a network, with the state that they need; absent: this executor is tested without
@@ -48,7 +45,7 @@ export interface ExecutorHarness {
 const nothing: Dependencies = { secret: () => undefined, config: () => undefined };
 const everything: LogQuery = { stdout: true, stderr: true, follow: false, tail: -1, since: 0, until: 0 };
 
-/** What the tests of one group work with; `harness` is a fresh one for each test. */
+/** The fixture of a test group. Each test gets a fresh `harness`. */
 interface Subject {
   harness: ExecutorHarness;
   run(task: AssignedTask): Promise<Controller>;

@@ -1,4 +1,4 @@
-/** Commands in containers in memory: `cat`, and the scripts that are known there. */
+/** Exec for in-memory containers: `cat`, and the commands of `script.ts`. */
 import type { Clock } from '../../lib/clock.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { ClusterError } from '../../lib/errors.ts';

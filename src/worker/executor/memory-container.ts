@@ -4,7 +4,7 @@ import { Signal } from '../../lib/signal.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../../model/assignment.ts';
 import type { Exit } from './port.ts';
 
-/** Lines that are kept of one container's log, at least; twice as many at most. */
+/** A log retains between this many lines and twice as many. */
 const linesKept = 5_000;
 
 export class MemoryContainer {
@@ -18,7 +18,7 @@ export class MemoryContainer {
   readonly changed = new Signal();
   #ended = newEnd();
   readonly #lines: LogLine[] = [];
-  /** Lines that were written before those. */
+  /** The number of lines dropped from the front. */
   #forgotten = 0;
 
   constructor(id: string, task: AssignedTask) {
@@ -77,7 +77,7 @@ export class MemoryContainer {
   }
 }
 
-/** Each command in the container listens to it. */
+/** No listener limit, because every exec process subscribes. */
 function newEnd(): AbortController {
   const ended = new AbortController();
   setMaxListeners(0, ended.signal);

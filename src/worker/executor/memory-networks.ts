@@ -1,6 +1,5 @@
 /**
- * The networks of a host in memory: what its kernel would have in place, and what containers are
- * attached to. Outlives agents.
+ * A host's networks in memory: the applied state and the containers' attachments. Outlives agents.
  */
 import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
@@ -15,7 +14,7 @@ import type { NetworkStateDriver } from '../network/network-driver.ts';
 export interface MemoryNetworksOptions {
   readonly clock: Clock;
   readonly random: Random;
-  /** Shortest and longest time that a new state takes, ms. */
+  /** Minimum and maximum time to apply a state, ms. */
   readonly applyMs: readonly [number, number];
 }
 
@@ -56,9 +55,9 @@ export class MemoryNetworks implements NetworkStateDriver {
 
   async destroy(): Promise<void> {}
 
-  // What tests and the simulator do to it.
+  // Controls for tests and the simulator.
 
-  /** What is in place. */
+  /** The applied state. */
   get state(): NetworkState {
     return this.#state;
   }
@@ -67,15 +66,15 @@ export class MemoryNetworks implements NetworkStateDriver {
     return this.#attached;
   }
 
-  /** From now on this cannot be done; the agent learns of it at once. */
+  /** Injects problems and notifies the agent at once. */
   setProblems(problems: readonly NetworkProblem[]): void {
     this.#problems = problems;
     this.#handle(problems);
   }
 
-  // What containers do.
+  // Container operations.
 
-  /** Waits for the networks, as the real driver does. Refuses what cannot be right. */
+  /** Waits for the networks, as the real driver does. Rejects inconsistent attachments. */
   async attach(task: AssignedTask, signal: AbortSignal): Promise<void> {
     const { attachments = [], id, endpoint } = task;
     const needsSubnet = attachments.length > 0 || hasIngressPorts(endpoint);

@@ -1,7 +1,7 @@
 /**
  * Containers in memory: what the simulator, `tscluster dev` and the tests run tasks on. The object
- * is the host's runtime: it outlives agents, and `reboot` is the host's. Same clock and random,
- * same course of events.
+ * is the host's runtime: it outlives agents, and `reboot` is the host's. Deterministic for a given
+ * clock and random source.
  */
 
 import { type Clock, sleep } from '../../lib/clock.ts';
@@ -28,9 +28,9 @@ export interface MemoryExecutorOptions {
   readonly prepareMs?: readonly [number, number];
   readonly startMs?: readonly [number, number];
   readonly stopMs?: readonly [number, number];
-  /** The host has networks, and a new state of them takes this long. */
+  /** Enables networks. Minimum and maximum time to apply a state, ms. */
   readonly networksMs?: readonly [number, number];
-  /** What runs in the containers; absent: something that does nothing until it is stopped. */
+  /** The containers' program. Default: idle until stopped. */
   readonly program?: (task: AssignedTask, process: MemoryProcess) => void;
 }
 
@@ -120,7 +120,7 @@ export class MemoryExecutor implements Executor {
     ];
   }
 
-  /** They use nothing. */
+  /** In-memory containers report zero usage. */
   async usage(taskId: string): Promise<Usage> {
     this.#running(taskId);
     const { NanoCPUs = 1e9, MemoryBytes: memoryLimitBytes = 0 } = (await this.describe()).resources;
@@ -143,7 +143,7 @@ export class MemoryExecutor implements Executor {
     throw new ClusterError('not_found', `no container of task ${taskId} runs`);
   }
 
-  // What tests and the simulator do to it.
+  // Controls for tests and the simulator.
 
   /** Ids of tasks whose process runs now. */
   running(): readonly string[] {
@@ -187,8 +187,8 @@ export class MemoryExecutor implements Executor {
   }
 
   /**
-   * The host restarts: what ran is gone without an exit, what was created has to be prepared again.
-   * Stop the agent first.
+   * Simulates a reboot: running containers vanish without an exit status, and created ones must be
+   * prepared again. Stop the agent first.
    */
   reboot(): void {
     this.#boot += 1;

@@ -26,8 +26,8 @@ export interface Dependencies {
 export interface Exit {
   readonly exitCode: number;
   /**
-   * Set when it was not the process's own doing: `unhealthy container`, `out of memory`; shown as
-   * `task: non-zero exit (137): …`.
+   * Set when the process was killed: `unhealthy container`, `out of memory`; shown as `task:
+   * non-zero exit (137): …`.
    */
   readonly reason?: string;
   readonly at: number;
@@ -58,7 +58,7 @@ export interface Controller {
   shutdown(): Promise<void>;
   /** Frees everything: container, network, files. Logs go too. Idempotent. */
   remove(): Promise<void>;
-  /** What is known now; undefined before prepare. */
+  /** The container's current status; undefined before `prepare`. */
   status(): Promise<ContainerStatus | undefined>;
   /** Host-mode ports that are bound now. */
   ports(): readonly PortConfig[];
@@ -70,7 +70,7 @@ export type ExecOptions = Omit<ExecRequest, 'kind' | 'taskId'>;
 
 /** A command that runs in a container beside its own process, and ends with the container. */
 export interface Execution {
-  /** As its host numbers processes. */
+  /** In the host's pid namespace. */
   readonly pid: number;
   /**
    * Ends when every process has closed it, which may be after the command's exit. The command
@@ -80,7 +80,7 @@ export interface Execution {
   /** Empty with a terminal. */
   readonly stderr: AsyncIterable<Uint8Array>;
   readonly exitCode: Promise<number>;
-  /** Resolves when there is room for more. What comes after the command's end is lost. */
+  /** Resolves when there is room for more. Writes after the exit are discarded. */
   write(bytes: Uint8Array): Promise<void>;
   endInput(): Promise<void>;
   resize(size: TerminalSize): Promise<void>;
@@ -92,16 +92,18 @@ export interface Connection {
   readonly output: AsyncIterable<Uint8Array>;
   /** Resolves when there is room for more. */
   write(bytes: Uint8Array): Promise<void>;
-  /** Nothing more follows. The other side may still send. */
+  /** Half-closes the connection. The container may still send. */
   end(): void;
   /** Closes both sides at once. */
   destroy(): void;
 }
 
-/** The volumes of this node that have a name of their own. */
+/** This node's named volumes. */
 export interface NodeVolumes {
   list(withSizes: boolean): Promise<readonly VolumeFacts[]>;
-  /** With its files. False: there is none. Errors: `conflict` while a task has it. */
+  /**
+   * Deletes the volume and its data. False if it does not exist. Errors: `conflict` while in use.
+   */
   remove(name: string): Promise<boolean>;
   /** Calls `handle` when a volume was made, used or removed. */
   onChange(handle: () => void): void;
@@ -139,21 +141,19 @@ export interface Executor {
   readonly images?: NodeImages;
   /** Absent: it keeps no volumes. */
   readonly volumes?: NodeVolumes;
-  /** What is wrong with the logs that go to servers. Absent: none do. */
+  /** Log forwarding problems. Absent: this executor does not forward logs. */
   readonly forwarding?: ProblemSource;
   describe(): Promise<NodeDescription>;
   /** Calls `changed` when plugins or devices may have come or gone. The result ends the watch. */
   watchDescription?(changed: () => void): () => void;
   /**
-   * Differs after a restart of the host, which ends every container without an exit to learn of:
-   * tasks that ran before are then prepared and started again under the same id. Absent: containers
-   * are assumed to outlive the agent.
+   * Changes on reboot, which ends every container without an exit status: tasks that ran before are
+   * then prepared and started again under the same id. Absent: containers are assumed to outlive
+   * the agent.
    */
   bootId?(): Promise<string>;
   controller(task: AssignedTask, dependencies: Dependencies): Controller;
-  /**
-   * Ids of tasks of which anything exists on this node: what the agent does not know gets removed.
-   */
+  /** Ids of the tasks with any resources on this node. The agent discards unknown ones. */
   existing(): Promise<readonly string[]>;
   /** Removes what is left of a task that is not assigned to this node. */
   discard(taskId: string): Promise<void>;
@@ -163,11 +163,11 @@ export interface Executor {
    */
   logs(taskId: string, query: LogQuery, signal: AbortSignal): AsyncIterable<LogLine>;
   /**
-   * Starts a command in a running container. Errors: `failed_precondition` in the runtime's words
-   * when it cannot start; `not_found` when the container does not run.
+   * Starts a command in a running container. Errors: `failed_precondition` with the runtime's
+   * message when it cannot start; `not_found` when the container does not run.
    */
   exec(taskId: string, options: ExecOptions): Promise<Execution>;
-  /** Those of a running container. Errors: `not_found` when it does not run. */
+  /** The processes of a running container. Errors: `not_found` when it does not run. */
   processes(taskId: string): Promise<readonly ProcessInfo[]>;
   /** Errors: `not_found` when the container does not run. */
   usage(taskId: string): Promise<Usage>;
@@ -182,7 +182,7 @@ export interface Executor {
 /** Totals since the start, except for the memory. */
 export interface Counters {
   readonly cpuNs: number;
-  /** Memory in use now, without the cached files that the kernel would give up first. */
+  /** Memory in use, excluding inactive page cache. */
   readonly workingSetBytes: number;
   readonly receivedBytes: number;
   readonly sentBytes: number;

@@ -1,7 +1,4 @@
-/**
- * What stands in for programs where there are no containers: a few commands that scripts and tests
- * use.
- */
+/** Simulates a few shell commands for in-memory containers. */
 import { type Clock, sleep } from '../../lib/clock.ts';
 import type { LogLine } from '../../model/assignment.ts';
 
@@ -16,7 +13,7 @@ export type Step = (process: ScriptProcess, clock: Clock) => Promise<void>;
 
 const unitMs: Readonly<Record<string, number>> = { '': 1_000, s: 1_000, m: 60_000, h: 3_600_000 };
 
-/** The steps of a command line. Undefined when there is anything that is not known here. */
+/** Parses a command line into steps. Undefined if any command is unsupported. */
 export function stepsOf(command: readonly string[]): readonly Step[] | undefined {
   const [shell = '', flag, script = ''] = command;
   const isScript = /^(\/bin\/)?(sh|ash|bash)$/.test(shell) && flag === '-c';

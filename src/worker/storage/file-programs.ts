@@ -22,9 +22,9 @@ export class FilePrograms {
     return runApart(program, args, { clock: this.#clock, ...defined({ limitMs }) });
   }
 
-  /** Whether there is a file or folder on the host; with `create`, it becomes a folder if not. */
+  /** Whether the host path exists. With `create`, a missing one is created as a directory. */
   async isThere(path: string, create: boolean): Promise<boolean> {
-    // A link may lead anywhere, so one remote file system is enough for caution.
+    // A symlink may point anywhere, so any remote mount could block the call.
     if ((await mountTable()).some(isRemote)) return this.#isThereApart(path, create);
     if (create) await mkdir(path, { recursive: true });
     return stat(path).then(

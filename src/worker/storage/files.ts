@@ -1,4 +1,4 @@
-/** Small file habits of the worker's state: atomic writes, tolerant reads and removals. */
+/** File helpers for the worker's state: atomic writes, tolerant reads and removals. */
 import { mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 

@@ -1,4 +1,4 @@
-/** What is mounted on this host. Reading it touches none of the file systems. */
+/** The host's mount table. Reading it never accesses the mounted file systems. */
 import { readFile } from 'node:fs/promises';
 
 export interface MountEntry {
@@ -26,12 +26,12 @@ function unescaped(text: string): string {
   return text.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)));
 }
 
-/** Its files are on another machine, or a program serves them: calls may wait for ever. */
+/** Whether this is a network or FUSE file system, where calls may block indefinitely. */
 export function isRemote({ type }: MountEntry): boolean {
   return /^(nfs|cifs|smb|ceph|9p|fuse|autofs|afs|lustre|ocfs2|gfs2|glusterfs|beegfs|orangefs|coda)/.test(type);
 }
 
-/** What is mounted on `folder` or below it, the latest first. */
+/** The mount points at or below `folder`, newest first. */
 export function mountsIn(folder: string, mounts: readonly MountEntry[]): readonly string[] {
   return mounts
     .map(({ path }) => path)

@@ -1,6 +1,4 @@
-/**
- * Looking into an image's file system from the host: symbolic links are followed inside it only.
- */
+/** Reads an image's file system from the host. Symlinks resolve within the image. */
 import { lstat, mkdir, readFile, readlink } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { deferred } from '../../lib/deferred.ts';
@@ -18,9 +16,9 @@ export interface RootfsMount {
 const linksMax = 64;
 
 /**
- * Gives `work` a directory that shows the mounted file system. A bind is its source; everything
- * else is mounted in a mount namespace of its own, which ends with the program that created it, and
- * that one with this process: nothing is left behind, whatever happens here.
+ * Calls `work` with the root of the mounted file system. A bind mount uses its source directly.
+ * Others are mounted in the private mount namespace of a helper that exits with this process, so
+ * mounts never leak.
  */
 export async function withRootfs<T>(
   mounts: readonly RootfsMount[],

@@ -1,8 +1,8 @@
 /**
- * Secrets and configs as files for one task. They are written into a directory on memory that only
- * root can enter, one subdirectory per task, and bind-mounted read-only into the container; they go
- * when it has ended. An existing memory file system is used where there is one: a mount made here
- * would not be seen by a containerd in another mount namespace.
+ * Secrets and configs as files for one task. They are written into a directory on tmpfs that only
+ * root can enter, one subdirectory per task, and bind-mounted read-only into the container; they
+ * are deleted when it exits. An existing tmpfs is used where there is one: a mount made here would
+ * not be seen by a containerd in another mount namespace.
  */
 
 import { createHash } from 'node:crypto';
@@ -38,7 +38,7 @@ export class TaskFiles {
     this.#stateDir = stateDir;
   }
 
-  /** Writes the files and says where to mount them. Repeating it writes them again. */
+  /** Writes the files and returns their mounts. Safe to repeat. */
   async write(taskId: string, files: readonly TaskFile[]): Promise<readonly FileMount[]> {
     if (files.length === 0) return [];
     const directory = join(await privateDirectory(await this.#rootDirectory()), taskId);
@@ -52,7 +52,7 @@ export class TaskFiles {
     return mounts;
   }
 
-  /** What a container that has ended could still be read from. */
+  /** Deletes the files, so that an ended container's secrets cannot be read. */
   async erase(taskId: string): Promise<void> {
     await removeTree(join(await this.#rootDirectory(), taskId));
   }
@@ -60,7 +60,7 @@ export class TaskFiles {
   async remove(taskId: string): Promise<void> {
     await this.erase(taskId);
     const root = await this.#rootDirectory();
-    // The last one takes the directory with it.
+    // Succeeds only after the last task's files are gone.
     await rmdir(root).catch(() => {});
   }
 
@@ -128,7 +128,7 @@ async function isMemory(path: string): Promise<boolean> {
   }
 }
 
-/** /dev/shm is open to everyone: what is there must be ours before anything secret goes in. */
+/** /dev/shm is world-writable, so verify ownership before writing secrets. */
 async function privateDirectory(path: string): Promise<string> {
   await mkdir(path, { recursive: true, mode: 0o700 });
   const stats = await lstat(path);

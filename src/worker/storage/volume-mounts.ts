@@ -1,7 +1,7 @@
 /**
- * Volumes that are a file system of their own, NFS for one. The first task that uses one mounts it,
- * and it goes with the last: a restart of the agent changes neither. They are under /run, where
- * nothing deletes trees: what is mounted there is not ours to remove.
+ * Volumes that mount a file system, such as NFS. The first task mounts it and the last unmounts it,
+ * also across agent restarts. Mount points are under /run, where no recursive delete can reach
+ * their data.
  */
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, rm, rmdir, writeFile } from 'node:fs/promises';
@@ -22,11 +22,11 @@ import type { FilePrograms } from './file-programs.ts';
 import { isMissing } from './files.ts';
 import { mountsIn, mountTable } from './mount-table.ts';
 
-/** A server that is away costs the other tasks of the node no more than this. */
+/** Limits how long an unreachable server delays the node's other tasks. */
 const serverLimitMs = 3_000;
 
 export interface VolumeMountsOptions {
-  /** On memory: it is as empty after a restart of the host as the kernel's table of mounts. */
+  /** On tmpfs, so that a reboot clears it together with the mounts. */
   readonly directory: string;
   readonly programs: FilePrograms;
   readonly clock: Clock;
@@ -34,7 +34,7 @@ export interface VolumeMountsOptions {
 
 export class VolumeMounts {
   readonly #options: VolumeMountsOptions;
-  /** A server that does not answer delays its own volume alone. */
+  /** One queue per mount, so that an unresponsive server delays only its own volume. */
   readonly #queues = new SerialQueues<string>();
   /**
    * Serialises the records of which task uses which mount. They are on tmpfs, so they never block.
@@ -45,7 +45,7 @@ export class VolumeMounts {
     this.#options = options;
   }
 
-  /** Where the file system is, for as long as the task uses it. Repeating it changes nothing. */
+  /** Mounts the file system for the task and returns the mount point. Idempotent. */
   use(taskId: string, name: string, fileSystem: VolumeFileSystem): Promise<string> {
     // Other options make another mount, and tasks that use the old one keep it.
     const digest = createHash('sha256').update(describeFileSystem(fileSystem)).digest('hex').slice(0, 12);
@@ -53,8 +53,8 @@ export class VolumeMounts {
   }
 
   /**
-   * The folder `subpath` of what is at `root`. A container that changes the volume meanwhile cannot
-   * lead out of it: the program is in the folder when it looks where that is.
+   * Bind-mounts `subpath` of `root`. The script enters the directory before checking its real path,
+   * so a container cannot escape the volume by swapping a symlink.
    */
   useFolder(taskId: string, at: number, { root, subpath }: { readonly root: string; readonly subpath: string }) {
     const script = [
@@ -78,7 +78,7 @@ export class VolumeMounts {
     const own = this.#usesOf(taskId);
     const keys = await namesIn(own);
     if (keys.length === 0) return;
-    // Folders first: they are in the others.
+    // Unmount subpaths before the volumes that contain them.
     for (const key of keys.toSorted((a, b) => Number(b.startsWith(taskId)) - Number(a.startsWith(taskId)))) {
       await this.#queues.run(key, async () => {
         if (!(await this.#isUsed(key, taskId))) await this.#unmount(join(this.#options.directory, 'mounts', key));
@@ -95,7 +95,7 @@ export class VolumeMounts {
   async #use(taskId: string, key: string, mount: (path: string) => Promise<void>): Promise<string> {
     const path = join(this.#options.directory, 'mounts', key);
     await this.#queues.run(key, async () => {
-      // Noted first: an agent that is killed in between finds it when the task goes.
+      // Record the use before mounting, so that a crash in between cannot leak the mount.
       await this.#notes.run(() => this.#note(taskId, key));
       // Even `mkdir` must not touch a mounted path: it calls `stat`, which waits for the server.
       if (await isMounted(path)) return;
@@ -106,8 +106,8 @@ export class VolumeMounts {
   }
 
   /**
-   * On a file system of its own, the mount points are missing wherever the mounts are: a containerd
-   * in another mount namespace fails instead of using an empty folder.
+   * Records the use. Mount points live on their own tmpfs, so a containerd in another mount
+   * namespace fails instead of binding an empty directory.
    */
   async #note(taskId: string, key: string): Promise<void> {
     const { directory, programs } = this.#options;
@@ -119,7 +119,7 @@ export class VolumeMounts {
     await writeFile(join(this.#usesOf(taskId), key), '');
   }
 
-  /** The last task takes the directory with it. */
+  /** Removes the task's record, and the tmpfs after the last task. */
   async #forget(uses: string): Promise<void> {
     const { directory, programs } = this.#options;
     await rmdir(uses);
@@ -136,13 +136,13 @@ export class VolumeMounts {
 
   async #mount(path: string, given: VolumeFileSystem): Promise<void> {
     const fileSystem = await this.#withServer(given);
-    // Not as arguments, which everybody on the host can read: there may be a password.
+    // Options may contain a password, so pass them in a file: arguments are world-readable.
     const table = `${path}.fstab`;
     const { device, type, options } = fileSystem;
     const line = [device, path, type, options || 'defaults', '0', '0'].map(asWord).join(' ');
     await writeFile(table, `${line}\n`, { mode: 0o600 });
     try {
-      // Without the helpers in /sbin, which hosts may lack: the kernel does it, as for Docker.
+      // `-i` skips the mount helpers, which hosts may lack. Docker does not use them either.
       await this.#options.programs.run('mount', ['-i', '-T', table, path]);
     } catch (error) {
       throw mountFailure(fileSystem, error);
@@ -151,7 +151,7 @@ export class VolumeMounts {
     }
   }
 
-  /** With its address, and only if it answers. */
+  /** Resolves the server's address and checks that it is reachable. */
   async #withServer(fileSystem: VolumeFileSystem): Promise<VolumeFileSystem> {
     const server = serverOf(fileSystem);
     if (server === undefined) return fileSystem;
@@ -174,14 +174,14 @@ export class VolumeMounts {
         .run('umount', ['-i', '-c', '--', path])
         .catch(() => programs.run('umount', ['-i', '-c', '-l', '--', path]));
     }
-    // Never recursive: where it is still mounted, this fails.
+    // Never recursive, so that it fails if the path is still mounted.
     await rmdir(path).catch((error: unknown) => {
       if (!isMissing(error)) throw error;
     });
   }
 }
 
-/** A refusal is an answer, too: not every server listens on the usual port. */
+/** A refused connection counts as reachable: not every server listens on the usual port. */
 function answers(host: string, port: number, clock: Clock): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port });
@@ -196,7 +196,7 @@ function answers(host: string, port: number, clock: Clock): Promise<boolean> {
   });
 }
 
-/** In Docker's words, with what to do about it. */
+/** Docker's error message, plus advice. */
 function mountFailure(fileSystem: VolumeFileSystem, error: unknown): ClusterError {
   const [first = ''] = messageOf(error).split('\n');
   const why = withoutPasswords(first.replace(/^mount: \S+: /, '')).replace(/\.$/, '');
@@ -217,7 +217,7 @@ function adviceFor({ type, options }: VolumeFileSystem, why: string): string {
   return /bad option/.test(why) ? ': the log of the kernel (dmesg) names the option' : '';
 }
 
-/** A word of fstab(5). */
+/** Escapes a field of fstab(5). */
 function asWord(text: string): string {
   return text.replace(/[\s\\#]/g, (character) => `\\${character.charCodeAt(0).toString(8).padStart(3, '0')}`);
 }

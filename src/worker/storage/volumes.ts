@@ -68,7 +68,7 @@ export interface VolumesOptions {
   readonly clock: Clock;
   /** Default: those in Docker's folders. */
   readonly plugins?: Plugins;
-  /** Tasks that have the volume since before this agent started. */
+  /** Tasks that already used the volume before this agent started. */
   readonly earlierUsersOf?: (name: string) => Promise<readonly string[]>;
 }
 
@@ -76,7 +76,7 @@ export class Volumes implements NodeVolumes {
   readonly #options: VolumesOptions;
   readonly #directory: string;
   readonly #programs: FilePrograms;
-  /** By task, since this agent started. */
+  /** Volume names by task id, for uses since this agent started. */
   readonly #used = new Map<string, Set<string>>();
   #changed = () => {};
   readonly #mounts: VolumeMounts;
@@ -104,8 +104,8 @@ export class Volumes implements NodeVolumes {
   }
 
   /**
-   * The volume's directory, made, mounted and filled as needed, for as long as the task uses it.
-   * `withImage` shows the image's files.
+   * Creates, mounts and populates the volume as needed, and returns its directory. `withImage`
+   * provides the image's files.
    */
   async use(request: VolumeRequest, withImage: WithImage): Promise<string> {
     checkVolumeName(request.name);
@@ -146,7 +146,7 @@ export class Volumes implements NodeVolumes {
     return found.map((facts) => ({ ...facts, ...defined({ sizeBytes: sizes.get(facts.name) }) }));
   }
 
-  /** With its files, but without those of another machine. */
+  /** Deletes the volume and its local data. Remote data is never deleted. */
   async remove(name: string): Promise<boolean> {
     checkVolumeName(name);
     const isThere = await this.#queues.run(name, async () => {
@@ -163,7 +163,7 @@ export class Volumes implements NodeVolumes {
     return isThere;
   }
 
-  /** In one program, which gives up in time and has printed the first sizes by then. */
+  /** Runs one `du` with a timeout, keeping the sizes printed until then. */
   async #measure(names: readonly string[]): Promise<ReadonlyMap<string, number>> {
     if (names.length === 0) return new Map();
     const script = `cd "$1" && shift && { timeout ${measureLimitS} du -skx -- "$@"; true; }`;
@@ -207,7 +207,7 @@ export class Volumes implements NodeVolumes {
     // Checked even without copy-up, so that a container is not the first to hang on a silent
     // server.
     const isEmpty = await this.#isEmptyApart(root);
-    // Other nodes may fill it at the same time: what is there stays.
+    // Other nodes may populate it concurrently, so never overwrite files.
     if (copy && isEmpty) await withImage((image) => this.#fill({ image, target, volume: root, how: '-an' }));
     return root;
   }
@@ -284,7 +284,7 @@ export class Volumes implements NodeVolumes {
     }
   }
 
-  /** Deletes nothing that is mounted in it: a folder can be another machine's. */
+  /** Unmounts first, so that remote data is never deleted. */
   async #removeFolder(name: string): Promise<void> {
     const folder = join(this.#directory, name);
     for (const path of mountsIn(folder, await mountTable()))

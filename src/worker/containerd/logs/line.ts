@@ -7,14 +7,11 @@ export interface StoredLine {
   readonly stream: StreamName;
   /** RFC 3339, nanoseconds, UTC. */
   readonly time: string;
-  /**
-   * How far the container's own file is read with this line: where an agent continues after a
-   * restart.
-   */
+  /** The offset in the raw file after this line. A restarted agent resumes there. */
   readonly end: number;
 }
 
-/** First line of a file that follows a rotated one: where each stream was. */
+/** The first line after a rotation: the raw file offset of each stream. */
 export interface Header {
   readonly offsets: Readonly<Record<StreamName, number>>;
 }

@@ -62,7 +62,7 @@ function matching(taskId: string, text: string, query: LogQuery): LogLine | unde
   return { taskId, stream: line.stream, time: line.time, text: line.log };
 }
 
-/** A position in the rotated files. It keeps its file open, so a rotation does not take it away. */
+/** A position in the rotated files. It keeps its file open, so it survives rotation. */
 export class Cursor {
   readonly #log: TaskLog;
   #file: number | undefined;
@@ -95,7 +95,7 @@ export class Cursor {
 
   async *#restOfFile(): AsyncIterable<string> {
     const buffer = Buffer.alloc(chunkBytes);
-    // The first line makes the file.
+    // The file does not exist until the first line is written.
     this.#file ??= this.#tryOpen(this.#generation);
     for (;;) {
       if (this.#file === undefined) return;

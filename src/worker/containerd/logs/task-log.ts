@@ -1,8 +1,8 @@
 /**
  * One task's log. The container's shim appends to two raw files, with or without a daemon. This
  * class reads them, stamps each line with the time and keeps it in a bounded set of rotated files.
- * How far the raw files are read is part of every stored line, so an agent that was killed
- * continues exactly where it stopped. Read parts of the raw files are given back to the disk.
+ * Every stored line records its raw file offset, so an agent that was killed continues exactly
+ * where it stopped. Hole punching frees the consumed parts of the raw files.
  */
 import { closeSync, type FSWatcher, openSync, renameSync, watch } from 'node:fs';
 import { access, type FileHandle, mkdir, open, readFile, truncate } from 'node:fs/promises';
@@ -22,7 +22,7 @@ export interface TaskLogOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly fileBytesMax: number;
-  /** Counts the file that is being written. */
+  /** Includes the current file. */
   readonly filesMax: number;
   /** Keeps nothing: the container writes to /dev/null. */
   readonly discards?: boolean;
@@ -32,7 +32,7 @@ interface Source {
   readonly stream: StreamName;
   readonly path: string;
   offset: number;
-  /** Up to here the raw file's blocks were given back. */
+  /** The offset up to which the raw file's blocks are freed. */
   punched: number;
 }
 
@@ -103,7 +103,7 @@ export class TaskLog {
     return this.#opened;
   }
 
-  /** The container has ended: takes what is left, a last line without newline too. Idempotent. */
+  /** Reads the remaining output after exit, including an unterminated last line. Idempotent. */
   async finish(): Promise<void> {
     await this.open();
     this.#unwatch();
@@ -129,7 +129,7 @@ export class TaskLog {
     return join(this.#options.directory, back === 0 ? 'lines.json' : `lines.json.${back}`);
   }
 
-  /** Counts lines, rotations and the end. */
+  /** Increases on new lines, on rotation and when the log ends. */
   get version(): number {
     return this.#version;
   }
@@ -212,7 +212,7 @@ export class TaskLog {
     }
     if (this.#sizeBytes >= this.#options.fileBytesMax) await this.#rotate();
     const data = Buffer.from(text);
-    // Many containers never say a word.
+    // Opened lazily, because many containers never log.
     this.#file ??= await open(this.storedPath(0), 'a', 0o640);
     await this.#file.appendFile(data);
     this.#sizeBytes += data.length;
@@ -227,7 +227,7 @@ export class TaskLog {
     this.#wake();
   }
 
-  /** A file that is not the first says how far the raw files are read. */
+  /** Starts a file after a rotation with a header of the raw file offsets. */
   async #begin(): Promise<void> {
     const [stdout, stderr] = this.#sources.map((source) => source.offset);
     const header = Buffer.from(`${JSON.stringify({ offsets: { stdout, stderr } })}\n`);
@@ -277,7 +277,7 @@ export class TaskLog {
   }
 }
 
-/** One of the two that the shim writes; the others in the folder are ours. */
+/** Whether this is one of the two files that the shim writes. */
 function isRaw(name: string): boolean {
   return name === rawNames.stdout || name === rawNames.stderr;
 }

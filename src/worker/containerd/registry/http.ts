@@ -1,6 +1,6 @@
 /**
- * HTTP for registries: bounded header and idle times, redirects that keep credentials at home,
- * bodies as streams.
+ * HTTP for registries: bounded header and idle times, redirects that do not leak credentials to
+ * other hosts, bodies as streams.
  */
 
 import { type IncomingMessage, request as requestPlain } from 'node:http';
@@ -89,7 +89,7 @@ function connectionError(url: URL, error: Error): ClusterError {
   return new ClusterError('unavailable', `${url.origin}: ${text}`, { cause: error });
 }
 
-/** One line; and Docker's words for the commonest mistake, where OpenSSL's are of no help. */
+/** A one-line message. Replaces OpenSSL's obscure error for a plain HTTP server with Docker's. */
 export function connectionText(error: NodeJS.ErrnoException): string {
   const [line = ''] = messageOf(error).split('\n');
   if (/wrong[ _]version[ _]number/i.test(line)) return 'http: server gave HTTP response to HTTPS client';

@@ -1,8 +1,8 @@
 /**
  * Reading from OCI registries: mirrors first for Docker Hub, anonymous, Basic and Bearer
- * authentication, plain HTTP where the user allowed it. What comes back is checked against its
- * digest by the caller or by containerd; nothing is cached but tokens and which address of a
- * registry answered.
+ * authentication, plain HTTP where the user allowed it. Content is checked against its digest by
+ * the caller or by containerd; nothing is cached but tokens and which address of a registry
+ * answered.
  */
 import { BoundedCache } from '../../../lib/bounded-cache.ts';
 import type { Clock } from '../../../lib/clock.ts';
@@ -62,7 +62,7 @@ export class Registry {
     this.#mirrors = options.mirrors.map((mirror) => mirrorEndpoint(mirror));
   }
 
-  /** What a tag points to, or what a digest is. */
+  /** Resolves a tag or digest to its descriptor. */
   async resolve(reference: ImageReference, auth?: RegistryAuth, signal?: AbortSignal): Promise<Descriptor> {
     const wanted = reference.digest ?? reference.tag ?? 'latest';
     const path = `${reference.repository}/manifests/${wanted}`;
@@ -138,7 +138,7 @@ export class Registry {
     throw failure;
   }
 
-  /** Tokens that are remembered would speak for another password of the same user. */
+  /** Bypasses the token cache: a cached token would make a wrong password succeed. */
   async #login(endpoint: Endpoint, ask: Ask): Promise<void> {
     let response = await this.#send(endpoint, ask, undefined);
     if (response.status === 401) {
@@ -158,7 +158,7 @@ export class Registry {
     throw new ClusterError(isRefused ? 'unauthenticated' : 'failed_precondition', text);
   }
 
-  /** The first endpoint that has it; the registry's own answer is the error when none has. */
+  /** Tries the endpoints in order. If all fail, throws the registry's error. */
   async #ask(reference: ImageReference, ask: Ask): Promise<HttpResponse> {
     const endpoints = this.#endpoints(reference.registry);
     let failure: ClusterError | undefined;
@@ -169,8 +169,7 @@ export class Registry {
         return response;
       } catch (error) {
         if (!(error instanceof ClusterError) || error.kind === 'cancelled') throw error;
-        // A registry that answered has the last word; an unreachable one leaves it to the next
-        // address.
+        // The registry's own answer is final. If it is unreachable, try the next endpoint.
         failure = failure === undefined || endpoint.mirror || isKind(failure, 'unavailable') ? error : failure;
         if (!endpoint.mirror && error.kind !== 'unavailable') throw error;
         this.#log.debug('registry endpoint refused', { endpoint: endpoint.base.origin, error: error.message });
@@ -243,7 +242,7 @@ export class Registry {
   }
 
   #remember(key: string, token: { header: string; lifetimeMs: number }): void {
-    // A tenth is kept back for the way to the registry.
+    // Expire the token 10% early, so that it is still valid on arrival.
     this.#tokens.set(key, { header: token.header, until: this.#clock.monotonic() + token.lifetimeMs * 0.9 });
   }
 
@@ -298,7 +297,7 @@ async function errorBody(response: HttpResponse): Promise<string> {
   }
 }
 
-/** The registry's reason in Docker's words. */
+/** Converts a registry error to Docker's message. */
 function refusal(reference: ImageReference, base: URL, status: number, body: string): ClusterError {
   const name = familiarName(reference);
   const reason = registryReason(body);

@@ -1,4 +1,4 @@
-/** Ways to a log server. Each failure is an error of the next call, which connects again. */
+/** Connections to log servers. A failure surfaces in the next call; calls reconnect as needed. */
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
 import { readFile } from 'node:fs/promises';
@@ -8,9 +8,11 @@ import type { Clock } from '../../../../lib/clock.ts';
 import { ClusterError } from '../../../../lib/errors.ts';
 import type { LogAddress, LogTls } from '../../../../model/log-targets.ts';
 
-/** Docker asks once, at the start of the container, and loses logs when the server moves. */
+/**
+ * DNS cache lifetime. Docker resolves only at container start, and loses logs if the server moves.
+ */
 const freshMs = 60_000;
-/** An acknowledgement has some 40. */
+/** An acknowledgement is about 40 bytes. */
 const answerBytesMax = 4096;
 
 interface Known {
@@ -19,8 +21,8 @@ interface Known {
 }
 
 /**
- * Addresses of log servers. A question keeps one of the few threads that read files for as long as
- * it takes, so there is one for each name, whatever the number of containers.
+ * Caches DNS lookups of log servers. A lookup blocks a libuv pool thread, so all containers share
+ * one per name.
  */
 export class Addresses {
   readonly #clock: Clock;
@@ -36,7 +38,7 @@ export class Addresses {
     const known = this.#known.get(host);
     if (known !== undefined && known.until > now) return known.address;
     const address = lookup(host).then((found) => found.address);
-    // A failure counts for as long: that many containers need not ask again.
+    // Failures are cached too, for one second.
     this.#known.set(host, { address, until: now + freshMs });
     address.catch(() => this.#clock.timer(1_000, () => this.#known.delete(host)));
     return address;
@@ -45,7 +47,7 @@ export class Addresses {
 
 export interface Connection {
   write(data: Buffer, signal: AbortSignal): Promise<void>;
-  /** Breaks what is under way. The next call connects again. */
+  /** Aborts pending operations. The next call reconnects. */
   close(): void;
 }
 
@@ -99,7 +101,7 @@ export class StreamConnection implements Connection {
     this.#options = options;
   }
 
-  /** Resolves when the kernel has taken it. */
+  /** Resolves when the data is in the kernel's send buffer. */
   async write(data: Buffer, signal: AbortSignal): Promise<void> {
     if (this.#socket === undefined) await this.#connect(signal);
     const socket = this.#socket;
@@ -151,7 +153,7 @@ export class StreamConnection implements Connection {
     socket.unref();
     await new Promise<void>((resolve, reject) => {
       socket.once(secure === undefined ? 'connect' : 'secureConnect', resolve);
-      // Once it is connected, `close` says all there is to say.
+      // After the connect, errors are handled through `close`.
       socket.on('error', reject);
       socket.on('close', () => {
         reject(closed());

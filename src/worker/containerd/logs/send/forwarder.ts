@@ -1,8 +1,7 @@
 /**
- * Sends one task's log to its server, from the files that the node keeps of it anyway. So no
- * container waits for a log server. What is written while the server is away arrives later, as far
- * as the files reach back. The position is on disk: after a restart of the agent at most the last
- * second is sent twice.
+ * Forwards one task's log from the node's log files, so containers never block on the server. Lines
+ * written during an outage are sent later, unless rotated away. The position is persisted: an agent
+ * restart resends at most the last second.
  */
 import { Backoff } from '../../../../lib/backoff.ts';
 import { type Clock, deadline, sleep } from '../../../../lib/clock.ts';
@@ -25,14 +24,14 @@ export interface ForwarderOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly warn: Log['warn'];
-  /** What is wrong now; empty: nothing. */
+  /** Reports the current problem. An empty message clears it. */
   readonly onProblem: (message: string) => void;
 }
 
 type Sent = Record<keyof Offsets, number>;
 
 const retryMs = { firstMs: 1_000, maxMs: 60_000 };
-/** A server that accepts a connection and then says nothing. */
+/** Timeout for a server that accepts the connection but never responds. */
 const sendLimitMs = 30_000;
 const saveMs = 1_000;
 
@@ -52,10 +51,12 @@ export class Forwarder {
     });
   }
 
-  /** Gives the rest `patienceMs` to arrive. The next forwarder continues from there. */
-  async stop(patienceMs = 0): Promise<void> {
+  /**
+   * Waits up to `flushMs` for unsent lines. The next forwarder resumes at the saved position.
+   */
+  async stop(flushMs = 0): Promise<void> {
     const late = () => new ClusterError('deadline', 'the log server is too slow');
-    if (patienceMs > 0) await deadline(this.#options.clock, patienceMs, this.#done, late).catch(() => {});
+    if (flushMs > 0) await deadline(this.#options.clock, flushMs, this.#done, late).catch(() => {});
     this.#stopping.abort();
     this.#attempt.abort();
     await this.#done;
@@ -88,7 +89,7 @@ export class Forwarder {
       signal.throwIfAborted();
       this.#attempt = new AbortController();
       try {
-        await Promise.race([sender.send(lines, this.#attempt.signal), this.#lateness(this.#attempt.signal)]);
+        await Promise.race([sender.send(lines, this.#attempt.signal), this.#sendTimeout(this.#attempt.signal)]);
         return onProblem(this.#lossText());
       } catch (error) {
         sender.close();
@@ -105,8 +106,8 @@ export class Forwarder {
     }
   }
 
-  /** Rejects: after the limit, or when the attempt is over. */
-  async #lateness(attempt: AbortSignal): Promise<never> {
+  /** Rejects on timeout, or when the attempt is aborted. */
+  async #sendTimeout(attempt: AbortSignal): Promise<never> {
     await sleep(this.#options.clock, sendLimitMs, attempt);
     throw new ClusterError('deadline', `no answer in ${sendLimitMs / 1000} s`);
   }

@@ -19,8 +19,8 @@ export interface LogForwardingOptions {
   readonly node: Pick<NodeDescription, 'hostname' | 'platform'>;
 }
 
-/** What a removed task's last lines may take. */
-const partingMs = 3_000;
+/** Time allowed for flushing a removed task's last lines. */
+const finalFlushMs = 3_000;
 
 export class LogForwarding {
   readonly #options: LogForwardingOptions;
@@ -35,7 +35,7 @@ export class LogForwarding {
   }
 
   /**
-   * From where it stopped. A log without a server, or one that is sent already, changes nothing.
+   * Resumes at the saved position. No-op if the log has no server or is already being forwarded.
    */
   start(task: AssignedTask, log: TaskLog, path: string): void {
     const target = logTarget(task.spec.LogDriver);
@@ -51,9 +51,9 @@ export class LogForwarding {
     this.#forwarders.set(task.id, forwarder);
   }
 
-  /** The task's files are about to go. */
+  /** Flushes and stops the forwarder before the task's files are deleted. */
   async forget(taskId: string): Promise<void> {
-    await this.#forwarders.get(taskId)?.stop(partingMs);
+    await this.#forwarders.get(taskId)?.stop(finalFlushMs);
     this.#forwarders.delete(taskId);
   }
 

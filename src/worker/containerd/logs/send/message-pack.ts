@@ -1,4 +1,4 @@
-/** What Fluentd needs of MessagePack (github.com/msgpack/msgpack/blob/master/spec.md). Pure. */
+/** The MessagePack subset for Fluentd (github.com/msgpack/msgpack/blob/master/spec.md). Pure. */
 
 /** Seconds and nanoseconds: Fluentd's extension type 0. */
 export class EventTime {
@@ -38,7 +38,7 @@ function number(type: number | undefined, value: number): Buffer {
 }
 
 interface Heads {
-  /** Together with a length up to this. */
+  /** The one-byte form: its type bits and the maximum length that it encodes. */
   readonly fixed: readonly [number, number];
   readonly short: number;
   readonly long: number;

@@ -1,4 +1,4 @@
-/** How each kind of log server wants to have lines: Docker's messages, without its faults. */
+/** The wire formats of log servers, following Docker's log drivers. */
 
 import { unescape as percentDecoded } from 'node:querystring';
 import { deflateSync, gzipSync } from 'node:zlib';
@@ -73,7 +73,7 @@ interface Origin {
   readonly host: string;
 }
 
-/** With the time of the line and the name of the node, where Docker has those of its connection. */
+/** Unlike Docker, uses the line's own timestamp and the node's name. */
 export function syslogLine(
   { facility, format }: Pick<TargetOf<'syslog'>, 'facility' | 'format'>,
   line: StoredLine,
@@ -182,8 +182,8 @@ function fluentdSender(
 }
 
 /**
- * Labels make streams, which are costly: none of them may have a new value for each task. The slot
- * is the name of the container.
+ * Each label set creates a costly Loki stream, so no label may vary per task. The slot serves as
+ * the container name.
  */
 function lokiSender(target: TargetOf<'loki'>, { facts }: SenderOptions, extras: Labels): LogSender {
   const { 'com.docker.stack.namespace': stack } = facts.ContainerLabels;
@@ -207,14 +207,14 @@ function lokiSender(target: TargetOf<'loki'>, { facts }: SenderOptions, extras: 
         .map(({ source, own }) => ({ stream: { ...labels, source }, values: values(own) }));
       const request = { method: 'POST', body: JSON.stringify({ streams }), headers, signal };
       const answer = await fetch(url, request).catch((error: unknown) => {
-        // The error itself says only that it failed.
+        // `fetch` puts the real reason in `cause`.
         throw new ClusterError('unavailable', messageOf((error as Error).cause ?? error));
       });
       const text = (await answer.text()).trim().slice(0, 200);
       if (answer.ok) return;
       // Only these are about the lines. After a 401 or a proxy's 404, the lines can still arrive.
-      const mayPass = ![400, 413, 422].includes(answer.status);
-      throw new ClusterError(mayPass ? 'unavailable' : 'invalid', `${answer.status} ${text}`);
+      const isRetryable = ![400, 413, 422].includes(answer.status);
+      throw new ClusterError(isRetryable ? 'unavailable' : 'invalid', `${answer.status} ${text}`);
     },
   };
 }

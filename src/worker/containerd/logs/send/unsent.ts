@@ -2,7 +2,7 @@ import { isHeader, parseLine, type StoredLine, type StreamName } from '../line.t
 import { Cursor } from '../reader.ts';
 import type { TaskLog } from '../task-log.ts';
 
-/** How far each of the container's own files is sent. */
+/** The offset sent so far in each raw file. */
 export type Offsets = Readonly<Record<StreamName, number>>;
 
 export interface Batch {
@@ -15,8 +15,8 @@ const linesMax = 500;
 const charsMax = 256 * 1024;
 
 /**
- * The stored lines after `from`, in batches, and those to come. Ends with the log. A slow reader
- * keeps the file that it reads, so it loses what comes after that, if anything.
+ * Yields the lines after `from` in batches, following the log until it ends. A slow reader keeps
+ * its current file open, but may lose later files to rotation.
  */
 export async function* unsentLines(log: TaskLog, from: Offsets, signal: AbortSignal): AsyncIterable<Batch> {
   const cursor = new Cursor(log);

@@ -5,14 +5,14 @@ import { hostNetwork, publishedPorts } from './attachments.ts';
 import type { GpuUse, NetworkEntry, ServiceEntry, StackFile } from './document.ts';
 import { hasConditions } from './start-order.ts';
 
-export function remarks(file: StackFile): string[] {
-  const networks = Object.entries(file.networks).filter(([, entry]) => isOneHosts(entry));
+export function stackWarnings(file: StackFile): string[] {
+  const networks = Object.entries(file.networks).filter(([, entry]) => isBridgeNetwork(entry));
   return [
     ...networks.map(
       ([name]) => `networks.${name}: a bridge network exists on one host only, so an overlay network is created`,
     ),
     ...Object.entries(file.services).flatMap(([name, entry]) =>
-      [...remarksOn(entry, file), ...(hasConditions(file) ? [] : idleRestart(entry))].map(
+      [...serviceWarnings(entry, file), ...(hasConditions(file) ? [] : restartWarnings(entry))].map(
         (text) => `services.${name}: ${text}`,
       ),
     ),
@@ -20,20 +20,20 @@ export function remarks(file: StackFile): string[] {
 }
 
 /** Single-host files name the driver `bridge`, which is their default. */
-export function isOneHosts({ driver, external }: NetworkEntry): boolean {
+export function isBridgeNetwork({ driver, external }: NetworkEntry): boolean {
   return driver === 'bridge' && external !== true;
 }
 
 /** Docker's stacks ignore a `depends_on` without conditions. */
-export function idleLists({ services }: StackFile): string[] {
+export function ignoredDependsOn({ services }: StackFile): string[] {
   const isList = Object.values(services).some(({ depends_on: before }) => Array.isArray(before));
   return isList ? ['depends_on (without conditions)'] : [];
 }
 
-function remarksOn(entry: ServiceEntry, file: StackFile): string[] {
+function serviceWarnings(entry: ServiceEntry, file: StackFile): string[] {
   const { network_mode: mode = '', networks, ports = [], security_opt: options = [] } = entry;
   const host = hostNetwork(entry, file);
-  const idle = options.filter((option) => !isSecurityOption(option));
+  const ignored = options.filter((option) => !isSecurityOption(option));
   return [
     ...(mode === '' || host !== undefined
       ? []
@@ -43,14 +43,14 @@ function remarksOn(entry: ServiceEntry, file: StackFile): string[] {
     ...(host !== undefined && publishedPorts(entry, file).length < ports.length
       ? [`ports are not published by a service on the network "${host}"`]
       : []),
-    ...(idle.length > 0 ? [`security_opt has no effect here: ${idle.join(', ')}`] : []),
-    ...gpuRemarks(entry),
-    ...hostRemarks(entry),
-    ...runtimeRemarks(entry),
+    ...(ignored.length > 0 ? [`security_opt has no effect here: ${ignored.join(', ')}`] : []),
+    ...gpuWarnings(entry),
+    ...hostWarnings(entry),
+    ...runtimeWarnings(entry),
   ];
 }
 
-function idleRestart({ restart, deploy }: ServiceEntry): string[] {
+function restartWarnings({ restart, deploy }: ServiceEntry): string[] {
   if (restart !== 'no' || deploy?.restart_policy !== undefined || deploy?.mode?.endsWith('-job') === true) return [];
   return [
     'restart "no" has no effect, as in Docker\'s stacks: its tasks restart whenever they end, unless deploy.restart_policy.condition is "none" or "on-failure"',
@@ -65,8 +65,8 @@ export function isSecurityOption(option: string): boolean {
   }
 }
 
-/** What the owner of a node has to allow: by default no node gives it. */
-function hostRemarks({ devices = [], device_cgroup_rules: rules = [], privileged, pid, ipc }: ServiceEntry): string[] {
+/** Names the `--allow` values that the service needs. Nodes grant none by default. */
+function hostWarnings({ devices = [], device_cgroup_rules: rules = [], privileged, pid, ipc }: ServiceEntry): string[] {
   const words = [
     ...(devices.length > 0 || rules.length > 0 ? ['device'] : []),
     ...(privileged === true ? ['privileged'] : []),
@@ -76,7 +76,7 @@ function hostRemarks({ devices = [], device_cgroup_rules: rules = [], privileged
   return words.length === 0 ? [] : [`it runs only on nodes whose daemon has --allow ${words.join(',')}`];
 }
 
-function runtimeRemarks({ runtime = '' }: ServiceEntry): string[] {
+function runtimeWarnings({ runtime = '' }: ServiceEntry): string[] {
   return ['', 'runc'].includes(runtime) ? [] : [`it runs only on nodes whose daemon has --runtime ${runtime}`];
 }
 
@@ -91,7 +91,7 @@ function gpuUses({ gpus = [], deploy }: ServiceEntry): readonly GpuUse[] {
   return [...(typeof gpus === 'string' ? [{ count: gpus }] : gpus), ...own];
 }
 
-function gpuRemarks(entry: ServiceEntry): string[] {
+function gpuWarnings(entry: ServiceEntry): string[] {
   const uses = gpuUses(entry);
   const isVague = uses.some(({ count = 'all', device_ids: ids }) => ids === undefined && count === 'all');
   return [
