@@ -6,7 +6,7 @@ import type { ClusterView } from '../model/view.ts';
 import type { AnswerCache } from './cache.ts';
 import type { Responder } from './respond.ts';
 
-/** What every plugin works with. */
+/** The dependencies shared by all routes. */
 export interface ApiContext {
   readonly node: NodeBackend;
   readonly clock: Clock;
@@ -34,7 +34,7 @@ export function manager(context: ApiContext): ManagerBackend {
   throw new ClusterError('unavailable', state === 'inactive' || state === 'error' ? notInSwarm : workerOnly);
 }
 
-/** The view of a manager that follows a leader. */
+/** The manager's view. Throws if it knows no leader. */
 export function freshView(context: ApiContext): ClusterView {
   const backend = manager(context);
   backend.assertFresh();

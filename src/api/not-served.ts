@@ -25,7 +25,7 @@ const things: Readonly<Record<string, string>> = {
   plugins: 'plugin',
 };
 
-/** Docker's words for such an object that does not exist. Undefined for other paths. */
+/** Docker's not-found message for such an object. Undefined for other paths. */
 export function noSuchThing(method: string, url: string): string | undefined {
   const match = /^\/([a-z]+)\/([^?]+)\/json(?:\?|$)/.exec(url);
   const [noun = '', name = ''] = match?.slice(1) ?? [];

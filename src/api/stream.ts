@@ -12,8 +12,8 @@ export async function streamReply(
   options: {
     readonly make: (signal: AbortSignal) => AsyncIterable<Buffer>;
     /**
-     * The last chunk after an error: the head has already been sent. `disconnect` where a chunk
-     * would be taken for content.
+     * Builds the last chunk for an error after the headers were sent. Use `disconnect` if clients
+     * would mistake that chunk for content.
      */
     readonly failure: ((message: string) => Buffer) | 'disconnect';
   },

@@ -1,7 +1,7 @@
 /**
- * Connections that clients take over for bytes in both directions, as Docker's do for `exec` and
- * `attach` (`Upgrade: tcp`). Node hands them over without a body or an answer. They still pass the
- * routes and their hooks, so their rights are checked in the same place as all others.
+ * Hijacked connections for `exec` and `attach` (`Upgrade: tcp`). Node.js delivers them without a
+ * parsed body or a response. They still go through the routes and hooks, so the usual authorization
+ * applies.
  */
 
 import { type IncomingMessage, ServerResponse } from 'node:http';
@@ -36,7 +36,7 @@ export function acceptUpgrades(app: FastifyInstance, clock: Clock): void {
     const socket = upgraded.get(raw);
     return socket === undefined ? payload : Readable.from(bodyOf(socket, Number(headers['content-length'] ?? 0)));
   });
-  // The server does not count them as its own any more, but would wait for them.
+  // The server no longer tracks upgraded sockets, but closing would wait for them.
   app.addHook('preClose', async () => {
     for (const socket of open) socket.destroy();
   });
@@ -63,10 +63,7 @@ export interface Hijacked {
   readonly input: Readable | undefined;
 }
 
-/**
- * Sends the head of an answer whose body is raw bytes. A client that has not asked for the
- * connection gets the output only.
- */
+/** Sends the headers of a raw stream. Without an upgrade, the stream is output only. */
 export function hijack(reply: FastifyReply, headers: Headers): Hijacked {
   const { raw, request } = reply;
   const socket = upgraded.get(request.raw);
@@ -94,7 +91,7 @@ export function writeTo(output: Writable, bytes: Uint8Array): Promise<void> {
   });
 }
 
-/** Passes the client's input on, and its end as no bytes. Resolves when it has ended. */
+/** Copies the client's input to `write`, signalling EOF with an empty buffer. */
 export async function pass(input: Readable, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
   try {
     // The client still reads when it has closed its side.

@@ -2,7 +2,7 @@
 import { type Command, InvalidArgumentError, type Option } from 'commander';
 import { parseBool } from '../stack/values.ts';
 
-/** The words before which global options may stand, and the rest. */
+/** Finds the command words after any global options. */
 export function findCommand(argv: readonly string[]): { readonly words: readonly string[]; readonly at: number } {
   let at = 0;
   while (at < argv.length) {

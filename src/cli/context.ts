@@ -8,7 +8,7 @@ export interface Output {
   readonly isTTY?: boolean | undefined;
 }
 
-/** Standard input as it comes, for a program that runs elsewhere. */
+/** The local terminal, for interactive commands. */
 export interface Terminal {
   readonly isTTY: boolean;
   /** Until its end, or until `signal` aborts. */

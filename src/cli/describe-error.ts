@@ -9,7 +9,7 @@ export function describeError(error: unknown): string {
   return /^(Cannot connect to|permission denied while)/.test(message) ? message : `Error: ${message}`;
 }
 
-/** The same inside a sentence, e.g. behind `failed to update config x: `. */
+/** Like `describeError`, for use after a prefix such as `failed to update config x: `. */
 export function causeText(error: unknown): string {
   return error instanceof DaemonError ? `Error response from daemon: ${sayCluster(error.message)}` : messageOf(error);
 }

@@ -15,8 +15,8 @@ export function dockerFolder(env: World['env']): string {
 }
 
 /**
- * Errors: `not_found`; `invalid` also when one for TCP has no certificate, so that nothing is ever
- * sent in the clear by mistake.
+ * Errors: `not_found`; `invalid` also when a TCP context has no certificate, so that nothing is
+ * ever sent in the clear by mistake.
  */
 export async function readContext(env: World['env'], name: string): Promise<Endpoint> {
   const folder = join(dockerFolder(env), 'contexts');

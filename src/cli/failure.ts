@@ -2,7 +2,7 @@
 export const exitCodes = { success: 0, failure: 1, template: 64, flag: 125, interrupted: 130 } as const;
 
 /**
- * Ends the command with `code` after printing `message` as it stands: for texts that Docker prints
+ * Ends the command with `code` after printing `message` verbatim: for texts that Docker prints
  * without a prefix.
  */
 export class CliError extends Error {

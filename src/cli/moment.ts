@@ -1,7 +1,7 @@
 import { invalid } from '../lib/errors.ts';
 import { parseDuration } from '../model/duration.ts';
 
-/** Seconds since the epoch: from a date, from seconds as they are, or from an age. */
+/** Converts a date, a Unix timestamp or a relative duration to seconds since the epoch. */
 export function secondsOf(text: string, { flag, now }: { readonly flag: string; readonly now: number }): string {
   if (/^\d+(\.\d+)?$/.test(text)) return text;
   const date = Date.parse(text);

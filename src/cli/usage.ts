@@ -11,7 +11,7 @@ export function usageHint(command: Command): string {
   return `Usage:  ${path} ${command.usage()}\n\nRun '${path} --help' for more information`;
 }
 
-/** Docker's words for a wrong number of arguments. */
+/** Docker's message for a wrong number of arguments. */
 export function argumentError(command: Command): string {
   const path = commandPath(command);
   const args = command.registeredArguments;

@@ -52,7 +52,7 @@ const terminal: Terminal = {
   },
   setRaw() {
     process.stdin.setRawMode(true);
-    // Node leaves one thing on: the terminal would return to the first column with each new line.
+    // Node's raw mode leaves output processing on, which turns LF into CRLF.
     spawnSync('stty', ['-opost'], { stdio: ['inherit', 'ignore', 'ignore'] });
     return () => process.stdin.setRawMode(false);
   },

@@ -48,7 +48,7 @@ import type {
   PrunedImages,
 } from './types.ts';
 
-/** `{ name: ['web'] }`: values of one key are alternatives, keys add up. */
+/** `{ name: ['web'] }`: values of one key are ORed, keys are ANDed. */
 export type Filters = Readonly<Record<string, readonly string[]>>;
 
 export interface LogOptions {
@@ -89,7 +89,7 @@ export function createClient(options: ClientOptions): Client {
   return new Client(address.kind === 'tcp' ? { ...address, tls: options.tls } : address);
 }
 
-/** Go's highest bit of a file's mode. */
+/** Go's `fs.ModeDir`. */
 const goDirectory = 2 ** 31;
 
 const enc = encodeURIComponent;
@@ -146,7 +146,7 @@ export class Client {
     return this.#http.stream('GET', `/v${apiVersion}/tscluster/backup`);
   }
 
-  /** Makes a manager that lost the others the only one. */
+  /** Makes this manager the only one, after quorum loss. */
   async forceNewCluster(): Promise<void> {
     await this.#http.json('POST', '/swarm/init', { body: { ForceNewCluster: true } });
   }
@@ -270,12 +270,12 @@ export class Client {
     return this.#http.json('GET', `/containers/${enc(id)}/json`);
   }
 
-  /** A command in a container. It starts when it is attached, or alone. */
+  /** Creates an exec instance without starting it. Returns its id. */
   async createExec(container: string, body: CreateExecBody): Promise<string> {
     return (await this.#http.json<{ Id: string }>('POST', `/containers/${enc(container)}/exec`, { body })).Id;
   }
 
-  /** Its input and output. */
+  /** Starts an exec instance and returns its stdio connection. */
   attachExec(id: string, body: { readonly Tty: boolean; readonly ConsoleSize?: readonly number[] }): Promise<Socket> {
     return this.#http.hijack(`/exec/${enc(id)}/start`, { ...body, Detach: false });
   }
@@ -296,7 +296,7 @@ export class Client {
     return this.#http.json('GET', `/containers/${enc(container)}/top`, { query: { ps_args: format } });
   }
 
-  /** An object each second, or one. */
+  /** Yields one sample per second, or a single one without `stream`. */
   async *stats(container: string, query: { readonly stream: boolean }, signal?: AbortSignal): AsyncGenerator<ApiStats> {
     const path = `/v${apiVersion}/containers/${enc(container)}/stats`;
     for await (const stats of jsonLines(this.#http.stream('GET', path, { query, signal }))) {
@@ -380,7 +380,7 @@ export class Client {
     await this.#http.json('DELETE', `/configs/${enc(id)}`);
   }
 
-  /** `size`: measured now, which takes the nodes a while. */
+  /** `size` makes the nodes measure their volumes, which is slow. */
   volumes(filters?: Filters, size = false): Promise<ApiVolumes> {
     return this.#http.json('GET', '/volumes', { query: { filters: filterText(filters), size: size ? 1 : undefined } });
   }
@@ -393,7 +393,7 @@ export class Client {
     return this.#http.json('POST', '/volumes/create', { body });
   }
 
-  /** With its files, on all nodes or on one. */
+  /** Deletes the volume and its data, on all nodes or on one. */
   async removeVolume(
     name: string,
     { node, force }: { readonly node?: string; readonly force?: boolean },
@@ -480,7 +480,7 @@ export class Client {
     return demultiplex(this.rawLogs(kind, id, options, signal));
   }
 
-  /** The undivided bytes, for services with a terminal. */
+  /** The unframed log stream, for services with a TTY. */
   rawLogs(
     kind: 'services' | 'tasks' | 'containers',
     id: string,

@@ -27,7 +27,7 @@ export interface Call {
   readonly query?: Query;
   /** Sent as JSON. */
   readonly body?: unknown;
-  /** Sent as it comes. */
+  /** A streamed request body. */
   readonly upload?: Readable;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal | undefined;
@@ -97,7 +97,7 @@ export class Transport {
     return response.headers;
   }
 
-  /** Takes the connection over for bytes in both directions, as Docker's client does. */
+  /** Upgrades to a raw bidirectional connection, as Docker's client does. */
   async hijack(path: string, body: unknown): Promise<Socket> {
     const call = { body, headers: { Connection: 'Upgrade', Upgrade: 'tcp' } };
     const response = await this.#open('POST', `/v${apiVersion}${path}`, call, 0);

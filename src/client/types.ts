@@ -1,5 +1,5 @@
 /**
- * What the Docker Engine API answers (1.50), as far as the CLI reads it. Specs are those of
+ * The Docker Engine API (1.50) response fields that the CLI reads. Specs are those of
  * `src/model/spec.ts`.
  */
 import type { ApiTaskOutput } from '../model/explain.ts';
@@ -37,11 +37,11 @@ export interface ApiService extends ApiObject {
     readonly CompletedTasks: number;
   };
   readonly JobStatus?: { readonly JobIteration?: { readonly Index?: number }; readonly LastExecution?: string };
-  /** Ours. */
+  /** A tscluster extension. */
   readonly TsCluster?: { readonly EndpointError?: string };
 }
 
-/** `/tscluster/services/{id}/history`: the spec of now first. */
+/** `/tscluster/services/{id}/history`: the current spec first. */
 export interface ApiRevision {
   readonly Revision: number;
   readonly Since: string;
@@ -156,7 +156,7 @@ export interface ApiNode extends ApiObject {
   };
   readonly Status: { readonly State?: string; readonly Message?: string; readonly Addr?: string };
   readonly ManagerStatus?: { readonly Leader?: boolean; readonly Reachability?: string; readonly Addr?: string } | null;
-  /** Ours. */
+  /** A tscluster extension. */
   readonly TsCluster?: {
     readonly GatewaySubnet?: string;
     readonly IngressAddress?: string;
@@ -217,14 +217,14 @@ export interface ApiVolume {
   readonly Scope?: string;
   readonly Labels?: Labels | null;
   readonly Options?: Labels | null;
-  /** Ours: where it is. */
+  /** Extension: the nodes that have the volume. */
   readonly Status?: { readonly Nodes?: readonly ApiVolumeOnNode[] };
 }
 
 export interface ApiVolumeOnNode {
   readonly Node: string;
   readonly CreatedAt: string;
-  /** Tasks that have it now. */
+  /** Tasks that currently use the volume. */
   readonly UsedBy: readonly string[];
   /** Bytes; −1: unknown. */
   readonly Size: number;
@@ -253,7 +253,7 @@ export interface ApiCluster {
   readonly DefaultAddrPool?: readonly string[] | null;
   readonly SubnetSize?: number;
   readonly DataPathPort?: number;
-  /** Ours. */
+  /** A tscluster extension. */
   readonly TsCluster?: { readonly GatewayPools?: readonly string[]; readonly IngressPool?: string };
 }
 
@@ -351,7 +351,7 @@ export interface CreatedAccess {
 }
 
 export interface ApiRecovery {
-  /** Why the cluster must not continue with this manager alone. Empty: it may. */
+  /** Why recovery from this manager is refused. Empty: it is allowed. */
   readonly Refusal: string;
   readonly Managers: readonly {
     readonly Hostname: string;
@@ -376,7 +376,7 @@ export interface InitBody {
   readonly Availability: string;
   readonly DefaultAddrPool: readonly string[];
   readonly SubnetSize: number;
-  /** Ours. */
+  /** A tscluster extension. */
   readonly TsCluster?: { readonly GatewayPools?: readonly string[]; readonly IngressPool?: string };
 }
 

@@ -96,7 +96,7 @@ export class Recall implements LeaderLoop {
   }
 
   /**
-   * The next few workers to call. They use the manager port (`node/way-back.ts`). The call must
+   * The next few workers to call. They use the manager port (`node/rediscovery.ts`). The call must
    * come before a worker counts as down, or its running tasks would be replaced.
    */
   #workers(): readonly string[] {

@@ -1,7 +1,4 @@
-/**
- * Gets a node outside a cluster its first certificate, and withdraws the node when it could not
- * join.
- */
+/** Obtains a joining node's first certificate, and withdraws the node if the join fails. */
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError, isKind, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
@@ -41,7 +38,7 @@ export async function admission(
   throw last;
 }
 
-/** Removes the entry that the managers made for this node with its certificate. Never throws. */
+/** Removes the node object created when its certificate was issued. Never throws. */
 export async function withdraw(
   identity: StoredIdentity,
   { clock, log, route }: { readonly clock: Clock; readonly log: Log; readonly route?: Route },

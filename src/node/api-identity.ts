@@ -1,7 +1,6 @@
 /**
- * The certificate that this manager shows to clients on other machines. It is made here, from the
- * root key that every manager has in its copy of the state, and lives in memory only: no client can
- * ask for one.
+ * The server certificate of the remote API. Each manager signs its own with the root key from the
+ * store and keeps it in memory. No client can request such a certificate.
  */
 import type { Clock } from '../lib/clock.ts';
 import { desiredCertificate, signerOf } from '../manager/ca/rotation.ts';
@@ -57,7 +56,7 @@ export function apiNames({ apiAddr = '', apiNames, hostname }: ApiAddressOptions
   return [...new Set([...apiNames, ...own])].filter((name) => name !== '' && !isWildcard(name));
 }
 
-/** `NodeInfo.apiAddr`: as clients dial it, or only the port at the address that nodes know. */
+/** Computes `NodeInfo.apiAddr`: `HOST:PORT`, or `:PORT` for a wildcard host. */
 export function shownApiAddr({ apiAddr, apiNames: [name] }: ApiAddressOptions): string | undefined {
   if (apiAddr === undefined) return undefined;
   const host = name ?? hostOf(apiAddr);

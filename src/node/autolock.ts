@@ -14,10 +14,7 @@ export interface AutolockOptions {
   readonly save: (identity: StoredIdentity) => Promise<void>;
   /** A new certificate with a new key. */
   readonly renew: () => Promise<void>;
-  /**
-   * Runs `work` when nothing else changes the identity, and not at all once the manager has
-   * stopped.
-   */
+  /** Serialises `work` with other identity changes. Skips it once the manager has stopped. */
   readonly serially: (work: () => Promise<void>) => void;
 }
 
@@ -60,8 +57,8 @@ export class Autolock {
   }
 
   /**
-   * Not in turn, since it may wait for an entry. What a stop cuts short is done after the next
-   * start.
+   * Runs outside the serial queue, because it may wait for a Raft entry. If interrupted, it resumes
+   * after the next start.
    */
   async #replaceFiles(): Promise<void> {
     const { manager, identity, save, serially, log } = this.#options;

@@ -1,6 +1,6 @@
 /**
- * The backups that every manager keeps by itself, so that one lost disk never takes them all: two a
- * day, for a week. They stay when the node leaves its cluster.
+ * Automatic backups: two a day, kept for a week. Every manager keeps its own, so one lost disk
+ * never loses them all. They remain after the node leaves its cluster.
  */
 import { createReadStream } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
@@ -17,7 +17,7 @@ export interface BackupsOptions {
   readonly directory: string;
   readonly clock: Clock;
   readonly log: Log;
-  /** False for the first bytes of a backup of another cluster, or from before a change of keys. */
+  /** Checks a backup's header. False if it is from another cluster or predates a key change. */
   readonly isUsable: (head: Buffer) => boolean;
   /** Errors: `unavailable` while there is no majority. */
   readonly make: () => Promise<AsyncIterable<Uint8Array>>;
@@ -25,8 +25,8 @@ export interface BackupsOptions {
 
 const everyMs = 12 * 3600_000;
 const keptMax = 14;
-const lookMs = 60_000;
-/** `2026-12-21T06-40-45Z.backup`: the names are in the order of time. */
+const checkIntervalMs = 60_000;
+/** `2026-12-21T06-40-45Z.backup`: the names sort chronologically. */
 const namePattern = /^(\d{4}-\d\d-\d\dT\d\d)-(\d\d)-(\d\d)Z\.backup$/;
 
 export class Backups {
@@ -40,7 +40,7 @@ export class Backups {
     this.#options = options;
   }
 
-  /** Why the last one failed. Empty: it did not. */
+  /** Why the last backup failed; empty if it succeeded. */
   get problem(): string {
     return this.#problem;
   }
@@ -48,7 +48,7 @@ export class Backups {
   start(): void {
     this.stop();
     this.#isRunning = true;
-    this.#cancel = this.#options.clock.timer(lookMs, () => void this.#look());
+    this.#cancel = this.#options.clock.timer(checkIntervalMs, () => void this.#check());
   }
 
   /** A backup that is being written is completed, unless the process ends. */
@@ -57,7 +57,7 @@ export class Backups {
     this.#cancel();
   }
 
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     await this.keepIfDue();
     if (this.#isRunning) this.start();
   }

@@ -1,23 +1,20 @@
 import { fstatSync, ftruncateSync } from 'node:fs';
 import type { Log } from '../lib/log.ts';
 
-const linesBetweenLooks = 100;
+const linesPerCheck = 100;
 
-/**
- * For a process whose standard error may be a file that nobody rotates: it begins again when it is
- * full.
- */
+/** Truncates stderr above `bytesMax` if it is a file, because nothing rotates it. */
 export function boundedLog(log: Log, bytesMax: number): Log {
   let lines = 0;
-  const look = () => {
-    if (++lines % linesBetweenLooks !== 1) return;
+  const truncateIfFull = () => {
+    if (++lines % linesPerCheck !== 1) return;
     const stderr = fstatSync(2);
     if (stderr.isFile() && stderr.size > bytesMax) ftruncateSync(2, 0);
   };
   const looking =
     (write: Log['info']): Log['info'] =>
     (message, fields) => {
-      look();
+      truncateIfFull();
       write(message, fields);
     };
   return {

@@ -3,13 +3,12 @@ import { BoundedCache } from '../lib/bounded-cache.ts';
 import { ClusterError } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 
-/** Bugs that were logged: most would be again, at each try. */
+/** Bounds the cache that keeps a bug from being logged on every retry. */
 const loggedMax = 1_000;
 
 /**
- * What the daemon does about its own bugs. It stops when its memory may be wrong, whatever catches
- * the error: `end` gets the reason. When an object in the store is wrong, it continues without the
- * object. Returns the handler for errors that nothing caught.
+ * Handles the daemon's own bugs. If in-memory state may be corrupt, calls `end` even when the error
+ * is caught. An invalid store object is only skipped. Returns the handler for uncaught errors.
  */
 export function handleBugs(log: Log, end: (failure: Error) => void): (reason: unknown) => void {
   const logged = new BoundedCache<string, true>(loggedMax);

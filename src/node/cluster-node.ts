@@ -58,7 +58,7 @@ export class ClusterNode implements NodeBackend {
     this.#identities = new IdentityStore(join(options.dataDir, 'identity.json'));
   }
 
-  /** Starts as what this node was when it last ran. */
+  /** Resumes the membership stored on disk, if any. */
   async start(): Promise<void> {
     const identity = await this.#identities.load();
     if (identity === undefined) return;
@@ -71,7 +71,7 @@ export class ClusterNode implements NodeBackend {
     await this.#run(identity, { isNew: false });
   }
 
-  /** Hands leadership over, withdraws from the managers, and leaves the containers running. */
+  /** Transfers leadership and ends the agent's session. Containers keep running. */
   async stop(): Promise<void> {
     const member = this.#member;
     this.#member = undefined;
@@ -120,7 +120,7 @@ export class ClusterNode implements NodeBackend {
   async join(request: JoinRequest): Promise<{ nodeId: string }> {
     const member = this.#member;
     if (member === undefined || this.#isBusy) return this.#exclusively(() => this.#join(request));
-    // Users type the command again after a reboot, and when the managers have moved.
+    // Users repeat `join` after a reboot, or when the managers' addresses have changed.
     const { standing, current, subject } = member.identity;
     if (standing !== 'member') throw new ClusterError('unavailable', member.info().error || lockedMessage);
     const { caDigest: digest } = parseJoinToken(request.joinToken);
@@ -135,7 +135,7 @@ export class ClusterNode implements NodeBackend {
     if (member.identity.standing === 'locked') throw new ClusterError('unavailable', lockedMessage);
     if (member.manager === undefined) throw refused('recoverNeedsManager');
     const { refusal, managers } = await member.manager.backend.surveyRecovery();
-    // A single manager does it to change its address.
+    // A sole manager may always recover: that is how it changes its address.
     if (refusal !== '' && managers.length > 1) throw new ClusterError('failed_precondition', refusal);
     return this.#exclusively(async () => {
       // The node may have left or been demoted during the survey.
@@ -183,7 +183,7 @@ export class ClusterNode implements NodeBackend {
     if (this.#isBusy) throw refused('busy');
     if (member.identity.standing === 'locked' && !force) throw refused('lockedLeaveNeedsForce');
     if (member.manager !== undefined && !force) throw refused('leaveNeedsForce');
-    // An `init` or `join` meanwhile would lose its identity to the last step.
+    // Exclusive, or the cleanup could delete the identity of a concurrent `init` or `join`.
     return this.#exclusively(async () => {
       const backup = await member.finalBackup();
       this.#member = undefined;
@@ -215,7 +215,7 @@ export class ClusterNode implements NodeBackend {
     });
   }
 
-  /** None where they cannot be asked for: the networks that the host is on are known without. */
+  /** The host's routes. Empty on failure: directly attached networks are known anyway. */
   async #routes(): Promise<readonly HostNetwork[]> {
     try {
       return await hostRoutes();
@@ -245,7 +245,7 @@ export class ClusterNode implements NodeBackend {
     return { nodeId };
   }
 
-  /** Starts a new membership, and undoes everything when that fails: no node is half a member. */
+  /** Starts a new membership, and rolls it back completely on failure. */
   async #begin(
     identity: StoredIdentity,
     { isAlone, bootstrap }: { readonly isAlone: boolean; readonly bootstrap?: Bootstrap },
@@ -277,8 +277,8 @@ export class ClusterNode implements NodeBackend {
 
   #addresses(request: { listenAddr: string; advertiseAddr: string }): { listenAddr: string; advertiseAddr: string } {
     const { listenAddr, advertiseAddr } = this.#options;
-    // Docker's client always sends its default listen address: the daemon's own setting is then the
-    // better one.
+    // Docker's client always sends its default listen address, so prefer the daemon's setting to
+    // that.
     const asked = request.listenAddr === '' || request.listenAddr === '0.0.0.0:2377' ? listenAddr : request.listenAddr;
     return {
       listenAddr: listenAddress(asked),

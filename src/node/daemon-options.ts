@@ -14,15 +14,15 @@ export interface DaemonOptions {
   readonly dataDir: string;
   /** Path of the API's unix socket. */
   readonly socket: string;
-  /** Where other nodes reach this one: address and port to listen on. */
+  /** The listen address and port for node-to-node traffic. */
   readonly listenAddr: string;
-  /** Where other nodes reach this one, as they learn it; empty = found out. */
+  /** The address advertised to other nodes; empty = detected. */
   readonly advertiseAddr: string;
-  /** Where clients on other machines reach the API over TLS; undefined = nowhere. */
+  /** The listen address of the remote TLS API; undefined = disabled. */
   readonly apiAddr: string | undefined;
-  /** Further names and addresses by which they reach it. */
+  /** Additional names and addresses for the remote API's certificate. */
   readonly apiNames: readonly string[];
-  /** Where Prometheus reads `/metrics`; undefined = nowhere. */
+  /** The listen address for `/metrics`; undefined = disabled. */
   readonly metricsAddr: string | undefined;
   /** Path of containerd's socket. */
   readonly containerd: string;
@@ -39,12 +39,9 @@ export interface DaemonOptions {
   readonly labels: Readonly<Record<string, string>>;
   /** What tasks may reserve besides CPU and memory. */
   readonly genericResources: readonly GenericResource[];
-  /** What tasks may have of this host beyond what every container has. */
+  /** The extra host access that tasks may request. */
   readonly allows: readonly string[];
-  /**
-   * Changes with every boot of the host; undefined = the kernel's. For hosts that are not machines
-   * of their own, as in tests.
-   */
+  /** Overrides the kernel's boot id, for hosts that share a kernel, as in tests. */
   readonly bootId: string | undefined;
   /** Parts whose debug lines are logged. */
   readonly trace: readonly string[];
@@ -258,7 +255,8 @@ function hostAndPort(key: 'listenAddr' | 'apiAddr' | 'metricsAddr', text: string
 }
 
 /**
- * What its certificate is to bear. Names that every node's certificate bears would prove nothing.
+ * Validates a name for the API certificate. Names in node certificates are rejected: any node could
+ * impersonate the API.
  */
 function apiName(host: string): string {
   if (isNodeName(host)) throw refuse('apiNames', host, 'the certificates of nodes contain this name');
@@ -289,7 +287,7 @@ function labels(pairs: readonly string[]): Record<string, string> {
 
 const genericKindsMax = 1_000;
 
-/** `kind=number` is a count, anything else the name of one. A kind is either counted or named. */
+/** `kind=number` is a discrete resource, any other value a named one. A kind cannot be both. */
 function genericResources(pairs: readonly string[]): readonly GenericResource[] {
   const seen = new Map<string, 'counted' | 'named'>();
   if (pairs.length > genericKindsMax)

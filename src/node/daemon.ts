@@ -1,6 +1,6 @@
 /**
  * The daemon: real ports, one node, the HTTP API on a unix socket. Stops cleanly on SIGTERM and
- * SIGINT. Stops at once, with the reason, when its memory may be wrong (`bugs.ts`).
+ * SIGINT. Stops at once, with the reason, when its in-memory state may be corrupt (`bugs.ts`).
  */
 
 import { existsSync } from 'node:fs';
@@ -33,13 +33,16 @@ import { listenOptionally } from './optional-listener.ts';
 import { type Parts, runParts } from './parts.ts';
 import { notifyReady, warnOfPrivateMounts } from './systemd.ts';
 
-/** Of a daemon that `init` or `join` started: an init system keeps the log otherwise. */
+/**
+ * Limits the log file of a daemon started by `init` or `join`. Otherwise the init system manages
+ * the log.
+ */
 const logBytesMax = 64 * 1024 * 1024;
 
 /**
  * Resolves when the daemon has stopped. Errors: `permission_denied` (not root),
  * `failed_precondition` (containerd, address, socket, data directory in use), and whatever else
- * keeps it from starting; nothing that it had started continues then.
+ * keeps it from starting; everything already started is then stopped.
  */
 export async function runDaemon(options: DaemonOptions): Promise<void> {
   const log = boundedLog(terminalLog(new Set(options.trace)), logBytesMax);

@@ -1,12 +1,9 @@
-/** One daemon per data directory: two would take away each other's containers and networks. */
+/** One daemon per data directory: two would remove each other's containers and networks. */
 import { join } from 'node:path';
 import { DirectoryLocked, nodeFileSystem } from 'raft-ts/wal';
 import { ClusterError } from '../lib/errors.ts';
 
-/**
- * Returns how the lock is given back. Errors: `failed_precondition` when another process that lives
- * has it.
- */
+/** Returns the unlock function. Errors: `failed_precondition` if a live process holds the lock. */
 export async function lockDataDir(dataDir: string): Promise<() => Promise<void>> {
   try {
     return await nodeFileSystem.lock(join(dataDir, 'lock'));

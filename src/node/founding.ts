@@ -1,7 +1,4 @@
-/**
- * What `init` makes: the identity of the first node, and the objects that it writes as the first
- * leader.
- */
+/** Bootstraps a cluster for `init`: the first node's identity and the initial store objects. */
 import type { Clock } from '../lib/clock.ts';
 import { newId } from '../lib/ids.ts';
 import type { Random } from '../lib/random.ts';

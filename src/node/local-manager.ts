@@ -31,7 +31,7 @@ import { clientCredentials, managerServerName } from '../rpc/credentials.ts';
 import type { Group, IssuedCertificate, Route } from '../rpc/port.ts';
 import { RpcServer } from '../rpc/server.ts';
 import { eventFiles } from './event-files.ts';
-import { goOnAlone } from './recovery.ts';
+import { recordRecovery } from './recovery.ts';
 
 export interface LocalManagerOptions {
   readonly dataDir: string;
@@ -48,13 +48,13 @@ export interface LocalManagerOptions {
   readonly onLaterGroup: (group: Group) => void;
   readonly onFatal: (error: Error) => void;
   /**
-   * The group removed this member while it was away: it returns only with a new Raft id and an
+   * The group removed this member while it was offline. It must rejoin with a new Raft id and an
    * empty log.
    */
   readonly onObsolete: (self: LocalManager) => void;
 }
 
-/** How long a manager that leaves tries to be taken out of the group. */
+/** How long a leaving manager retries its removal from the Raft group. */
 const leaveLimitMs = 5_000;
 const leaveRetryMs = 250;
 /** How long leader-only work under way may take when this manager stops. */
@@ -98,7 +98,7 @@ export class LocalManager {
     const { recoveredAt = 0, isAlone = false } = options.raft;
     const transport = new GrpcTransport({
       id: options.raft.id,
-      // Members of an earlier group are not heard.
+      // Including the recovery time rejects messages from members of an earlier group.
       cluster: recoveredAt === 0 ? options.clusterId : `${options.clusterId}/${recoveredAt}`,
       runtime,
       credentials: clientCredentials(identity),
@@ -117,8 +117,8 @@ export class LocalManager {
       ports: { ...storage, transport, runtime },
       clock,
       log: log.part('raft'),
-      // Only `init` founds a group: a founder whose directory was lost must not found a second one
-      // under the same name.
+      // Only `init` bootstraps: a first manager that lost its directory must not start a second
+      // group with the same name.
       bootstrap: options.bootstrap !== undefined,
       forceNewCluster: isAlone,
       members: options.raft.members,
@@ -136,7 +136,7 @@ export class LocalManager {
       log: log.part('manager'),
       recoveredAt,
       onLaterGroup: options.onLaterGroup,
-      ...defined({ bootstrap: options.bootstrap ?? (recoveredAt > 0 ? goOnAlone(self, recoveredAt) : undefined) }),
+      ...defined({ bootstrap: options.bootstrap ?? (recoveredAt > 0 ? recordRecovery(self, recoveredAt) : undefined) }),
     });
     const server = new RpcServer({
       service: manager.service,
@@ -182,15 +182,15 @@ export class LocalManager {
   }
 
   /**
-   * Calls `handle` when the cluster object changes, and when there is a leader. It must only
-   * record.
+   * Calls `handle` when the cluster object changes, and when there is a leader. `handle` must only
+   * schedule work.
    */
   onCluster(handle: () => void): void {
     this.backend.onCommit((events) => events.some(({ table }) => table === 'cluster') && handle());
     this.#raft.onLeadership((_, leader) => leader !== undefined && handle());
   }
 
-  /** As it is now, or as it is known here when no majority answers. */
+  /** A linearizable read, falling back to the local copy without a quorum. */
   async cluster(): Promise<Cluster | undefined> {
     await this.#raft.readBarrier().catch(() => {});
     return this.backend.view.cluster();
@@ -210,10 +210,7 @@ export class LocalManager {
     await this.#raft.replaceFiles(await this.#storage.changeKey(key));
   }
 
-  /**
-   * Resolves once this manager shows the cluster: its own first entry applied, or caught up with
-   * the others.
-   */
+  /** Resolves once the local store has the cluster, after bootstrapping or catching up. */
   ready(limitMs: number): Promise<void> {
     const { clock } = this.#options;
     const { advertiseAddr } = this.#options.identity;
@@ -257,7 +254,7 @@ export class LocalManager {
     this.#trustRoot = identity.caPem;
     this.#server.renew(identity);
     this.#transport.setCredentials(clientCredentials(identity));
-    // A connection with a certificate of that root would otherwise stay open.
+    // Connections authenticated by the removed root would otherwise stay open.
     if (isRootGone) this.#server.dropConnections();
   }
 
@@ -266,8 +263,7 @@ export class LocalManager {
     const { clock } = this.#options;
     this.#guard.stop();
     const stopped = this.#manager.stop();
-    // Loops that wait for a lost majority end with the Raft member: there is nothing to hand over
-    // then.
+    // Without a quorum the loops block until Raft closes, so bound the wait.
     await deadline(clock, handOverLimitMs, stopped, () => new ClusterError('deadline', 'loops')).catch(() => {});
     await this.#raft.close({ transfer: true });
     await stopped;
@@ -281,7 +277,7 @@ export class LocalManager {
     const end = clock.monotonic() + leaveLimitMs;
     for (;;) {
       try {
-        await this.#takeOut();
+        await this.#requestRemoval();
         break;
       } catch (error) {
         const again = error instanceof ClusterError && error.retryable && clock.monotonic() + leaveRetryMs <= end;
@@ -295,8 +291,11 @@ export class LocalManager {
     await this.stop();
   }
 
-  /** By the next leader, which needs a moment to begin: until then this is `unavailable`. */
-  async #takeOut(): Promise<void> {
+  /**
+   * Asks the leader to remove this member, after transferring leadership if needed. Errors:
+   * `unavailable` until the new leader is ready.
+   */
+  async #requestRemoval(): Promise<void> {
     const { nodeId, dialer } = this.#options;
     if (this.#raft.members().every((member) => member.nodeId === nodeId)) return;
     if (this.#raft.isLeader()) await this.#raft.transferLeadership();
@@ -308,7 +307,7 @@ export class LocalManager {
   }
 }
 
-/** It lies beside the Raft log and is removed with it, because it counts by that log's indexes. */
+/** The event log is stored and removed with the Raft log, whose indexes it uses. */
 async function openEventLog(store: Store, { dataDir, clock, log }: LocalManagerOptions): Promise<EventLog> {
   const events = new EventLog({ store, files: eventFiles(join(dataDir, 'events')), clock, log: log.part('events') });
   await events.open();

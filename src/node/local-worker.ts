@@ -81,12 +81,12 @@ export class LocalWorker {
     this.#agent.setManagers(peers);
   }
 
-  /** A new certificate counts from the next session on. */
+  /** Opens a new session, so that a new certificate takes effect. */
   reconnect(): void {
     this.#agent.reconnect();
   }
 
-  /** This node trusts other roots: the managers wait for this description. */
+  /** Reports changed trust roots, for which the managers wait. */
   describe(): Promise<void> {
     return this.#agent.describe();
   }

@@ -1,7 +1,7 @@
 /**
  * The manager half of a member. It runs while the certificate of this node says `manager`. When the
  * cluster desires another role, the node first gets a new certificate, then starts or removes its
- * manager. What fails is tried again until it is done or the desired role changes.
+ * manager. Failed steps are retried until they succeed or the desired role changes.
  */
 import { existsSync } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
@@ -33,7 +33,7 @@ export interface ManagerRoleOptions {
   readonly route?: Route;
   /** Gets a certificate with the role that the managers desire now. */
   readonly renewCertificate: () => Promise<void>;
-  /** Runs `work` after the changes under way, and not at all once the member has ended. */
+  /** Queues `work` behind pending changes. Skips it once the membership has ended. */
   readonly serially: (work: () => Promise<void>) => void;
   readonly ended: AbortSignal;
   /** The cluster has a later Raft group than that of this manager. */
@@ -78,7 +78,7 @@ export class ManagerRole {
     return this.#manager;
   }
 
-  /** What a user should know of this manager. */
+  /** Warnings about this manager, for `info`. */
   get warnings(): readonly string[] {
     const { problem } = this.#backups;
     return this.#manager === undefined || problem === '' ? [] : [`this manager keeps no new backups: ${problem}`];
@@ -88,7 +88,7 @@ export class ManagerRole {
     return this.#desired;
   }
 
-  /** The managers desire this role. They send it once. */
+  /** Reconciles towards the desired role, which the managers send only once. */
   follow(desired: NodeRole): void {
     this.#desired = desired;
     this.#options.serially(() => this.#catchUp());
@@ -111,7 +111,7 @@ export class ManagerRole {
     }
     const { raft } = identity.current;
     if (raft === undefined) return;
-    // The group gives out an id once: after a crash this node must find it on disk.
+    // Persist the Raft id first, because the group issues it only once.
     if (bootstrap === undefined) await identity.save();
     const { nodeId, clusterId } = identity.subject;
     const manager = await LocalManager.open({
@@ -126,15 +126,16 @@ export class ManagerRole {
     });
     this.#manager = manager;
     const { isAlone, ...group } = raft;
-    // Its log says so now, and others may join from here on.
+    // The log now records the forced membership. Clear the flag, since others may join from here
+    // on.
     if (isAlone === true) await identity.save({ ...identity.current, raft: group });
     this.#followUnlockKey(manager);
     this.#backups.start();
   }
 
   /**
-   * Gives up the Raft group of this manager where the cluster has continued in a later one (see
-   * `Group`). It joins that one like a node that was just promoted.
+   * Abandons this manager's Raft group if a recovery superseded it (see `Group`). The manager then
+   * joins the new group like a promoted node.
    */
   async leaveEarlierGroup(): Promise<void> {
     const { identity, log } = this.#options;
@@ -146,13 +147,13 @@ export class ManagerRole {
       log.error('what this manager knew before the recovery is lost', { reason: messageOf(error) }),
     );
     await this.remove();
-    // Versions count within one group.
+    // Versions are only comparable within one Raft group.
     const { unlock } = identity.current;
     if (unlock !== undefined) identity.current = { ...identity.current, unlock: { ...unlock, version: 0 } };
     await identity.save();
   }
 
-  /** The group that this manager gives up may have had newer data than the one that continues. */
+  /** Backs up the abandoned group's state, which may be newer than the recovered one. */
   async #keepLastState(): Promise<void> {
     const { dataDir, identity, clock, random, log } = this.#options;
     const { raft, advertiseAddr: addr } = identity.current;
@@ -272,8 +273,7 @@ export class ManagerRole {
 
   async #change(desired: NodeRole): Promise<void> {
     const { identity, renewCertificate } = this.#options;
-    // A manager shows a new certificate when it joins the group: one from before a demotion does
-    // not count.
+    // Always renew before joining the group: certificates from before a demotion are invalid.
     const joins = desired === 'manager' && this.#manager === undefined;
     if (joins || identity.subject.role !== desired) await renewCertificate();
     const { role } = identity.subject;
@@ -287,7 +287,7 @@ export class ManagerRole {
     if (role !== desired) throw new ClusterError('unavailable', `the managers still call it a ${role}`);
   }
 
-  /** The node has the role, and nothing of the other one. */
+  /** Whether the transition to `role` is complete. */
   #has(role: NodeRole): boolean {
     const { identity } = this.#options;
     if (identity.subject.role !== role) return false;
@@ -302,10 +302,7 @@ export function raftPath(dataDir: string): string {
   return join(dataDir, 'raft');
 }
 
-/**
- * Renames before it removes: a crash in the middle leaves no half log where a whole one is looked
- * for.
- */
+/** Renames before deleting, so that a crash leaves no partial log. */
 export async function removeRaftFiles(dataDir: string): Promise<void> {
   const aside = `${raftPath(dataDir)}.gone`;
   await rm(aside, { recursive: true, force: true });

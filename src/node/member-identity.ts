@@ -15,7 +15,7 @@ export class MemberIdentity {
     this.current = current;
   }
 
-  /** Writes `next` to disk before anything uses it. Without `next`: writes what is in use. */
+  /** Persists `next`, then makes it current. Without `next`, persists the current identity. */
   async save(next?: StoredIdentity): Promise<void> {
     await this.#store.save(next ?? this.current);
     if (next !== undefined) this.current = next;
@@ -26,7 +26,7 @@ export class MemberIdentity {
     return subjectOf(new X509Certificate(this.current.certPem));
   }
 
-  /** A removed node has no use for its keys any more, sealed or not. */
+  /** `removed` takes precedence over `locked`: a removed node no longer needs its keys. */
   get standing(): 'member' | 'removed' | 'locked' {
     if (this.current.removed === true) return 'removed';
     return this.current.sealed === undefined ? 'member' : 'locked';

@@ -20,7 +20,7 @@ import { LocalWorker, type WorkerParts } from './local-worker.ts';
 import { type Bootstrap, ManagerRole } from './manager-role.ts';
 import type { MemberIdentity } from './member-identity.ts';
 import { OwnCertificate } from './own-certificate.ts';
-import { WayBack } from './way-back.ts';
+import { Rediscovery } from './rediscovery.ts';
 
 export interface MembershipOptions {
   readonly dataDir: string;
@@ -28,7 +28,7 @@ export interface MembershipOptions {
   readonly random: Random;
   readonly log: Log;
   readonly worker: WorkerParts;
-  /** For nodes whose way to each other can be cut. */
+  /** Allows simulating network partitions between nodes. */
   readonly route?: Route;
   /** The daemon cannot continue: stop the process. */
   readonly onFatal: (error: Error) => void;
@@ -66,7 +66,7 @@ export class Membership {
   readonly #worker: LocalWorker;
   readonly #role: ManagerRole;
   readonly #certificate: OwnCertificate;
-  readonly #wayBack: WayBack;
+  readonly #rediscovery: Rediscovery;
   readonly #changes = new SerialQueue();
   readonly #end = new AbortController();
 
@@ -86,11 +86,11 @@ export class Membership {
       onLaterGroup: (group) => this.#followLaterGroup(group),
     });
     this.#worker = this.#newWorker();
-    this.#wayBack = new WayBack({
+    this.#rediscovery = new Rediscovery({
       ...options,
       identity: () => identity.current,
       clusterId: identity.subject.clusterId,
-      isFound: () => this.#worker.connected() || this.manager !== undefined,
+      isConnected: () => this.#worker.connected() || this.manager !== undefined,
       onGroup: (group) => this.#followLaterGroup(group),
     });
   }
@@ -121,7 +121,7 @@ export class Membership {
     };
   }
 
-  /** `isNew`: the node was no member before. `bootstrap`: it founds the cluster. */
+  /** `isNew`: the membership is new, not resumed. `bootstrap`: this node creates the cluster. */
   async start({ isNew, bootstrap }: { readonly isNew: boolean; readonly bootstrap?: Bootstrap }): Promise<void> {
     const identity = this.#identity;
     const trouble = identity.standing === 'locked' ? lockedMessage : this.#trouble();
@@ -129,18 +129,16 @@ export class Membership {
     if (identity.standing !== 'member') return this.#worker.start();
     await this.#role.leaveEarlierGroup(); // a crash came before
     const { role } = identity.subject;
-    // A promotion that a crash interrupted needs other managers: it continues below, after the
-    // tasks do.
+    // An interrupted promotion needs other managers, so it resumes below, after the tasks.
     const isPromotion = role === 'manager' && identity.current.raft === undefined && !isNew;
     if (role === 'manager' && !isPromotion) await this.#role.start(bootstrap);
     if (role === 'worker') await this.#role.remove(); // a demotion that a crash interrupted
     if (isNew) await this.manager?.ready(managerReadyMs);
-    // A crash before the cluster is written must leave its founder outside: the identity is saved
-    // only now.
+    // Saved only now, so that a crash during bootstrap leaves the node outside a cluster.
     await identity.save();
     await this.#worker.start();
     this.#certificate.start();
-    this.#wayBack.start();
+    this.#rediscovery.start();
     // After a power cut this may be the first manager up: it waits a little for the others, then
     // serves what it can.
     if (!isNew) await this.manager?.ready(managerReturnMs).catch(() => {});
@@ -148,7 +146,8 @@ export class Membership {
   }
 
   /**
-   * A user says where a manager is. Resolves once this node is in a session. Errors: `unavailable`.
+   * Adds manager addresses given by the user. Resolves once this node is in a session. Errors:
+   * `unavailable`.
    */
   async lookFor(addrs: readonly string[]): Promise<void> {
     const { clock } = this.#options;
@@ -166,7 +165,7 @@ export class Membership {
     }
   }
 
-  /** Hands leadership over, withdraws from the managers, and leaves the containers running. */
+  /** Transfers leadership and ends the agent's session. Containers keep running. */
   async stop(): Promise<void> {
     this.#finish();
     await this.#worker.stop();
@@ -190,7 +189,7 @@ export class Membership {
   }
 
   #finish(): void {
-    this.#wayBack.stop();
+    this.#rediscovery.stop();
     this.#certificate.stop();
     this.#role.cancelRetry();
     this.#end.abort(new ClusterError('cancelled', 'this node is leaving or stopping'));

@@ -1,7 +1,7 @@
 /**
- * `tscluster names`: the process that answers the names of this node's containers. It loads next to
- * nothing of the program, has no secrets, and continues with the last records that it got while the
- * daemon is away. The daemon starts and ends it (`worker/network/dns`).
+ * `tscluster names`: the DNS server for this node's containers. It loads few modules, has no
+ * secrets, and serves its last records while the daemon is down. The daemon starts and stops it
+ * (`worker/network/dns`).
  */
 import { closeSync, writeSync } from 'node:fs';
 import { parseArgs } from 'node:util';
@@ -45,7 +45,7 @@ export async function runNames(args: readonly string[]): Promise<void> {
     log.error('this is a bug; the daemon starts the process again', { error, stack: error.stack });
     process.exit(1);
   });
-  // As late as possible, because nobody answers from here until the daemon has sent the records.
+  // Kill the old process as late as possible: DNS is down until the daemon has sent the records.
   if (killStale({ socket: socketPath, pid: pidPath })) log.info('ended the previous names process');
   await server.start();
   sayReady();

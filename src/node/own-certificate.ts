@@ -1,7 +1,8 @@
 /**
- * This node's certificate and the roots that it trusts. Renews the certificate in time, and changes
- * both when the managers ask for it. A change is on disk (`use`) before any manager sees it: once
- * all nodes have shown the next root's certificate, the old root counts no more.
+ * This node's certificate and the roots that it trusts. Renews the certificate before it expires,
+ * and changes both when the managers ask for it. A change is on disk (`use`) before any manager
+ * sees it: once all nodes have shown the next root's certificate, the old root is no longer
+ * trusted.
  */
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
@@ -17,11 +18,10 @@ import type { Dialer } from '../rpc/port.ts';
 
 export interface OwnCertificateOptions {
   readonly current: () => TlsIdentity;
-  /** Writes it to disk, then has everything use it. */
+  /** Persists the identity, then activates it. */
   readonly use: (next: TlsIdentity) => Promise<void>;
   /**
-   * A manager has accepted the certificate in a session: it counts, whatever the clock of this host
-   * says.
+   * A manager accepted the certificate in a session, so it is valid regardless of the local clock.
    */
   readonly isAccepted: () => boolean;
   /** A certificate that this node signs for itself. Undefined: it does not have the root's key. */
@@ -36,14 +36,14 @@ export interface OwnCertificateOptions {
   readonly log: Log;
 }
 
-/** How often the certificate is checked against the clock: clocks are set. */
-const lookMs = 10_000;
+/** How often validity is rechecked, because the wall clock can jump. */
+const checkIntervalMs = 10_000;
 const renewalRetryMs = 60_000;
 const changeRetryMs = 2_000;
 
 export class OwnCertificate {
   readonly #options: OwnCertificateOptions;
-  /** What the managers asked for last, until it is done. */
+  /** The managers' latest request, until it is fulfilled. */
   #desired: DesiredCertificate | undefined;
   /** Why the last renewal failed. */
   #refusal = '';
@@ -55,7 +55,7 @@ export class OwnCertificate {
     this.#options = options;
   }
 
-  /** Plans the renewal in time: soon for a certificate that does not count now. */
+  /** Schedules the renewal; soon if the certificate is not currently valid. */
   start(): void {
     const { random, current } = this.#options;
     this.#refusal = '';
@@ -78,7 +78,7 @@ export class OwnCertificate {
     return `the clock of this host says ${today}, but the certificate of this node is valid from ${first} to ${last}: its containers continue, and the node returns when the clock is corrected or a manager renews the certificate${answer}`;
   }
 
-  /** The managers ask once. It is tried until it is done or they ask for another one. */
+  /** The managers ask only once, so this retries until it succeeds or is superseded. */
   follow(desired: DesiredCertificate): void {
     this.#desired = desired;
     this.#options.serially(() => this.#catchUp());
@@ -91,8 +91,7 @@ export class OwnCertificate {
   async renew(): Promise<void> {
     const keyPem = generateKey();
     const csrPem = createRequest(keyPem);
-    // After the whole cluster was off for long, no manager accepts another one: each renews its own
-    // first.
+    // After a long outage all certificates have expired, so each manager first signs its own.
     const own = this.#isInTime() ? undefined : this.#options.signOwn(csrPem);
     const { certPem, caPem } = own ?? (await this.#ask(csrPem));
     if (this.#isInTime() && !this.#isInTime(certPem))
@@ -135,7 +134,7 @@ export class OwnCertificate {
     const { clock, serially } = this.#options;
     this.#cancelRenewal();
     if (this.#stopped) return;
-    this.#cancelRenewal = clock.timer(lookMs, () => {
+    this.#cancelRenewal = clock.timer(checkIntervalMs, () => {
       if (clock.now() < due && this.#counts()) this.#schedule(due);
       else serially(() => this.#renewInTime());
     });

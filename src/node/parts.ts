@@ -1,12 +1,9 @@
-/**
- * The parts of a process: started one after the other, and stopped in the reverse order, whatever
- * failed.
- */
+/** Starts the parts of a process in order and stops them in reverse, even after failures. */
 import { type Clock, deadline } from '../lib/clock.ts';
 import { messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 
-/** After this the process ends though some part has not. */
+/** After this time the process exits even if a part has not stopped. */
 const stopLimitMs = 10_000;
 
 export interface Parts {
@@ -15,16 +12,13 @@ export interface Parts {
 }
 
 export interface PartsOptions {
-  /** Resolves when the process is to end, and with the reason when something is wrong. */
+  /** Resolves when the process should exit, with an error on failure. */
   readonly ended: Promise<Error | undefined>;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-/**
- * Resolves when everything was stopped because of `ended`. Rejects, likewise, with what `start` or
- * `ended` says is wrong.
- */
+/** Settles once all parts have stopped. Rejects with the error from `start` or `ended`, if any. */
 export async function runParts(start: (parts: Parts) => Promise<void>, options: PartsOptions): Promise<void> {
   const { ended, clock, log } = options;
   const stops: (() => Promise<void>)[] = [];

@@ -1,6 +1,6 @@
 /**
- * How a cluster continues with one manager: from its own copy after the majority was lost, or from
- * a backup. Either begins a Raft group that is later than all others of the cluster.
+ * Recovery with a single manager, from its own state after quorum loss or from a backup. Both start
+ * a Raft group that supersedes all earlier ones.
  */
 import { X509Certificate } from 'node:crypto';
 import { assert } from '../lib/assert.ts';
@@ -36,10 +36,10 @@ export function aloneIdentity({ raft, ...identity }: StoredIdentity, now: number
 }
 
 /**
- * What that manager writes first, whenever it begins to lead. The others keep their entries: they
- * join again by themselves when they are back.
+ * The recovered manager's first write as leader. Idempotent. Other managers keep their node objects
+ * and rejoin automatically.
  */
-export function goOnAlone({ nodeId, raftId, addr }: Member, recoveredAt: number): (store: Store) => Promise<void> {
+export function recordRecovery({ nodeId, raftId, addr }: Member, recoveredAt: number): (store: Store) => Promise<void> {
   return async (store) => {
     await store.transact((tx) => {
       const cluster = tx.cluster();
@@ -115,7 +115,7 @@ async function isAnswering(dialer: Dialer, addr: string): Promise<boolean> {
   const peer = dialer.dial(addr);
   try {
     for (let calls = 0; calls < callsMax; calls++) {
-      // No manager gives up its group for the earliest one, so this call changes nothing.
+      // `recoveredAt: 0` supersedes no group, so this call has no side effects.
       const answer = await peer.compareGroups({ recoveredAt: 0, managers: [] }).catch(() => undefined);
       if (answer !== undefined) return true;
     }

@@ -36,8 +36,7 @@ export function ownAddresses(): readonly string[] {
 const routesBytesMax = 1024 ** 2;
 const routesTimeoutMs = 5000;
 /**
- * Two halves of the world, or a few parts of it, are how some VPNs write a default route; no
- * private network is as wide.
+ * Some VPNs split the default route into a few wide prefixes. No private network is wider than /8.
  */
 const partOfWorldMin = 8;
 
@@ -48,7 +47,7 @@ export async function hostRoutes(): Promise<readonly HostNetwork[]> {
   return routesOf(output, isOwnLink);
 }
 
-/** From what `ip -j route` says. */
+/** Parses the output of `ip -j route`. */
 export function routesOf(output: string, isOwn: (link: string) => boolean): readonly HostNetwork[] {
   return listOf(output).flatMap((route): readonly HostNetwork[] => {
     const { type = 'unicast', dst, dev, nexthops } = Object(route) as Readonly<Record<string, unknown>>;
@@ -71,7 +70,7 @@ function listOf(output: string): readonly unknown[] {
 
 /**
  * `advertise` as `ip:port`: an address, an interface's name, or the only address of this host.
- * Docker's words where it is not clear. Errors: `invalid`.
+ * Errors: `invalid`, with Docker's message if ambiguous.
  */
 export function advertiseAddress(advertise: string, listen: string): string {
   const port = portOf(advertise) ?? portOf(listen) ?? 2377;

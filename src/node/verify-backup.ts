@@ -1,6 +1,6 @@
 /**
- * Proves that a backup can be restored: a manager starts from it in a folder of its own, without a
- * network, and leads.
+ * Verifies a backup by restoring it into a temporary directory and starting an offline manager from
+ * it.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -11,7 +11,7 @@ import { realClock, realRandom } from '../lib/real.ts';
 import { openAlone } from '../manager/raft/alone.ts';
 import type { TableName } from '../model/objects.ts';
 import { openBackup } from '../pki/backup.ts';
-import { goOnAlone, restoredManager } from './recovery.ts';
+import { recordRecovery, restoredManager } from './recovery.ts';
 
 export interface VerifiedBackup {
   readonly clusterId: string;
@@ -35,9 +35,9 @@ export async function verifyBackup(file: Uint8Array, secret: string): Promise<Ve
     const self = { raftId: raft.id, nodeId, addr: nowhere.advertiseAddr };
     const member = await openAlone({ ...ports, self, directory, dataKeys: raft.dataKeys });
     try {
-      await goOnAlone(self, identity.recoveredAt ?? 0)(member.store);
+      await recordRecovery(self, identity.recoveredAt ?? 0)(member.store);
       const { view } = member.store;
-      // The new manager is one node more.
+      // Do not count the node that the restore added.
       return { clusterId, madeAt, count: (table) => view.count(table) - (table === 'node' ? 1 : 0) };
     } finally {
       await member.close();

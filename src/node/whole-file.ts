@@ -1,10 +1,7 @@
 import { open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 
-/**
- * Writes a file that only its owner reads. Whatever happens, `path` has all of it or what it had
- * before. Returns the number of bytes.
- */
+/** Atomically writes a file that only its owner can read. Returns the number of bytes. */
 export async function writeWhole(path: string, chunks: AsyncIterable<Uint8Array>): Promise<number> {
   const aside = `${path}.new`;
   let bytes = 0;

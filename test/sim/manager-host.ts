@@ -16,7 +16,7 @@ import { seedGroup } from '../../src/manager/raft/seed.ts';
 import type { Store } from '../../src/manager/store/port.ts';
 import { MemoryStore } from '../../src/manager/store/store.ts';
 import { defaultClusterSpec } from '../../src/model/defaults.ts';
-import { goOnAlone } from '../../src/node/recovery.ts';
+import { recordRecovery } from '../../src/node/recovery.ts';
 import { openBackup } from '../../src/pki/backup.ts';
 import { clusterId, createDialer } from './dialer.ts';
 import { ProcessClock } from './process-clock.ts';
@@ -149,7 +149,7 @@ export class ManagerHost {
       log,
       recoveredAt,
       onLaterGroup: ({ recoveredAt: later }) => this.#follow(process, later),
-      bootstrap: recoveredAt > 0 ? goOnAlone(self, recoveredAt) : (target: Store) => this.#bootstrap(target),
+      bootstrap: recoveredAt > 0 ? recordRecovery(self, recoveredAt) : (target: Store) => this.#bootstrap(target),
     });
     manager.start();
     const process = { clock, store, raft, manager };

@@ -33,12 +33,12 @@ const connectionsMax = 512;
  */
 const unidentifiedMax = 64;
 const handshakeLimitMs = 20_000;
-/** A handshake takes processor time, which the unix socket needs, too. */
+/** Rate-limits handshakes, so that they cannot starve the unix socket of CPU. */
 const handshakesPerSecond = 100;
 
 export class RemoteListener {
   readonly #options: RemoteListenerOptions;
-  /** A client of `exec` that sends nothing closes its side at once, and still reads. */
+  /** An `exec` client without input half-closes at once and keeps reading. */
   readonly #tcp: Server = createTcpServer({ allowHalfOpen: true }, (socket) => this.#greet(socket));
   readonly #tls: TlsServer;
   /** By the other end's address and port. */

@@ -151,8 +151,8 @@ export function authorize(context: ApiContext, request: FastifyRequest): void {
 }
 
 /**
- * Who sends a request, see `Origin`. A client of the socket names its user itself: Node cannot ask
- * the kernel, and whoever may use the socket has the power of root anyway.
+ * Identifies the caller, see `Origin`. Unix socket clients report their own user name: Node.js
+ * cannot read peer credentials, and socket access equals root anyway.
  */
 export function callerOf({ node, hostname }: ApiContext, { raw, headers }: FastifyRequest): string {
   const id = callers.get(raw.socket);
@@ -161,7 +161,9 @@ export function callerOf({ node, hostname }: ApiContext, { raw, headers }: Fasti
   return `socket${typeof user === 'string' && userPattern.test(user) ? `:${user}` : ''}@${hostname()}`;
 }
 
-/** The control API, whose changes name the sender of `request`. Errors: those of `manager`. */
+/**
+ * The control API, with changes attributed to the sender of `request`. Errors: those of `manager`.
+ */
 export function controlOf(context: ApiContext, request: FastifyRequest): Control {
   const backend = manager(context);
   const by = callerOf(context, request);

@@ -12,7 +12,7 @@ import { controlOf, stateOf } from './rights.ts';
 interface CreateBody {
   readonly Name: string;
   readonly ReadOnly: boolean;
-  /** For a key that stays with the client. */
+  /** The private key stays with the client. */
   readonly SigningRequest: string;
 }
 

@@ -1,7 +1,7 @@
 /**
- * The names in an archive that a container's own `tar` has made. That program may be anything, and
- * clients unpack what it says: every name must be what they asked for, or below it. Programs that
- * unpack read odd headers in different ways, so only what `tar -c` writes passes.
+ * Validates the entry names of an archive from a container's untrusted `tar`. Clients unpack it, so
+ * every name must be at or below the requested path. Extractors interpret unusual headers
+ * differently, so only headers that `tar -c` writes are accepted.
  */
 import { invalid } from '../../lib/errors.ts';
 
@@ -9,11 +9,11 @@ const blockBytes = 512;
 /** The largest long name or extended header of one file. */
 const extensionBytesMax = 1024 * 1024;
 const nameCharsMax = 4096;
-/** All names of links together: an archive may have no end. */
+/** Bounds the total length of remembered link names, since an archive may be endless. */
 const linkCharsMax = 64 * 1024 * 1024;
 const shortNameChars = 100;
 
-/** Passes the archive of `base` on. Errors: `invalid` before the bytes that could do harm. */
+/** Streams the archive of `base`. Throws `invalid` before yielding unsafe bytes. */
 export async function* checkedArchive(archive: AsyncIterable<Buffer>, base: string): AsyncGenerator<Buffer> {
   const check = new ArchiveCheck(base);
   for await (const bytes of archive) {
@@ -26,13 +26,13 @@ class ArchiveCheck {
   readonly #base: readonly string[];
   readonly #links = new Set<string>();
   #linkChars = 0;
-  /** What is left of a file's content. */
+  /** Remaining content bytes of the current entry. */
   #skipped = 0;
-  /** A header, or what extends the next one, as far as it has come. */
+  /** The partial header or extended header read so far. */
   #parts: Buffer[] = [];
   #missing = blockBytes;
   #extension: { readonly type: string; readonly size: number } | undefined;
-  /** For the next file. */
+  /** Overrides from extended headers, for the next entry. */
   #names: string[] = [];
   #targets: string[] = [];
   #sizes: number[] = [];
@@ -91,14 +91,14 @@ class ArchiveCheck {
   #entry(type: string, block: Buffer): void {
     const prefix = textAt(block, 345, 155);
     const short = `${prefix && `${prefix}/`}${textAt(block, 0, shortNameChars)}`;
-    // Beside a long name stands its beginning, which old programs use.
+    // With a long name, the header contains a truncated copy for old extractors.
     const isCut = short.length >= shortNameChars - 1 && this.#names.some((name) => name.startsWith(short));
     const names = [...this.#names, ...(isCut ? [] : [short])];
     for (const name of names) {
       if (type !== '5' && name.endsWith('/')) throw broken('a file has the name of a folder');
       if (this.#links.has(this.#checked(name))) throw refused(name, 'was a link before');
     }
-    // A link may be a second name of another link.
+    // A hard link may point to a symlink.
     if (type === '1') {
       const target = textAt(block, 157, shortNameChars);
       const isTargetCut = target.length >= shortNameChars - 1 && this.#targets.some((name) => name.startsWith(target));
@@ -128,7 +128,7 @@ class ArchiveCheck {
     }
   }
 
-  /** The name without what means nothing. */
+  /** Validates a name and returns it normalised. */
   #checked(name: string): string {
     const parts = partsOf(name);
     const isBelow = this.#base.every((part, at) => parts[at] === part);
@@ -143,7 +143,7 @@ class ArchiveCheck {
   }
 }
 
-/** Names are bytes: one character for each. */
+/** Names are compared as bytes, one Latin-1 character each. */
 function bytesOf(name: string): string {
   return Buffer.from(name).toString('latin1');
 }

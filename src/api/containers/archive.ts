@@ -1,6 +1,6 @@
 /**
  * `docker cp`. The container's own `stat` and `tar` do the work: they see its file system as its
- * programs do, and no link in it leads anywhere else. An image without them cannot be copied from.
+ * programs do, and symlinks cannot escape it. An image without them cannot be copied from.
  */
 import { posix } from 'node:path';
 import type { Readable } from 'node:stream';
@@ -66,7 +66,7 @@ export function archiveRoutes(app: FastifyInstance, context: ApiContext): void {
 
 interface Stat {
   readonly name: string;
-  /** As the kernel has it. */
+  /** The raw `st_mode`. */
   readonly mode: number;
   readonly size: number;
   /** Ms since the epoch. */
@@ -121,7 +121,7 @@ function statHeader({ name, mode, size, changedAt, linkTarget }: Stat) {
   return { 'X-Docker-Container-Path-Stat': Buffer.from(JSON.stringify(stat)).toString('base64') };
 }
 
-/** Resolves with the first bytes: an error before them has an answer of its own. */
+/** Waits for the first chunk, so that an early failure can still become an HTTP error. */
 async function begun(archive: AsyncGenerator<Buffer>): Promise<AsyncIterable<Buffer>> {
   const first = await archive.next();
   return (async function* () {
@@ -130,7 +130,10 @@ async function begun(archive: AsyncGenerator<Buffer>): Promise<AsyncIterable<Buf
   })();
 }
 
-/** The output of a command as root. Errors, at its end: `invalid` with what it complains about. */
+/**
+ * Runs a command as root and streams its output. If it fails, the stream throws `invalid` with its
+ * stderr.
+ */
 async function run(context: ApiContext, task: Task, args: readonly string[], input?: Readable) {
   const stream = await openStream(context, task);
   const request: ExecRequest = {

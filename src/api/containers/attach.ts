@@ -1,7 +1,7 @@
 /**
- * `docker attach`: what a task writes from now on, and its exit code. Its client passes signals on
- * to the container, where they would end the task, and cannot leave when they are refused. So a
- * signal of the keyboard means that the client leaves.
+ * `docker attach`: a task's new output and its exit code. Docker's client forwards signals, which
+ * would end the task, and cannot exit if they are refused. Keyboard signals therefore detach the
+ * client.
  */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
@@ -81,14 +81,14 @@ export function attachRoutes(app: FastifyInstance, context: ApiContext): void {
     return context.respond.empty(reply, 204);
   });
 
-  // What a task writes to its terminal is seen through its log alone, which has no size.
+  // A no-op: attach reads the task's log, which has no terminal size.
   app.post('/containers/:id/resize', (request, reply) => {
     findContainer(freshView(context), pathId(request));
     return context.respond.empty(reply);
   });
 }
 
-/** What has been written already comes only with `logs`. */
+/** Earlier output is included only with `logs`. */
 function queryOf(request: FastifyRequest) {
   const [stdout, stderr] = [flag(request, 'stdout'), flag(request, 'stderr')];
   return { stdout, stderr, follow: flag(request, 'stream'), tail: flag(request, 'logs') ? -1 : 0, since: 0, until: 0 };

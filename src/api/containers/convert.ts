@@ -1,4 +1,4 @@
-/** Tasks as Docker shows the containers of one engine. Pure: managers know all of it. */
+/** Converts tasks to Docker's container documents, using only the store. Pure. */
 import { defined } from '../../lib/defined.ts';
 import { humanDuration } from '../../model/duration.ts';
 import { macOf, withoutPrefix } from '../../model/ip.ts';
@@ -12,7 +12,7 @@ import { containerLabels, hostnameOf, taskName, templateContext } from '../../ta
 import { time } from '../common.ts';
 import { isUnknown } from '../tasks/convert.ts';
 
-/** Docker's value for a time that has not come. */
+/** Go's zero time, which Docker uses for "not yet". */
 export const never = '0001-01-01T00:00:00Z';
 
 /** An item of `docker ps`. */
@@ -71,7 +71,7 @@ export function inspectedContainer(view: ClusterView, task: Task) {
   };
 }
 
-/** Docker's word for the state. A container that is not healthy yet runs. */
+/** Docker's state name. A container that is not healthy yet counts as running. */
 export function stateOf({ status: { state } }: Task): 'running' | 'exited' {
   return isTerminal(state) ? 'exited' : 'running';
 }
@@ -125,7 +125,7 @@ function healthOf({ spec, status }: Task): 'starting' | 'healthy' | 'unhealthy' 
   return status.state === TaskState.running ? 'healthy' : 'starting';
 }
 
-/** Empty where the image says what runs. */
+/** Empty if the image's default command applies. */
 function commandOf({ spec: { ContainerSpec: container } }: Task): readonly string[] {
   return [...(container.Command ?? []), ...(container.Args ?? [])];
 }
@@ -177,7 +177,9 @@ function networkMode({ spec }: Task): string {
   return first === 'host' || first === 'none' ? first : 'default';
 }
 
-/** By name. Without networks of its own it has an address on its host alone, Docker's `bridge`. */
+/**
+ * Attachments by network name. A task without any shows its gateway address as Docker's `bridge`.
+ */
 function networksOf(view: ClusterView, task: Task) {
   const gateway = task.status.container?.gateway;
   const own: readonly NetworkAddresses[] = task.attachments ?? [];

@@ -11,8 +11,7 @@ import { hasContainer, isRunningOn } from '../../tasks/task.ts';
 
 /**
  * Takes the id of the container or of its task, `web.2.TASKID`, `web.2`, `web.HOSTNAME`, `web` for
- * one of the service's containers, and the beginning of an id. Errors: `not_found`, in Docker's
- * words.
+ * one of the service's containers, and an id prefix. Errors: `not_found`, with Docker's message.
  */
 export function findContainer(view: ClusterView, reference: string): Task {
   const name = reference.replace(/^\//, '');

@@ -44,7 +44,7 @@ export function liveRoutes(app: FastifyInstance, context: ApiContext): void {
     });
   });
 
-  // Ours: bytes in both directions.
+  // Extension: a bidirectional byte stream to a container port.
   app.post('/tscluster/containers/:id/forward', async (request, reply) => {
     const task = findContainer(freshView(context), pathId(request));
     const port = Number(param(request, 'port'));
@@ -66,8 +66,8 @@ export function liveRoutes(app: FastifyInstance, context: ApiContext): void {
 }
 
 /**
- * An object each second, or a single one. That has the sample before it, too, unless the client
- * wants it at once.
+ * Yields one document per second, or a single one. A single one includes the previous sample unless
+ * `one-shot` is set.
  */
 async function statsOf(feeds: UsageFeeds, task: Task, request: FastifyRequest) {
   const isStream = param(request, 'stream') === '' || flag(request, 'stream');

@@ -1,4 +1,4 @@
-/** What only the container's node knows. */
+/** Requests to a container's node. */
 import { ClusterError } from '../../lib/errors.ts';
 import type { FromNode, NodeStream } from '../../model/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
@@ -8,7 +8,7 @@ import { stateOf } from './convert.ts';
 
 /**
  * A stream to the node of a running container, for one request. The caller closes it. Errors:
- * `conflict` in Docker's words for a container that has ended, `deadline` when the node is silent.
+ * `conflict` for a container that has ended, `deadline` when the node does not answer.
  */
 export async function openStream(context: ApiContext, task: Task): Promise<NodeStream> {
   if (stateOf(task) !== 'running')

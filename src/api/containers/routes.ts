@@ -44,8 +44,8 @@ export function containerRoutes(app: FastifyInstance, context: ApiContext): void
 }
 
 /**
- * The service or task of this id or name. `docker inspect` asks for a container first and shows the
- * answer: it has to have what scripts expect of services and tasks, too.
+ * The service or task with this id or name. `docker inspect` tries containers first and prints that
+ * response, so it must include the service or task fields that scripts expect.
  */
 function swarmObject(view: ClusterView, reference: string) {
   const task = view.get('task', reference);
@@ -86,8 +86,8 @@ function matcher(view: ClusterView, filters: Filters): (task: Task) => boolean {
 }
 
 /**
- * Docker takes a regular expression. Here only `^`, `$` and what stands for itself have a meaning:
- * another expression could keep a manager busy for ever.
+ * Docker accepts a regular expression. Only `^`, `$` and literals are supported here, to rule out
+ * catastrophic backtracking.
  */
 function namePattern(pattern: string): (name: string) => boolean {
   const [, begin, text = '', end] = /^(\^)?\/?(.*?)(\$)?$/s.exec(pattern) ?? [];
@@ -101,7 +101,7 @@ function namePattern(pattern: string): (name: string) => boolean {
   };
 }
 
-/** With its tag and digest or without. */
+/** Matches with or without tag and digest. */
 function isImage({ spec }: Task, image: string): boolean {
   const { Image } = spec.ContainerSpec;
   return Image === image || Image.startsWith(`${image}:`) || Image.startsWith(`${image}@`);

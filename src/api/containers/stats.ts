@@ -1,4 +1,4 @@
-/** What a container uses, as `docker stats` reads it. Pure. */
+/** Converts container usage to the `docker stats` format. Pure. */
 import type { Usage } from '../../model/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import { containerId } from '../../tasks/container-id.ts';

@@ -1,7 +1,4 @@
-/**
- * What containers use, for all clients that watch. However many containers of a node they watch,
- * the node has one stream to this manager.
- */
+/** Fans usage samples out to clients, over one stream per node. */
 import { ClusterError } from '../../lib/errors.ts';
 import { Signal } from '../../lib/signal.ts';
 import type { NodeStream, Usage } from '../../model/node-stream.ts';
@@ -25,8 +22,8 @@ export class UsageFeeds {
   }
 
   /**
-   * Resolves when the node has answered. Then it gives the newest sample as often as it is asked,
-   * each once, until the container has ended. Errors: those of `openStream`.
+   * Resolves when the node has answered. The generator yields the newest unseen sample until the
+   * container has ended. Errors: those of `openStream`.
    */
   async watch(task: Task): Promise<(signal: AbortSignal) => AsyncGenerator<Sample>> {
     const feed = await (this.#feeds.get(task.nodeId) ?? this.#open(task));

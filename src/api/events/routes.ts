@@ -1,4 +1,4 @@
-/** `GET /events`: the kept events that a client asks for, then new ones. */
+/** `GET /events`: replays matching retained events, then streams new ones. */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { type Clock, timerAt } from '../../lib/clock.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';

@@ -1,4 +1,4 @@
-/** One command in a container, from its creation until some time after its end. */
+/** An exec instance, kept for some time after its command exits. */
 import { type Channel, channels } from '../../lib/byte-stream.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
@@ -50,8 +50,8 @@ export class Exec {
   }
 
   /**
-   * Starts it and passes its output on until it has ended. Never throws: Docker's client shows only
-   * what comes as output.
+   * Starts the command and streams its output until it exits. Never throws: Docker's client only
+   * shows errors sent as output.
    */
   async run(client: ExecClient, size: TerminalSize | undefined): Promise<void> {
     this.#start(size === undefined ? this.request : { ...this.request, size });
@@ -69,7 +69,7 @@ export class Exec {
     this.close();
   }
 
-  /** Starts it without input and output. Errors: why it could not start. */
+  /** Starts the command detached. Rejects if it cannot start. */
   async runAlone(): Promise<void> {
     const { size: _, ...request } = this.request;
     const started = deferred<void>();

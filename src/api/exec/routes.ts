@@ -52,9 +52,9 @@ const startBody = object<{ readonly Detach: boolean; readonly ConsoleSize: reado
   { zero: { Detach: false, ConsoleSize: [] } },
 );
 
-/** How long a command waits for its start, and how long its exit code is known. */
+/** How long an exec instance is kept before its start and after its exit. */
 const keptMs = 5 * 60_000;
-/** The oldest that has ended goes. */
+/** Beyond this, the oldest finished instance is dropped. */
 const execsMax = 1_000;
 
 export function execRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -86,7 +86,7 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
     for (const cancel of timers.values()) cancel();
   });
 
-  // The node is asked here: a client shows the errors of this answer, and not those of the next.
+  // Contact the node now: clients show errors from exec create, but not from exec start.
   app.post('/containers/:id/exec', async (request, reply) => {
     const body = decodeBody(request.body, createBody);
     const task = findContainer(freshView(context), pathId(request));
@@ -144,7 +144,7 @@ function requestOf(taskId: string, body: CreateBody): ExecRequest {
   };
 }
 
-/** Docker says the height first. */
+/** Docker sends `[height, width]`. */
 function sizeOf([height = 0, width = 0]: readonly number[]): TerminalSize | undefined {
   return isSize(width) && isSize(height) ? { width, height } : undefined;
 }
@@ -180,8 +180,8 @@ async function attach(exec: Exec, { request, reply, size }: Attachment): Promise
     },
     size,
   );
-  // The end of the input is no sign that the client has left, except with a terminal: a client that
-  // sends nothing ends it at once.
+  // EOF on stdin means a disconnect only with a TTY. Other clients half-close at once if they have
+  // no input.
   if (input !== undefined && wantsInput) void pass(input, (bytes) => exec.write(bytes)).then(() => terminal && leave());
   else input?.resume();
   await ended;

@@ -14,7 +14,7 @@ export function frame(stream: keyof typeof streams, payload: Uint8Array): Buffer
   return whole;
 }
 
-/** A terminal has one stream, without frames. The type of several exists since API 1.42. */
+/** TTY output is unframed. The multiplexed content type exists since API 1.42. */
 export function streamType(request: FastifyRequest, terminal: boolean): string {
   const minor = /^\/v1\.(\d+)\//.exec(request.originalUrl)?.[1];
   const isOld = minor !== undefined && Number(minor) < 42;

@@ -31,7 +31,7 @@ export function convertNetwork(network: Network) {
 
 export type NetworkDocument = ReturnType<typeof convertNetwork>;
 
-/** The network inside a task, as the orchestrator's own object rather than as the engine's. */
+/** A network in a task's attachments, in SwarmKit's format rather than the engine's. */
 export function convertAttachedNetwork(network: Network) {
   const { spec } = network;
   const { Name, Labels, Driver, EnableIPv6, Internal, Attachable, IPAM } = spec;
@@ -55,7 +55,7 @@ export function convertAttachedNetwork(network: Network) {
   };
 }
 
-/** The same facts have other names there. */
+/** SwarmKit's format calls `IPRange` `Range`. */
 function attachedConfig({ Subnet, IPRange, Gateway }: IpamConfig) {
   return {
     ...defined({ Subnet, Range: IPRange, Gateway }),

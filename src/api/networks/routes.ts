@@ -51,7 +51,7 @@ export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 }
 
-/** Docker's words. */
+/** Uses Docker's error message. */
 function refuseWorker({ node }: ApiContext): void {
   if (node.manager() !== undefined || node.info().state !== 'active') return;
   throw new ClusterError(

@@ -56,7 +56,7 @@ export function nodeRoutes(app: FastifyInstance, context: ApiContext): void {
 
 const nodeJson = memoJson(convertNode);
 
-/** Reachability changes without a change of the state. */
+/** Part of the cache key, because reachability changes without a store write. */
 function signature(members: readonly RaftMemberInfo[]): string {
   return members
     .map((member) => `${member.nodeId}:${String(member.leader)}:${member.reachability}:${member.addr}`)

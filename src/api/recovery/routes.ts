@@ -1,4 +1,7 @@
-/** Backups, and the ways back after a loss. `POST /swarm/init` recovers when it is forced. */
+/**
+ * Backup, restore and recovery routes. Recovery itself is `POST /swarm/init` with
+ * `ForceNewCluster`.
+ */
 import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
@@ -8,7 +11,7 @@ import { type ApiContext, manager } from '../context.ts';
 import { param } from '../query.ts';
 import { refuseMember } from '../swarm/member.ts';
 
-/** The state of a cluster is in memory on each manager, and a backup is packed. */
+/** Ample: the state fits in a manager's memory, and backups are compressed. */
 const backupBytesMax = 1 << 30;
 
 export function recoveryRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -34,7 +37,7 @@ export function recoveryRoutes(app: FastifyInstance, context: ApiContext): void 
   });
 }
 
-/** In a header, because addresses with a query are logged in many places. */
+/** Sent in a header, because query strings are often logged. */
 function secretOf({ headers }: FastifyRequest): string {
   const secret = headers['x-backup-secret'];
   return typeof secret === 'string' ? decodeURIComponent(secret) : '';

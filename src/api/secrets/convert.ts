@@ -1,7 +1,7 @@
 import type { Secret } from '../../model/objects.ts';
 import { head } from '../common.ts';
 
-/** Never the data. */
+/** Omits the secret's data. */
 export function convertSecret(secret: Secret) {
   const { Data: _, ...spec } = secret.spec;
   return { ...head(secret), Spec: spec };

@@ -1,4 +1,4 @@
-/** Ours: earlier specs of a service, and the rollback to any of them. */
+/** Extension: earlier specs of a service, and the rollback to any of them. */
 
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
@@ -29,7 +29,7 @@ export function serviceHistoryRoutes(app: FastifyInstance, context: ApiContext):
   });
 }
 
-/** The spec of now first, then the earlier ones, the newest first. */
+/** The current spec, then earlier ones, newest first. */
 function history(view: ClusterView, service: Service) {
   const earlier = [...revisionsOf(view, service.id)].reverse();
   return [

@@ -106,7 +106,7 @@ function matches(service: Service, filters: Filters): boolean {
   );
 }
 
-/** For the registry; the control API reads them. */
+/** Registry credentials, passed unparsed to the control API. */
 function credentials(request: FastifyRequest): { readonly registryAuth?: string } {
   const header = request.headers['x-registry-auth'];
   return typeof header === 'string' && header !== '' ? { registryAuth: header } : {};

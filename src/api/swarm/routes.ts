@@ -167,7 +167,7 @@ function leaveAdvice(members: readonly RaftMemberInfo[]): string {
   return 'Demote this node first (`tscluster node demote self`), which checks that the other managers keep their quorum. `--force` skips this check.';
 }
 
-/** Docker's client sends it beside the spec. */
+/** Docker's client sends `AutoLockManagers` outside the spec. */
 function initialSpec({ Spec, AutoLockManagers }: SwarmInitBody): ClusterChanges {
   const { SigningCACert: _, SigningCAKey: _key, ...CAConfig } = Spec.CAConfig ?? {};
   return { ...Spec, CAConfig, ...(AutoLockManagers ? { EncryptionConfig: { AutoLockManagers } } : {}) };

@@ -4,7 +4,7 @@ import { ClusterError } from '../../lib/errors.ts';
 import type { ApiContext } from '../context.ts';
 
 /**
- * `GET /distribution/{name}/json`: what an image reference means on its registry now. Names contain
+ * `GET /distribution/{name}/json`: resolves an image reference at its registry. Names contain
  * slashes.
  */
 export function distributionRoutes(app: FastifyInstance, { respond, node }: ApiContext): void {

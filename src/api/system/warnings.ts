@@ -6,9 +6,12 @@ import type { ClusterView } from '../../model/view.ts';
 import { validityOf } from '../../pki/renewal.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 
-/** Nodes renew earlier than this. One that has not was off, or cannot reach a manager. */
+/**
+ * Nodes renew before only this fraction of the lifetime remains, unless they are off or cannot
+ * reach a manager.
+ */
 const overduePart = 1 / 5;
-/** A user replaces the root, which takes longer. */
+/** Warn earlier for the root, because a user has to rotate it. */
 const rootPart = 1 / 3;
 const rootMsMax = 365 * 24 * 3600_000;
 

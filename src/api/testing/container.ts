@@ -1,4 +1,4 @@
-/** A running container behind a {@link FakeNode}: a real agent's part, on containers in memory. */
+/** A running container behind a {@link FakeNode}: real agent code on an in-memory executor. */
 import { ByteStream, type Frame } from '../../lib/byte-stream.ts';
 import { silentLog } from '../../lib/log.ts';
 import { realClock, realRandom } from '../../lib/real.ts';

@@ -1,4 +1,4 @@
-/** Volumes as documents: one for each name, though every node has its own files under it. */
+/** Volume documents: one per name, although each node has its own data. */
 import type { Labels } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { VolumeList, VolumeOnNode } from '../../model/volume.ts';
@@ -26,7 +26,7 @@ export interface NodeDocument {
   readonly NodeID: string;
   readonly CreatedAt: string;
   readonly UsedAt: string;
-  /** Tasks that have it now. */
+  /** Tasks that currently use the volume. */
   readonly UsedBy: readonly string[];
   /** Bytes; −1: unknown. */
   readonly Size: number;
@@ -76,7 +76,7 @@ function nodeDocument({ hostname, nodeId, tasks, createdAt, usedAt, sizeBytes }:
   };
 }
 
-/** Docker has no parts of seconds here. */
+/** Docker omits fractional seconds here. */
 function timeText(ms: number): string {
   return new Date(ms).toISOString().replace(/\.\d+/, '');
 }

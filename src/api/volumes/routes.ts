@@ -15,7 +15,7 @@ const volumeSpec = object<VolumeSpec>(
   { Name: string, Labels: labels, Driver: string, DriverOpts: labels },
   { zero: { Name: '', Labels: {} }, refused: { ClusterVolumeSpec: 'cluster volumes (CSI) are' } },
 );
-/** Docker's for volumes that were made without a name. */
+/** Docker's label for anonymous volumes. */
 const anonymousLabel = 'com.docker.volume.anonymous';
 const filterKeys = new Set(['dangling', 'driver', 'label', 'name']);
 const pruneKeys = new Set(['all', 'label', 'label!']);
@@ -84,7 +84,7 @@ function matches(context: ApiContext, volume: VolumeDocument, filters: Filters):
 
 const isTrue = (text: string) => text === 'true' || text === '1';
 
-/** A service that is scaled to nothing still has its data. */
+/** A service scaled to zero still counts as a user of its volumes. */
 function isUnused(context: ApiContext, { Name: name, UsageData: { RefCount: count } }: VolumeDocument): boolean {
   for (const _ of freshView(context).servicesUsingVolume(name)) return false;
   return count === 0;
@@ -110,7 +110,7 @@ async function prune(context: ApiContext, request: FastifyRequest, filters: Filt
       await controlOf(context, request).call('volume.remove', { name: volume.Name, force: false });
       removed.push(volume);
     } catch (error) {
-      // Used again meanwhile, or left on a node that is away.
+      // Skip volumes that are in use again, already gone, or on an unreachable node.
       if (!isKind(error, 'conflict') && !isKind(error, 'deadline') && !isKind(error, 'not_found')) throw error;
     }
   }

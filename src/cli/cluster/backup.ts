@@ -51,7 +51,7 @@ async function orUnlockKey(client: Client): Promise<string> {
   return (await client.unlockKey()) === '' ? '' : ', or the unlock key';
 }
 
-/** Refuses a file that is no backup, before anybody has to look for its secret. */
+/** Checks the file format before the user is asked for a secret. */
 export async function readBackup(ctx: Context, file: string): Promise<Buffer> {
   if (file === '-')
     throw new CliError('Error: standard input is needed for the token: save the backup to a file first');
@@ -72,7 +72,7 @@ Cluster ${clusterId} as of ${new Date(madeAt).toISOString()}: ${counts}.
 `);
 }
 
-/** Asks for the secret only when the cluster of the daemon here does not know it. */
+/** Prompts for the secret only if the local cluster's secrets do not open the backup. */
 async function withSecret<T>(ctx: Context, open: (secret: string) => Promise<T>): Promise<T> {
   const known = await ownSecrets(ctx);
   try {

@@ -71,7 +71,7 @@ async function print(ctx: Context, client: Client): Promise<void> {
     );
 }
 
-/** Nodes renew in time. A certificate that ends soon belongs to a node that could not renew. */
+/** The earliest certificate expiry. An imminent one means that a node failed to renew. */
 function firstEnd(nodes: readonly ApiNode[]): string {
   const ends = nodes.flatMap(({ Description, TsCluster }) =>
     TsCluster?.Certificate === undefined ? [] : [{ end: TsCluster.Certificate.ValidTo, host: Description?.Hostname }],
@@ -137,7 +137,7 @@ async function followed(ctx: Context, client: Client, quiet: boolean): Promise<b
   }
 }
 
-/** First every node gets a certificate of the desired root; only then the old root goes. */
+/** First every node gets a certificate of the desired root; only then the old root is dropped. */
 export function progressOf({ TLSInfo = {}, RootRotationInProgress }: ApiSwarm, nodes: readonly ApiNode[]) {
   const own = nodes.map(({ Description }) => Description.TLSInfo);
   const renewed = own.filter(

@@ -17,13 +17,13 @@ import {
 import { assertRoot } from '../daemon/start.ts';
 import { hasUnit, restartUnit } from '../daemon/systemd.ts';
 
-/** Takes back a start, after the settings file has its old content again. */
+/** Undoes a daemon start. Called after the settings file is restored. */
 type Undo = () => Promise<void>;
 
 /**
- * Runs `enter`, which makes this node a member, against a daemon that has the `given` settings.
- * It starts the daemon if needed. Settings are saved only once a daemon has started with them, and
- * are taken back if the node does not become a member: a wrong flag never outlasts its command.
+ * Runs `enter`, which makes this node a member, against a daemon that has the `given` settings. It
+ * starts the daemon if needed. Settings are saved only once a daemon has started with them, and are
+ * reverted if the node does not become a member: a wrong flag never outlasts its command.
  */
 export async function withDaemon<T>(ctx: Context, given: DaemonFlagValues, enter: () => Promise<T>): Promise<T> {
   const client = await ctx.client();
@@ -77,7 +77,10 @@ async function isInactive(client: Client): Promise<boolean> {
   return (await client.info()).Swarm.LocalNodeState === 'inactive';
 }
 
-/** Addresses are part of the request, and `--socket` selects the daemon, so these have an effect. */
+/**
+ * Rejects daemon flags that would be ignored. Addresses and `--socket` are exempt: they go into the
+ * request or select the daemon.
+ */
 function refuseIgnored(
   given: DaemonFlagValues,
   current: Variables,

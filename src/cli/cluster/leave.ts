@@ -14,7 +14,7 @@ async function leave(ctx: Context, force: boolean): Promise<void> {
   const client = await ctx.client();
   const info = await client.info();
   const { Backup } = await client.leaveSwarm(force);
-  const advice = Backup === undefined ? nextStep(info) : wayBack(Backup.File, Backup.Token);
+  const advice = Backup === undefined ? nextStep(info) : restoreAdvice(Backup.File, Backup.Token);
   ctx.stdout.write(
     `Node left the cluster. Its containers are removed; images, volumes, logs and backups stay.\n${advice}`,
   );
@@ -22,7 +22,7 @@ async function leave(ctx: Context, force: boolean): Promise<void> {
   ctx.stdout.write(`The daemon keeps running, with its data in ${String(info['DockerRootDir'])}. To end it, ${stop}\n`);
 }
 
-function wayBack(file: string, token: string): string {
+function restoreAdvice(file: string, token: string): string {
   return `No other manager confirmed that it has the state, so this node saved it. To bring the cluster back:
 
     tscluster restore ${file}

@@ -50,7 +50,7 @@ join again by themselves.
 ${elsewhere(OtherNodes, SearchingNodes, silent.length)}`;
 }
 
-/** Nodes that have a leader do not look for one. */
+/** Nodes that are not searching for a leader may have one elsewhere. */
 function elsewhere(others: number, searching: number, silentManagers: number): string {
   if (others === 0) return '';
   const count = `${searching} of the ${others} other nodes ask this manager for a leader.`;

@@ -65,7 +65,7 @@ export async function execute(ctx: Context, { container, args, options }: Call):
   ctx.fail((await client.exec(id)).ExitCode ?? 0);
 }
 
-/** A name alone has the value that it has here. */
+/** A name without a value takes it from the CLI's environment. */
 async function environment(ctx: Context, { env = [], envFile = [] }: Options): Promise<readonly string[]> {
   const given = env.flatMap((entry) => {
     if (entry.includes('=')) return [entry];

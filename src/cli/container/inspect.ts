@@ -5,7 +5,7 @@ import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { defineInspect } from '../inspect.ts';
 
-/** In the order in which Docker's client asks. */
+/** Docker's lookup order. */
 const kinds: Readonly<Record<string, (client: Client, name: string) => Promise<unknown>>> = {
   container: (client, name) => client.container(name),
   network: (client, name) => client.network(name),

@@ -5,7 +5,7 @@ import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 
-/** Only programs on this machine get through. */
+/** Accepts local connections only. */
 const host = '127.0.0.1';
 
 export function define(command: Command, ctx: Context): void {

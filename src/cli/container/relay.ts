@@ -53,7 +53,7 @@ async function send(socket: Socket, input: AsyncIterable<Uint8Array>): Promise<v
       if (!socket.write(bytes)) await new Promise((resolve) => socket.once('drain', resolve).once('close', resolve));
     }
   } catch {
-    // The program has ended, which its output shows.
+    // The remote program has exited. The output stream reports that.
   }
   socket.end();
 }

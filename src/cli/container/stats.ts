@@ -48,7 +48,7 @@ async function showStats(ctx: Context, names: readonly string[], options: Option
   printList(ctx, columnsOf(options.trunc), sorted(found), { format: options.format });
 }
 
-/** Draws the table anew with each value that comes. */
+/** Redraws the table as samples arrive. */
 async function follow(
   ctx: Context,
   client: Client,
@@ -110,14 +110,14 @@ function columnsOf(trunc: boolean): readonly Column<ApiStats>[] {
   ];
 }
 
-/** Two busy processors are 2. */
+/** CPU usage in cores. */
 function cpuShare({ cpu_stats: now, precpu_stats: before }: ApiStats): number {
   const used = now.cpu_usage.total_usage - before.cpu_usage.total_usage;
   const possible = (now.system_cpu_usage ?? 0) - (before.system_cpu_usage ?? 0);
   return used > 0 && possible > 0 ? (used / possible) * (now.online_cpus ?? 1) : 0;
 }
 
-/** Without the files that the kernel would give up first. */
+/** Excludes inactive page cache. */
 function memoryOf({ memory_stats: { usage = 0, stats = {} } }: ApiStats): number {
   return Math.max(0, usage - (stats.inactive_file ?? 0));
 }

@@ -58,8 +58,7 @@ function untilAnswers(request: DaemonStart, child: ReturnType<typeof spawn>, log
       if (settled) return;
       request.client.ping().then(
         () => finish(),
-        // Not listening yet: the next change of the directory, or the short timer below, looks
-        // again.
+        // Not listening yet. Retry on the next directory change, or after a short delay.
         () => settled || realClock.timer(50, look),
       );
     };

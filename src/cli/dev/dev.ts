@@ -56,7 +56,7 @@ async function act(ctx: Context, action: string, node: string | undefined): Prom
   ctx.stdout.write(`${effect(node)}\n`);
 }
 
-/** As this user calls it: `npm run dev` starts it in a clone, where it is not installed. */
+/** The command name for hints. `npm run dev` runs in a clone, where tscluster is not installed. */
 function commandOf({ env }: Context): string {
   return env['npm_lifecycle_event'] === 'dev' ? 'bin/tscluster' : 'tscluster';
 }

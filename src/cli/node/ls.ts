@@ -55,7 +55,7 @@ function columns({ self, cluster, isTable }: Shown): Column<ApiNode>[] {
     column('ID', 'ID', (node) => (isTable && node.ID === self ? `${node.ID} *` : node.ID)),
     column('Self', 'SELF', (node) => node.ID === self, false),
     column('Hostname', 'HOSTNAME', (node) => node.Description.Hostname ?? ''),
-    column('Status', 'STATUS', (node) => capitalize(node.Status.State ?? '') + (isTable ? wayBack(node) : '')),
+    column('Status', 'STATUS', (node) => capitalize(node.Status.State ?? '') + (isTable ? readmissionNote(node) : '')),
     column('Availability', 'AVAILABILITY', (node) => capitalize(node.Spec.Availability)),
     column('ManagerStatus', 'MANAGER STATUS', managerStatus),
     column('TLSStatus', 'TLS STATUS', (node) => tlsStatus(node, cluster), cluster?.RootRotationInProgress === true),
@@ -63,11 +63,11 @@ function columns({ self, cluster, isTable }: Shown): Column<ApiNode>[] {
   ];
 }
 
-function wayBack({ TsCluster }: ApiNode): string {
+function readmissionNote({ TsCluster }: ApiNode): string {
   return TsCluster?.Readmission?.AskedAt === undefined ? '' : ' (asks to be readmitted)';
 }
 
-/** Docker's words: whether the node has a certificate of the root that signs now. */
+/** Docker's TLS status: whether the current signing root issued the node's certificate. */
 function tlsStatus({ Description: { TLSInfo: own } }: ApiNode, cluster: ApiCluster | undefined): string {
   const issuer = cluster?.TLSInfo?.CertIssuerPublicKey;
   if (own?.CertIssuerPublicKey === undefined || issuer === undefined) return 'Unknown';

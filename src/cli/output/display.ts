@@ -23,7 +23,7 @@ export class Display {
     this.#drawn = 0;
   }
 
-  /** Each line with a name that it keeps. */
+  /** Each line has a stable name, by which changes are detected. */
   show(lines: readonly (readonly [name: string, text: string])[]): void {
     if (this.#quiet) return;
     const changed = lines.filter(([name, text]) => this.#last.get(name) !== text);

@@ -25,7 +25,7 @@ export interface Progress {
   readonly job: boolean;
 }
 
-/** The task that stands for its slot. */
+/** The current task of a slot. */
 interface Current extends TaskFacts {
   readonly text: string;
 }
@@ -85,7 +85,7 @@ function count(tasks: readonly Current[], state: TaskState): number {
   return tasks.filter((task) => task.status.state === state).length;
 }
 
-/** `first`: the number of the first slot. People count from 1. */
+/** `first`: the number of the first slot. The display counts from 1. */
 function show(tasks: readonly Current[], total: number, first: 0 | 1): readonly SlotProgress[] {
   if (total > slotsShownMax) return [];
   const label = (slot: Slot) => (typeof slot === 'string' ? shortId(slot) : `${slot + 1 - first}/${total}`);

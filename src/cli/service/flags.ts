@@ -134,7 +134,7 @@ function addContainerFlags(command: Command): void {
     .option('-w, --workdir <dir>', 'Working directory inside the container');
 }
 
-/** A node gives most of it only when its owner allowed it. */
+/** Most of these flags need a matching `daemon --allow` on the node. */
 function addHostFlags(command: Command): void {
   command
     .option('--device <device>', 'Devices of the node (/dev/NAME[:PATH][:rwm], or VENDOR/CLASS=NAME)', collect)

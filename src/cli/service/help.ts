@@ -1,4 +1,4 @@
-/** The flags of a service in the help: by what they are about, and by name. */
+/** Groups the service flags by topic in the help, sorted by name. */
 import type { Command, Option } from 'commander';
 
 const groups: readonly (readonly [heading: string, flags: RegExp])[] = [

@@ -127,7 +127,7 @@ function resources(task: TaskSpec): string {
   );
 }
 
-/** By name, with the virtual addresses there. */
+/** The service's network names, with its virtual IPs. */
 async function networks({ Spec, Endpoint }: ApiService, ctx: Context): Promise<string> {
   const client = await ctx.client();
   const texts = (Spec.TaskTemplate.Networks ?? []).map(async ({ Target }) => {

@@ -126,7 +126,7 @@ export function resources(flags: CommonFlags, current: ResourceRequirements | un
   };
 }
 
-/** Options without a driver are those of the driver that the service has, or of the default one. */
+/** Without `--log-driver`, options apply to the service's current driver or the default. */
 export function logDriver(
   flags: Pick<CommonFlags, 'logDriver' | 'logOpt'>,
   current: TaskSpec['LogDriver'],

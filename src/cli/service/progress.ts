@@ -48,11 +48,11 @@ async function watch(ctx: Context, ref: string, { waker, display, paused }: Watc
   const client = await ctx.client();
   let convergedAt: number | undefined;
   let rollbackSaid = false;
-  const patience = new Patience(ctx, display);
+  const tolerance = new OutageTolerance(ctx, display);
   for (;;) {
-    const seen = await patience.read(() => read(client, ref, paused));
+    const seen = await tolerance.read(() => read(client, ref, paused));
     if (seen === undefined) {
-      if (await waker.wait(blindPollMs)) continue;
+      if (await waker.wait(outagePollMs)) continue;
       return 'interrupted';
     }
     const { service, progress } = seen;
@@ -90,37 +90,37 @@ async function watch(ctx: Context, ref: string, { waker, display, paused }: Watc
   }
 }
 
-/**
- * How long nothing can be read before waiting ends: an election takes seconds, a daemon's restart,
- * too.
- */
-const blindLimitMs = 60_000;
-const blindPollMs = 1_000;
+/** How long reads may keep failing. Long enough for an election or a daemon restart. */
+const outageLimitMs = 60_000;
+const outagePollMs = 1_000;
 
-/** The service is stored. That it cannot be watched for a while is no failure of it. */
-class Patience {
+/**
+ * Tolerates temporary read failures: the service is already stored, so they do not mean that it
+ * failed.
+ */
+class OutageTolerance {
   readonly #ctx: Context;
   readonly #display: Display;
-  #blindSince: number | undefined;
+  #outageSince: number | undefined;
 
   constructor(ctx: Context, display: Display) {
     this.#ctx = ctx;
     this.#display = display;
   }
 
-  /** Undefined: not now. */
+  /** Returns undefined on a transient error. */
   async read<T>(look: () => Promise<T>): Promise<T | undefined> {
     try {
       const seen = await look();
-      this.#blindSince = undefined;
+      this.#outageSince = undefined;
       return seen;
     } catch (error) {
-      const isPassing = error instanceof ConnectionError || isKind(error, 'unavailable') || isKind(error, 'deadline');
-      if (!isPassing) throw error;
+      const isTransient = error instanceof ConnectionError || isKind(error, 'unavailable') || isKind(error, 'deadline');
+      if (!isTransient) throw error;
       const now = this.#ctx.clock.monotonic();
-      if (this.#blindSince === undefined) this.#display.say('waiting for the managers to answer again');
-      this.#blindSince ??= now;
-      if (now - this.#blindSince < blindLimitMs) return undefined;
+      if (this.#outageSince === undefined) this.#display.say('waiting for the managers to answer again');
+      this.#outageSince ??= now;
+      if (now - this.#outageSince < outageLimitMs) return undefined;
       throw new CliError(
         `The change is stored, but no manager answers to say what became of it: ${describeError(error)}`,
       );
@@ -183,7 +183,7 @@ class Waker {
     try {
       for await (const _ of client.events({ type: ['service'] }, this.#stop.signal)) this.#changed.notify();
     } catch {
-      // Without events the timer alone decides when to look.
+      // Without events, fall back to polling.
     }
   }
 }

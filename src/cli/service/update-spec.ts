@@ -1,5 +1,5 @@
 /**
- * `service update` flags applied to the spec as it stands. Pure; references to other objects are
+ * `service update` flags applied to the current spec. Pure; references to other objects are
  * resolved by the caller.
  */
 

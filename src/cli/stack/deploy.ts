@@ -61,7 +61,7 @@ async function deploy(ctx: Context, stack: string, options: Options): Promise<vo
   for (const { spec } of plan.services) {
     services.push(await prepared(ctx, client, { spec, existing: existing.get(spec.Name), resolveImage, auth }));
   }
-  // The check comes before the first change.
+  // Validate the whole plan before changing anything.
   const whole = {
     networks,
     secrets: plan.secrets.map(withData),
@@ -209,7 +209,7 @@ interface ServicePlanned {
   readonly auth: boolean;
 }
 
-/** Its image resolved; secrets and configs still by name. */
+/** A service with its image resolved. Secrets and configs are still referenced by name. */
 interface ServiceApply {
   readonly spec: ServiceSpec;
   readonly existing: ApiService | undefined;

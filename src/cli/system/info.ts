@@ -59,7 +59,7 @@ function addressText({ DefaultAddrPool, SubnetSize, DataPathPort, TsCluster }: A
   ].join('');
 }
 
-/** A host in 10/8 leaves many small pools of it. */
+/** Abbreviates the list: excluding a host's network can split 10/8 into many pools. */
 function some(list: readonly string[]): string {
   const [shown, rest] = [list.slice(0, shownMax).join(', '), list.length - shownMax];
   return rest > 0 ? `${shown} and ${rest} more` : shown;

@@ -148,7 +148,7 @@ export async function runCommand(
   return { code, stdout, stderr };
 }
 
-/** Time passes only while something waits, and then at once. */
+/** A fake clock that jumps ahead to fire each timer immediately. */
 export function leapingClock(startMs: number): Clock {
   let elapsedMs = 0;
   return {

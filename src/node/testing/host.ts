@@ -85,11 +85,11 @@ export async function host(ip = '127.0.0.1', port?: number) {
 }
 
 export const addresses = { listenAddr: '', advertiseAddr: '' };
-/** The fifteen seconds in which a new manager has to hear of a leader are one. */
+/** Shortens a new manager's wait for a leader from 15 s to 1 s. */
 export const hurried: Clock = { ...realClock, timer: (ms, run) => realClock.timer(ms === 15_000 ? 1_000 : ms, run) };
 export const initRequest = { ...addresses, availability: '', spec: {} };
 
-/** Only ends what hangs. */
+/** Only a guard against hangs. */
 const limitMs = 120_000;
 
 export async function until(what: () => boolean): Promise<void> {

@@ -1,8 +1,7 @@
 /**
- * How a worker is found whose managers are gone. After a restore on other machines it knows no
- * address that leads anywhere. So while it finds no manager, it listens on the managers' port. Only
- * managers of its cluster are heard there, and all they can do is to say where the managers are
- * now.
+ * Lets a worker rediscover its managers. After a restore on other machines, all addresses that it
+ * knows are stale. While it has no session, it therefore listens on the manager port. Only managers
+ * of its cluster can announce new addresses there.
  */
 import type { Cancel, Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
@@ -11,34 +10,34 @@ import type { StoredIdentity } from '../pki/stored-identity.ts';
 import type { Group, ManagerService } from '../rpc/port.ts';
 import { RpcServer } from '../rpc/server.ts';
 
-export interface WayBackOptions {
+export interface RediscoveryOptions {
   readonly identity: () => StoredIdentity;
   readonly clusterId: string;
   /** This node is in a session, or is a manager itself. */
-  readonly isFound: () => boolean;
+  readonly isConnected: () => boolean;
   readonly onGroup: (group: Group) => void;
   readonly clock: Clock;
   readonly log: Log;
 }
 
-const lookMs = 5_000;
+const checkIntervalMs = 5_000;
 /** Longer than an election, and well within the time that a restored leader waits for workers. */
-const patienceMs = 4_000;
+const listenAfterMs = 4_000;
 
-export class WayBack {
-  readonly #options: WayBackOptions;
-  /** Monotonic ms. Undefined: this node is not lost. */
-  #lostSince: number | undefined;
+export class Rediscovery {
+  readonly #options: RediscoveryOptions;
+  /** When the disconnection was first noticed, monotonic ms. Undefined while connected. */
+  #disconnectedSince: number | undefined;
   #server: RpcServer | undefined;
   #cancel: Cancel = () => {};
 
-  constructor(options: WayBackOptions) {
+  constructor(options: RediscoveryOptions) {
     this.#options = options;
   }
 
   start(): void {
-    this.#cancel = this.#options.clock.timer(lookMs, () => {
-      this.#look();
+    this.#cancel = this.#options.clock.timer(checkIntervalMs, () => {
+      this.#check();
       this.start();
     });
   }
@@ -48,12 +47,12 @@ export class WayBack {
     this.#close();
   }
 
-  #look(): void {
-    const { isFound, clock } = this.#options;
+  #check(): void {
+    const { isConnected, clock } = this.#options;
     const now = clock.monotonic();
-    this.#lostSince = isFound() ? undefined : (this.#lostSince ?? now);
-    if (this.#lostSince === undefined) this.#close();
-    else if (this.#server === undefined && now - this.#lostSince >= patienceMs) this.#listen();
+    this.#disconnectedSince = isConnected() ? undefined : (this.#disconnectedSince ?? now);
+    if (this.#disconnectedSince === undefined) this.#close();
+    else if (this.#server === undefined && now - this.#disconnectedSince >= listenAfterMs) this.#listen();
   }
 
   #listen(): void {
