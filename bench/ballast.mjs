@@ -11,7 +11,7 @@ const resolution = 5;
 const delay = monitorEventLoopDelay({ resolution });
 delay.enable();
 process.on('SIGUSR2', () => {
-  const path = `${process.env.BALLAST_DIR}/${process.pid}`;
+  const path = `${process.env.PROBE_DIR}/${process.pid}`;
   const ms = [delay.percentile(50), delay.percentile(99), delay.max].map((ns) => ns / 1e6 - resolution);
   writeFileSync(`${path}.new`, JSON.stringify(ms));
   renameSync(`${path}.new`, path);

@@ -3,43 +3,25 @@
  * service of 100 replicas is created and removed. Usage: `npm run bench:delay -- [MEGABYTES]`, 400
  * by default, on top of what the daemon itself needs. Needs root.
  */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { until } from '../test/e2e/hosts.ts';
+import { askProbe, probeFlags } from './probe.ts';
+import { markdown } from './report.ts';
 import { clearHosts, Subject } from './subject.ts';
 import { tests } from './tests.ts';
 
-const directory = mkdtempSync(join(tmpdir(), 'tscluster-delay-'));
 process.env['BALLAST_MB'] = process.argv[2] ?? '400';
-process.env['BALLAST_DIR'] = directory;
-process.env['NODE_OPTIONS'] = `--import ${new URL('ballast.mjs', import.meta.url).href}`;
-
-/** Half of the time, 99 % of it and at worst, in ms, since the last call. */
-async function delays(pid: number): Promise<readonly number[]> {
-  const path = join(directory, String(pid));
-  rmSync(path, { force: true });
-  process.kill(pid, 'SIGUSR2');
-  return until('the delays', async () => JSON.parse(readFileSync(path, 'utf8')) as number[]);
-}
-
-function say(what: string, ms: readonly number[]): void {
-  process.stdout.write(`| ${what.padEnd(12)} | ${ms.map((value) => value.toFixed(0).padStart(6)).join(' | ')} |\n`);
-}
 
 try {
-  const subject = await Subject.up('tscluster');
+  const subject = await Subject.up('tscluster', { nodeFlags: probeFlags('ballast.mjs') });
   const ground = await subject.settled();
-  const { pid } = ground.leader;
-  if (pid === undefined) throw new Error('the leader does not run');
-  process.stdout.write(`${subject.memory().daemon.toFixed(0)} MB\n| ms late      |    p50 |    p99 |    max |\n`);
-  await delays(pid);
-  await pause(20_000);
-  say('at rest', await delays(pid));
+  /** Since the last call. */
+  const delays = async () => (await askProbe<number[]>(ground.leader)).map((ms) => ms.toFixed(0));
+  await delays();
+  await pause(10_000);
+  const rows = [['at rest', ...(await delays())]];
   await tests['create 100']?.(ground);
-  say('creating 100', await delays(pid));
+  rows.push(['creating and removing 100', ...(await delays())]);
+  console.log(markdown([`ms late, at ${subject.memory().daemon.toFixed(0)} MB`, 'p50', 'p99', 'max'], rows));
 } finally {
   await clearHosts();
-  rmSync(directory, { recursive: true, force: true });
 }

@@ -9,6 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { execute } from '../test/e2e/hosts.ts';
 import { compare, figure, jsonLine, table } from './report.ts';
+import { slowDiskObstacle } from './slow-disk.ts';
 import { clearHosts, type Orchestrator, Subject, swarmObstacle } from './subject.ts';
 import { type Test, tests } from './tests.ts';
 
@@ -54,9 +55,29 @@ function options(): Options {
  * them whenever a file is made: the second side would pay for what the first one removed, a tenth
  * of its time when containers are created.
  */
-async function diskAtRest(): Promise<void> {
+async function diskAtRest(meanwhile: () => Promise<void>): Promise<void> {
   await execute('sync', []);
-  await pause(65_000);
+  await Promise.all([pause(65_000), meanwhile()]);
+}
+
+/** A cluster of its own, whose files are on other disks. */
+async function writeToSlowDisks(orchestrator: Orchestrator, into: Measured): Promise<void> {
+  const obstacle = slowDiskObstacle();
+  if (obstacle !== undefined) return say(`SLOW DISKS ARE NOT MEASURED: ${obstacle}`);
+  const subject = await Subject.up(orchestrator, { hasSlowDisks: true });
+  try {
+    await pause(5_000); // Swarm still sets up its networks
+    record(into, (await tests['writes 1']?.(await subject.settled())) ?? {}, 'slow ');
+  } finally {
+    await clearHosts();
+  }
+}
+
+function record({ name, figures }: Measured, measured: Readonly<Record<string, number>>, prefix = ''): void {
+  for (const [what, value] of Object.entries(measured)) {
+    figures.set(prefix + what, [...(figures.get(prefix + what) ?? []), value]);
+    say(`${name}, ${prefix}${what}: ${figure(value)}`);
+  }
 }
 
 /**
@@ -64,7 +85,11 @@ async function diskAtRest(): Promise<void> {
  * side.
  */
 async function round(orchestrator: Orchestrator, wanted: Options['tests'], into: Measured): Promise<void> {
-  await diskAtRest();
+  const wants = (pattern: RegExp) => wanted.some(([name]) => pattern.test(name));
+  const slowWrites = async () => {
+    if (wants(/^writes 1$/)) await attempt(into, 'slow disks', () => writeToSlowDisks(orchestrator, into));
+  };
+  await (wants(/^(create|crun|update)/) ? diskAtRest(slowWrites) : slowWrites());
   await attempt(into, 'the round', async () => {
     const subject = await Subject.up(orchestrator);
     into.name = subject.name;
@@ -77,23 +102,14 @@ async function round(orchestrator: Orchestrator, wanted: Options['tests'], into:
 }
 
 async function measure(subject: Subject, wanted: Options['tests'], into: Measured): Promise<void> {
-  const add = (name: string, value: number) => into.figures.set(name, [...(into.figures.get(name) ?? []), value]);
   await subject.settled();
   const load = loadavg().map((value) => value.toFixed(1));
   say(`${subject.name} is up; load of this machine ${load.join(' ')}`);
   await pause(5_000); // what the start threw away gets collected
   const { daemon, containerd } = subject.memory();
-  add('memory', daemon);
-  add('memory with containerd', daemon + containerd);
-  for (const [name, test] of wanted) {
-    await attempt(into, name, async () => {
-      for (const [what, value] of Object.entries(await test(await subject.settled()))) {
-        add(what, value);
-        say(`${subject.name}, ${what}: ${figure(value)}`);
-      }
-    });
-  }
-  add('memory after', subject.memory().daemon);
+  record(into, { memory: daemon, 'memory with containerd': daemon + containerd });
+  for (const [name, test] of wanted)
+    await attempt(into, name, async () => record(into, await test(await subject.settled())));
 }
 
 async function attempt(side: Measured, what: string, work: () => Promise<void>): Promise<void> {

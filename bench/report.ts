@@ -1,4 +1,5 @@
 /** From figures to verdicts: a table for people, a JSON line per result for programs. */
+import { defined } from '../src/lib/defined.ts';
 import { type Bound, type Case, cases } from './targets.ts';
 
 /** Case → one figure per round. */
@@ -17,6 +18,8 @@ export interface Row {
   /** The peer's figure is from an earlier sitting. */
   readonly recorded: boolean;
   readonly ratio?: number;
+  /** What the machine allows at best. */
+  readonly limit?: number;
   readonly verdict: 'should' | 'must' | 'MISSED' | '';
 }
 
@@ -30,27 +33,22 @@ export function median(values: readonly number[]): number | undefined {
 export function compare(ours: Figures, peer: Figures): readonly Row[] {
   return Object.entries(cases).flatMap(([name, one]) => {
     const value = median(ours.get(name) ?? []);
-    const measured = median(peer.get(name) ?? []);
-    if (value === undefined && measured === undefined) return [];
+    const measured = median(peer.get(one.peerCase ?? name) ?? []);
+    const limit = median(ours.get(`${name} limit`) ?? []);
+    if (value === undefined && !peer.has(name)) return [];
     const recorded = measured === undefined && one.recorded !== undefined;
     const peerValue = measured ?? one.recorded;
     const ratio = value === undefined || peerValue === undefined ? undefined : value / peerValue;
-    const row = {
-      name,
-      case: one,
-      recorded,
-      ...(value === undefined ? {} : { value }),
-      ...(peerValue === undefined ? {} : { peerValue }),
-      ...(ratio === undefined ? {} : { ratio }),
-    };
+    const row = { name, case: one, recorded, ...defined({ value, peerValue, ratio, limit }) };
     return [{ ...row, verdict: verdict(one, value, ratio) }];
   });
 }
 
 function verdict(one: Case, value: number | undefined, ratio: number | undefined): Row['verdict'] {
   if (one.must === undefined || value === undefined) return '';
+  if (one.must.against === 'peer' && ratio === undefined) return '';
   const met = (bound: Bound) => {
-    const figure = bound.against === 'limit' ? value : ratio;
+    const figure = bound.against === 'unit' ? value : ratio;
     if (figure === undefined) return false;
     return one.better === 'less' ? figure <= bound.value : figure >= bound.value;
   };
@@ -59,20 +57,24 @@ function verdict(one: Case, value: number | undefined, ratio: number | undefined
 }
 
 export function table(rows: readonly Row[], names: { readonly ours: string; readonly peer: string }): string {
-  const head = ['work', names.peer, names.ours, 'ratio', 'must', 'verdict'];
+  const head = ['work', names.peer, names.ours, 'limit', 'ratio', 'must', 'verdict'];
   const body = rows.map((row) => [
     row.case.work,
     `${amount(row.peerValue, row.case)}${row.recorded ? ' *' : ''}`,
     amount(row.value, row.case),
+    row.limit === undefined ? '' : amount(row.limit, row.case),
     row.ratio === undefined ? '' : figure(row.ratio),
     bound(row.case),
     row.verdict === '' || row.verdict === 'MISSED' ? row.verdict : `ok (${row.verdict})`,
   ]);
+  const note = '\n\n* recorded in an earlier sitting, not measured now';
+  return markdown(head, body) + (rows.some((row) => row.recorded) ? note : '');
+}
+
+export function markdown(head: readonly string[], body: readonly (readonly string[])[]): string {
   const widths = head.map((_, at) => Math.max(...[head, ...body].map((cells) => (cells[at] ?? '').length)));
   const line = (cells: readonly string[]) => `| ${cells.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join(' | ')} |`;
-  const lines = [line(head), `|${widths.map((width) => '-'.repeat(width + 2)).join('|')}|`, ...body.map(line)];
-  if (rows.some((row) => row.recorded)) lines.push('', '* recorded in an earlier sitting, not measured now');
-  return lines.join('\n');
+  return [head, widths.map((width) => '-'.repeat(width)), ...body].map(line).join('\n');
 }
 
 export function jsonLine(row: Row, peerName: string): string {
@@ -82,6 +84,7 @@ export function jsonLine(row: Row, peerName: string): string {
     case: row.name,
     ...(value === undefined ? {} : { value: rounded(value) }),
     unit: row.case.unit,
+    ...(row.limit === undefined ? {} : { limit: rounded(row.limit) }),
     ...(peerValue === undefined ? {} : { peer: peerName, peerValue: rounded(peerValue) }),
     ...(ratio === undefined ? {} : { ratio: rounded(ratio) }),
     ...(row.recorded ? { recorded: true } : {}),

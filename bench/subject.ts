@@ -3,14 +3,16 @@
  * to none. The two differ in the daemon that is started; everything else is asked of both in the
  * same way, through the Docker Engine API of the hosts' sockets.
  */
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ApiNode, ApiSwarm, ApiTask, ApiVersion } from '../src/client/index.ts';
 import { Transport } from '../src/client/transport.ts';
 import { findProgram, notInstalled } from '../src/worker/programs.ts';
-import { execute, type Host, Hosts, until } from '../test/e2e/hosts.ts';
+import { execute, type Host, Hosts, projectDir, until } from '../test/e2e/hosts.ts';
 import { call, get } from '../test/e2e/truth.ts';
 import { busyboxImage, pushImage } from '../test/fixtures/images.ts';
+import { residentMb } from './processes.ts';
+import { mountSlowDisk } from './slow-disk.ts';
 
 export type Orchestrator = 'swarm' | 'tscluster';
 
@@ -19,8 +21,19 @@ export interface Ground {
   /** Its manager leads; it is asked, unless its cable is pulled. */
   readonly leader: Host;
   readonly follower: Host;
+  readonly hosts: Hosts;
+  readonly orchestrator: Orchestrator;
   /** By digest, as Docker's client pins it: by tag, Swarm would ask the registry for every task. */
   readonly image: string;
+}
+
+export interface Setting {
+  /** The folder of another tscluster that is built, to compare two commits. */
+  readonly checkout?: string;
+  /** For the Node.js that runs tscluster's daemons. */
+  readonly nodeFlags?: readonly string[];
+  /** Each daemon keeps its data on a slow disk. */
+  readonly hasSlowDisks?: boolean;
 }
 
 const hostsOptions = { prefix: 'ph', network: '10.77.0', count: 3 };
@@ -51,15 +64,27 @@ export class Subject {
     this.#hosts = hosts;
   }
 
-  static async up(orchestrator: Orchestrator): Promise<Subject> {
+  static async up(
+    orchestrator: Orchestrator,
+    { checkout = projectDir, nodeFlags = [], hasSlowDisks = false }: Setting = {},
+  ): Promise<Subject> {
     const hosts = await Hosts.up(hostsOptions);
     try {
+      if (hasSlowDisks) for (const host of hosts.hosts) await mountSlowDisk(host);
       const registry = await hosts.startRegistry();
       const busybox = await busyboxImage();
       await pushImage(registry, 'library/bb:latest', busybox);
       hosts.mirrors = [registry];
       const image = `bb@${busybox.manifest.digest}`;
-      const start = (host: Host) => (orchestrator === 'swarm' ? startDocker(hosts, host, image) : host.start());
+      const start = (host: Host) =>
+        orchestrator === 'swarm'
+          ? startDocker(hosts, host, image)
+          : host.startEngine(process.execPath, [
+              ...nodeFlags,
+              join(checkout, 'bin/tscluster'),
+              'daemon',
+              ...host.daemonFlags,
+            ]);
       await Promise.all(hosts.hosts.map(start));
       await form(hosts.hosts);
       const { Version } = await get<ApiVersion>(hosts.host(1), '/version');
@@ -81,7 +106,10 @@ export class Subject {
       const follower = hosts.find((host) => host !== leader);
       if (leader === undefined || follower === undefined || others.some((other) => other !== seen)) return undefined;
       const tasks = await get<ApiTask[]>(leader, '/tasks');
-      return tasks.length === 0 ? { leader, follower, image: this.#image } : undefined;
+      const orchestrator = this.name === 'tscluster' ? 'tscluster' : 'swarm';
+      return tasks.length === 0
+        ? { leader, follower, orchestrator, hosts: this.#hosts, image: this.#image }
+        : undefined;
     });
   }
 
@@ -141,9 +169,4 @@ async function leaderSeenFrom(host: Host, count: number): Promise<string | undef
 
 export function addressOf(manager: ApiNode | undefined): string | undefined {
   return manager?.ManagerStatus?.Addr?.split(':')[0];
-}
-
-function residentMb(pid: number | undefined): number {
-  const kib = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
-  return (Number(kib) * 1024) / 1e6;
 }

@@ -1,23 +1,28 @@
 /** What is measured and what must be reached: the figures of the project's targets, as data. */
 
-/** Ratios are ours over the peer's; limits are in the case's own unit. */
+/** Ratios are ours over the peer's; fixed bounds are in the case's own unit. */
 export interface Bound {
-  readonly against: 'peer' | 'limit';
+  readonly against: 'peer' | 'unit';
   readonly value: number;
 }
 
 export interface Case {
   readonly work: string;
-  readonly unit: 'ms' | '1/s' | 'MB';
+  readonly unit: 'ms' | '1/s' | 'MB' | '%';
   readonly better: 'less' | 'more';
   /** The peer's figure from an earlier sitting, for a machine where the peer cannot run. */
   readonly recorded?: number;
+  /** The peer's case to compare with, where it has no such case itself. */
+  readonly peerCase?: string;
   readonly must?: Bound;
   readonly should?: Bound;
 }
 
 const peer = (value: number): Bound => ({ against: 'peer', value });
-const limit = (value: number): Bound => ({ against: 'limit', value });
+const fixed = (value: number): Bound => ({ against: 'unit', value });
+
+const withCrun = { unit: 'ms', better: 'less', must: peer(0.4), should: peer(1 / 4) } as const;
+const atRest = { unit: '%', better: 'less', must: peer(1), should: peer(1 / 2) } as const;
 
 /** In the order of the table. */
 export const cases: Readonly<Record<string, Case>> = {
@@ -26,7 +31,7 @@ export const cases: Readonly<Record<string, Case>> = {
     unit: 'ms',
     better: 'less',
     recorded: 541,
-    must: peer(1 / 2),
+    must: peer(0.4),
     should: peer(1 / 4),
   },
   'create 30': {
@@ -34,16 +39,19 @@ export const cases: Readonly<Record<string, Case>> = {
     unit: 'ms',
     better: 'less',
     recorded: 3800,
-    must: peer(1 / 2),
+    must: peer(0.4),
     should: peer(1 / 3),
   },
   'create 100': { work: 'create 100 replicas, all running', unit: 'ms', better: 'less' },
+  'create 30 cpu': { work: 'CPU of daemons and their programs, each of 30', unit: 'ms', better: 'less' },
+  'crun 3': { work: 'create 3 replicas with crun', ...withCrun, peerCase: 'create 3' },
+  'crun 30': { work: 'create 30 replicas with crun', ...withCrun, peerCase: 'create 30' },
   'update 6': {
     work: 'update of 6 replicas, one at a time',
     unit: 'ms',
     better: 'less',
     recorded: 9800,
-    must: peer(1 / 2),
+    must: peer(0.33),
     should: peer(1 / 5),
   },
   exec: { work: 'docker exec web.1 true', unit: 'ms', better: 'less', must: peer(2) },
@@ -52,26 +60,33 @@ export const cases: Readonly<Record<string, Case>> = {
     unit: 'ms',
     better: 'less',
     recorded: 11_700,
-    must: limit(4000),
-    should: limit(3000),
+    must: fixed(4000),
+    should: fixed(3000),
   },
   leader: {
     work: 'cable of the leader cut, write taken',
     unit: 'ms',
     better: 'less',
     recorded: 10_200,
-    must: limit(3000),
-    should: limit(1500),
+    must: fixed(3000),
+    should: fixed(1500),
   },
   'writes 1': {
     work: 'small writes, 1 client',
     unit: '1/s',
     better: 'more',
     recorded: 401,
-    must: peer(1),
+    must: peer(1.3),
     should: peer(2),
   },
   'writes 1 p50': { work: '… half of them within', unit: 'ms', better: 'less', recorded: 2.1 },
+  'slow writes 1': {
+    work: 'small writes, 1 client, slow disk',
+    unit: '1/s',
+    better: 'more',
+    must: peer(1.3),
+    should: peer(2),
+  },
   'writes 32': {
     work: 'small writes, 32 clients',
     unit: '1/s',
@@ -105,14 +120,24 @@ export const cases: Readonly<Record<string, Case>> = {
     must: peer(0.7),
     should: peer(1),
   },
+  'rest leader': { work: 'share of a core at rest, leader', ...atRest },
+  'rest follower': { work: '… follower', ...atRest },
+  'rest 10 leader': { work: '… with 10 tasks, leader', ...atRest },
+  'rest 10 follower': { work: '… with 10 tasks, follower', ...atRest },
   memory: {
     work: 'daemon at rest, without containerd',
     unit: 'MB',
     better: 'less',
     recorded: 105,
-    must: limit(120),
-    should: limit(90),
+    must: fixed(120),
+    should: fixed(90),
   },
   'memory with containerd': { work: 'daemon at rest, with containerd', unit: 'MB', better: 'less', recorded: 150 },
-  'memory after': { work: 'daemon after all this, without containerd', unit: 'MB', better: 'less' },
+  'memory after': {
+    work: 'daemon a minute after all the load',
+    unit: 'MB',
+    better: 'less',
+    must: fixed(150),
+    should: peer(1),
+  },
 };

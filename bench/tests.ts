@@ -6,6 +6,8 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { ApiConfig, ApiNode, ApiService, ApiTask } from '../src/client/index.ts';
 import { execute, type Host, until } from '../test/e2e/hosts.ts';
 import { call, get } from '../test/e2e/truth.ts';
+import { containerdAlone, syncRate } from './limits.ts';
+import { residentMb, sum, totalMs } from './processes.ts';
 import { median } from './report.ts';
 import { addressOf, type Ground } from './subject.ts';
 
@@ -18,6 +20,7 @@ export const tests: Readonly<Record<string, Test>> = {
   'create 3': (ground) => create(ground, 3),
   'create 30': (ground) => create(ground, 30),
   'create 100': (ground) => create(ground, 100),
+  crun: createWithCrun,
   'update 6': (ground) => update(ground, 6),
   exec,
   failover: (ground) => failover(ground, 6),
@@ -25,20 +28,81 @@ export const tests: Readonly<Record<string, Test>> = {
   'writes 1': (ground) => writes(ground, 1),
   'writes 32': (ground) => writes(ground, 32),
   'reads 16': (ground) => reads(ground, 16),
+  rest,
+  'create limits': createLimits,
 };
 
-/** From the request to all replicas running. */
 async function create(ground: Ground, replicas: number): Promise<Figures> {
+  const { ms, cpuMs } = await timeCreation(ground, replicas, 'runc');
+  return { [`create ${replicas}`]: ms, [`create ${replicas} cpu`]: cpuMs / replicas };
+}
+
+/** Only where the daemon has chosen crun by itself. */
+async function createWithCrun(ground: Ground): Promise<Figures> {
+  if ((await get<{ DefaultRuntime: string }>(ground.leader, '/info')).DefaultRuntime !== 'crun') return {};
+  const ms = async (replicas: number) => (await timeCreation(ground, replicas, 'crun')).ms;
+  return { 'crun 3': await ms(3), 'crun 30': await ms(30) };
+}
+
+/** From the request to all replicas running, and what all daemons used meanwhile. */
+async function timeCreation(ground: Ground, replicas: number, runtime: string) {
+  const usedMs = () => sum(ground.hosts.hosts.map(({ pid }) => totalMs(pid)));
   const times: number[] = [];
-  for (let round = 0; round < (replicas > 50 ? 1 : 3); round++) {
+  const cpuTimes: number[] = [];
+  for (let round = 0; round < repeats(replicas); round++) {
     const name = `create${round}`;
+    const usedBefore = usedMs();
     const start = performance.now();
-    await createService(ground, serviceSpec(ground, name, replicas));
+    await createService(ground, serviceSpec(ground, name, replicas, runtime));
     times.push(performance.now() - start);
-    await call(ground.leader, 'DELETE', `/services/${name}`);
-    await pause(replicas * 60 + 1_500);
+    cpuTimes.push(usedMs() - usedBefore);
+    await removeService(ground, name, replicas);
   }
-  return { [`create ${replicas}`]: median(times) ?? 0 };
+  return { ms: median(times) ?? 0, cpuMs: median(cpuTimes) ?? 0 };
+}
+
+function repeats(replicas: number): number {
+  if (replicas > 50) return 1;
+  return replicas > 5 ? 3 : 5;
+}
+
+async function createLimits(ground: Ground): Promise<Figures> {
+  if (ground.orchestrator === 'swarm') return {};
+  await createService(ground, serviceSpec(ground, 'original', 3));
+  const figures: Record<string, number> = {};
+  for (const replicas of [3, 30, 100]) {
+    const times: number[] = [];
+    while (times.length < repeats(replicas)) times.push(await containerdAlone(ground, replicas));
+    figures[`create ${replicas} limit`] = median(times) ?? 0;
+  }
+  await removeService(ground, 'original', 3);
+  return figures;
+}
+
+/** The minute after the load, and then the same cluster with ten tasks. */
+async function rest(ground: Ground): Promise<Figures> {
+  await pause(60_000 - restMs);
+  const empty = await sharesOfCore(ground, 'rest');
+  const memory = Math.max(...ground.hosts.hosts.map(({ pid }) => residentMb(pid)));
+  await createService(ground, serviceSpec(ground, 'resting', 10));
+  await pause(5_000);
+  const withTasks = await sharesOfCore(ground, 'rest 10');
+  await removeService(ground, 'resting', 10);
+  return { ...empty, ...withTasks, 'memory after': memory };
+}
+
+const restMs = 20_000;
+
+/** In per cent, with the daemon's programs. A follower's is the mean of both. */
+async function sharesOfCore({ leader, hosts }: Ground, name: string): Promise<Figures> {
+  const share = async ({ pid }: Host) => {
+    const before = totalMs(pid);
+    await pause(restMs);
+    return ((totalMs(pid) - before) / restMs) * 100;
+  };
+  const followers = hosts.hosts.filter((host) => host !== leader);
+  const [first, ...others] = await Promise.all([share(leader), ...followers.map(share)]);
+  return { [`${name} leader`]: first, [`${name} follower`]: sum(others) / others.length };
 }
 
 /** From the request to "completed", one replica after the other, each watched for 100 ms. */
@@ -127,11 +191,17 @@ async function writes({ leader }: Ground, clients: number): Promise<Figures> {
   const times = await load(clients, seconds, () =>
     call(leader, 'POST', '/configs/create', { Name: `${tag}${count++}`, Data }),
   );
-  for (const { ID, Spec } of await get<ApiConfig[]>(leader, '/configs'))
-    if (Spec.Name.startsWith(tag)) await call(leader, 'DELETE', `/configs/${ID}`);
+  const written = (await get<ApiConfig[]>(leader, '/configs')).filter(({ Spec }) => Spec.Name.startsWith(tag));
+  while (written.length > 0)
+    await Promise.all(written.splice(-32).map(({ ID }) => call(leader, 'DELETE', `/configs/${ID}`)));
   const within = (share: number) => times[Math.floor(times.length * share)] ?? 0;
   const name = `writes ${clients}`;
-  return { [name]: times.length / seconds, [`${name} p50`]: within(0.5), [`${name} p99`]: within(0.99) };
+  return {
+    [`${name} limit`]: clients * syncRate(leader),
+    [name]: times.length / seconds,
+    [`${name} p50`]: within(0.5),
+    [`${name} p99`]: within(0.99),
+  };
 }
 
 async function reads({ leader }: Ground, clients: number): Promise<Figures> {
@@ -159,9 +229,10 @@ async function load(clients: number, seconds: number, ask: () => Promise<unknown
   return times.sort((a, b) => a - b);
 }
 
-function serviceSpec({ image }: Ground, name: string, replicas: number) {
+export function serviceSpec({ image }: Ground, name: string, replicas: number, runtime = 'runc') {
   return {
     Name: name,
+    Labels: { 'tscluster.runtime': runtime },
     TaskTemplate: {
       ContainerSpec: { Image: image, Command: ['sleep', '1000000'], StopGracePeriod: 100_000_000 },
       RestartPolicy: { Condition: 'any', Delay: 0 },
@@ -171,9 +242,15 @@ function serviceSpec({ image }: Ground, name: string, replicas: number) {
 }
 
 /** Returns once all replicas run. */
-async function createService({ leader }: Ground, spec: ReturnType<typeof serviceSpec>): Promise<void> {
+export async function createService({ leader }: Ground, spec: ReturnType<typeof serviceSpec>): Promise<void> {
   await call(leader, 'POST', '/services/create', spec);
   await allRun(leader, spec.Name, spec.Mode.Replicated.Replicas);
+}
+
+/** Also waits for the nodes, which remove containers after the API has forgotten their tasks. */
+export async function removeService({ leader }: Ground, name: string, replicas: number): Promise<void> {
+  await call(leader, 'DELETE', `/services/${name}`);
+  await pause(replicas * 60 + 1_500);
 }
 
 function allRun(

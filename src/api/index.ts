@@ -93,6 +93,7 @@ export function createApi(options: ApiOptions): FastifyInstance {
     forceCloseConnections: true,
     routerOptions: { ignoreTrailingSlash: true, maxParamLength: 1024 },
     rewriteUrl,
+    schemaController: { compilersFactory: { buildValidator: noSchemas, buildSerializer: noSchemas } },
   });
   const respond = new Responder(options.version, options.log);
   let known: string | undefined;
@@ -123,6 +124,11 @@ export function createApi(options: ApiOptions): FastifyInstance {
 function acceptAnyContentType(app: FastifyInstance): void {
   app.removeAllContentTypeParsers();
   app.addContentTypeParser('*', { parseAs: 'buffer' }, (_request, body, done) => done(null, body));
+}
+
+/** Handlers check their own input. Fastify's schema compilers would only take memory. */
+function noSchemas(): never {
+  throw new Error('routes have no Fastify schemas');
 }
 
 const unspoken = '/-/version/';

@@ -316,6 +316,8 @@ export interface NodeInfo {
     readonly snapshotter: string;
     /** The programs or shims of `daemon --runtime`, by name. */
     readonly named?: Readonly<Record<string, string>>;
+    /** The OCI runtime of services that name none. Absent: runc. */
+    readonly defaultRuntime?: string;
     /** Version of runc. Absent: unknown. */
     readonly runc?: string;
     /** AppArmor confines the containers. */

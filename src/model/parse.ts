@@ -132,6 +132,8 @@ export const hostsLine: Reader<string> = (value) => {
  * value that was never validated.
  */
 export function withoutNull<T>(document: T): T {
+  // A replacer makes `stringify` several times slower.
+  if (!JSON.stringify([document]).includes('\\u0000')) return document;
   JSON.stringify(document, (name, value: unknown) => {
     if (typeof value !== 'string' || !value.includes('\0')) return value;
     throw invalid(`${name}: ${quote(value)} has a null character`);

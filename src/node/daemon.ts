@@ -29,9 +29,11 @@ import { handleBugs } from './bugs.ts';
 import { ClusterNode } from './cluster-node.ts';
 import type { DaemonOptions } from './daemon-options.ts';
 import { lockDataDir } from './data-dir.ts';
+import { shrinkWhenIdle } from './idle-memory.ts';
 import { listenOptionally } from './optional-listener.ts';
 import { type Parts, runParts } from './parts.ts';
 import { notifyReady, warnOfPrivateMounts } from './systemd.ts';
+import { v8Engine } from './v8-flags.ts';
 
 /**
  * Limits the log file of a daemon started by `init` or `join`. Otherwise the init system manages
@@ -74,6 +76,8 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
   for (const line of checkPrograms({ hasContainerd: existsSync(options.containerd) })) log.warn(line);
   await warnOfPrivateMounts(log);
   prepareShells();
+  const stopShrinking = shrinkWhenIdle(realClock, v8Engine);
+  parts.add(async () => stopShrinking());
   await mkdir(dirname(options.socket), { recursive: true });
   const workerDir = join(options.dataDir, 'worker');
   await mkdir(workerDir, { recursive: true });
@@ -91,7 +95,7 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
   const runtime = openRuntime(options, network, log);
   parts.add(() => runtime.close());
   const isolation = await runtime.isolation();
-  log.info('containers are isolated by', { runc: isolation.runc, appArmor: isolation.appArmor });
+  log.info('containers are isolated by', isolation);
   const facts = { version: await runtime.probe(), snapshotter: await runtime.snapshotter(), ...isolation };
   await network.start();
   const node = new ClusterNode({

@@ -63,6 +63,7 @@ export class GrpcPeer implements Peer {
       'grpc.keepalive_time_ms': 5_000,
       'grpc.keepalive_timeout_ms': 3_000,
       'grpc.use_local_subchannel_pool': 1,
+      'grpc.enable_channelz': 0,
     });
   }
 

@@ -35,7 +35,7 @@ export interface NodeTasksOptions {
 }
 
 /** Tasks that prepare at a time. */
-const preparingMax = 8;
+const preparingMax = 16;
 
 export class NodeTasks {
   readonly #options: NodeTasksOptions;
@@ -236,7 +236,9 @@ export class NodeTasks {
   #observed(taskId: string, status: TaskStatus): void {
     const manager = this.#tasks.get(taskId);
     if (manager === undefined) return;
-    void this.#write([{ kind: 'status', taskId, status, bootId: this.#bootOf(manager) }]);
+    // Before `ready`, the next agent prepares the task again whatever the disk says.
+    if (status.state >= TaskState.ready)
+      void this.#write([{ kind: 'status', taskId, status, bootId: this.#bootOf(manager) }]);
     if (!manager.unassigned) this.#options.reporter.put(taskId, status);
   }
 

@@ -36,6 +36,7 @@ const noImages = 'there are no images to test with';
 export const programs: readonly Program[] = [
   { name: 'containerd', package: 'containerd', use: 'runtime', without: noContainers },
   { name: 'runc', package: 'runc', use: 'runtime', without: noContainers },
+  { name: 'crun', package: 'crun', use: 'optional', without: 'runc starts the containers, which takes longer' },
   { name: 'ip', package: 'iproute2', use: 'daemon', without: noNetworks },
   { name: 'bridge', package: 'iproute2', use: 'daemon', without: noNetworks },
   {

@@ -27,7 +27,7 @@ test('states that a task only passes through are not reported; the one it stays 
   await clock.advance(60);
   reporter.put('b', status(TaskState.starting));
   expect(reported).toEqual([]);
-  await clock.advance(40);
+  await clock.advance(440);
   expect(reported).toEqual(['a:320 b:448']);
 });
 
@@ -35,15 +35,31 @@ test('what somebody waits for is reported at once, and alone', async () => {
   const { clock, reported, reporter } = opened();
   reporter.put('a', status(TaskState.preparing));
   reporter.put('b', status(TaskState.starting));
-  reporter.put('a', status(TaskState.running));
+  reporter.put('a', status(TaskState.failed));
   reporter.put('c', status(TaskState.ready));
   await clock.advance(1);
-  expect(reported).toEqual(['a:512 c:384']);
+  expect(reported).toEqual(['a:704 c:384']);
   reporter.put('d', status(TaskState.rejected));
   await clock.advance(1);
-  expect(reported).toEqual(['a:512 c:384', 'd:768']);
-  await clock.advance(98);
-  expect(reported).toEqual(['a:512 c:384', 'd:768', 'b:448']);
+  expect(reported).toEqual(['a:704 c:384', 'd:768']);
+  await clock.advance(498);
+  expect(reported).toEqual(['a:704 c:384', 'd:768', 'b:448']);
+});
+
+test('tasks that start together share a report, and a slow one delays the others by half a second at most', async () => {
+  const { clock, reported, reporter } = opened();
+  for (const id of ['a', 'b']) reporter.put(id, status(TaskState.starting));
+  reporter.put('a', status(TaskState.running));
+  await clock.advance(100);
+  reporter.put('b', status(TaskState.running));
+  await clock.advance(1);
+  expect(reported).toEqual(['a:512 b:512']);
+  reporter.put('slow', status(TaskState.preparing));
+  reporter.put('c', status(TaskState.running));
+  await clock.advance(500);
+  reporter.put('d', status(TaskState.running));
+  await clock.advance(1);
+  expect(reported.slice(1)).toEqual(['slow:320 c:512', 'd:512']);
 });
 
 test('one report per task is on the way; what came meanwhile follows its acknowledgement', async () => {
@@ -54,7 +70,7 @@ test('one report per task is on the way; what came meanwhile follows its acknowl
   reporter.acknowledged([{ taskId: 'a', state: TaskState.ready }]);
   await clock.advance(50);
   expect(reported).toEqual(['a:384']);
-  await clock.advance(50);
+  await clock.advance(450);
   expect(reported).toEqual(['a:384', 'a:448']);
   reporter.put('a', status(TaskState.running));
   await clock.advance(200);
@@ -72,7 +88,7 @@ test('a new session gets everything that no manager acknowledged', async () => {
   await clock.advance(1);
   reporter.session(undefined);
   reporter.put('b', status(TaskState.preparing));
-  await clock.advance(200);
+  await clock.advance(500);
   reporter.session((reports) => reported.push(`again ${reports.length}`));
   await clock.advance(1);
   expect(reported).toEqual(['a:512', 'again 2']);

@@ -17,12 +17,13 @@ interface Entry {
  * How long a task may stay in a transient state before it is reported. Each report is an entry of
  * the log, and usually only the next state matters.
  */
-const transientMs = 100;
+const transientMs = 500;
 
 /**
  * The newest status of each task, until the managers have stored it. A transient state is reported
- * only when the task stays in it. Each task has one report in flight at a time; the acknowledgement
- * releases the next. A new session gets everything again.
+ * only when the task stays in it, and tasks that start together are reported as running together.
+ * Each task has one report in flight at a time; the acknowledgement releases the next. A new
+ * session gets everything again.
  */
 export class Reporter {
   readonly #entries = new Map<string, Entry>();
@@ -47,7 +48,7 @@ export class Reporter {
 
   put(taskId: string, status: TaskStatus): void {
     const entry = this.#entries.get(taskId);
-    const delayed = isTransient(status);
+    const delayed = isTransient(status) || status.state === TaskState.running;
     if (entry === undefined) {
       this.#entries.set(taskId, { status, sent: false, changed: false, delayed });
     } else {
@@ -55,7 +56,7 @@ export class Reporter {
       entry.delayed = delayed;
       entry.changed = entry.sent;
     }
-    if (delayed) this.#releaseLater();
+    if (isTransient(status)) this.#releaseLater();
     else this.#loop.trigger();
   }
 
@@ -107,8 +108,9 @@ export class Reporter {
     const send = this.#send;
     if (send === undefined) return;
     const reports: TaskReport[] = [];
+    const expectsMore = [...this.#entries.values()].some(({ delayed, status }) => delayed && isTransient(status));
     for (const [taskId, entry] of this.#entries) {
-      if (entry.sent || entry.delayed) continue;
+      if (entry.sent || (entry.delayed && expectsMore)) continue;
       entry.sent = true;
       const report = { taskId, status: entry.status };
       // Many outputs together would exceed the size limit of a message.
@@ -120,7 +122,7 @@ export class Reporter {
   }
 }
 
-/** The task leaves the state by itself. In `ready` it waits for the end of its predecessor. */
-function isTransient({ state }: TaskStatus): boolean {
-  return state < TaskState.running && state !== TaskState.ready;
+/** The task soon leaves the state by itself. In `ready` it waits for its predecessor to end. */
+function isTransient({ state, err }: TaskStatus): boolean {
+  return !err && state < TaskState.running && state !== TaskState.ready;
 }

@@ -4,10 +4,12 @@
  * Concurrent writes share one fsync.
  */
 import { createHash } from 'node:crypto';
-import { type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
+import { constants, type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ClusterError } from '../lib/errors.ts';
 import { type Log, silentLog } from '../lib/log.ts';
+import { writeSmallFile } from './storage/files.ts';
 import { applyTaskDbChange, type StoredTask, type TaskDb, type TaskDbChange } from './task-db.ts';
 
 export interface FileTaskDbOptions {
@@ -27,6 +29,7 @@ const defaultCompactBytes = 1024 * 1024;
 /** Batches that wait for the disk. */
 const waitingMax = 10_000;
 const checksumLength = 16;
+const appendDurably = constants.O_WRONLY | constants.O_CREAT | constants.O_APPEND | constants.O_DSYNC;
 
 /** `path` is a file; its folder is made if need be. */
 export function createFileTaskDb(options: FileTaskDbOptions): TaskDb {
@@ -96,6 +99,7 @@ class FileTaskDb implements TaskDb {
 
   async #drain(): Promise<void> {
     this.#draining = true;
+    await nextTurn(); // a task often passes two states in one turn
     while (this.#waiting.length > 0) {
       const batch = this.#waiting;
       this.#waiting = [];
@@ -116,9 +120,8 @@ class FileTaskDb implements TaskDb {
     const text = batch.map(({ changes }) => formatLine(changes)).join('');
     const size = this.#size + Buffer.byteLength(text);
     if (this.#damaged || (size > this.#compactBytes && size > 2 * this.#compactedSize)) return this.#rewrite();
-    this.#file ??= await open(this.#path, 'a', 0o600);
-    await this.#file.appendFile(text);
-    await this.#file.datasync();
+    this.#file ??= await open(this.#path, appendDurably, 0o600);
+    await writeSmallFile(this.#file.fd, text, {});
     if (this.#size === 0) await syncFolder(dirname(this.#path));
     this.#size = size;
   }

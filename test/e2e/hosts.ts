@@ -56,7 +56,7 @@ export function execute(
   });
 }
 
-async function must(program: string, args: readonly string[], input?: string): Promise<string> {
+export async function must(program: string, args: readonly string[], input?: string): Promise<string> {
   const result = await execute(program, args, input === undefined ? {} : { input });
   if (result.code !== 0)
     throw new Error(`${program} ${args.join(' ')}: ${result.stderr.trim() || `exit code ${result.code}`}`);

@@ -41,6 +41,7 @@ export function convertInfo(context: ApiContext, info: NodeInfo, backend: Manage
   const certificates = backend === undefined ? [] : certificateWarnings(backend.view, context.clock.now());
   const problems = backend === undefined ? [] : problemWarnings(backend.view);
   const warnings = [...info.warnings, ...natWarnings(info), ...managerWarnings(backend), ...certificates, ...problems];
+  const { defaultRuntime = 'runc' } = info.runtime;
   return {
     ID: info.nodeId,
     Containers: running + stopped,
@@ -66,9 +67,12 @@ export function convertInfo(context: ApiContext, info: NodeInfo, backend: Manage
     LiveRestoreEnabled: true,
     Swarm: convertSwarmInfo(info, backend),
     Runtimes: Object.fromEntries(
-      Object.entries({ runc: 'runc', ...info.runtime.named }).map(([name, path]) => [name, { path }]),
+      Object.entries({ runc: 'runc', [defaultRuntime]: defaultRuntime, ...info.runtime.named }).map(([name, path]) => [
+        name,
+        { path },
+      ]),
     ),
-    DefaultRuntime: 'runc',
+    DefaultRuntime: defaultRuntime,
     InitBinary: '',
     ContainerdCommit: { ID: info.runtime.version },
     RuncCommit: { ID: info.runtime.runc ?? '' },

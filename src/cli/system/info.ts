@@ -37,6 +37,7 @@ function infoText(info: ApiInfo): string {
     row('Running', info['ContainersRunning'], 1),
     row('Stopped', info['ContainersStopped'], 1),
     row('Storage driver', info['Driver']),
+    row('Default Runtime', info['DefaultRuntime'] as string | undefined),
     row('runc version', (info['RuncCommit'] as { ID?: string } | undefined)?.ID),
     row('Security options', (info['SecurityOptions'] as readonly string[] | undefined)?.join(' ')),
     clusterText(info.Swarm),

@@ -120,13 +120,13 @@ describe('dispatcher and agent: the life of a task', () => {
     expect(cluster.clock.monotonic()).toBeGreaterThan(90_000);
   });
 
-  test('at most eight tasks prepare at a time', async () => {
+  test('at most sixteen tasks prepare at a time', async () => {
     const { cluster, host } = await oneHost();
     await cluster.change((tx) => {
       for (let slot = 1; slot <= 30; slot++) tx.create('task', taskDraft(`t${slot}`, 'n1', { slot }));
     });
     await cluster.clock.until(() => host.executor.running().length === 30);
-    expect(host.executor.preparingMost).toBe(8);
+    expect(host.executor.preparingMost).toBe(16);
   });
 
   test('D12: a secret that comes with the task is there at prepare; a missing one rejects', async () => {

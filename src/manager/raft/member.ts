@@ -66,6 +66,11 @@ export interface RaftMemberOptions {
   readonly keepEntries?: number;
 }
 
+/**
+ * Each tick wakes every manager and brings a heartbeat, which is most of what a cluster costs at
+ * rest. A follower starts an election after 1.05 to 2.45 s of silence.
+ */
+const timing = { tickMs: 350, electionTicks: 4 };
 const proposalLimitMs = 5_000;
 /** The most proposals in flight. Further ones fail with `exhausted`. */
 const proposalsMax = 8_192;
@@ -132,6 +137,7 @@ export class RaftMember implements Proposer, Consensus {
       peers: this.#members.peers(self.raftId),
       proposalTimeoutMs: proposalLimitMs,
       ...(bootstrap ? { bootstrap: first } : {}),
+      ...timing,
       ...defined({ forceNewCluster, tickMs, electionTicks }),
       snapshotEveryEntries,
       keepEntries,

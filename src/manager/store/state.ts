@@ -281,5 +281,7 @@ function volumesOf(service: Service): readonly string[] {
 }
 
 export function perTable<V>(make: () => V): Readonly<Record<TableName, V>> {
-  return Object.fromEntries(tableNames.map((table) => [table, make()])) as Record<TableName, V>;
+  const values = {} as Record<TableName, V>;
+  for (const table of tableNames) values[table] = make();
+  return values;
 }

@@ -5,7 +5,6 @@
  */
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { parse } from 'yaml';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { GenericResource } from '../../model/spec.ts';
 import { isMissing } from '../storage/files.ts';
@@ -74,7 +73,8 @@ async function namesIn(folder: string): Promise<readonly string[]> {
 
 async function devicesIn(path: string): Promise<readonly CdiDevice[]> {
   if ((await stat(path)).size > fileBytesMax) throw new ClusterError('invalid', 'it is too large');
-  // JSON is YAML, too.
+  // JSON is YAML, too. Most hosts have no such file, and need not keep the parser in memory.
+  const { parse } = await import('yaml');
   const file: unknown = parse(await readFile(path, 'utf8'));
   const {
     kind,

@@ -62,6 +62,9 @@ export class Containerd {
       'grpc.initial_reconnect_backoff_ms': 50,
       'grpc.max_reconnect_backoff_ms': 500,
       'grpc.use_local_subchannel_pool': 1,
+      // Callers repeat what fails, and nobody reads gRPC's statistics.
+      'grpc.enable_retries': 0,
+      'grpc.enable_channelz': 0,
     });
   }
 

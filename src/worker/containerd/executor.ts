@@ -39,6 +39,7 @@ import { Commands } from './commands.ts';
 import { Connections } from './connections.ts';
 import type { Accounts, ExecutorContext } from './context.ts';
 import { ContainerController } from './controller.ts';
+import { tryCrun } from './crun.ts';
 import { describeNode, watchNode } from './description.ts';
 import {
   canProtectSubmounts,
@@ -101,8 +102,8 @@ export interface ContainerdExecutor extends Executor {
   readonly meter: Meter;
   /** containerd's version; an error with advice when none answers. */
   probe(): Promise<string>;
-  /** The runc version, and whether AppArmor is in use. */
-  isolation(): Promise<{ readonly runc?: string; readonly appArmor: boolean }>;
+  /** Chooses the default OCI runtime. Also returns the runc version and whether AppArmor is on. */
+  isolation(): Promise<{ readonly runc?: string; readonly appArmor: boolean; readonly defaultRuntime: string }>;
   /**
    * The snapshotter in use. Errors: `failed_precondition` when containerd has none that works here.
    */
@@ -204,7 +205,10 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
 
   async isolation() {
     const [runc, profile] = await Promise.all([runcVersion(), appArmorProfile(this.#options.log)]);
-    return { ...defined({ runc }), appArmor: profile !== undefined };
+    const { ociRuntimes, cgroupParent, host, log } = this.#context;
+    const trial = { directory: join(this.#options.stateDir, 'crun-trial'), cgroupParent, host };
+    const defaultRuntime = await ociRuntimes.preferCrun((binary) => tryCrun(binary, trial), log);
+    return { ...defined({ runc }), defaultRuntime, appArmor: profile !== undefined };
   }
 
   probe(): Promise<string> {

@@ -1,5 +1,6 @@
 /** The OCI runtimes of this node by name, and how containerd starts each of them. */
-import { ClusterError } from '../../lib/errors.ts';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
+import type { Log } from '../../lib/log.ts';
 import { findProgram } from '../programs.ts';
 import { Options } from './gen/containerd/runc.ts';
 
@@ -14,6 +15,7 @@ const runc: OciRuntime = { shim: 'io.containerd.runc.v2' };
 
 export class OciRuntimes {
   readonly #byName = new Map([['runc', runc]]);
+  #default = 'runc';
 
   /**
    * `settings` maps names to programs or shims, as `daemon --runtime` gives them. Errors:
@@ -23,13 +25,30 @@ export class OciRuntimes {
     for (const [name, target] of Object.entries(settings)) this.#byName.set(name, installed(name, target));
   }
 
+  /**
+   * Makes crun the default if it is installed and passes `trial`. Returns the default's name.
+   * Existing containers keep their runtime, which containerd has recorded.
+   */
+  async preferCrun(trial: (binary: string) => Promise<void>, log: Log): Promise<string> {
+    const binary = this.#byName.has('crun') ? this.get('crun').binary : findProgram('crun');
+    if (binary === undefined) return this.#default;
+    try {
+      await trial(binary);
+      this.#byName.set('crun', { ...runc, binary });
+      this.#default = 'crun';
+    } catch (error) {
+      log.info('crun does not work on this host: runc starts the containers', { reason: messageOf(error) });
+    }
+    return this.#default;
+  }
+
   names(): readonly string[] {
     return [...this.#byName.keys()];
   }
 
   /** An empty name means the node's default. Errors: `failed_precondition`. */
   get(name: string): OciRuntime {
-    const runtime = this.#byName.get(name || 'runc');
+    const runtime = this.#byName.get(name || this.#default);
     if (runtime !== undefined) return runtime;
     const text = `unknown or invalid runtime name: ${name} (this node has ${this.names().join(', ')})`;
     throw new ClusterError('failed_precondition', text);

@@ -5,6 +5,8 @@
  * refused by it. Pure.
  */
 
+import { BoundedCache } from '../../lib/bounded-cache.ts';
+
 export interface SeccompRule {
   readonly names: readonly string[];
   readonly action: string;
@@ -114,7 +116,17 @@ export interface SeccompContext {
   readonly capabilities: readonly string[];
 }
 
+/** Nearly all containers of a node have the same filter. */
+const filters = new BoundedCache<string, Seccomp>(8);
+
 export function defaultSeccomp(context: SeccompContext): Seccomp {
+  const key = JSON.stringify(context);
+  const filter = filters.get(key) ?? resolveFilter(context);
+  filters.set(key, filter);
+  return filter;
+}
+
+function resolveFilter(context: SeccompContext): Seccomp {
   const { arch, capabilities } = context;
   const has = (name: string) => capabilities.includes(name);
   const names = new Set(words(base));

@@ -2,12 +2,12 @@
  * The executor's per-task state on disk. It survives restarts of the agent, containerd and the
  * host.
  */
-import { mkdir, readdir, writeFile } from 'node:fs/promises';
+import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { PortConfig } from '../../model/spec.ts';
 import type { Exit } from '../executor/port.ts';
 import { run } from '../run.ts';
-import { isMissing, readOrUndefined, removeTree, writeAtomically } from '../storage/files.ts';
+import { isMissing, readOrUndefined, removeTree, writeAtomically, writeSmallFile } from '../storage/files.ts';
 import type { HealthPlan } from './health.ts';
 
 export interface ContainerRecord {
@@ -28,6 +28,8 @@ export interface ExitRecord extends Exit {
 
 export class TaskStates {
   readonly #directory: string;
+  /** Tasks that may have records. A new task need not look for files that do not exist. */
+  #known: Promise<Set<string>> | undefined;
 
   constructor(directory: string) {
     this.#directory = directory;
@@ -55,15 +57,17 @@ export class TaskStates {
 
   /** Not atomic: a torn record is treated as missing. */
   async saveContainer(taskId: string, record: ContainerRecord): Promise<void> {
+    (await this.#knownTasks()).add(taskId);
     await mkdir(this.home(taskId), { recursive: true, mode: 0o700 });
-    await writeFile(join(this.home(taskId), 'container.json'), JSON.stringify(record), { mode: 0o600 });
+    await writeSmallFile(join(this.home(taskId), 'container.json'), JSON.stringify(record), { mode: 0o600 });
   }
 
   container(taskId: string): Promise<ContainerRecord | undefined> {
     return this.#read<ContainerRecord>(taskId, 'container.json');
   }
 
-  saveExit(taskId: string, record: ExitRecord): Promise<void> {
+  async saveExit(taskId: string, record: ExitRecord): Promise<void> {
+    (await this.#knownTasks()).add(taskId);
     return writeAtomically(join(this.home(taskId), 'exit.json'), JSON.stringify(record), false);
   }
 
@@ -81,8 +85,9 @@ export class TaskStates {
     return users;
   }
 
-  remove(taskId: string): Promise<void> {
-    return removeTree(this.home(taskId));
+  async remove(taskId: string): Promise<void> {
+    await removeTree(this.home(taskId));
+    (await this.#knownTasks()).delete(taskId);
   }
 
   async list(): Promise<readonly string[]> {
@@ -94,7 +99,19 @@ export class TaskStates {
     }
   }
 
+  #knownTasks(): Promise<Set<string>> {
+    this.#known ??= this.list().then(
+      (ids) => new Set(ids),
+      (error: unknown) => {
+        this.#known = undefined;
+        throw error;
+      },
+    );
+    return this.#known;
+  }
+
   async #read<T>(taskId: string, name: string): Promise<T | undefined> {
+    if (!(await this.#knownTasks()).has(taskId)) return undefined;
     const text = await readOrUndefined(join(this.home(taskId), name));
     if (text === undefined) return undefined;
     try {

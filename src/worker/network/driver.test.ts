@@ -139,7 +139,7 @@ describe('a state', () => {
 describe('containers that come at once', () => {
   const never = new AbortController().signal;
 
-  test('are wired together, eight at a time, each with an address and ports of its own', async () => {
+  test('are wired together, sixteen at a time, each with an address and ports of its own', async () => {
     const driver = open();
     await driver.start();
     await driver.apply({ ...version(1), self });
@@ -148,7 +148,7 @@ describe('containers that come at once', () => {
     const sandboxes = await Promise.all(ids.map((id) => driver.attach(request(id, { hostPorts }), never)));
     expect(host.wired.flat().toSorted()).toEqual(ids.toSorted());
     expect(host.wired.length).toBeLessThanOrEqual(5);
-    expect(Math.max(...host.wired.map(({ length }) => length))).toBe(8);
+    expect(Math.max(...host.wired.map(({ length }) => length))).toBe(16);
     expect(new Set(sandboxes.map(({ gateway }) => gateway)).size).toBe(20);
     const ports = await Promise.all(ids.map((id) => driver.publish(id)));
     expect(new Set(ports.map(([port]) => port?.PublishedPort)).size).toBe(20);

@@ -53,7 +53,7 @@ export interface NetworkDriverOptions {
 }
 
 /** Containers that are wired together. The first one waits for the last. */
-const attachBatchMax = 8;
+const attachBatchMax = 16;
 
 interface Attach {
   readonly request: SandboxRequest;

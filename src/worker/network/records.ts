@@ -3,7 +3,7 @@
  * that everything can be found that a killed daemon left. The managers' last state gives containers
  * the same networks when the host restarts without managers.
  */
-import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
@@ -19,7 +19,7 @@ import {
   type TaskRecord,
 } from '../../model/network.ts';
 import type { Reader } from '../../model/parse.ts';
-import { readOrUndefined, removeTree, writeAtomically } from '../storage/files.ts';
+import { readOrUndefined, removeTree, writeAtomically, writeSmallFile } from '../storage/files.ts';
 import type { SandboxRecord } from './parts.ts';
 import { readSandbox, recordReaders } from './readers.ts';
 import type { TaskFileTexts } from './task-files.ts';
@@ -64,7 +64,7 @@ export class SandboxRecords {
     const directory = join(this.#directory, record.taskId);
     await mkdir(directory, { recursive: true, mode: 0o755 });
     // No atomic rename: it costs more, and `load` discards a partial record.
-    await writeFile(join(directory, 'sandbox.json'), JSON.stringify(record), { mode: 0o600 });
+    await writeSmallFile(join(directory, 'sandbox.json'), JSON.stringify(record), { mode: 0o600 });
   }
 
   remove(taskId: string): Promise<void> {
@@ -76,9 +76,9 @@ export class SandboxRecords {
     const paths = { hostsPath: path('hosts'), resolvConfPath: path('resolv.conf'), hostnamePath: path('hostname') };
     // The files are mounted into the container, which would keep the old one after a rename.
     await Promise.all([
-      writeFile(paths.hostsPath, texts.hosts, { mode: 0o644 }),
-      writeFile(paths.resolvConfPath, texts.resolvConf, { mode: 0o644 }),
-      writeFile(paths.hostnamePath, texts.hostname, { mode: 0o644 }),
+      writeSmallFile(paths.hostsPath, texts.hosts, { mode: 0o644 }),
+      writeSmallFile(paths.resolvConfPath, texts.resolvConf, { mode: 0o644 }),
+      writeSmallFile(paths.hostnamePath, texts.hostname, { mode: 0o644 }),
     ]);
     return paths;
   }
@@ -90,7 +90,7 @@ export class SandboxRecords {
 
   /** Not atomic: if the file is lost, allocation merely restarts at the first address. */
   async saveLastGateway(address: string): Promise<void> {
-    await writeFile(this.#lastPath, `${address}\n`, { mode: 0o600 });
+    await writeSmallFile(this.#lastPath, `${address}\n`, { mode: 0o600 });
   }
 
   async clear(): Promise<void> {

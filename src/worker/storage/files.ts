@@ -1,6 +1,18 @@
 /** File helpers for the worker's state: atomic writes, tolerant reads and removals. */
+import { close, open as openFd, writeFile } from 'node:fs';
 import { mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { promisify } from 'node:util';
+
+/** As `writeFile` of `node:fs/promises`, whose file handle costs more than a small write. */
+export const writeSmallFile = promisify(writeFile);
+
+/** Creates an empty file that only its owner can read, unless the file exists. */
+export function touch(path: string): Promise<void> {
+  return new Promise((resolve, reject) => {
+    openFd(path, 'a', 0o600, (error, fd) => (error === null ? close(fd, () => resolve()) : reject(error)));
+  });
+}
 
 /** Readers see the old or the new content, never a part; with `durable` also after a power cut. */
 export async function writeAtomically(path: string, data: string | Uint8Array, durable: boolean): Promise<void> {

@@ -146,7 +146,7 @@ function readNumbers(r: Reader, count: number): number[] {
   return values;
 }
 
-function readAppend(head: Head, r: Reader): Append {
+function readAppend({ from, to, term }: Head, r: Reader): Append {
   let prev = zeroId;
   const entries: Entry[] = [];
   let commit = 0;
@@ -162,10 +162,10 @@ function readAppend(head: Head, r: Reader): Append {
   for (const [at, entry] of entries.entries()) {
     if (entry.index !== prev.index + 1 + at) throw new CodecError('Cannot read append: entries are not consecutive');
   }
-  return { type: 'append', ...head, prev, entries, commit, epoch };
+  return { type: 'append', from, to, term, prev, entries, commit, epoch };
 }
 
-function readAppendAck(head: Head, r: Reader): AppendAck {
+function readAppendAck({ from, to, term }: Head, r: Reader): AppendAck {
   let epoch = 0;
   let match: number | undefined;
   let reject: AppendAck['reject'];
@@ -176,10 +176,10 @@ function readAppendAck(head: Head, r: Reader): AppendAck {
     else if (field.number === 3) reject = readReject(r.message(field));
     else r.skip(field);
   }
-  const ack: AppendAck = { type: 'append-ack', ...head, epoch };
   if (match !== undefined && reject !== undefined)
     throw new CodecError('Cannot read append-ack: both match and reject');
-  if (match !== undefined) return { ...ack, match };
+  if (match !== undefined) return { type: 'append-ack', from, to, term, epoch, match };
+  const ack: AppendAck = { type: 'append-ack', from, to, term, epoch };
   return reject === undefined ? ack : { ...ack, reject };
 }
 

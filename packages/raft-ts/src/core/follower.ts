@@ -23,7 +23,7 @@ export function onAppend(s: CoreState, m: Append): void {
   // Not our own last index: the leader has not compared what is behind `match`.
   const match = m.prev.index + m.entries.length;
   if (log.commitTo(Math.min(m.commit, match))) s.trace('commit', { index: log.commit });
-  s.sendAfterAppend({ ...head, match });
+  s.sendAfterAppend({ match, ...head });
 }
 
 export function onHeartbeat(s: CoreState, m: Heartbeat): void {

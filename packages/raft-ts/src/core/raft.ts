@@ -143,12 +143,13 @@ export class RaftCore {
     const changed = !this.#isStateShown();
     if (changed) this.#shown = this.#visible();
     const ready: Ready = {
-      ...(changed && { state: this.#shown }),
       send: s.messages,
-      ...(append && { append }),
-      ...(apply && { apply }),
       reads: s.readsDone,
       readsFailed: s.readsFailed,
+      // Spreads come last: an object that begins with one gets a new hidden class each time.
+      ...(changed && { state: this.#shown }),
+      ...(append && { append }),
+      ...(apply && { apply }),
     };
     s.messages = [];
     s.readsDone = [];

@@ -45,7 +45,16 @@ function sendAppend(s: CoreState, peer: Progress, allowEmpty: boolean): boolean 
   if (entries === 'compacted') return sendSnapshot(s, peer);
   if (entries.length === 0 && !allowEmpty) return false;
   const { commit } = s.log;
-  s.send({ type: 'append', ...s.head(peer.id), prev: { index, term }, entries, commit, epoch: peer.epoch });
+  s.send({
+    type: 'append',
+    from: s.id,
+    to: peer.id,
+    term: s.term,
+    prev: { index, term },
+    entries,
+    commit,
+    epoch: peer.epoch,
+  });
   peer.sent(entries.length, payloadBytes(entries));
   peer.sentCommit = commit;
   return true;

@@ -43,16 +43,14 @@ export class Mail {
    * Also sends the messages that wait. After what comes next, a peer may not hear from us again.
    */
   flushAll(): void {
-    this.#cancel?.();
-    this.#cancel = undefined;
+    this.#stopTimer();
     for (const message of this.#waiting.values()) this.#add(message);
     this.#waiting.clear();
     this.flush();
   }
 
   clear(): void {
-    this.#cancel?.();
-    this.#cancel = undefined;
+    this.#stopTimer();
     this.#waiting.clear();
     this.#outgoing.clear();
   }
@@ -62,11 +60,18 @@ export class Mail {
     if (waiting !== undefined) {
       this.#waiting.delete(message.to);
       if (!supersedes(message, waiting)) this.#add(waiting);
+      // A timer that went on would cut the wait of the next commit index short.
+      if (message.entries.length > 0 && this.#waiting.size === 0) this.#stopTimer();
     }
     const { commitDelayMs, runtime } = this.#options;
     if (message.entries.length > 0 || commitDelayMs === 0) return this.#add(message);
     this.#waiting.set(message.to, message);
     this.#cancel ??= runtime.setTimer(commitDelayMs, () => this.flushAll());
+  }
+
+  #stopTimer(): void {
+    this.#cancel?.();
+    this.#cancel = undefined;
   }
 
   #add(message: Message): void {

@@ -180,7 +180,7 @@ export class SegmentWriter {
   ): number {
     if (body.length > maxBodySize) throw new RangeError(`Cannot write log record: ${String(body.length)} bytes`);
     const { at, position, segmentCrc } = where;
-    return putRecord(into, at, { ...this.#next, body, segmentCrc, position });
+    return putRecord(into, at, { body, segmentCrc, position, ...this.#next });
   }
 
   #advance(crc: number): void {

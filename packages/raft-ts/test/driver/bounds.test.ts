@@ -169,6 +169,18 @@ describe('a mere commit index', () => {
     expect(sent).toHaveLength(1);
   });
 
+  test('never goes alone while each next append comes within the delay', async () => {
+    const clock = runtime();
+    const { mail, sent } = mailOn(clock);
+    for (const commit of [3, 4, 5]) {
+      mail.post(append(commit));
+      await clock.advance(3);
+      mail.post(append(commit, 1));
+      mail.flush();
+    }
+    expect(sent.flat()).toEqual([append(3, 1), append(4, 1), append(5, 1)]);
+  });
+
   test('is not dropped for an append that says less', () => {
     const { mail, sent } = mailOn(runtime());
     mail.post(append(5, 0, 9));

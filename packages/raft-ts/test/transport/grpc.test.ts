@@ -398,3 +398,26 @@ test('three nodes with real disks, connections and time agree, survive the loss 
   const expected = Array.from({ length: 400 }, (_, i) => String(i));
   for (const id of ids) expect(machines.get(id)?.words).toEqual(expected);
 });
+
+test('connections are replaced after four seconds of sends without an answer, but not after a pause', async () => {
+  let nowMs = 0;
+  let streams = 0;
+  let received = 0;
+  const one = await endpoint(1, { runtime: { ...nodeRuntime, now: () => nowMs } });
+  const two = await endpoint(2, { authorize: () => ++streams > 0 });
+  one.transport.setPeers(new Map([[2, two.address]]));
+  two.transport.setPeers(new Map([[1, one.address]]));
+  for (const { transport } of [one, two]) transport.onMessages(() => received++);
+  const sendAt = async (atMs: number, from: NodeId = 1) => {
+    const before = received;
+    nowMs = atMs;
+    (from === 1 ? one : two).transport.send(3 - from, [heartbeat(from, 3 - from)]);
+    await eventually(() => received > before);
+  };
+  for (const atMs of [0, 60_000, 63_000]) await sendAt(atMs);
+  await sendAt(63_500, 2);
+  for (const atMs of [65_000, 68_000]) await sendAt(atMs);
+  expect(streams).toBe(1);
+  await sendAt(69_500);
+  expect(streams).toBe(2);
+});

@@ -70,8 +70,8 @@ export const mutants: readonly Mutant[] = [
     name: 'entries acknowledged before they are durable',
     report: 'Jepsen NATS 2.12.1, etcd#14143',
     file: 'core/follower.ts',
-    find: '  s.sendAfterAppend({ ...head, match });',
-    replace: '  s.send({ ...head, match });',
+    find: '  s.sendAfterAppend({ match, ...head });',
+    replace: '  s.send({ match, ...head });',
   },
   {
     name: 'leader counts itself before its own write is durable',

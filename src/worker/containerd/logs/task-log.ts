@@ -14,7 +14,7 @@ import { Loop } from '../../../lib/loop.ts';
 import { SerialQueue } from '../../../lib/serial-queue.ts';
 import { Signal } from '../../../lib/signal.ts';
 import { run } from '../../run.ts';
-import { isMissing } from '../../storage/files.ts';
+import { isMissing, touch } from '../../storage/files.ts';
 import { cutLines, formatLine, formatTime, isHeader, parseLine, type StreamName } from './line.ts';
 
 export interface TaskLogOptions {
@@ -142,7 +142,7 @@ export class TaskLog {
   async #open(): Promise<void> {
     const { directory } = this.#options;
     const isNew = (await mkdir(directory, { recursive: true, mode: 0o700 })) !== undefined;
-    await Promise.all(this.#sources.map(async ({ path }) => (await open(path, 'a', 0o600)).close()));
+    await Promise.all(this.#sources.map(({ path }) => touch(path)));
     if (!isNew) await this.#recover();
     this.#watcher = watch(directory, (_, name) => {
       if (name === null || isRaw(name)) this.#loop.trigger();

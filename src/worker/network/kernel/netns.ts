@@ -1,4 +1,5 @@
 /** Named network namespaces, as `ip netns` keeps them. */
+import { existsSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { run } from '../../run.ts';
@@ -35,11 +36,7 @@ export async function isNetns(name: string): Promise<boolean> {
  * Whether the namespace can be created. Removes the stale file of an interrupted `ip netns add`.
  */
 export async function isVacant(name: string): Promise<boolean> {
-  const isThere = await stat(netnsPath(name)).then(
-    () => true,
-    () => false,
-  );
-  if (!isThere) return true;
+  if (!existsSync(netnsPath(name))) return true; // /run is in memory, so this waits for no disk
   if (await isNetns(name)) return false;
   await rm(netnsPath(name), { force: true });
   return true;

@@ -14,6 +14,7 @@ import { Callers } from './callers.ts';
 import { asBuffer, encodeCredit } from './frames.ts';
 import { Lane } from './lane.ts';
 import { checkRoute, metadataFor, raftDefinition } from './service.ts';
+import { Silence } from './silence.ts';
 import type { SnapshotCall } from './snapshot.ts';
 import { IncomingStream, sendSnapshot } from './snapshot.ts';
 
@@ -53,6 +54,7 @@ interface Peer {
   readonly clients: readonly [urgent: Client, bulk: Client];
   readonly urgent: Lane;
   readonly bulk: Lane;
+  readonly silence: Silence;
   readonly streams: Set<ClientDuplexStream<Buffer, Buffer>>;
 }
 
@@ -85,8 +87,14 @@ export class GrpcTransport implements Transport {
   }
 
   send(to: NodeId, batch: readonly Message[]): void {
-    const peer = this.#peers.get(to);
+    let peer = this.#peers.get(to);
     if (peer === undefined || this.#closed) return this.#unreachable(to);
+    if (peer.silence.isTooLongAtSend(this.#options.runtime.now())) {
+      closePeer(peer);
+      peer = this.#connect(to, peer.address);
+      this.#peers.set(to, peer);
+      this.#unreachable(to);
+    }
     const urgent = batch.filter(isUrgent);
     if (urgent.length > 0) peer.urgent.send(asBuffer(encodeBatch(urgent)));
     if (urgent.length === batch.length) return;
@@ -171,14 +179,15 @@ export class GrpcTransport implements Transport {
       'grpc.initial_reconnect_backoff_ms': reconnectMinMs,
       'grpc.min_reconnect_backoff_ms': reconnectMinMs,
       'grpc.max_reconnect_backoff_ms': reconnectMaxMs,
-      // Notices a lost peer before TCP does.
-      'grpc.keepalive_time_ms': 2000,
+      // For a connection that breaks alone. `Silence` notices a lost peer sooner, without traffic.
+      'grpc.keepalive_time_ms': 15_000,
       'grpc.keepalive_timeout_ms': 2000,
       'grpc.max_receive_message_length': -1,
       'grpc.max_send_message_length': -1,
       // A stream is never repeated, so gRPC need not keep its messages.
       'grpc.enable_http_proxy': 0, // an Internet proxy does not reach the other nodes
       'grpc.enable_retries': 0,
+      'grpc.enable_channelz': 0,
       // Each client gets a connection of its own, so that a large append does not delay a
       // heartbeat.
       'grpc.use_local_subchannel_pool': 1,
@@ -201,6 +210,7 @@ export class GrpcTransport implements Transport {
       clients: [urgent, bulk],
       urgent: open(urgent, urgentBytesMax),
       bulk: open(bulk, bulkBytesMax),
+      silence: new Silence(),
       streams: new Set(),
     };
   }
@@ -225,6 +235,7 @@ export class GrpcTransport implements Transport {
         call.emit('error', refusal(Code.INVALID_ARGUMENT, 'malformed batch of raft messages'));
         return;
       }
+      this.#peers.get(from)?.silence.end();
       owed += frame.length;
       if (owed >= creditBytes) {
         call.write(encodeCredit(owed));

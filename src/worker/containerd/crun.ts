@@ -1,0 +1,55 @@
+/**
+ * Whether crun works on this host. It starts containers sooner than runc, but refuses some hosts,
+ * such as those that mix both versions of cgroups. Only a container that runs proves it.
+ */
+import { existsSync } from 'node:fs';
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ClusterError } from '../../lib/errors.ts';
+import { run } from '../run.ts';
+import { defaultSeccomp, isAtLeast } from './seccomp.ts';
+import type { HostFacts } from './spec.ts';
+
+export interface Trial {
+  /** For the container's bundle and crun's state. */
+  readonly directory: string;
+  readonly cgroupParent: string;
+  readonly host: Pick<HostFacts, 'arch' | 'kernel'>;
+}
+
+const id = 'crun-trial';
+const limitMs = 10_000;
+
+/** Runs the host's `true` in a container. Rejects with the reason why crun cannot. */
+export async function tryCrun(binary: string, trial: Trial): Promise<void> {
+  const version = /^crun version (\S+)/.exec(await run(binary, ['--version']))?.[1] ?? '';
+  // Old versions ignore mount options that they lack, such as recursive read-only.
+  if (!isAtLeast(version, 1, 8)) throw new ClusterError('failed_precondition', `crun ${version} is older than 1.8`);
+  const { directory } = trial;
+  await mkdir(join(directory, 'rootfs'), { recursive: true });
+  await writeFile(join(directory, 'config.json'), JSON.stringify(trialSpec(trial)));
+  const crun = (...args: string[]) => run(binary, ['--root', join(directory, 'state'), ...args, id], { limitMs });
+  if (existsSync(join(directory, 'state', id))) await crun('delete', '--force'); // left by a kill
+  await crun('run', '--bundle', directory);
+}
+
+function trialSpec({ cgroupParent, host: { arch, kernel } }: Trial) {
+  const system = ['/bin', '/lib', '/lib64', '/usr'].filter((path) => existsSync(path));
+  return {
+    ociVersion: '1.0.2',
+    process: { args: ['true'], env: ['PATH=/usr/bin:/bin'], cwd: '/', user: { uid: 0, gid: 0 } },
+    root: { path: 'rootfs' },
+    mounts: [
+      { destination: '/proc', type: 'proc', source: 'proc' },
+      { destination: '/dev', type: 'tmpfs', source: 'tmpfs' },
+      { destination: '/sys/fs/cgroup', type: 'cgroup', source: 'cgroup', options: ['ro'] },
+      ...system.map((path) => ({ destination: path, type: 'bind', source: path, options: ['bind', 'ro'] })),
+    ],
+    linux: {
+      cgroupsPath: `${cgroupParent}/${id}`,
+      resources: { devices: [{ allow: false, access: 'rwm' }] },
+      namespaces: ['mount', 'pid', 'ipc', 'uts', 'network'].map((type) => ({ type })),
+      seccomp: defaultSeccomp({ arch, kernel, capabilities: [] }),
+    },
+  };
+}
