@@ -18,7 +18,7 @@ const files = execFileSync(
   .split('\n')
   .filter((name) => name !== '' && statSync(root + name, { throwIfNoEntry: false })?.isFile() === true);
 const sources = files.filter(
-  (name) => /^(src|packages\/[^/]+\/src)\/.*\.ts$/.test(name) && !/\.test\.ts$|\/gen\/|\/testing\//.test(name),
+  (name) => /^(src|packages\/[^/]+\/src)\/.*\.tsx?$/.test(name) && !/\.test\.ts$|\/gen\/|\/testing\//.test(name),
 );
 
 function read(name: string): string {
@@ -38,7 +38,7 @@ test('there are sources to judge', () => {
 });
 
 test('time and chance come through ports', () => {
-  const judged = sources.filter((name) => !/^src\/(lib\/real\.ts|cli\/|client\/|pki\/)|driver\/real\.ts$/.test(name));
+  const judged = sources.filter((name) => !/^src\/(lib\/real\.ts|dashboard\/page\/clock\.ts|cli\/|client\/|pki\/)|driver\/real\.ts$/.test(name));
   expect(offenders(judged, /\bDate\.now\(|\bMath\.random\(|\bnew Date\(\)|\bperformance\.now\(/)).toEqual([]);
 });
 

@@ -183,6 +183,12 @@ export const topVerbs: readonly TopVerb[] = [
     load: () => import('./dev/dev.ts'),
   },
   {
+    name: 'dashboard',
+    group: 'This machine',
+    summary: 'Show the cluster in a web browser',
+    load: () => import('./system/dashboard.ts'),
+  },
+  {
     name: 'events',
     group: 'This machine',
     summary: 'Show changes of nodes, services, tasks and other objects as they happen',

@@ -48,3 +48,25 @@ export function allocated(tasks: Iterable<TaskRow>): Amount {
   }
   return sum;
 }
+
+function slotKey({ serviceId, slot, nodeId }: TaskRow): string {
+  return `${serviceId}.${slot ?? nodeId}`;
+}
+
+/** The tasks that have not ended, and the last failure of each slot that has not run since. */
+export function currentTasks(tasks: readonly TaskRow[]): TaskRow[] {
+  const failing = new Set(tasks.filter(hasFailed).map(({ serviceId }) => serviceId));
+  const started = tasks.filter((task) => failing.has(task.serviceId) && (task.state === 'running' || hasEnded(task)));
+  const newest = [...groupBy(started, slotKey).values()].map((slot) => slot.reduce((a, b) => (b.createdAt > a.createdAt ? b : a)));
+  return [...tasks.filter((task) => !hasEnded(task)), ...newest.filter(hasFailed)];
+}
+
+/** Why a task is still on a node that drains. */
+export function drainBlocker({ tasks, nodes }: ClusterState, task: TaskRow): string {
+  if (nodes.get(task.nodeId)?.state === 'down') return 'The node is down and cannot confirm that it has stopped.';
+  if (isStopping(task)) return 'Its container is stopping.';
+  const next = [...tasks.values()].find((other) => other.id !== task.id && slotKey(other) === slotKey(task) && !hasEnded(other) && !isStopping(other));
+  if (next === undefined) return 'It waits for its turn to move.';
+  const host = nodes.get(next.nodeId)?.name;
+  return `Its replacement is ${next.state}${host === undefined ? '' : ` on ${host}`}${next.error && `: ${next.error}`}.`;
+}

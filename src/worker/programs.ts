@@ -91,6 +91,7 @@ export const programs: readonly Program[] = [
   { name: 'mandoc', package: 'mandoc', use: 'peer', without: 'the man pages are not checked' },
   { name: 'dockerd', package: 'docker.io', use: 'peer', without: 'nothing is compared with Docker Swarm' },
   { name: 'docker', package: 'docker.io', use: 'peer', without: 'nothing is compared with Docker Swarm' },
+  { name: 'chromium', package: 'chromium', use: 'peer', without: 'the dashboard is not tried in a browser' },
   { name: 'docker-proxy', package: 'docker.io', use: 'peer', without: 'dockerd publishes no ports' },
   { name: 'iptables', package: 'iptables', use: 'peer', without: 'dockerd has no networks' },
   { name: 'ansible-playbook', package: 'ansible python3-docker', use: 'peer', without: 'its modules are not tried' },

@@ -15,7 +15,7 @@ import type {
 import { effectiveCapabilities, splitWords } from '../../stack/values.ts';
 import { labelMap } from '../options.ts';
 import type { CommonFlags } from './flags.ts';
-import { withDefaultTag } from './image.ts';
+import { withDefaultTag } from '../../client/image.ts';
 import { type FileReference, parseCredentialSpec } from './parse-values.ts';
 import {
   flagLabels,

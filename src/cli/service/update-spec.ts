@@ -27,7 +27,7 @@ import { normalizeCapabilities, splitWords } from '../../stack/values.ts';
 import { labelMap } from '../options.ts';
 import { resolveEnv } from './create-spec.ts';
 import type { CommonFlags } from './flags.ts';
-import { withDefaultTag } from './image.ts';
+import { withDefaultTag } from '../../client/image.ts';
 import { type FileReference, parseCredentialSpec } from './parse-values.ts';
 import {
   flagLabels,

@@ -16,7 +16,7 @@ import { collect, collectAs, collectLabel } from '../options.ts';
 import { addCommonFlags } from './flags.ts';
 import { showForecast } from './forecast.ts';
 import { arrangeFlags } from './help.ts';
-import { pinImage } from './image.ts';
+import { pinImage } from '../../client/image.ts';
 import { parseMount } from './parse-mount.ts';
 import {
   parseDnsServer,

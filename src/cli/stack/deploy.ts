@@ -15,7 +15,7 @@ import {
 import type { Context } from '../context.ts';
 import { causeText } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
-import { pinImage, withDefaultTag } from '../service/image.ts';
+import { pinImage, withDefaultTag } from '../../client/image.ts';
 import { waitForServices } from '../service/progress.ts';
 import { registryAuth } from '../service/registry-auth.ts';
 import { addFileOption, type FileOptions, load } from './load.ts';

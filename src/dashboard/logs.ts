@@ -1,0 +1,37 @@
+import { stripVTControlCharacters } from 'node:util';
+import type { Client, LogFrame } from '../client/index.ts';
+import { printable } from '../lib/text.ts';
+import type { LogLine, Selection } from './protocol.ts';
+
+const lineCharsMax = 16 * 1024;
+
+/** The last lines of each task of the selection, and then the new ones. */
+export async function* followLogs(client: Client, { service, task = '' }: Selection, signal: AbortSignal): AsyncGenerator<LogLine> {
+  const [kind, id, tail] = service === undefined ? (['tasks', task, '500'] as const) : (['services', service, '50'] as const);
+  const spec = service === undefined ? (await client.task(id)).Spec : (await client.service(id)).Spec.TaskTemplate;
+  const call = [kind, id, { follow: true, timestamps: true, details: true, tail }, signal] as const;
+  const lines = spec.ContainerSpec.TTY === true ? rawLines(client.rawLogs(...call)) : framedLines(client.logs(...call));
+  let head = { at: 0, taskId: task };
+  for await (const line of lines) {
+    // Only the rest of a line that was too long has no prefix.
+    const [prefix = '', time, taskId = ''] = /^(\S+) \S*swarm\.task\.id=(\w+)\S* /.exec(line) ?? [];
+    if (time !== undefined) head = { at: Date.parse(time), taskId };
+    const text = stripVTControlCharacters(line.slice(prefix.length)).trimEnd();
+    yield { ...head, text: text.split('\t').map(printable).join('\t') };
+  }
+}
+
+async function* framedLines(frames: AsyncIterable<LogFrame>): AsyncGenerator<string> {
+  for await (const { payload } of frames) yield payload.toString();
+}
+
+async function* rawLines(chunks: AsyncIterable<Buffer>): AsyncGenerator<string> {
+  const decoder = new TextDecoder();
+  let rest = '';
+  for await (const chunk of chunks) {
+    const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n');
+    rest = (lines.at(-1) ?? '').length > lineCharsMax ? '' : (lines.pop() ?? '');
+    yield* lines;
+  }
+  if (rest !== '') yield rest;
+}

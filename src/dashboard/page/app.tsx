@@ -1,0 +1,88 @@
+/** The frame around every screen: navigation, keys, and the notice of a lost connection. */
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { ClusterState } from '../../live/state.ts';
+import { useCluster, useWindowEvent } from './hooks.ts';
+import { Badge, Empty, Header } from './parts/basics.tsx';
+import { Events } from './parts/events.tsx';
+import { Search } from './parts/search.tsx';
+import { NodeScreen, NodesScreen } from './screens/nodes.tsx';
+import { Overview } from './screens/overview.tsx';
+import { ServiceScreen } from './screens/service.tsx';
+import { ServicesScreen, StackScreen, StacksScreen } from './screens/services.tsx';
+import { TaskScreen } from './screens/task.tsx';
+
+const sections = [
+  { path: '', name: 'Overview', icon: 'M2.5 2.5h4v4h-4zM9.5 2.5h4v4h-4zM2.5 9.5h4v4h-4zM9.5 9.5h4v4h-4z' },
+  { path: 'services', name: 'Services', icon: 'M8 2l5.5 3v6L8 14l-5.5-3V5zM2.5 5L8 8l5.5-3M8 8v6' },
+  { path: 'nodes', name: 'Nodes', icon: 'M2 2.5h12v4.5H2zM2 9h12v4.5H2zM4.5 4.75h.5M4.5 11.25h.5' },
+  { path: 'stacks', name: 'Stacks', icon: 'M8 2l6 3-6 3-6-3zM2 8l6 3 6-3M2 11l6 3 6-3' },
+  { path: 'activity', name: 'Activity', icon: 'M1.5 8h3l2-5 3 10 2-5h3' },
+];
+
+export function App() {
+  const state = useCluster();
+  const [hash, setHash] = useState(location.hash);
+  const [searching, setSearching] = useState(false);
+  const main = useRef<HTMLElement>(null);
+  const [, section = '', id = '', tab = ''] = hash.split('/');
+  useWindowEvent('hashchange', () => setHash(location.hash));
+  useWindowEvent('keydown', (event: KeyboardEvent) => onKey(event, () => setSearching(true)));
+  useLayoutEffect(() => {
+    main.current?.focus();
+    window.scrollTo(0, 0);
+  }, [section, id]);
+  return (
+    <>
+      <nav class="sidebar" aria-label="Main">
+        <span class="brand"><img src="/icon.svg" alt="" width="16" height="16" />tscluster</span>
+        <button type="button" aria-label="Search" aria-keyshortcuts="/" onClick={() => setSearching(true)}>
+          <Icon path="M7 2.5a4.5 4.5 0 100 9 4.5 4.5 0 000-9zM10.5 10.5l3 3" /><span>Search</span><kbd>/</kbd>
+        </button>
+        {sections.map(({ path, name, icon }, at) => (
+          <a key={path} href={`#/${path}`} aria-keyshortcuts={`${at + 1}`} aria-current={path === (section === 'tasks' ? 'services' : section) && 'page'}>
+            <Icon path={icon} />{name}<kbd aria-hidden="true">{at + 1}</kbd>
+          </a>
+        ))}
+        {state.loaded && <Badge status={state.error === '' ? { level: 'ok', text: 'Live' } : { level: 'warning', text: 'Reconnecting' }} />}
+      </nav>
+      <main ref={main} tabIndex={-1}>
+        {state.error !== '' && <p class="notice warning" role="alert"><strong>This page is not up to date.</strong> {state.error}</p>}
+        {state.loaded ? <Screen key={`${section}/${id}`} {...{ state, section, id, tab }} /> : <p class="muted">Connecting…</p>}
+      </main>
+      {searching && <Search state={state} onClose={() => setSearching(false)} />}
+    </>
+  );
+}
+
+function Screen({ state, section, id, tab }: { state: ClusterState; section: string; id: string; tab: string }) {
+  const [service, task, node] = [state.services.get(id), state.tasks.get(id), state.nodes.get(id)];
+  if (section === '') return <Overview state={state} />;
+  if (section === 'activity') return <><Header title="Activity" /><Events state={state} selection={{}} /></>;
+  if (section === 'stacks') return id === '' ? <StacksScreen state={state} /> : <StackScreen state={state} id={id} />;
+  if (section === 'services' && id === '') return <ServicesScreen state={state} />;
+  if (section === 'nodes' && id === '') return <NodesScreen state={state} />;
+  if (service !== undefined) return <ServiceScreen {...{ state, service, tab }} />;
+  if (task !== undefined) return <TaskScreen {...{ state, task, tab }} />;
+  if (node !== undefined) return <NodeScreen {...{ state, node, tab }} />;
+  return <><Header title="Not found" /><Empty>It may have been removed. <a href="#/activity">Activity</a> shows what happened.</Empty></>;
+}
+
+function Icon({ path }: { path: string }) {
+  return <svg viewBox="0 0 16 16" aria-hidden="true"><path d={path} /></svg>;
+}
+
+function onKey(event: KeyboardEvent, search: () => void): void {
+  const { key, target, ctrlKey, metaKey, altKey } = event;
+  if (ctrlKey || metaKey || altKey || (target as Element).closest('input, textarea, dialog') !== null) return;
+  const section = sections[Number(key) - 1];
+  if (key === '/') search();
+  else if (key === 'j' || key === 'k') moveFocus(key === 'j' ? 1 : -1);
+  else if (section !== undefined) location.hash = `#/${section.path}`;
+  else return;
+  event.preventDefault();
+}
+
+function moveFocus(step: number): void {
+  const rows = [...document.querySelectorAll<HTMLElement>('main a.name')];
+  rows[rows.indexOf(document.activeElement as HTMLElement) + step]?.focus();
+}

@@ -1,0 +1,109 @@
+/** Live data for components. A hidden tab asks for nothing. */
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { type Cancel, sleep } from '../../lib/clock.ts';
+import { messageOf } from '../../lib/errors.ts';
+import { Loop } from '../../lib/loop.ts';
+import { applyPatch, type ClusterState, emptyState } from '../../live/state.ts';
+import { usageStepMs } from '../../model/usage.ts';
+import type { Calls, Selection, Streams } from '../protocol.ts';
+import { call, follow } from './api.ts';
+import { clock } from './clock.ts';
+
+const callGapMs = 1_000;
+const drawGapMs = 100;
+const itemsMax = 1_000;
+
+export function useWindowEvent<E extends Event>(type: string, handle: (event: E) => void): void {
+  useLayoutEffect(() => {
+    window.addEventListener(type, handle as EventListener);
+    return () => window.removeEventListener(type, handle as EventListener);
+  }, [type, handle]);
+}
+
+/** Runs `start` whenever the tab becomes visible, and cancels it when the tab is hidden. */
+function useWhileVisible(start: () => Cancel, inputs: readonly unknown[]): void {
+  const [hidden, setHidden] = useState(document.hidden);
+  useWindowEvent('visibilitychange', () => setHidden(document.hidden));
+  useLayoutEffect(() => (hidden ? undefined : start()), [hidden, ...inputs]);
+}
+
+/** A number that grows every `stepMs`. */
+export function useTick(stepMs: number): number {
+  const [tick, setTick] = useState(0);
+  useWhileVisible(() => clock.timer(stepMs, () => setTick(tick + 1)), [tick]);
+  return tick;
+}
+
+export function useCluster(): ClusterState {
+  const [state, setState] = useState(emptyState);
+  useWhileVisible(() => {
+    let received = emptyState;
+    const onError = (error: string) => setState((shown) => ({ ...shown, error }));
+    const onItem = (patch: Streams['state'], isFirst: boolean) => {
+      received = applyPatch(isFirst ? emptyState : received, patch);
+      if (received.loaded) setState(received);
+      else onError(received.error);
+    };
+    return follow('state', {}, { onItem, onError });
+  }, []);
+  return state;
+}
+
+export interface Answer<T> {
+  readonly data?: T;
+  readonly error?: string;
+}
+
+/** Calls again when `revision` changes: one call at a time, and at most one a second. */
+export function useCall<Name extends keyof Calls>(name: Name, params: Calls[Name]['params'], revision: unknown): Answer<Calls[Name]['result']> {
+  const [answer, setAnswer] = useState<Answer<Calls[Name]['result']>>({});
+  const current = useRef<Loop>(null);
+  const key = JSON.stringify(params);
+  useEffect(() => {
+    const run = async () => {
+      const data = await call(name, params);
+      if (current.current === loop) setAnswer({ data });
+      await sleep(clock, callGapMs);
+    };
+    const loop = new Loop(clock, run, (error) => setAnswer({ error: messageOf(error) }));
+    current.current = loop;
+    return () => void loop.stop();
+  }, [key]);
+  useEffect(() => current.current?.trigger(), [key, revision]);
+  return answer;
+}
+
+export function useUsage(selection: Selection) {
+  return useCall('usage', selection, useTick(usageStepMs));
+}
+
+/** The newest items of a stream, oldest first by `timeOf`. Each gets a key for lists. */
+export function useFeed<Name extends 'logs' | 'events'>(name: Name, selection: Selection, timeOf: (item: Streams[Name]) => number) {
+  type Item = Streams[Name] & { readonly key: number };
+  const [feed, setFeed] = useState({ items: [] as readonly Item[], error: '' });
+  useWhileVisible(() => {
+    let items: Item[] = [];
+    let [key, error] = [0, ''];
+    const trim = () => {
+      items = items.sort((a, b) => timeOf(a) - timeOf(b)).slice(-itemsMax);
+    };
+    const draw = async () => {
+      await sleep(clock, drawGapMs);
+      trim();
+      setFeed({ items: [...items], error });
+    };
+    const loop = new Loop(clock, draw, reportError);
+    return follow(name, selection, {
+      onItem(item, isFirst) {
+        if (isFirst) [items, error] = [[], ''];
+        if (items.push({ ...item, key: key++ }) > 2 * itemsMax) trim();
+        loop.trigger();
+      },
+      onError(message) {
+        error = message;
+        loop.trigger();
+      },
+    });
+  }, [JSON.stringify(selection)]);
+  return feed;
+}

@@ -1,0 +1,120 @@
+/** The small parts that all screens share. */
+import type { ComponentChildren } from 'preact';
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { capitalized, type Status } from '../../../live/health.ts';
+import { clock } from '../clock.ts';
+import { agoText, linkTo } from '../format.ts';
+import { useTick } from '../hooks.ts';
+
+interface Parent {
+  children?: ComponentChildren;
+}
+
+export function Badge({ status }: { status: Status }) {
+  return <span class={`badge ${status.level}`}>{status.text}</span>;
+}
+
+export function Empty({ children }: Parent) {
+  return <p class="empty">{children}</p>;
+}
+
+export function Problem({ text }: { text: string | undefined }) {
+  return text ? <p class="notice warning" role="alert">{capitalized(text)}</p> : null;
+}
+
+export function Ago({ at }: { at: number }) {
+  useTick(30_000);
+  return <span class="muted nowrap" title={new Date(at).toString()}>{agoText(clock.now() - at)}</span>;
+}
+
+/** A dash when the object does not exist. */
+export function Link({ kind, to }: { kind: 'service' | 'node'; to: { id: string; name: string } | undefined }) {
+  return to === undefined ? <span class="muted">–</span> : <a href={linkTo(kind, to.id)}>{to.name}</a>;
+}
+
+export function useTitle(title: string): void {
+  useLayoutEffect(() => {
+    document.title = `${title} · tscluster`;
+  }, [title]);
+}
+
+/** Its children are the screen's actions. */
+export function Header({ title, parent, status, children }: Parent & { title: string; parent?: ComponentChildren; status?: Status }) {
+  useTitle(title);
+  return (
+    <header class="header">
+      {parent && <span class="parent">{parent}</span>}
+      <h1>{title}</h1>
+      {status && <span role="status"><Badge status={status} /></span>}
+      <div class="actions">{children}</div>
+    </header>
+  );
+}
+
+export function Section({ title, note, children }: Parent & { title: string; note?: ComponentChildren }) {
+  return (
+    <section aria-label={title}>
+      <header><h2>{title}</h2><span class="muted">{note}</span></header>
+      {children}
+    </section>
+  );
+}
+
+/** Empty values are left out. */
+export function Facts({ facts }: { facts: Readonly<Record<string, ComponentChildren>> }) {
+  return <dl class="facts">{Object.entries(facts).map(([name, value]) => value && <div key={name}><dt>{name}</dt><dd>{value}</dd></div>)}</dl>;
+}
+
+/** The overview is at `base`, and each of `others` below it. */
+export function Tabs({ base, others, current }: { base: string; others: readonly string[]; current: string }) {
+  return (
+    <nav class="tabs" aria-label="Details">
+      {['', ...others].map((tab) => <a key={tab} href={`${base}/${tab}`} aria-current={tab === current && 'page'}>{capitalized(tab || 'summary')}</a>)}
+    </nav>
+  );
+}
+
+export function Filter({ label, value, onChange }: { label: string; value: string; onChange(value: string): void }) {
+  return <input type="search" aria-label={label} placeholder={label} value={value} onInput={(event) => onChange(event.currentTarget.value)} />;
+}
+
+export function matches(filter: string, ...texts: readonly string[]): boolean {
+  return texts.some((text) => text.toLowerCase().includes(filter.trim().toLowerCase()));
+}
+
+/** The browser keeps the focus inside, closes it on Escape, and then gives the focus back. */
+export function Dialog({ label, onClose, children }: Parent & { label: string; onClose(): void }) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  useLayoutEffect(() => {
+    const element = dialog.current;
+    element?.showModal();
+    element?.querySelector('input')?.select();
+    return () => element?.close();
+  }, []);
+  return <dialog ref={dialog} aria-label={label} onClose={onClose} onMouseDown={({ target }) => target === dialog.current && onClose()}>{children}</dialog>;
+}
+
+const pageRows = 100;
+
+interface TableProps<T> {
+  label: string;
+  rows: readonly T[];
+  /** Cells by heading. Small screens show only the first three. */
+  columns: Readonly<Record<string, (row: T) => ComponentChildren>>;
+}
+
+export function Table<T extends { readonly id: string }>({ label, rows, columns }: TableProps<T>) {
+  const [shown, setShown] = useState(pageRows);
+  if (rows.length === 0) return <Empty>No {label.toLowerCase()}.</Empty>;
+  return (
+    <div class="table">
+      <table aria-label={label}>
+        <thead><tr>{Object.keys(columns).map((name) => <th key={name} scope="col">{name}</th>)}</tr></thead>
+        <tbody>
+          {rows.slice(0, shown).map((row) => <tr key={row.id}>{Object.entries(columns).map(([name, cell]) => <td key={name}>{cell(row)}</td>)}</tr>)}
+        </tbody>
+      </table>
+      {rows.length > shown && <button type="button" onClick={() => setShown(shown + pageRows)}>Show more ({rows.length - shown} left)</button>}
+    </div>
+  );
+}

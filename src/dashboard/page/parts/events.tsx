@@ -1,0 +1,56 @@
+import { useState } from 'preact/hooks';
+import type { ApiEvent } from '../../../client/types.ts';
+import { describeEvent } from '../../../live/event-text.ts';
+import { groupBy } from '../../../live/select.ts';
+import type { ClusterState } from '../../../live/state.ts';
+import type { Selection } from '../../protocol.ts';
+import { linkTo, timeText } from '../format.ts';
+import { useFeed } from '../hooks.ts';
+import { Badge, Empty, Filter, matches, Problem } from './basics.tsx';
+
+const dayFormat = new Intl.DateTimeFormat('en', { weekday: 'long', month: 'long', day: 'numeric' });
+
+/** What happened and who caused it, newest first. The timeline of a task reads from its start. */
+export function Events({ state, selection }: { state: ClusterState; selection: Selection }) {
+  const { items, error } = useFeed('events', selection, timeOf);
+  const [filter, setFilter] = useState('');
+  const isTimeline = selection.task !== undefined;
+  const rows = (isTimeline ? items : items.toReversed())
+    .map((event) => {
+      const { name = '', by = '' } = event.Actor?.Attributes ?? {};
+      return { event, by, name: name.replace(/\.\w{25}$/, ''), status: describeEvent(event) };
+    })
+    .filter(({ event, name, by, status }) => matches(filter, name, by, status.text, event.Type ?? ''));
+  return (
+    <>
+      {!isTimeline && <div class="toolbar"><Filter label="Filter events" value={filter} onChange={setFilter} /></div>}
+      <Problem text={error} />
+      {rows.length === 0 && <Empty>No events.</Empty>}
+      {[...groupBy(rows, ({ event }) => dayFormat.format(timeOf(event)))].map(([day, ofDay]) => (
+        <div key={day} class="events">
+          <p class="muted">{day}</p>
+          <ol aria-label={day}>
+            {ofDay.map(({ event, name, by, status }) => (
+              <li key={event.key}>
+                <span class="muted">{timeText(timeOf(event))}</span>
+                {!isTimeline && <span class="subject"><Subject state={state} event={event} name={name} /> <span class="muted">{event.Type}</span></span>}
+                <Badge status={status} />
+                <span class="muted">{by}</span>
+              </li>
+            ))}
+          </ol>
+        </div>
+      ))}
+    </>
+  );
+}
+
+function Subject({ state, event: { Actor }, name }: { state: ClusterState; event: ApiEvent; name: string }) {
+  const id = Actor?.Attributes?.['task.id'] ?? Actor?.ID ?? '';
+  const kind = (['service', 'node', 'task'] as const).find((one) => state[`${one}s`].has(id));
+  return kind === undefined ? <strong>{name}</strong> : <a class="name" href={linkTo(kind, id)}>{name || state.nodes.get(id)?.name}</a>;
+}
+
+function timeOf({ timeNano = 0 }: ApiEvent): number {
+  return timeNano / 1e6;
+}

@@ -1,0 +1,55 @@
+import { capitalized, taskStatus } from '../../../live/health.ts';
+import { hasEnded, hasFailed, taskName } from '../../../live/select.ts';
+import type { ClusterState, TaskRow } from '../../../live/state.ts';
+import type { TaskDetails } from '../../protocol.ts';
+import { linkTo, withoutDigest } from '../format.ts';
+import { useCall, useUsage } from '../hooks.ts';
+import { Ago, Facts, Header, Link, Problem, Section, Tabs } from '../parts/basics.tsx';
+import { Events } from '../parts/events.tsx';
+import { Logs } from '../parts/logs.tsx';
+import { Shell } from '../parts/shell.tsx';
+import { Failure, Waiting } from '../parts/tasks.tsx';
+import { Usage } from '../parts/usage.tsx';
+
+interface Props {
+  state: ClusterState;
+  task: TaskRow;
+}
+
+export function TaskScreen({ state, task, tab }: Props & { tab: string }) {
+  const { data, error } = useCall('task', { id: task.id }, JSON.stringify([task, state.error]));
+  const node = state.nodes.get(task.nodeId);
+  return (
+    <>
+      <Header title={taskName(state, task)} parent={<Link kind="service" to={state.services.get(task.serviceId)} />} status={taskStatus(task, node)} />
+      <Facts facts={{
+        Node: <Link kind="node" to={node} />,
+        Created: <Ago at={task.createdAt} />,
+        'Desired state': capitalized(task.desired),
+        ID: task.id,
+        Image: data && <span title={data.image}>{withoutDigest(data.image)}</span>,
+        'Exit code': hasEnded(task) && data?.status.ContainerStatus?.ExitCode?.toString(),
+      }} />
+      <Tabs base={linkTo('task', task.id)} others={['logs', 'shell']} current={tab} />
+      <Problem text={state.error === '' ? error : ''} />
+      {tab === '' && <Summary state={state} task={task} details={data} />}
+      {tab === 'logs' && <Logs state={state} selection={{ task: task.id }} />}
+      {/* A look at the logs must not end the shell. */}
+      <div hidden={tab !== 'shell'}><Shell task={task} /></div>
+    </>
+  );
+}
+
+function Summary({ state, task, details }: Props & { details: TaskDetails | undefined }) {
+  const usage = useUsage({ task: task.id });
+  const explanation = details?.explanation;
+  return (
+    <>
+      {hasFailed(task) && <Section title="Failure"><Failure state={state} task={task} details={details} /></Section>}
+      {!hasEnded(task) && explanation?.WaitsFor && <Section title="Pending"><Waiting tasks={[explanation]} /></Section>}
+      <Usage usage={usage} />
+      <Section title="Timeline"><Events state={state} selection={{ task: task.id }} /></Section>
+      {explanation?.Placement && <Section title="Why this node"><p class="muted">{capitalized(explanation.Placement)}.</p></Section>}
+    </>
+  );
+}

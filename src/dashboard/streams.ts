@@ -1,0 +1,64 @@
+/** Serves the page's WebSockets. A slow page slows the source down: nothing queues here. */
+import type { WebSocket } from 'ws';
+import type { ApiEvent, Client } from '../client/index.ts';
+import type { Clock } from '../lib/clock.ts';
+import { invalid, messageOf } from '../lib/errors.ts';
+import { quote } from '../lib/text.ts';
+import { diff, emptyState, type Patch } from '../live/state.ts';
+import { watchCluster } from '../live/watch.ts';
+import type { Params } from './calls.ts';
+import { followLogs } from './logs.ts';
+import type { StreamMessage } from './protocol.ts';
+import { runShell } from './shell.ts';
+
+const pastEventsMax = 500;
+
+interface Request {
+  readonly name: string;
+  readonly params: Params;
+  readonly clock: Clock;
+  readonly connect: () => Client;
+}
+
+/** Never throws: a failure is the last message. */
+export async function serveStream(socket: WebSocket, { name, params, clock, connect }: Request): Promise<void> {
+  // A client has few connections. Streams that shared one would leave none for calls.
+  const client = connect();
+  const closed = new AbortController();
+  const { signal } = closed;
+  socket.on('close', () => closed.abort()).on('error', () => socket.terminate());
+  const send = (message: StreamMessage<unknown>) => new Promise((sent) => socket.send(JSON.stringify(message), sent));
+  const sendAll = async (items: AsyncIterable<unknown>) => {
+    for await (const item of items) await send({ item });
+  };
+  try {
+    if (name === 'state') await sendAll(patches(client, clock, signal));
+    else if (name === 'events') await sendAll(events(client, params, signal));
+    else if (name === 'logs') await sendAll(followLogs(client, params, signal));
+    else if (name === 'shell') await send({ item: await runShell(client, socket, { params, signal }) });
+    else throw invalid(`There is no stream ${quote(name)}`);
+  } catch (error) {
+    await send({ error: messageOf(error) });
+  }
+  socket.close(1000);
+  client.close();
+}
+
+async function* patches(client: Client, clock: Clock, signal: AbortSignal): AsyncGenerator<Patch> {
+  let sent = emptyState;
+  for await (const state of watchCluster(client, clock, signal)) {
+    yield diff(sent, state);
+    sent = state;
+  }
+}
+
+async function* events(client: Client, { service, task, node }: Params, signal: AbortSignal): AsyncGenerator<ApiEvent> {
+  const selected = Object.entries({ service, task, node }).flatMap(([key, id]) => (id === undefined ? [] : [[key, [id]] as const]));
+  const type = ['service', 'node', 'network', 'secret', 'config', 'volume', 'container', 'access', 'cluster'];
+  const filters = { ...Object.fromEntries(selected), type: task === undefined ? type : ['task', 'container'] };
+  for await (const event of client.events(filters, signal, { tail: pastEventsMax })) {
+    if (event.message !== undefined) throw new Error(event.message);
+    yield event;
+  }
+  throw new Error('The manager has closed the connection');
+}

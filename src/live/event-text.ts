@@ -1,0 +1,47 @@
+/** Says in a few words what an event means. Pure. */
+import type { ApiEvent } from '../client/types.ts';
+import { capitalized, type Level, type Status } from './health.ts';
+
+type Attributes = Readonly<Record<string, string>>;
+
+const levels: Readonly<Record<string, Level>> = {
+  running: 'ok',
+  completed: 'ok',
+  paused: 'warning',
+  rollback_started: 'warning',
+  rollback_paused: 'warning',
+  failed: 'critical',
+  rejected: 'critical',
+  down: 'critical',
+};
+
+export function describeEvent({ Type, Action = '', Actor: { Attributes = {} } = {} }: ApiEvent): Status {
+  const level = levels[Attributes['state.new'] ?? Attributes['updatestate.new'] ?? ''] ?? 'idle';
+  if (Action !== 'update') return { level, text: actionText(Action, Attributes) };
+  const parts = Type === 'task' ? taskChanges(Attributes) : changes(Attributes);
+  return { level, text: capitalized(parts.filter(Boolean).join(', ') || 'updated') };
+}
+
+function actionText(action: string, { exitCode, path, port }: Attributes): string {
+  const texts: Attributes = {
+    create: 'Created',
+    remove: 'Removed',
+    exec_die: exitCode === undefined ? 'Command ended' : `Command exited with code ${exitCode}`,
+    'archive-path': `Copied ${path} out`,
+    'extract-to-dir': `Copied files to ${path}`,
+    forward: `Forwarded port ${port}`,
+    gap: 'This manager missed some events',
+  };
+  return texts[action] ?? capitalized(action.replace(/^exec_start:/, 'ran'));
+}
+
+function taskChanges({ 'state.new': state, 'desired.new': desired, err }: Attributes) {
+  const asked = desired === 'shutdown' || desired === 'remove' ? 'asked to stop' : 'asked to start';
+  return [state, desired && asked, (state !== undefined || desired === undefined) && err];
+}
+
+function changes(attributes: Attributes) {
+  const value = (key: string) => attributes[key]?.replace(/@sha256:(.{7}).*/, '@$1') ?? 'none';
+  const changed = ['image', 'replicas', 'state', 'availability', 'role', 'labels'].filter((key) => `${key}.new` in attributes);
+  return [...changed.map((key) => `${key} ${value(`${key}.old`)} → ${value(`${key}.new`)}`), attributes['message']];
+}
