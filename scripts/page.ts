@@ -24,7 +24,9 @@ for (const name of await readdir(outdir)) {
   if (/-\w{8}\.js$/.test(name) && !built.includes(join(outdir, name))) await rm(join(outdir, name));
 }
 
-const packages = Object.keys(metafile.inputs).flatMap((path) => /node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? []);
+const packages = Object.keys(metafile.inputs).flatMap(
+  (path) => /node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? [],
+);
 const licenses = [...new Set(packages)].sort().map(async (name) => {
   return `${name}\n\n${await readFile(installedPath(`node_modules/${name}/LICENSE`), 'utf8')}`;
 });

@@ -38,7 +38,9 @@ test('there are sources to judge', () => {
 });
 
 test('time and chance come through ports', () => {
-  const judged = sources.filter((name) => !/^src\/(lib\/real\.ts|dashboard\/page\/clock\.ts|cli\/|client\/|pki\/)|driver\/real\.ts$/.test(name));
+  const judged = sources.filter(
+    (name) => !/^src\/(lib\/real\.ts|dashboard\/page\/clock\.ts|cli\/|client\/|pki\/)|driver\/real\.ts$/.test(name),
+  );
   expect(offenders(judged, /\bDate\.now\(|\bMath\.random\(|\bnew Date\(\)|\bperformance\.now\(/)).toEqual([]);
 });
 

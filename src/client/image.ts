@@ -1,9 +1,9 @@
-import { ConnectionError } from './errors.ts';
-import type { Client } from './client.ts';
 import { defined } from '../lib/defined.ts';
 import { isKind, messageOf } from '../lib/errors.ts';
 import { printableLines } from '../lib/text.ts';
 import type { Platform, ServiceSpec } from '../model/spec.ts';
+import type { Client } from './client.ts';
+import { ConnectionError } from './errors.ts';
 
 /** `nginx` → `nginx:latest`; references with a tag or digest stay. */
 export function withDefaultTag(image: string): string {

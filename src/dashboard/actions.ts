@@ -61,7 +61,10 @@ function changedSpec({ Spec, PreviousSpec }: ApiService, { kind, value }: Reques
     case 'restart':
       return { ...Spec, TaskTemplate: { ...task, ForceUpdate: (task.ForceUpdate ?? 0) + 1 } };
     case 'image':
-      return { ...Spec, TaskTemplate: { ...task, ContainerSpec: { ...task.ContainerSpec, Image: withDefaultTag(value) } } };
+      return {
+        ...Spec,
+        TaskTemplate: { ...task, ContainerSpec: { ...task.ContainerSpec, Image: withDefaultTag(value) } },
+      };
     case 'rollback':
       if (PreviousSpec === undefined) throw invalid(`Service ${Spec.Name} has no previous spec.`);
       return PreviousSpec;
@@ -98,7 +101,10 @@ async function planDrain(client: Client, { ID, Spec }: ApiNode): Promise<Plan> {
     moves.push(describeMove(Forecast, service.Spec));
   }
   const last = `The node accepts no tasks until you activate it.${Spec.Role === 'manager' ? ' It stays a manager.' : ''}`;
-  return { effects: [...moves.flatMap(({ effects }) => effects), last], warnings: moves.flatMap(({ warnings }) => warnings) };
+  return {
+    effects: [...moves.flatMap(({ effects }) => effects), last],
+    warnings: moves.flatMap(({ warnings }) => warnings),
+  };
 }
 
 function avoiding(spec: ServiceSpec, nodeId: string): ServiceSpec {
@@ -108,5 +114,8 @@ function avoiding(spec: ServiceSpec, nodeId: string): ServiceSpec {
 }
 
 function changedSince(noun: string): ClusterError {
-  return new ClusterError('conflict', `The ${noun} has changed since the preview. Nothing was done: check the new preview.`);
+  return new ClusterError(
+    'conflict',
+    `The ${noun} has changed since the preview. Nothing was done: check the new preview.`,
+  );
 }

@@ -20,7 +20,9 @@ const types: Readonly<Record<string, string>> = {
 export async function readAssets(): Promise<ReadonlyMap<string, Asset>> {
   const dir = installedPath('dist/page');
   const names = await readdir(dir).catch((cause: unknown) => {
-    throw new ClusterError('failed_precondition', `the dashboard's page is missing in ${dir}: run "npm run build"`, { cause });
+    throw new ClusterError('failed_precondition', `the dashboard's page is missing in ${dir}: run "npm run build"`, {
+      cause,
+    });
   });
   const assets = new Map<string, Asset>();
   for (const name of names) {

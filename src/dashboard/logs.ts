@@ -6,8 +6,13 @@ import type { LogLine, Selection } from './protocol.ts';
 const lineCharsMax = 16 * 1024;
 
 /** The last lines of each task of the selection, and then the new ones. */
-export async function* followLogs(client: Client, { service, task = '' }: Selection, signal: AbortSignal): AsyncGenerator<LogLine> {
-  const [kind, id, tail] = service === undefined ? (['tasks', task, '500'] as const) : (['services', service, '50'] as const);
+export async function* followLogs(
+  client: Client,
+  { service, task = '' }: Selection,
+  signal: AbortSignal,
+): AsyncGenerator<LogLine> {
+  const [kind, id, tail] =
+    service === undefined ? (['tasks', task, '500'] as const) : (['services', service, '50'] as const);
   const spec = service === undefined ? (await client.task(id)).Spec : (await client.service(id)).Spec.TaskTemplate;
   const call = [kind, id, { follow: true, timestamps: true, details: true, tail }, signal] as const;
   const lines = spec.ContainerSpec.TTY === true ? rawLines(client.rawLogs(...call)) : framedLines(client.logs(...call));

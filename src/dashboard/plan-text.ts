@@ -20,7 +20,8 @@ export function describeUpdate(forecast: Forecast, { from, to, rollback }: Updat
   const added = Created.length + More - Replaced;
   const config = rollback ? to.RollbackConfig : to.UpdateConfig;
   const { parallelism, order } = effectiveUpdateConfig(config);
-  const stopsAll = Kept === 0 && Replaced > 0 && order === 'stop-first' && (parallelism === 0 || parallelism >= Replaced);
+  const stopsAll =
+    Kept === 0 && Replaced > 0 && order === 'stop-first' && (parallelism === 0 || parallelism >= Replaced);
   const hosts = hostsOf(forecast);
   return {
     effects: sentences(
@@ -60,7 +61,9 @@ export function describeMove(forecast: Forecast, { Name, Mode, TaskTemplate }: S
 
 function differences(from: ServiceSpec, to: ServiceSpec): string[] {
   const [before, after] = [fieldsOf(from), fieldsOf(to)];
-  const others = Object.keys({ ...before, ...after }).filter((key) => !sameSpec({ [key]: before[key] }, { [key]: after[key] }));
+  const others = Object.keys({ ...before, ...after }).filter(
+    (key) => !sameSpec({ [key]: before[key] }, { [key]: after[key] }),
+  );
   return sentences(
     imageOf(from) !== imageOf(to) && `Changes the image from ${imageOf(from)} to ${imageOf(to)}.`,
     replicasOf(from) !== replicasOf(to) && `Changes the replicas from ${replicasOf(from)} to ${replicasOf(to)}.`,
@@ -69,7 +72,12 @@ function differences(from: ServiceSpec, to: ServiceSpec): string[] {
 }
 
 /** The settings that have no sentence of their own. */
-function fieldsOf({ TaskTemplate, Mode: _mode, Labels: ServiceLabels, ...service }: ServiceSpec): Record<string, unknown> {
+function fieldsOf({
+  TaskTemplate,
+  Mode: _mode,
+  Labels: ServiceLabels,
+  ...service
+}: ServiceSpec): Record<string, unknown> {
   const { ContainerSpec, ForceUpdate: _force, ...task } = TaskTemplate;
   const { Image: _image, ...container } = ContainerSpec;
   return { ...service, ServiceLabels, ...task, ...container };
@@ -86,7 +94,9 @@ function pace(replaced: number, config: UpdateConfig | undefined): string[] {
   const reaction = { pause: 'pauses', continue: 'continues', rollback: 'is rolled back' }[failureAction];
   return [
     `Replaces ${count(replaced, 'task')}${steps}.`,
-    order === 'stop-first' ? 'Each old task stops before its new one starts.' : 'Each new task starts before its old one stops.',
+    order === 'stop-first'
+      ? 'Each old task stops before its new one starts.'
+      : 'Each new task starts before its old one stops.',
     `If new tasks fail, the update ${reaction}.`,
   ];
 }

@@ -53,7 +53,9 @@ async function* patches(client: Client, clock: Clock, signal: AbortSignal): Asyn
 }
 
 async function* events(client: Client, { service, task, node }: Params, signal: AbortSignal): AsyncGenerator<ApiEvent> {
-  const selected = Object.entries({ service, task, node }).flatMap(([key, id]) => (id === undefined ? [] : [[key, [id]] as const]));
+  const selected = Object.entries({ service, task, node }).flatMap(([key, id]) =>
+    id === undefined ? [] : [[key, [id]] as const],
+  );
   const type = ['service', 'node', 'network', 'secret', 'config', 'volume', 'container', 'access', 'cluster'];
   const filters = { ...Object.fromEntries(selected), type: task === undefined ? type : ['task', 'container'] };
   for await (const event of client.events(filters, signal, { tail: pastEventsMax })) {

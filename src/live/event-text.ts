@@ -42,6 +42,8 @@ function taskChanges({ 'state.new': state, 'desired.new': desired, err }: Attrib
 
 function changes(attributes: Attributes) {
   const value = (key: string) => attributes[key]?.replace(/@sha256:(.{7}).*/, '@$1') ?? 'none';
-  const changed = ['image', 'replicas', 'state', 'availability', 'role', 'labels'].filter((key) => `${key}.new` in attributes);
+  const changed = ['image', 'replicas', 'state', 'availability', 'role', 'labels'].filter(
+    (key) => `${key}.new` in attributes,
+  );
   return [...changed.map((key) => `${key} ${value(`${key}.old`)} → ${value(`${key}.new`)}`), attributes['message']];
 }

@@ -57,7 +57,9 @@ function slotKey({ serviceId, slot, nodeId }: TaskRow): string {
 export function currentTasks(tasks: readonly TaskRow[]): TaskRow[] {
   const failing = new Set(tasks.filter(hasFailed).map(({ serviceId }) => serviceId));
   const started = tasks.filter((task) => failing.has(task.serviceId) && (task.state === 'running' || hasEnded(task)));
-  const newest = [...groupBy(started, slotKey).values()].map((slot) => slot.reduce((a, b) => (b.createdAt > a.createdAt ? b : a)));
+  const newest = [...groupBy(started, slotKey).values()].map((slot) =>
+    slot.reduce((a, b) => (b.createdAt > a.createdAt ? b : a)),
+  );
   return [...tasks.filter((task) => !hasEnded(task)), ...newest.filter(hasFailed)];
 }
 
@@ -65,7 +67,9 @@ export function currentTasks(tasks: readonly TaskRow[]): TaskRow[] {
 export function drainBlocker({ tasks, nodes }: ClusterState, task: TaskRow): string {
   if (nodes.get(task.nodeId)?.state === 'down') return 'The node is down and cannot confirm that it has stopped.';
   if (isStopping(task)) return 'Its container is stopping.';
-  const next = [...tasks.values()].find((other) => other.id !== task.id && slotKey(other) === slotKey(task) && !hasEnded(other) && !isStopping(other));
+  const next = [...tasks.values()].find(
+    (other) => other.id !== task.id && slotKey(other) === slotKey(task) && !hasEnded(other) && !isStopping(other),
+  );
   if (next === undefined) return 'It waits for its turn to move.';
   const host = nodes.get(next.nodeId)?.name;
   return `Its replacement is ${next.state}${host === undefined ? '' : ` on ${host}`}${next.error && `: ${next.error}`}.`;

@@ -1,4 +1,6 @@
 /** `service create` flags → service spec, key for key what Docker's client posts. Pure. */
+
+import { withDefaultTag } from '../../client/image.ts';
 import { defined, nonEmpty } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import type {
@@ -15,7 +17,6 @@ import type {
 import { effectiveCapabilities, splitWords } from '../../stack/values.ts';
 import { labelMap } from '../options.ts';
 import type { CommonFlags } from './flags.ts';
-import { withDefaultTag } from '../../client/image.ts';
 import { type FileReference, parseCredentialSpec } from './parse-values.ts';
 import {
   flagLabels,

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { pinImage } from '../../client/image.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { parsePublish } from '../../stack/ports.ts';
 import type { Context } from '../context.ts';
@@ -8,7 +9,6 @@ import { readEnvFiles } from './env-file.ts';
 import { addCommonFlags } from './flags.ts';
 import { showForecast } from './forecast.ts';
 import { arrangeFlags } from './help.ts';
-import { pinImage } from '../../client/image.ts';
 import { parseMount } from './parse-mount.ts';
 import {
   parseDnsServer,

@@ -4,6 +4,7 @@
  */
 
 import { compareStrings } from '../../lib/compare.ts';
+import { withDefaultTag } from '../../client/image.ts';
 import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import { publishMode } from '../../model/ports.ts';
@@ -27,7 +28,6 @@ import { normalizeCapabilities, splitWords } from '../../stack/values.ts';
 import { labelMap } from '../options.ts';
 import { resolveEnv } from './create-spec.ts';
 import type { CommonFlags } from './flags.ts';
-import { withDefaultTag } from '../../client/image.ts';
 import { type FileReference, parseCredentialSpec } from './parse-values.ts';
 import {
   flagLabels,

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { pinImage } from '../../client/image.ts';
 import type { ApiService, Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
 import { invalid, isKind } from '../../lib/errors.ts';
@@ -16,7 +17,6 @@ import { collect, collectAs, collectLabel } from '../options.ts';
 import { addCommonFlags } from './flags.ts';
 import { showForecast } from './forecast.ts';
 import { arrangeFlags } from './help.ts';
-import { pinImage } from '../../client/image.ts';
 import { parseMount } from './parse-mount.ts';
 import {
   parseDnsServer,

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { pinImage, withDefaultTag } from '../../client/image.ts';
 import type { ApiService, Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid, isKind } from '../../lib/errors.ts';
@@ -15,7 +16,6 @@ import {
 import type { Context } from '../context.ts';
 import { causeText } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
-import { pinImage, withDefaultTag } from '../../client/image.ts';
 import { waitForServices } from '../service/progress.ts';
 import { registryAuth } from '../service/registry-auth.ts';
 import { addFileOption, type FileOptions, load } from './load.ts';

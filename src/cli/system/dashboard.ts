@@ -29,7 +29,9 @@ async function serve(ctx: Context, port: number): Promise<void> {
       throw new CliError(`Error: cannot listen on 127.0.0.1:${port}: ${messageOf(cause)}. Choose another --port.`);
     });
     const interrupted = new Promise<void>((resolve) => ctx.onInterrupt(resolve)).then(() => stop.abort());
-    ctx.stdout.write(`The dashboard of ${formatAddress(client.address)} is at\n\n${invitation(ctx, dashboard.newLink())}`);
+    ctx.stdout.write(
+      `The dashboard of ${formatAddress(client.address)} is at\n\n${invitation(ctx, dashboard.newLink())}`,
+    );
     for await (const _line of ctx.terminal.read(stop.signal)) ctx.stdout.write(`  ${dashboard.newLink()}\n`);
     await interrupted;
   } finally {
@@ -40,6 +42,7 @@ async function serve(ctx: Context, port: number): Promise<void> {
 function invitation({ env }: Context, link: string): string {
   const { port } = new URL(link);
   const [, , host] = env['SSH_CONNECTION']?.split(' ') ?? [];
-  const tunnel = host === undefined ? '' : `On your own machine, first run: ssh -N -L ${port}:127.0.0.1:${port} ${host}\n`;
+  const tunnel =
+    host === undefined ? '' : `On your own machine, first run: ssh -N -L ${port}:127.0.0.1:${port} ${host}\n`;
   return `  ${link}\n\n${tunnel}The link works once, within ${linkLifetimeMs / 1000} seconds. Enter prints a new one, Ctrl-C ends the dashboard.\n`;
 }

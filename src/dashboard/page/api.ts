@@ -35,7 +35,10 @@ export async function signIn(): Promise<boolean> {
 }
 
 /** Throws an Error whose message is fit to be shown. */
-export async function call<Name extends keyof Calls>(name: Name, params: Calls[Name]['params']): Promise<Calls[Name]['result']> {
+export async function call<Name extends keyof Calls>(
+  name: Name,
+  params: Calls[Name]['params'],
+): Promise<Calls[Name]['result']> {
   const response = await post(`${name}?${new URLSearchParams(params)}`);
   const body: unknown = await response.json();
   if (!response.ok) throw new Error((body as { readonly message: string }).message);
@@ -53,7 +56,11 @@ interface Follower<T> {
 }
 
 /** Follows a stream, and opens it again after a failure. */
-export function follow<Name extends keyof Streams>(name: Name, selection: Selection, follower: Follower<Streams[Name]>): Cancel {
+export function follow<Name extends keyof Streams>(
+  name: Name,
+  selection: Selection,
+  follower: Follower<Streams[Name]>,
+): Cancel {
   const socket = openSocket(name, selection);
   let [isFirst, error] = [true, ''];
   let cancel = () => {

@@ -34,20 +34,44 @@ export function App() {
   return (
     <>
       <nav class="sidebar" aria-label="Main">
-        <span class="brand"><img src="/icon.svg" alt="" width="16" height="16" />tscluster</span>
+        <span class="brand">
+          <img src="/icon.svg" alt="" width="16" height="16" />
+          tscluster
+        </span>
         <button type="button" aria-label="Search" aria-keyshortcuts="/" onClick={() => setSearching(true)}>
-          <Icon path="M7 2.5a4.5 4.5 0 100 9 4.5 4.5 0 000-9zM10.5 10.5l3 3" /><span>Search</span><kbd>/</kbd>
+          <Icon path="M7 2.5a4.5 4.5 0 100 9 4.5 4.5 0 000-9zM10.5 10.5l3 3" />
+          <span>Search</span>
+          <kbd>/</kbd>
         </button>
         {sections.map(({ path, name, icon }, at) => (
-          <a key={path} href={`#/${path}`} aria-keyshortcuts={`${at + 1}`} aria-current={path === (section === 'tasks' ? 'services' : section) && 'page'}>
-            <Icon path={icon} />{name}<kbd aria-hidden="true">{at + 1}</kbd>
+          <a
+            key={path}
+            href={`#/${path}`}
+            aria-keyshortcuts={`${at + 1}`}
+            aria-current={path === (section === 'tasks' ? 'services' : section) && 'page'}
+          >
+            <Icon path={icon} />
+            {name}
+            <kbd aria-hidden="true">{at + 1}</kbd>
           </a>
         ))}
-        {state.loaded && <Badge status={state.error === '' ? { level: 'ok', text: 'Live' } : { level: 'warning', text: 'Reconnecting' }} />}
+        {state.loaded && (
+          <Badge
+            status={state.error === '' ? { level: 'ok', text: 'Live' } : { level: 'warning', text: 'Reconnecting' }}
+          />
+        )}
       </nav>
       <main ref={main} tabIndex={-1}>
-        {state.error !== '' && <p class="notice warning" role="alert"><strong>This page is not up to date.</strong> {state.error}</p>}
-        {state.loaded ? <Screen key={`${section}/${id}`} {...{ state, section, id, tab }} /> : <p class="muted">Connecting…</p>}
+        {state.error !== '' && (
+          <p class="notice warning" role="alert">
+            <strong>This page is not up to date.</strong> {state.error}
+          </p>
+        )}
+        {state.loaded ? (
+          <Screen key={`${section}/${id}`} {...{ state, section, id, tab }} />
+        ) : (
+          <p class="muted">Connecting…</p>
+        )}
       </main>
       {searching && <Search state={state} onClose={() => setSearching(false)} />}
     </>
@@ -57,18 +81,35 @@ export function App() {
 function Screen({ state, section, id, tab }: { state: ClusterState; section: string; id: string; tab: string }) {
   const [service, task, node] = [state.services.get(id), state.tasks.get(id), state.nodes.get(id)];
   if (section === '') return <Overview state={state} />;
-  if (section === 'activity') return <><Header title="Activity" /><Events state={state} selection={{}} /></>;
+  if (section === 'activity')
+    return (
+      <>
+        <Header title="Activity" />
+        <Events state={state} selection={{}} />
+      </>
+    );
   if (section === 'stacks') return id === '' ? <StacksScreen state={state} /> : <StackScreen state={state} id={id} />;
   if (section === 'services' && id === '') return <ServicesScreen state={state} />;
   if (section === 'nodes' && id === '') return <NodesScreen state={state} />;
   if (service !== undefined) return <ServiceScreen {...{ state, service, tab }} />;
   if (task !== undefined) return <TaskScreen {...{ state, task, tab }} />;
   if (node !== undefined) return <NodeScreen {...{ state, node, tab }} />;
-  return <><Header title="Not found" /><Empty>It may have been removed. <a href="#/activity">Activity</a> shows what happened.</Empty></>;
+  return (
+    <>
+      <Header title="Not found" />
+      <Empty>
+        It may have been removed. <a href="#/activity">Activity</a> shows what happened.
+      </Empty>
+    </>
+  );
 }
 
 function Icon({ path }: { path: string }) {
-  return <svg viewBox="0 0 16 16" aria-hidden="true"><path d={path} /></svg>;
+  return (
+    <svg viewBox="0 0 16 16" aria-hidden="true">
+      <path d={path} />
+    </svg>
+  );
 }
 
 function onKey(event: KeyboardEvent, search: () => void): void {

@@ -55,7 +55,11 @@ export interface Answer<T> {
 }
 
 /** Calls again when `revision` changes: one call at a time, and at most one a second. */
-export function useCall<Name extends keyof Calls>(name: Name, params: Calls[Name]['params'], revision: unknown): Answer<Calls[Name]['result']> {
+export function useCall<Name extends keyof Calls>(
+  name: Name,
+  params: Calls[Name]['params'],
+  revision: unknown,
+): Answer<Calls[Name]['result']> {
   const [answer, setAnswer] = useState<Answer<Calls[Name]['result']>>({});
   const current = useRef<Loop>(null);
   const key = JSON.stringify(params);
@@ -78,7 +82,11 @@ export function useUsage(selection: Selection) {
 }
 
 /** The newest items of a stream, oldest first by `timeOf`. Each gets a key for lists. */
-export function useFeed<Name extends 'logs' | 'events'>(name: Name, selection: Selection, timeOf: (item: Streams[Name]) => number) {
+export function useFeed<Name extends 'logs' | 'events'>(
+  name: Name,
+  selection: Selection,
+  timeOf: (item: Streams[Name]) => number,
+) {
   type Item = Streams[Name] & { readonly key: number };
   const [feed, setFeed] = useState({ items: [] as readonly Item[], error: '' });
   useWhileVisible(() => {

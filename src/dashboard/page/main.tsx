@@ -7,7 +7,10 @@ function SignedOut() {
     <main class="signed-out">
       <img src="/icon.svg" alt="" width="28" height="28" />
       <h1>You need a new link</h1>
-      <p class="muted">A link works once. Press Enter in the terminal where <code>tscluster dashboard</code> runs, and open the link that it prints.</p>
+      <p class="muted">
+        A link works once. Press Enter in the terminal where <code>tscluster dashboard</code> runs, and open the link
+        that it prints.
+      </p>
     </main>
   );
 }

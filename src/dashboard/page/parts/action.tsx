@@ -31,7 +31,9 @@ export function Action(props: Props) {
   const [opened, setOpened] = useState<Props>();
   return (
     <>
-      <button type="button" aria-haspopup="dialog" onClick={() => setOpened(props)}>{props.kind === 'image' ? 'Update image' : verbs[props.kind]}</button>
+      <button type="button" aria-haspopup="dialog" onClick={() => setOpened(props)}>
+        {props.kind === 'image' ? 'Update image' : verbs[props.kind]}
+      </button>
       {opened && <Confirmation {...opened} onClose={() => setOpened(undefined)} />}
     </>
   );
@@ -46,24 +48,49 @@ function Confirmation({ kind, target, field, onClose }: Props & { onClose(): voi
     event.preventDefault();
     if (plan === undefined) return;
     setAttempt({ ...attempt, isRunning: true });
-    call('apply', { id: plan.id }).then(onClose, (cause: unknown) => setAttempt({ number: attempt.number + 1, isRunning: false, error: messageOf(cause) }));
+    call('apply', { id: plan.id }).then(onClose, (cause: unknown) =>
+      setAttempt({ number: attempt.number + 1, isRunning: false, error: messageOf(cause) }),
+    );
   };
   return (
     <Dialog label={title} onClose={onClose}>
       <form class="confirmation" onSubmit={onSubmit}>
         <h2>{title}</h2>
-        {field && <label>{field.label}<input type="text" inputMode={kind === 'scale' ? 'numeric' : 'text'} spellcheck={false} value={value} onInput={(event) => setValue(event.currentTarget.value)} /></label>}
+        {field && (
+          <label>
+            {field.label}
+            <input
+              type="text"
+              inputMode={kind === 'scale' ? 'numeric' : 'text'}
+              spellcheck={false}
+              value={value}
+              onInput={(event) => setValue(event.currentTarget.value)}
+            />
+          </label>
+        )}
         <Problem text={attempt.error} />
         <div class="plan" aria-live="polite">
           <h3>What will happen</h3>
           {plan === undefined && error === undefined && <p class="muted">Asking the scheduler…</p>}
-          <ul>{plan?.effects.map((text) => <li key={text}>{text}</li>)}</ul>
-          {plan?.warnings.map((text) => <p key={text} class="notice warning">{text}</p>)}
+          <ul>
+            {plan?.effects.map((text) => (
+              <li key={text}>{text}</li>
+            ))}
+          </ul>
+          {plan?.warnings.map((text) => (
+            <p key={text} class="notice warning">
+              {text}
+            </p>
+          ))}
           {error && <p class="notice critical">{capitalized(error)}</p>}
         </div>
         <div class="actions">
-          <button type="button" onClick={onClose}>Cancel</button>
-          <button type="submit" class="primary" disabled={plan === undefined || attempt.isRunning}>{verbs[kind]}</button>
+          <button type="button" onClick={onClose}>
+            Cancel
+          </button>
+          <button type="submit" class="primary" disabled={plan === undefined || attempt.isRunning}>
+            {verbs[kind]}
+          </button>
         </div>
       </form>
     </Dialog>
@@ -77,7 +104,10 @@ function usePlan(params: Calls['plan']['params'], attempt: number): Answer<Calls
   useEffect(() => {
     let isCurrent = true;
     const cancel = clock.timer(answer.key === undefined ? 0 : typingMs, async () => {
-      const result = await call('plan', params).then((data) => ({ data }), (error: unknown) => ({ error: messageOf(error) }));
+      const result = await call('plan', params).then(
+        (data) => ({ data }),
+        (error: unknown) => ({ error: messageOf(error) }),
+      );
       if (isCurrent) setAnswer({ ...result, key });
     });
     return () => {

@@ -19,12 +19,20 @@ export function Empty({ children }: Parent) {
 }
 
 export function Problem({ text }: { text: string | undefined }) {
-  return text ? <p class="notice warning" role="alert">{capitalized(text)}</p> : null;
+  return text ? (
+    <p class="notice warning" role="alert">
+      {capitalized(text)}
+    </p>
+  ) : null;
 }
 
 export function Ago({ at }: { at: number }) {
   useTick(30_000);
-  return <span class="muted nowrap" title={new Date(at).toString()}>{agoText(clock.now() - at)}</span>;
+  return (
+    <span class="muted nowrap" title={new Date(at).toString()}>
+      {agoText(clock.now() - at)}
+    </span>
+  );
 }
 
 /** A dash when the object does not exist. */
@@ -39,13 +47,22 @@ export function useTitle(title: string): void {
 }
 
 /** Its children are the screen's actions. */
-export function Header({ title, parent, status, children }: Parent & { title: string; parent?: ComponentChildren; status?: Status }) {
+export function Header({
+  title,
+  parent,
+  status,
+  children,
+}: Parent & { title: string; parent?: ComponentChildren; status?: Status }) {
   useTitle(title);
   return (
     <header class="header">
       {parent && <span class="parent">{parent}</span>}
       <h1>{title}</h1>
-      {status && <span role="status"><Badge status={status} /></span>}
+      {status && (
+        <span role="status">
+          <Badge status={status} />
+        </span>
+      )}
       <div class="actions">{children}</div>
     </header>
   );
@@ -54,7 +71,10 @@ export function Header({ title, parent, status, children }: Parent & { title: st
 export function Section({ title, note, children }: Parent & { title: string; note?: ComponentChildren }) {
   return (
     <section aria-label={title}>
-      <header><h2>{title}</h2><span class="muted">{note}</span></header>
+      <header>
+        <h2>{title}</h2>
+        <span class="muted">{note}</span>
+      </header>
       {children}
     </section>
   );
@@ -62,20 +82,44 @@ export function Section({ title, note, children }: Parent & { title: string; not
 
 /** Empty values are left out. */
 export function Facts({ facts }: { facts: Readonly<Record<string, ComponentChildren>> }) {
-  return <dl class="facts">{Object.entries(facts).map(([name, value]) => value && <div key={name}><dt>{name}</dt><dd>{value}</dd></div>)}</dl>;
+  return (
+    <dl class="facts">
+      {Object.entries(facts).map(
+        ([name, value]) =>
+          value && (
+            <div key={name}>
+              <dt>{name}</dt>
+              <dd>{value}</dd>
+            </div>
+          ),
+      )}
+    </dl>
+  );
 }
 
 /** The overview is at `base`, and each of `others` below it. */
 export function Tabs({ base, others, current }: { base: string; others: readonly string[]; current: string }) {
   return (
     <nav class="tabs" aria-label="Details">
-      {['', ...others].map((tab) => <a key={tab} href={`${base}/${tab}`} aria-current={tab === current && 'page'}>{capitalized(tab || 'summary')}</a>)}
+      {['', ...others].map((tab) => (
+        <a key={tab} href={`${base}/${tab}`} aria-current={tab === current && 'page'}>
+          {capitalized(tab || 'summary')}
+        </a>
+      ))}
     </nav>
   );
 }
 
 export function Filter({ label, value, onChange }: { label: string; value: string; onChange(value: string): void }) {
-  return <input type="search" aria-label={label} placeholder={label} value={value} onInput={(event) => onChange(event.currentTarget.value)} />;
+  return (
+    <input
+      type="search"
+      aria-label={label}
+      placeholder={label}
+      value={value}
+      onInput={(event) => onChange(event.currentTarget.value)}
+    />
+  );
 }
 
 export function matches(filter: string, ...texts: readonly string[]): boolean {
@@ -91,7 +135,16 @@ export function Dialog({ label, onClose, children }: Parent & { label: string; o
     element?.querySelector('input')?.select();
     return () => element?.close();
   }, []);
-  return <dialog ref={dialog} aria-label={label} onClose={onClose} onMouseDown={({ target }) => target === dialog.current && onClose()}>{children}</dialog>;
+  return (
+    <dialog
+      ref={dialog}
+      aria-label={label}
+      onClose={onClose}
+      onMouseDown={({ target }) => target === dialog.current && onClose()}
+    >
+      {children}
+    </dialog>
+  );
 }
 
 const pageRows = 100;
@@ -109,12 +162,30 @@ export function Table<T extends { readonly id: string }>({ label, rows, columns 
   return (
     <div class="table">
       <table aria-label={label}>
-        <thead><tr>{Object.keys(columns).map((name) => <th key={name} scope="col">{name}</th>)}</tr></thead>
+        <thead>
+          <tr>
+            {Object.keys(columns).map((name) => (
+              <th key={name} scope="col">
+                {name}
+              </th>
+            ))}
+          </tr>
+        </thead>
         <tbody>
-          {rows.slice(0, shown).map((row) => <tr key={row.id}>{Object.entries(columns).map(([name, cell]) => <td key={name}>{cell(row)}</td>)}</tr>)}
+          {rows.slice(0, shown).map((row) => (
+            <tr key={row.id}>
+              {Object.entries(columns).map(([name, cell]) => (
+                <td key={name}>{cell(row)}</td>
+              ))}
+            </tr>
+          ))}
         </tbody>
       </table>
-      {rows.length > shown && <button type="button" onClick={() => setShown(shown + pageRows)}>Show more ({rows.length - shown} left)</button>}
+      {rows.length > shown && (
+        <button type="button" onClick={() => setShown(shown + pageRows)}>
+          Show more ({rows.length - shown} left)
+        </button>
+      )}
     </div>
   );
 }

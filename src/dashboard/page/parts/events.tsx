@@ -23,7 +23,11 @@ export function Events({ state, selection }: { state: ClusterState; selection: S
     .filter(({ event, name, by, status }) => matches(filter, name, by, status.text, event.Type ?? ''));
   return (
     <>
-      {!isTimeline && <div class="toolbar"><Filter label="Filter events" value={filter} onChange={setFilter} /></div>}
+      {!isTimeline && (
+        <div class="toolbar">
+          <Filter label="Filter events" value={filter} onChange={setFilter} />
+        </div>
+      )}
       <Problem text={error} />
       {rows.length === 0 && <Empty>No events.</Empty>}
       {[...groupBy(rows, ({ event }) => dayFormat.format(timeOf(event)))].map(([day, ofDay]) => (
@@ -33,7 +37,11 @@ export function Events({ state, selection }: { state: ClusterState; selection: S
             {ofDay.map(({ event, name, by, status }) => (
               <li key={event.key}>
                 <span class="muted">{timeText(timeOf(event))}</span>
-                {!isTimeline && <span class="subject"><Subject state={state} event={event} name={name} /> <span class="muted">{event.Type}</span></span>}
+                {!isTimeline && (
+                  <span class="subject">
+                    <Subject state={state} event={event} name={name} /> <span class="muted">{event.Type}</span>
+                  </span>
+                )}
                 <Badge status={status} />
                 <span class="muted">{by}</span>
               </li>
@@ -48,7 +56,13 @@ export function Events({ state, selection }: { state: ClusterState; selection: S
 function Subject({ state, event: { Actor }, name }: { state: ClusterState; event: ApiEvent; name: string }) {
   const id = Actor?.Attributes?.['task.id'] ?? Actor?.ID ?? '';
   const kind = (['service', 'node', 'task'] as const).find((one) => state[`${one}s`].has(id));
-  return kind === undefined ? <strong>{name}</strong> : <a class="name" href={linkTo(kind, id)}>{name || state.nodes.get(id)?.name}</a>;
+  return kind === undefined ? (
+    <strong>{name}</strong>
+  ) : (
+    <a class="name" href={linkTo(kind, id)}>
+      {name || state.nodes.get(id)?.name}
+    </a>
+  );
 }
 
 function timeOf({ timeNano = 0 }: ApiEvent): number {

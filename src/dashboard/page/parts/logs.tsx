@@ -26,12 +26,27 @@ export function Logs({ state, selection }: { state: ClusterState; selection: Sel
     <>
       <div class="toolbar">
         <Filter label="Filter lines" value={filter} onChange={setFilter} />
-        <button type="button" onClick={() => setPaused(paused ? undefined : items)}>{paused ? 'Follow' : 'Pause'}</button>
+        <button type="button" onClick={() => setPaused(paused ? undefined : items)}>
+          {paused ? 'Follow' : 'Pause'}
+        </button>
       </div>
       <Problem text={error} />
-      <div class="logs" ref={box} role="log" aria-label="Logs" aria-live="off" tabIndex={0} onScroll={(event) => onScroll(event.currentTarget)}>
+      <div
+        class="logs"
+        ref={box}
+        role="log"
+        aria-label="Logs"
+        aria-live="off"
+        tabIndex={0}
+        onScroll={(event) => onScroll(event.currentTarget)}
+      >
         {lines.map(({ key, at, taskId, text }) => (
-          <div key={key}><span class="muted">{timeText(at)} {selection.service && `${nameOf(taskId)} `}</span><span>{text}</span></div>
+          <div key={key}>
+            <span class="muted">
+              {timeText(at)} {selection.service && `${nameOf(taskId)} `}
+            </span>
+            <span>{text}</span>
+          </div>
         ))}
         {lines.length === 0 && <span class="muted">{items.length === 0 ? 'No output yet.' : 'No line matches.'}</span>}
       </div>

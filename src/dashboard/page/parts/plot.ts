@@ -26,8 +26,21 @@ export function plot(element: HTMLElement, { points, floor, text, onPoint }: Lin
     cursor: { y: false, drag: { x: false } },
     scales: { x: { range: [end - usageStepMs * usageStepsMax, end] }, y: { range: [0, top] } },
     axes: [
-      { ...axis, size: 20, space: 30, incrs: [300_000], grid: { show: false }, values: (_, times) => times.map((at) => timeText(at).slice(0, 5)) },
-      { ...axis, size: 54, grid: { stroke: '#80848f26', width: 1 }, splits: [0, top / 2, top], values: (_, splits) => splits.map(text) },
+      {
+        ...axis,
+        size: 20,
+        space: 30,
+        incrs: [300_000],
+        grid: { show: false },
+        values: (_, times) => times.map((at) => timeText(at).slice(0, 5)),
+      },
+      {
+        ...axis,
+        size: 54,
+        grid: { stroke: '#80848f26', width: 1 },
+        splits: [0, top / 2, top],
+        values: (_, splits) => splits.map(text),
+      },
     ],
     series: [{}, { stroke: '#6e79e0', fill: '#6e79e022', width: 1.5, points: { show: points.length === 1 } }],
     hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? undefined)] },

@@ -17,22 +17,38 @@ export function Search({ state, onClose }: { state: ClusterState; onClose(): voi
   const onKeyDown = (event: KeyboardEvent) => {
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
     if (event.key === 'Enter') open(selected);
-    else if (step !== undefined) setQuery({ text, selected: Math.max(0, Math.min(results.length - 1, selected + step)) });
+    else if (step !== undefined)
+      setQuery({ text, selected: Math.max(0, Math.min(results.length - 1, selected + step)) });
     else return;
     event.preventDefault();
   };
   return (
     <Dialog label="Search" onClose={onClose}>
       <div class="search">
-        <input type="text" role="combobox" aria-label="Search" aria-expanded="true" aria-controls="results" aria-activedescendant={`result-${selected}`}
-          placeholder="Go to a service, node, stack or task…" value={text} onKeyDown={onKeyDown}
-          onInput={(event) => setQuery({ text: event.currentTarget.value, selected: 0 })} />
+        <input
+          type="text"
+          role="combobox"
+          aria-label="Search"
+          aria-expanded="true"
+          aria-controls="results"
+          aria-activedescendant={`result-${selected}`}
+          placeholder="Go to a service, node, stack or task…"
+          value={text}
+          onKeyDown={onKeyDown}
+          onInput={(event) => setQuery({ text: event.currentTarget.value, selected: 0 })}
+        />
         <div id="results" role="listbox" aria-label="Results">
           {results.map(({ link, name, kind }, at) => (
-            <div key={link} id={`result-${at}`} role="option" aria-selected={at === selected} onClick={() => open(at)}>{name} <span class="muted">{kind}</span></div>
+            <div key={link} id={`result-${at}`} role="option" aria-selected={at === selected} onClick={() => open(at)}>
+              {name} <span class="muted">{kind}</span>
+            </div>
           ))}
         </div>
-        {results.length === 0 && <p class="muted" role="status">Nothing has this name or id.</p>}
+        {results.length === 0 && (
+          <p class="muted" role="status">
+            Nothing has this name or id.
+          </p>
+        )}
       </div>
     </Dialog>
   );
@@ -49,8 +65,14 @@ function find(state: ClusterState, text: string) {
   const found = [
     ...among('service', services),
     ...among('node', [...state.nodes.values()]),
-    ...among('stack', stacks.map((name) => ({ id: name, name }))),
-    ...among('task', tasks.map((task) => ({ id: task.id, name: taskName(state, task) }))),
+    ...among(
+      'stack',
+      stacks.map((name) => ({ id: name, name })),
+    ),
+    ...among(
+      'task',
+      tasks.map((task) => ({ id: task.id, name: taskName(state, task) })),
+    ),
   ];
   return found.sort((a, b) => Number(b.name === text) - Number(a.name === text)).slice(0, resultsMax);
 }

@@ -22,15 +22,35 @@ export function Shell({ task }: { task: TaskRow }) {
     setEnding('');
     setSession(isOpen ? undefined : { command });
   };
-  if (session === undefined && task.state !== 'running' && task.state !== 'starting') return <Empty>A shell needs a running task.</Empty>;
+  if (session === undefined && task.state !== 'running' && task.state !== 'starting')
+    return <Empty>A shell needs a running task.</Empty>;
   return (
     <>
       <form class="toolbar" onSubmit={onSubmit}>
-        <input ref={input} type="text" aria-label="Command" required spellcheck={false} readOnly={isOpen} value={command} onInput={(event) => setCommand(event.currentTarget.value)} />
-        <button type="submit" class={isOpen ? '' : 'primary'}>{isOpen ? 'Disconnect' : 'Connect'}</button>
-        <span class="muted" role="status">{isOpen ? 'Ctrl-] moves the focus out of the terminal.' : ending || 'Activity records the command, but not what you type.'}</span>
+        <input
+          ref={input}
+          type="text"
+          aria-label="Command"
+          required
+          spellcheck={false}
+          readOnly={isOpen}
+          value={command}
+          onInput={(event) => setCommand(event.currentTarget.value)}
+        />
+        <button type="submit" class={isOpen ? '' : 'primary'}>
+          {isOpen ? 'Disconnect' : 'Connect'}
+        </button>
+        <span class="muted" role="status">
+          {isOpen
+            ? 'Ctrl-] moves the focus out of the terminal.'
+            : ending || 'Activity records the command, but not what you type.'}
+        </span>
       </form>
-      {session && <div class="shell"><div ref={box} /></div>}
+      {session && (
+        <div class="shell">
+          <div ref={box} />
+        </div>
+      )}
     </>
   );
 }

@@ -11,27 +11,46 @@ import { Ago, Badge, Link, Table } from './basics.tsx';
 const reasonsMax = 8;
 
 export function TaskLink({ state, task }: { state: ClusterState; task: TaskRow }) {
-  return <a class="name" href={linkTo('task', task.id)}>{taskName(state, task)}</a>;
+  return (
+    <a class="name" href={linkTo('task', task.id)}>
+      {taskName(state, task)}
+    </a>
+  );
 }
 
 export function usageColumns(rates: Readonly<Record<string, UsageRates>> = {}) {
-  const unknown = <span class="muted" title="Not reported">–</span>;
+  const unknown = (
+    <span class="muted" title="Not reported">
+      –
+    </span>
+  );
   return {
     CPU: ({ id }: { id: string }) => (rates[id] ? cpuText(rates[id].cpus) : unknown),
     Memory: ({ id }: { id: string }) => (rates[id] ? bytesText(rates[id].memoryBytes) : unknown),
   };
 }
 
-export function TaskTable({ state, tasks, usage }: { state: ClusterState; tasks: readonly TaskRow[]; usage: ClusterUsage | undefined }) {
+export function TaskTable({
+  state,
+  tasks,
+  usage,
+}: {
+  state: ClusterState;
+  tasks: readonly TaskRow[];
+  usage: ClusterUsage | undefined;
+}) {
   return (
-    <Table label="Tasks" rows={sortedByName(tasks.map((task) => ({ ...task, name: taskName(state, task) })))}
+    <Table
+      label="Tasks"
+      rows={sortedByName(tasks.map((task) => ({ ...task, name: taskName(state, task) })))}
       columns={{
         Task: (task) => <TaskLink state={state} task={task} />,
         State: (task) => <Badge status={taskStatus(task, state.nodes.get(task.nodeId))} />,
         Node: (task) => <Link kind="node" to={state.nodes.get(task.nodeId)} />,
         ...usageColumns(usage?.tasks),
         Since: (task) => <Ago at={task.since} />,
-      }} />
+      }}
+    />
   );
 }
 
@@ -44,22 +63,42 @@ export function Waiting({ tasks }: { tasks: readonly TaskExplanation[] }) {
   return (
     <div class="card prose">
       <p>
-        <a class="name" href={linkTo('task', task.ID)}>{task.Name}</a>
-        {tasks.length > 1 ? ` and ${tasks.length - 1} more wait` : ' waits'} for {task.WaitsFor}{task.Until !== undefined && `, until ${timeText(task.Until)}`}.
+        <a class="name" href={linkTo('task', task.ID)}>
+          {task.Name}
+        </a>
+        {tasks.length > 1 ? ` and ${tasks.length - 1} more wait` : ' waits'} for {task.WaitsFor}
+        {task.Until !== undefined && `, until ${timeText(task.Until)}`}.
       </p>
       {reasons.slice(0, reasonsMax).map(([reason, nodes]) => (
         <div key={reason} class="reason">
-          <span>{nodes.length > 3 ? count(nodes.length, 'node') : nodes.map(({ Hostname }) => Hostname).join(', ')}</span>
-          <div>{capitalized(reason)}<p class="muted">{nodes[0]?.Remedy}</p></div>
+          <span>
+            {nodes.length > 3 ? count(nodes.length, 'node') : nodes.map(({ Hostname }) => Hostname).join(', ')}
+          </span>
+          <div>
+            {capitalized(reason)}
+            <p class="muted">{nodes[0]?.Remedy}</p>
+          </div>
         </div>
       ))}
-      {reasons.length > reasonsMax && <p class="muted"><code>tscluster task explain {task.ID}</code> lists all nodes.</p>}
+      {reasons.length > reasonsMax && (
+        <p class="muted">
+          <code>tscluster task explain {task.ID}</code> lists all nodes.
+        </p>
+      )}
     </div>
   );
 }
 
 /** How a task failed, with the output that the managers have kept of it. */
-export function Failure({ state, task, details }: { state: ClusterState; task: TaskRow; details: TaskDetails | undefined }) {
+export function Failure({
+  state,
+  task,
+  details,
+}: {
+  state: ClusterState;
+  task: TaskRow;
+  details: TaskDetails | undefined;
+}) {
   const { Log, HealthCheck } = details?.status.Output ?? {};
   return (
     <div class="card prose">
@@ -69,8 +108,16 @@ export function Failure({ state, task, details }: { state: ClusterState; task: T
         <Link kind="node" to={state.nodes.get(task.nodeId)} />
         <Ago at={task.since} />
       </p>
-      {Log && <pre role="group" aria-label="Last output" tabIndex={0}>{Log}</pre>}
-      {HealthCheck && <pre role="group" aria-label="Health check" tabIndex={0}>Health check: {HealthCheck}</pre>}
+      {Log && (
+        <pre role="group" aria-label="Last output" tabIndex={0}>
+          {Log}
+        </pre>
+      )}
+      {HealthCheck && (
+        <pre role="group" aria-label="Health check" tabIndex={0}>
+          Health check: {HealthCheck}
+        </pre>
+      )}
     </div>
   );
 }

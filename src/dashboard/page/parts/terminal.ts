@@ -16,7 +16,13 @@ interface Options {
 
 export function openTerminal(element: HTMLElement, options: Options): Cancel {
   const { fontFamily, backgroundColor: background, color: foreground } = getComputedStyle(element);
-  const terminal = new Terminal({ fontFamily, fontSize: 13, theme: { background, foreground }, screenReaderMode: true, documentOverride: policyDocument() });
+  const terminal = new Terminal({
+    fontFamily,
+    fontSize: 13,
+    theme: { background, foreground },
+    screenReaderMode: true,
+    documentOverride: policyDocument(),
+  });
   const fit = new FitAddon();
   terminal.loadAddon(fit);
   terminal.open(element);
@@ -46,7 +52,8 @@ function connect(terminal: Terminal, { task, command, onEnd }: Options): WebSock
   socket.onopen = () => terminal.focus();
   socket.onclose = () => onEnd(ending);
   socket.onmessage = ({ data }: MessageEvent<string | ArrayBuffer>) => {
-    if (typeof data !== 'string') return terminal.write(new Uint8Array(data), () => control({ drawnBytes: data.byteLength }));
+    if (typeof data !== 'string')
+      return terminal.write(new Uint8Array(data), () => control({ drawnBytes: data.byteLength }));
     const message = JSON.parse(data) as StreamMessage<number | null>;
     if ('error' in message) ending = message.error;
     else if (message.item !== null) ending = `Exited with code ${message.item}.`;
@@ -62,7 +69,8 @@ function connect(terminal: Terminal, { task, command, onEnd }: Options): WebSock
  */
 function policyDocument(): Document {
   const nonce = document.querySelector<HTMLElement>('link[nonce]')?.nonce ?? '';
-  const createElement = (tag: string) => Object.assign(document.createElement(tag), tag === 'style' ? { nonce } : { setAttribute });
+  const createElement = (tag: string) =>
+    Object.assign(document.createElement(tag), tag === 'style' ? { nonce } : { setAttribute });
   return new Proxy(document, {
     get(target, key) {
       const value: unknown = key === 'createElement' ? createElement : Reflect.get(target, key);

@@ -16,17 +16,29 @@ interface Measure {
 const measures: readonly Measure[] = [
   { name: 'CPU', read: (rates) => rates.cpus, text: cpuText, floor: 0.05 },
   { name: 'Memory', read: (rates) => rates.memoryBytes, text: bytesText, floor: 2 ** 20 },
-  { name: 'Network in + out', read: (rates) => rates.receivedBytesPerS + rates.sentBytesPerS, text: (value) => `${bytesText(value)}/s`, floor: 2 ** 10 },
+  {
+    name: 'Network in + out',
+    read: (rates) => rates.receivedBytesPerS + rates.sentBytesPerS,
+    text: (value) => `${bytesText(value)}/s`,
+    floor: 2 ** 10,
+  },
 ];
 
 export function Usage({ usage: { data, error } }: { usage: Answer<ClusterUsage> }) {
   const silent = Object.keys(data?.unreported ?? {}).length;
   return (
-    <Section title="Usage" note={`Last 15 minutes${silent > 0 ? `, without ${count(silent, 'node')} that did not answer` : ''}`}>
+    <Section
+      title="Usage"
+      note={`Last 15 minutes${silent > 0 ? `, without ${count(silent, 'node')} that did not answer` : ''}`}
+    >
       {error !== undefined || data?.history.length === 0 ? (
         <Empty>{error ?? 'No samples. Nodes measure running tasks every 10 seconds.'}</Empty>
       ) : (
-        <div class="charts">{measures.map((measure) => <Chart key={measure.name} measure={measure} history={data?.history} />)}</div>
+        <div class="charts">
+          {measures.map((measure) => (
+            <Chart key={measure.name} measure={measure} history={data?.history} />
+          ))}
+        </div>
       )}
     </Section>
   );
@@ -47,7 +59,10 @@ function Chart({ measure, history }: { measure: Measure; history: ClusterUsage['
   return (
     <figure class="card">
       <figcaption>
-        <span class="muted">{measure.name}{shown && pointed !== undefined && ` at ${timeText(shown.at)}`}</span>
+        <span class="muted">
+          {measure.name}
+          {shown && pointed !== undefined && ` at ${timeText(shown.at)}`}
+        </span>
         <strong>{shown ? measure.text(shown.value) : '–'}</strong>
       </figcaption>
       <div class="plot" ref={box} role="img" aria-label={`${measure.name}: at most ${peak}`} />
@@ -68,9 +83,18 @@ export function Meter({ used, allocated, total, text }: MeterProps) {
   const share = (value: number) => `${total > 0 ? Math.round((100 * value) / total) : 0}%`;
   const bar = (name: string, value: number | undefined) => (
     <>
-      <span class={`bar ${name}`}><span style={{ width: share(value ?? 0) }} /></span>
-      <span title={value === undefined ? '' : `${text(value)} of ${text(total)}`}>{value === undefined ? 'not reported' : `${share(value)} ${name}`}</span>
+      <span class={`bar ${name}`}>
+        <span style={{ width: share(value ?? 0) }} />
+      </span>
+      <span title={value === undefined ? '' : `${text(value)} of ${text(total)}`}>
+        {value === undefined ? 'not reported' : `${share(value)} ${name}`}
+      </span>
     </>
   );
-  return <span class="meter">{bar('used', used)}{bar('allocated', allocated)}</span>;
+  return (
+    <span class="meter">
+      {bar('used', used)}
+      {bar('allocated', allocated)}
+    </span>
+  );
 }

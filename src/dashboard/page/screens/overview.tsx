@@ -1,7 +1,15 @@
 /** The whole cluster at a glance. A change of a task draws only the card of its node again. */
 import { Component } from 'preact';
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
-import { count, health, nodeStatus, quorumText, replicasText, serviceStatus, taskStatus } from '../../../live/health.ts';
+import {
+  count,
+  health,
+  nodeStatus,
+  quorumText,
+  replicasText,
+  serviceStatus,
+  taskStatus,
+} from '../../../live/health.ts';
 import { currentTasks, groupBy, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, NodeRow, ServiceRow, TaskRow } from '../../../live/state.ts';
 import { linkTo } from '../format.ts';
@@ -27,18 +35,34 @@ export function Overview({ state }: { state: ClusterState }) {
   return (
     <>
       <header class="health">
-        <h1 aria-live="polite"><Badge status={health(state)} /></h1>
-        <p class="muted">{state.error === '' ? `${count(running, 'task')} running. ${quorumText(state)}` : 'This is the last known state.'}</p>
+        <h1 aria-live="polite">
+          <Badge status={health(state)} />
+        </h1>
+        <p class="muted">
+          {state.error === ''
+            ? `${count(running, 'task')} running. ${quorumText(state)}`
+            : 'This is the last known state.'}
+        </p>
       </header>
       <div class="overview">
-        <Section title="Services" note={state.services.size}><ServiceList services={state.services} /></Section>
+        <Section title="Services" note={state.services.size}>
+          <ServiceList services={state.services} />
+        </Section>
         <Section title="Nodes" note={nodes.length}>
           <div class="topology">
-            {nodes.map((node) => <NodeCard key={node.id} state={state} node={node} tasks={tasks.get(node.id) ?? []} />)}
-            {unplaced && <article class="card unplaced" aria-label="Waiting for a node"><header class="muted">Waiting for a node</header><Tiles state={state} tasks={unplaced} /></article>}
+            {nodes.map((node) => (
+              <NodeCard key={node.id} state={state} node={node} tasks={tasks.get(node.id) ?? []} />
+            ))}
+            {unplaced && (
+              <article class="card unplaced" aria-label="Waiting for a node">
+                <header class="muted">Waiting for a node</header>
+                <Tiles state={state} tasks={unplaced} />
+              </article>
+            )}
           </div>
           <p class="legend muted" aria-hidden="true">
-            <i class="tile ok" /> Running <i class="tile busy" /> Changing <i class="tile warning" /> Waiting <i class="tile critical" /> Failed
+            <i class="tile ok" /> Running <i class="tile busy" /> Changing <i class="tile warning" /> Waiting{' '}
+            <i class="tile critical" /> Failed
           </p>
         </Section>
       </div>
@@ -50,14 +74,28 @@ function ServiceList({ services }: Pick<ClusterState, 'services'>) {
   const [picked, setPicked] = useState('');
   const sorted = useMemo(() => sortedByName(services.values()), [services]);
   useHighlight(services.has(picked) ? picked : '');
-  if (services.size === 0) return <Empty>Start one with <code>tscluster service create</code></Empty>;
+  if (services.size === 0)
+    return (
+      <Empty>
+        Start one with <code>tscluster service create</code>
+      </Empty>
+    );
   const row = (service: ServiceRow) => {
     const { id, name } = service;
     const status = serviceStatus(service);
     return (
       <li key={id}>
-        <button type="button" title={`Highlight the tasks of ${name}`} aria-pressed={id === picked} onClick={() => setPicked(id === picked ? '' : id)}><i class={`tile ok ${colorOf(name)}`} /></button>
-        <a class="name" href={linkTo('service', id)}>{name}</a>
+        <button
+          type="button"
+          title={`Highlight the tasks of ${name}`}
+          aria-pressed={id === picked}
+          onClick={() => setPicked(id === picked ? '' : id)}
+        >
+          <i class={`tile ok ${colorOf(name)}`} />
+        </button>
+        <a class="name" href={linkTo('service', id)}>
+          {name}
+        </a>
         {status.level !== 'ok' && <Badge status={status} />}
         <span class="muted">{replicasText(service)}</span>
       </li>
@@ -99,7 +137,9 @@ class NodeCard extends Component<CardProps> {
     return (
       <article class="card node-card" aria-label={node.name}>
         <header>
-          <a class="name" href={linkTo('node', node.id)}>{node.name}</a>
+          <a class="name" href={linkTo('node', node.id)}>
+            {node.name}
+          </a>
           <span class="muted">{node.manager && (node.manager === 'leader' ? 'Leader' : 'Manager')}</span>
           {status.level !== 'ok' && <Badge status={status} />}
         </header>
@@ -117,7 +157,16 @@ function Tiles({ state, tasks }: Omit<CardProps, 'node'>) {
       {named.map(({ task, name }) => {
         const { level, text } = taskStatus(task, state.nodes.get(task.nodeId));
         const color = colorOf(state.services.get(task.serviceId)?.name);
-        return <a key={task.id} class={`tile ${level} ${color}`} href={linkTo('task', task.id)} title={`${name}: ${text}`} data-service={task.serviceId} tabIndex={-1} />;
+        return (
+          <a
+            key={task.id}
+            class={`tile ${level} ${color}`}
+            href={linkTo('task', task.id)}
+            title={`${name}: ${text}`}
+            data-service={task.serviceId}
+            tabIndex={-1}
+          />
+        );
       })}
       {tasks.length > tilesMax && <span class="muted">+{tasks.length - tilesMax}</span>}
       {tasks.length === 0 && <span class="muted">No tasks</span>}

@@ -24,18 +24,22 @@ export function ServiceScreen({ state, service, tab }: Props & { tab: string }) 
   return (
     <>
       <Header title={name} parent={<a href="#/services">Services</a>} status={serviceStatus(service)}>
-        {mode === 'replicated' && <Action kind="scale" target={service} field={{ label: 'Replicas', value: `${service.desired}` }} />}
+        {mode === 'replicated' && (
+          <Action kind="scale" target={service} field={{ label: 'Replicas', value: `${service.desired}` }} />
+        )}
         <Action kind="image" target={service} field={{ label: 'Image', value: image }} />
         <Action kind="restart" target={service} />
         {service.canRollBack && <Action kind="rollback" target={service} />}
       </Header>
-      <Facts facts={{
-        [mode === 'job' ? 'Completed' : 'Running']: replicasText(service),
-        Image: image,
-        Mode: capitalized(mode),
-        Ports: service.ports.join(', '),
-        Stack: stack && <a href={linkTo('stack', stack)}>{stack}</a>,
-      }} />
+      <Facts
+        facts={{
+          [mode === 'job' ? 'Completed' : 'Running']: replicasText(service),
+          Image: image,
+          Mode: capitalized(mode),
+          Ports: service.ports.join(', '),
+          Stack: stack && <a href={linkTo('stack', stack)}>{stack}</a>,
+        }}
+      />
       <Tabs base={linkTo('service', id)} others={['logs', 'activity']} current={tab} />
       {tab === '' && <Summary state={state} service={service} />}
       {tab === 'logs' && <Logs state={state} selection={{ service: id }} />}
@@ -56,12 +60,21 @@ function Summary({ state, service }: Props) {
       {data && <Rollout service={service} upToDate={data.upToDate} />}
       {data && <Pending state={state} explanation={data.explanation} />}
       {failures.length > 0 && (
-        <Section title="Failures" note={failures.length > kinds.length && `${failures.length} recent, the latest of each kind`}>
+        <Section
+          title="Failures"
+          note={failures.length > kinds.length && `${failures.length} recent, the latest of each kind`}
+        >
           {kinds.map(([task]) => task && <LatestFailure key={task.error} state={state} task={task} />)}
         </Section>
       )}
       <Usage usage={usage} />
-      <Section title="Tasks"><TaskTable state={state} tasks={tasks.filter((task) => service.mode === 'job' || !hasEnded(task))} usage={usage.data} /></Section>
+      <Section title="Tasks">
+        <TaskTable
+          state={state}
+          tasks={tasks.filter((task) => service.mode === 'job' || !hasEnded(task))}
+          usage={usage.data}
+        />
+      </Section>
       {data && data.revisions.length > 1 && <Revisions revisions={data.revisions} />}
     </>
   );
@@ -73,16 +86,35 @@ function Rollout({ service: { update, desired }, upToDate }: { service: ServiceR
   return (
     <Section title="Rollout" note={<Ago at={update.at} />}>
       <div class="card prose">
-        <p class="spread">{capitalized(update.message)}<span class="muted nowrap">{done} of {desired} up to date</span></p>
+        <p class="spread">
+          {capitalized(update.message)}
+          <span class="muted nowrap">
+            {done} of {desired} up to date
+          </span>
+        </p>
         {update.state !== 'rollback_completed' && (
-          <span class="bar used" role="progressbar" aria-label="Tasks up to date" aria-valuenow={done} aria-valuemax={desired}><span style={{ width: `${(100 * done) / desired}%` }} /></span>
+          <span
+            class="bar used"
+            role="progressbar"
+            aria-label="Tasks up to date"
+            aria-valuenow={done}
+            aria-valuemax={desired}
+          >
+            <span style={{ width: `${(100 * done) / desired}%` }} />
+          </span>
         )}
       </div>
     </Section>
   );
 }
 
-function Pending({ state, explanation: { Findings, Tasks } }: { state: ClusterState; explanation: ServiceExplanation }) {
+function Pending({
+  state,
+  explanation: { Findings, Tasks },
+}: {
+  state: ClusterState;
+  explanation: ServiceExplanation;
+}) {
   const findings = Findings.filter((text) => !text.startsWith('update ')); // the rollout shows these
   const waiting = Tasks.filter(({ ID, WaitsFor }) => {
     const task = state.tasks.get(ID);
@@ -91,8 +123,14 @@ function Pending({ state, explanation: { Findings, Tasks } }: { state: ClusterSt
   if (findings.length + waiting.length === 0) return null;
   return (
     <Section title="Pending">
-      {findings.map((text) => <p key={text} class="notice warning">{capitalized(text)}</p>)}
-      {[...groupBy(waiting, ({ WaitsFor }) => WaitsFor)].slice(0, cardsMax).map(([reason, tasks]) => <Waiting key={reason} tasks={tasks} />)}
+      {findings.map((text) => (
+        <p key={text} class="notice warning">
+          {capitalized(text)}
+        </p>
+      ))}
+      {[...groupBy(waiting, ({ WaitsFor }) => WaitsFor)].slice(0, cardsMax).map(([reason, tasks]) => (
+        <Waiting key={reason} tasks={tasks} />
+      ))}
     </Section>
   );
 }
@@ -104,11 +142,23 @@ function LatestFailure({ state, task }: { state: ClusterState; task: TaskRow }) 
 function Revisions({ revisions }: Pick<ServiceDetails, 'revisions'>) {
   return (
     <Section title="Revisions">
-      <Table label="Revisions" rows={revisions.map((revision, at) => ({ ...revision, id: `${revision.number}`, isCurrent: at === 0 }))} columns={{
-        Revision: ({ id, isCurrent }) => <>{id} <span class="muted">{isCurrent && 'current'}</span></>,
-        Image: ({ image }) => <span class="wrap" title={image}>{withoutDigest(image)}</span>,
-        Since: ({ since }) => <Ago at={since} />,
-      }} />
+      <Table
+        label="Revisions"
+        rows={revisions.map((revision, at) => ({ ...revision, id: `${revision.number}`, isCurrent: at === 0 }))}
+        columns={{
+          Revision: ({ id, isCurrent }) => (
+            <>
+              {id} <span class="muted">{isCurrent && 'current'}</span>
+            </>
+          ),
+          Image: ({ image }) => (
+            <span class="wrap" title={image}>
+              {withoutDigest(image)}
+            </span>
+          ),
+          Since: ({ since }) => <Ago at={since} />,
+        }}
+      />
     </Section>
   );
 }

@@ -10,10 +10,14 @@ import { usageColumns } from '../parts/tasks.tsx';
 
 export function ServicesScreen({ state }: { state: ClusterState }) {
   const [filter, setFilter] = useState('');
-  const services = [...state.services.values()].filter((one) => matches(filter, one.name, one.image, serviceStatus(one).text));
+  const services = [...state.services.values()].filter((one) =>
+    matches(filter, one.name, one.image, serviceStatus(one).text),
+  );
   return (
     <>
-      <Header title="Services"><Filter label="Filter services" value={filter} onChange={setFilter} /></Header>
+      <Header title="Services">
+        <Filter label="Filter services" value={filter} onChange={setFilter} />
+      </Header>
       <ServiceTable services={services} />
     </>
   );
@@ -25,13 +29,31 @@ export function StacksScreen({ state }: { state: ClusterState }) {
   return (
     <>
       <Header title="Stacks" />
-      {stacks.length === 0 ? <Empty>No stacks. Deploy one with <code>tscluster stack deploy</code></Empty> : (
-        <Table label="Stacks" rows={stacks} columns={{
-          Stack: ({ name }) => <a class="name" href={linkTo('stack', name)}>{name}</a>,
-          Status: ({ services }) => <Badge status={stackStatus(services)} />,
-          Tasks: ({ services }) => `${sum(services, 'running')}/${sum(services, 'desired')}`,
-          Services: ({ name, services }) => <span class="muted wrap">{sortedByName(services).map((one) => one.name.replace(`${name}_`, '')).join(', ')}</span>,
-        }} />
+      {stacks.length === 0 ? (
+        <Empty>
+          No stacks. Deploy one with <code>tscluster stack deploy</code>
+        </Empty>
+      ) : (
+        <Table
+          label="Stacks"
+          rows={stacks}
+          columns={{
+            Stack: ({ name }) => (
+              <a class="name" href={linkTo('stack', name)}>
+                {name}
+              </a>
+            ),
+            Status: ({ services }) => <Badge status={stackStatus(services)} />,
+            Tasks: ({ services }) => `${sum(services, 'running')}/${sum(services, 'desired')}`,
+            Services: ({ name, services }) => (
+              <span class="muted wrap">
+                {sortedByName(services)
+                  .map((one) => one.name.replace(`${name}_`, ''))
+                  .join(', ')}
+              </span>
+            ),
+          }}
+        />
       )}
     </>
   );
@@ -51,14 +73,31 @@ export function StackScreen({ state, id }: { state: ClusterState; id: string }) 
 function ServiceTable({ services }: { services: readonly ServiceRow[] }) {
   const usage = useUsage({});
   return (
-    <Table label="Services" rows={sortedByName(services)} columns={{
-      Service: ({ id, name }) => <a class="name" href={linkTo('service', id)}>{name}</a>,
-      Status: (service) => <Badge status={serviceStatus(service)} />,
-      Tasks: (service) => <>{replicasText(service)} <span class="muted">{service.mode !== 'replicated' && service.mode}</span></>,
-      ...usageColumns(usage.data?.services),
-      Image: ({ image }) => <span class="muted wrap">{image}</span>,
-      Ports: ({ ports }) => <span class="muted wrap">{ports.slice(0, 3).join(', ')}{ports.length > 3 && ', …'}</span>,
-    }} />
+    <Table
+      label="Services"
+      rows={sortedByName(services)}
+      columns={{
+        Service: ({ id, name }) => (
+          <a class="name" href={linkTo('service', id)}>
+            {name}
+          </a>
+        ),
+        Status: (service) => <Badge status={serviceStatus(service)} />,
+        Tasks: (service) => (
+          <>
+            {replicasText(service)} <span class="muted">{service.mode !== 'replicated' && service.mode}</span>
+          </>
+        ),
+        ...usageColumns(usage.data?.services),
+        Image: ({ image }) => <span class="muted wrap">{image}</span>,
+        Ports: ({ ports }) => (
+          <span class="muted wrap">
+            {ports.slice(0, 3).join(', ')}
+            {ports.length > 3 && ', …'}
+          </span>
+        ),
+      }}
+    />
   );
 }
 

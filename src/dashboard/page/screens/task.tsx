@@ -21,21 +21,29 @@ export function TaskScreen({ state, task, tab }: Props & { tab: string }) {
   const node = state.nodes.get(task.nodeId);
   return (
     <>
-      <Header title={taskName(state, task)} parent={<Link kind="service" to={state.services.get(task.serviceId)} />} status={taskStatus(task, node)} />
-      <Facts facts={{
-        Node: <Link kind="node" to={node} />,
-        Created: <Ago at={task.createdAt} />,
-        'Desired state': capitalized(task.desired),
-        ID: task.id,
-        Image: data && <span title={data.image}>{withoutDigest(data.image)}</span>,
-        'Exit code': hasEnded(task) && data?.status.ContainerStatus?.ExitCode?.toString(),
-      }} />
+      <Header
+        title={taskName(state, task)}
+        parent={<Link kind="service" to={state.services.get(task.serviceId)} />}
+        status={taskStatus(task, node)}
+      />
+      <Facts
+        facts={{
+          Node: <Link kind="node" to={node} />,
+          Created: <Ago at={task.createdAt} />,
+          'Desired state': capitalized(task.desired),
+          ID: task.id,
+          Image: data && <span title={data.image}>{withoutDigest(data.image)}</span>,
+          'Exit code': hasEnded(task) && data?.status.ContainerStatus?.ExitCode?.toString(),
+        }}
+      />
       <Tabs base={linkTo('task', task.id)} others={['logs', 'shell']} current={tab} />
       <Problem text={state.error === '' ? error : ''} />
       {tab === '' && <Summary state={state} task={task} details={data} />}
       {tab === 'logs' && <Logs state={state} selection={{ task: task.id }} />}
       {/* A look at the logs must not end the shell. */}
-      <div hidden={tab !== 'shell'}><Shell task={task} /></div>
+      <div hidden={tab !== 'shell'}>
+        <Shell task={task} />
+      </div>
     </>
   );
 }
@@ -45,11 +53,25 @@ function Summary({ state, task, details }: Props & { details: TaskDetails | unde
   const explanation = details?.explanation;
   return (
     <>
-      {hasFailed(task) && <Section title="Failure"><Failure state={state} task={task} details={details} /></Section>}
-      {!hasEnded(task) && explanation?.WaitsFor && <Section title="Pending"><Waiting tasks={[explanation]} /></Section>}
+      {hasFailed(task) && (
+        <Section title="Failure">
+          <Failure state={state} task={task} details={details} />
+        </Section>
+      )}
+      {!hasEnded(task) && explanation?.WaitsFor && (
+        <Section title="Pending">
+          <Waiting tasks={[explanation]} />
+        </Section>
+      )}
       <Usage usage={usage} />
-      <Section title="Timeline"><Events state={state} selection={{ task: task.id }} /></Section>
-      {explanation?.Placement && <Section title="Why this node"><p class="muted">{capitalized(explanation.Placement)}.</p></Section>}
+      <Section title="Timeline">
+        <Events state={state} selection={{ task: task.id }} />
+      </Section>
+      {explanation?.Placement && (
+        <Section title="Why this node">
+          <p class="muted">{capitalized(explanation.Placement)}.</p>
+        </Section>
+      )}
     </>
   );
 }

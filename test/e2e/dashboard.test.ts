@@ -1,0 +1,90 @@
+/** The dashboard's shell, logs and usage on a real container. */
+import type { Browser, Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { click, hasBrowser, launchBrowser, newPage, region, screenshot, sees, startDashboard, visit } from './browser.ts';
+import { beCalm, formCluster } from './cluster.ts';
+import { Hosts, until } from './hosts.ts';
+import { serveLocalImages } from './images.ts';
+
+describe.skipIf(!hasBrowser())('the dashboard', () => {
+  const errors: string[] = [];
+  let hosts: Hosts;
+  let browser: Browser;
+  let page: Page;
+  let dashboard: Awaited<ReturnType<typeof startDashboard>>;
+  const terminal = () => page.locator('.xterm-rows');
+  const run = (line: string) => page.keyboard.type(`${line}\n`);
+  const connect = async () => {
+    await click(page, 'button', 'Connect');
+    await page.locator('.xterm textarea:focus').waitFor({ state: 'attached' });
+    await sees(terminal(), '#');
+  };
+
+  beforeAll(async () => {
+    hosts = await Hosts.up({ prefix: 'tsui', network: '10.99.171', count: 1 });
+    const host = hosts.host(1);
+    await serveLocalImages(hosts);
+    await formCluster(hosts, 1);
+    await host.ok(beCalm);
+    await host.ok(['service', 'create', '-d', '--name', 'web', 'nginx']);
+    browser = await launchBrowser();
+    page = await newPage(browser, errors);
+    dashboard = await startDashboard(host.socket);
+    await page.goto(dashboard.link);
+    await sees(page, 'All is well');
+    await visit(page, 'web.1');
+  });
+  afterEach(() => expect(errors.splice(0)).toEqual([]));
+  afterAll(async () => {
+    dashboard?.child.kill();
+    await browser?.close();
+    await hosts?.down();
+  });
+
+  test('a shell has colours under the content policy, and follows the size of the window', async () => {
+    await click(page, 'link', 'Shell');
+    await connect();
+    await run(`ps; printf '\\e[38;2;90;200;140m%s\\e[m\\n' $((6*7))`);
+    await sees(terminal().locator('[style*="rgb(90, 200, 140)"]'), '42');
+    await screenshot(page, 'shell');
+    await page.setViewportSize({ width: 800, height: 720 });
+    await until('the terminal is narrower', async () => {
+      await run('stty size');
+      return /^\d+\s\d\d\s*$/m.test(await terminal().innerText()) || undefined;
+    });
+  });
+
+  test('more output than the page may be behind arrives, and logs are live beside the shell', async () => {
+    await run('seq 80000; echo end$?');
+    await sees(terminal(), 'end0');
+    await click(page, 'link', 'Logs');
+    await hosts.host(1).ok(['exec', 'web.1', 'sh', '-c', `printf '\\e[31m<b>new</b>\\e[m line\\n' >/proc/1/fd/1`]);
+    await sees(page.getByRole('log'), /^<b>new<\/b> line$/);
+    await click(page, 'link', 'Shell');
+    await page.locator('.xterm textarea').focus();
+    await run('exit 7');
+    await sees(page, 'Exited with code 7.');
+  });
+
+  test('the keyboard can leave the terminal, and a disconnected shell ends', async () => {
+    const shells = async () => (await hosts.host(1).ok(['top', 'web.1'])).match(/ sh$/gm)?.length ?? 0;
+    await connect();
+    expect(await shells()).toBe(1);
+    for (const key of ['Control+]', 'Enter']) await page.keyboard.press(key);
+    await terminal().waitFor({ state: 'detached' });
+    await expect.poll(shells, { timeout: 20_000 }).toBe(0);
+  });
+
+  test('the task shows its usage, and its timeline has the shell', async () => {
+    await click(page, 'link', 'Summary');
+    await region(page, 'Usage').getByRole('img', { name: /Memory: at most [\d.]+ [KM]iB/ }).waitFor();
+    await sees(region(page, 'Timeline'), 'Command exited with code 7');
+  });
+
+  test('a service with a terminal has logs, too', async () => {
+    await hosts.host(1).ok(['service', 'create', '-d', '-t', '--name', 'tty', '--entrypoint', 'sh', 'nginx', '-c', 'echo hello; sleep 1h']);
+    await visit(page, 'tty');
+    await click(page, 'link', 'Logs');
+    await sees(page.getByRole('log'), /tty\.1 hello$/);
+  });
+});
