@@ -22,7 +22,8 @@ async function measure() {
   const page = await newPage(browser);
   const session = await page.context().newCDPSession(page);
   await session.send('Performance.enable', { timeDomain: 'threadTicks' });
-  const metric = async (wanted: string) => (await session.send('Performance.getMetrics')).metrics.find(({ name }) => name === wanted)?.value ?? Number.NaN;
+  const metric = async (wanted: string) =>
+    (await session.send('Performance.getMetrics')).metrics.find(({ name }) => name === wanted)?.value ?? Number.NaN;
   await page.goto(dashboard.newLink(), { waitUntil: 'commit' });
   const firstMs = await drawn(page, '.node-card');
   const firstCpuS = await metric('TaskDuration');

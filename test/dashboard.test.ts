@@ -4,7 +4,17 @@ import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { type Client, createClient } from '../src/client/index.ts';
-import { click, hasBrowser, launchBrowser, newPage, region, screenshot, sees, startDashboard, visit } from './e2e/browser.ts';
+import {
+  click,
+  hasBrowser,
+  launchBrowser,
+  newPage,
+  region,
+  screenshot,
+  sees,
+  startDashboard,
+  visit,
+} from './e2e/browser.ts';
 import { beCalm } from './e2e/cluster.ts';
 import { type DevHost, DevHosts } from './e2e/dev.ts';
 import { projectDir } from './e2e/hosts.ts';
@@ -30,7 +40,9 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     browser = await launchBrowser();
     page = await newPage(browser, errors);
     page.on('response', (response) => received.push(response.text().catch(() => '')));
-    page.on('websocket', (socket) => socket.on('framereceived', ({ payload }) => received.push(Promise.resolve(String(payload)))));
+    page.on('websocket', (socket) =>
+      socket.on('framereceived', ({ payload }) => received.push(Promise.resolve(String(payload)))),
+    );
     cluster = await DevHosts.up(5);
     host = cluster.hosts[0] as DevHost;
     client = createClient({ socketPath: host.socket });
@@ -109,7 +121,10 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(dialog(), 'Changes the image from nginx:1.28 to nginx:1.27.');
     await confirm('Roll back');
     await sees(region(page, 'Rollout'), '10 of 10 up to date');
-    expect((await spec('shop_web')).TaskTemplate.ContainerSpec).toMatchObject({ Image: 'nginx:1.27', Env: ['PASSWORD=hunter2'] });
+    expect((await spec('shop_web')).TaskTemplate.ContainerSpec).toMatchObject({
+      Image: 'nginx:1.27',
+      Env: ['PASSWORD=hunter2'],
+    });
   });
 
   test('the logs of a service name their tasks and can be filtered', async () => {
@@ -145,7 +160,19 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
 
   test('a failure comes with its last output', async () => {
     const script = 'echo "mailer 1.2 starting"; echo "cannot reach smtp.internal:587"; exit 3';
-    await host.ok(['service', 'create', '-d', '--name', 'mailer', '--restart-delay', '1h', 'mailer:1.2', 'sh', '-c', script]);
+    await host.ok([
+      'service',
+      'create',
+      '-d',
+      '--name',
+      'mailer',
+      '--restart-delay',
+      '1h',
+      'mailer:1.2',
+      'sh',
+      '-c',
+      script,
+    ]);
     await visit(page, 'mailer');
     await sees(region(page, 'Failures'), /exit.*3/);
     await sees(page.getByLabel('Last output'), 'cannot reach smtp.internal:587');
@@ -156,7 +183,8 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   test('a drain says what cannot move, then what holds it up, and the service explains it', async () => {
     await visit(page, 'n4');
     await click(page, 'button', 'Drain');
-    for (const text of ['shop_db.1 will stay pending', 'mounts shop_data', /shop_api: moves \d/]) await sees(dialog(), text);
+    for (const text of ['shop_db.1 will stay pending', 'mounts shop_data', /shop_api: moves \d/])
+      await sees(dialog(), text);
     await screenshot(page, 'drain');
     await confirm('Drain');
     await sees(region(page, 'Drain'), 'Its replacement is pending: no suitable node');
@@ -227,9 +255,12 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await drawn(wide, '.node-card');
     for (const at of [0, 1, 2]) await large.fail(wide, at);
     // The DOM would not show a card that was drawn again in vain. V8's call counts do.
-    const { source = '', functions = [] } = (await wide.coverage.stopJSCoverage()).find(({ url }) => url.endsWith('/main.js')) ?? {};
+    const { source = '', functions = [] } =
+      (await wide.coverage.stopJSCoverage()).find(({ url }) => url.endsWith('/main.js')) ?? {};
     const at = source.indexOf('node-card');
-    const render = functions.flatMap(({ ranges }) => ranges[0] ?? []).findLast(({ startOffset, endOffset }) => startOffset < at && at < endOffset);
+    const render = functions
+      .flatMap(({ ranges }) => ranges[0] ?? [])
+      .findLast(({ startOffset, endOffset }) => startOffset < at && at < endOffset);
     expect(render?.count).toBe(300 + 3);
     expect(await wide.locator('.tiles a').count()).toBe(5_000);
     await screenshot(wide, 'large');

@@ -11,7 +11,12 @@ import { Dashboard } from './server.ts';
 async function started() {
   const clock = new VirtualClock();
   const assets = new Map([['/', { type: 'text/html', text: '$NONCE' }]]);
-  const dashboard = new Dashboard({ connect: () => createClient({ socketPath: '/nonexistent' }), clock, random: realRandom, assets });
+  const dashboard = new Dashboard({
+    connect: () => createClient({ socketPath: '/nonexistent' }),
+    clock,
+    random: realRandom,
+    assets,
+  });
   await dashboard.listen(0);
   onTestFinished(() => dashboard.close());
   const { origin, port } = new URL(dashboard.newLink());
@@ -19,10 +24,12 @@ async function started() {
     const [response] = (await once(request(origin, { method, path, headers }).end(), 'response')) as [IncomingMessage];
     return { status: response.statusCode, headers: response.headers, text: (await response.toArray()).join('') };
   };
-  const post = (name: string, secret: string, headers = {}) => ask('POST', `/api/${name}`, { origin, authorization: `Bearer ${secret}`, ...headers });
+  const post = (name: string, secret: string, headers = {}) =>
+    ask('POST', `/api/${name}`, { origin, authorization: `Bearer ${secret}`, ...headers });
   const invite = () => dashboard.newLink().split('=')[1] ?? '';
   const token = JSON.parse((await post('login', invite())).text) as string;
-  const open = (secret = token, options = { origin }) => once(new WebSocket(`${origin}/api/state`, secret, options), 'message');
+  const open = (secret = token, options = { origin }) =>
+    once(new WebSocket(`${origin}/api/state`, secret, options), 'message');
   return { clock, port, ask, post, invite, token, open };
 }
 
@@ -61,8 +68,11 @@ test('a WebSocket needs them, too, and their number is bounded', async () => {
 test('it serves its own files under a strict policy, and nothing else', async () => {
   const { ask, post, token } = await started();
   const { headers, text } = await ask('GET', '/');
-  expect(headers['content-security-policy']).toContain(`default-src 'none'; script-src 'self'; style-src 'self' 'nonce-${text}';`);
+  expect(headers['content-security-policy']).toContain(
+    `default-src 'none'; script-src 'self'; style-src 'self' 'nonce-${text}';`,
+  );
   expect((await ask('GET', '/')).text).not.toBe(text);
-  for (const path of ['/%2e%2e/package.json', '//', '/%', '/api/task']) expect((await ask('GET', path)).status).toBe(404);
+  for (const path of ['/%2e%2e/package.json', '//', '/%', '/api/task'])
+    expect((await ask('GET', path)).status).toBe(404);
   for (const name of ['constructor', 'swarm']) expect((await post(name, token)).status).toBe(404);
 });

@@ -58,7 +58,7 @@ async function* events(client: Client, { service, task, node }: Params, signal: 
   );
   const type = ['service', 'node', 'network', 'secret', 'config', 'volume', 'container', 'access', 'cluster'];
   const filters = { ...Object.fromEntries(selected), type: task === undefined ? type : ['task', 'container'] };
-  for await (const event of client.events(filters, signal, { tail: pastEventsMax })) {
+  for await (const event of client.events(filters, signal, { tail: `${pastEventsMax}` })) {
     if (event.message !== undefined) throw new Error(event.message);
     yield event;
   }

@@ -17,7 +17,12 @@ export function hasBrowser(): boolean {
 export function launchBrowser(): Promise<Browser> {
   // Debian's launcher is a script, which needs the ordinary PATH.
   const env = { ...process.env, PATH: '/usr/bin:/bin' };
-  return chromium.launch({ executablePath, env, timeout: hangMs, args: ['--disable-gpu', '--disable-lcd-text', '--font-render-hinting=none'] });
+  return chromium.launch({
+    executablePath,
+    env,
+    timeout: hangMs,
+    args: ['--disable-gpu', '--disable-lcd-text', '--font-render-hinting=none'],
+  });
 }
 
 /** A page with a profile of its own. `errors` gets exceptions and violations of the content policy. */

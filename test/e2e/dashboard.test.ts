@@ -1,7 +1,17 @@
 /** The dashboard's shell, logs and usage on a real container. */
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { click, hasBrowser, launchBrowser, newPage, region, screenshot, sees, startDashboard, visit } from './browser.ts';
+import {
+  click,
+  hasBrowser,
+  launchBrowser,
+  newPage,
+  region,
+  screenshot,
+  sees,
+  startDashboard,
+  visit,
+} from './browser.ts';
 import { beCalm, formCluster } from './cluster.ts';
 import { Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
@@ -77,12 +87,28 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
 
   test('the task shows its usage, and its timeline has the shell', async () => {
     await click(page, 'link', 'Summary');
-    await region(page, 'Usage').getByRole('img', { name: /Memory: at most [\d.]+ [KM]iB/ }).waitFor();
+    await region(page, 'Usage')
+      .getByRole('img', { name: /Memory: at most [\d.]+ [KM]iB/ })
+      .waitFor();
     await sees(region(page, 'Timeline'), 'Command exited with code 7');
   });
 
   test('a service with a terminal has logs, too', async () => {
-    await hosts.host(1).ok(['service', 'create', '-d', '-t', '--name', 'tty', '--entrypoint', 'sh', 'nginx', '-c', 'echo hello; sleep 1h']);
+    await hosts
+      .host(1)
+      .ok([
+        'service',
+        'create',
+        '-d',
+        '-t',
+        '--name',
+        'tty',
+        '--entrypoint',
+        'sh',
+        'nginx',
+        '-c',
+        'echo hello; sleep 1h',
+      ]);
     await visit(page, 'tty');
     await click(page, 'link', 'Logs');
     await sees(page.getByRole('log'), /tty\.1 hello$/);

@@ -8,14 +8,24 @@ import { apiNode, apiService, apiTask, MemorySource } from '../../src/live/testi
 
 export async function largeDashboard() {
   const source = new MemorySource();
-  const task = (at: number, state?: string) => apiTask(`app${Math.floor(at / 50)}.${(at % 50) + 1}`, `n${(at % 300) + 1}`, state);
+  const task = (at: number, state?: string) =>
+    apiTask(`app${Math.floor(at / 50)}.${(at % 50) + 1}`, `n${(at % 300) + 1}`, state);
   for (let at = 1; at <= 300; at++) {
-    source.put('node', apiNode(`n${at}`, at > 5 ? {} : { ManagerStatus: { Leader: at === 1, Reachability: 'reachable' } }));
+    source.put(
+      'node',
+      apiNode(`n${at}`, at > 5 ? {} : { ManagerStatus: { Leader: at === 1, Reachability: 'reachable' } }),
+    );
   }
   for (let at = 0; at < 100; at++) source.put('service', apiService(`app${at}`, 50, 50));
   for (let at = 0; at < 5_000; at++) source.put('task', task(at));
   const { nodes, services, tasks } = source;
-  const connect = () => Object.assign(createClient({ socketPath: '/nonexistent' }), { nodes, services, tasks, changes: source.changes.bind(source) });
+  const connect = () =>
+    Object.assign(createClient({ socketPath: '/nonexistent' }), {
+      nodes,
+      services,
+      tasks,
+      changes: source.changes.bind(source),
+    });
   const dashboard = new Dashboard({ connect, clock: realClock, random: realRandom, assets: await readAssets() });
   await dashboard.listen(0);
   /** Fails the task on node `at + 1`, and waits until the page has drawn that. */
