@@ -1,10 +1,10 @@
-/** Builds the dashboard's page into `dist/page`, or into the folder that is given. */
+/** Builds the dashboard's page into `dist/page`. */
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { build } from 'esbuild';
 import { installedPath } from '../src/lib/installation.ts';
 
-const outdir = resolve(process.argv[2] ?? installedPath('dist/page'));
+const outdir = installedPath('dist/page');
 
 const { metafile } = await build({
   absWorkingDir: installedPath(''),

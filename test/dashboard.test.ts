@@ -22,7 +22,7 @@ import { drawn, largeDashboard } from './e2e/large-dashboard.ts';
 
 describe.skipIf(!hasBrowser())('the dashboard', () => {
   const errors: string[] = [];
-  const received: Promise<string>[] = [];
+  const received: string[] = [];
   let cluster: DevHosts;
   let host: DevHost;
   let client: Client;
@@ -39,10 +39,8 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   beforeAll(async () => {
     browser = await launchBrowser();
     page = await newPage(browser, errors);
-    page.on('response', (response) => received.push(response.text().catch(() => '')));
-    page.on('websocket', (socket) =>
-      socket.on('framereceived', ({ payload }) => received.push(Promise.resolve(String(payload)))),
-    );
+    page.on('response', async (response) => received.push(await response.text().catch(() => '')));
+    page.on('websocket', (socket) => socket.on('framereceived', ({ payload }) => received.push(String(payload))));
     cluster = await DevHosts.up(5);
     host = cluster.hosts[0] as DevHost;
     client = createClient({ socketPath: host.socket });
@@ -115,6 +113,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await screenshot(page, 'update');
     await confirm('Update');
     await sees(region(page, 'Rollout'), '4 of 10 up to date');
+    await sees(page, '10/10');
     await page.locator('canvas').first().waitFor();
     await screenshot(page, 'service');
     await click(page, 'button', 'Roll back');
@@ -203,7 +202,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     expect(await page.getByTitle(/^(128|256|384) MiB of/).count()).toBeGreaterThan(0);
     await screenshot(page, 'nodes');
     await page.keyboard.press('5');
-    await sees(page.getByRole('listitem').filter({ hasText: 'Replicas 9 → 10' }), 'socket@n1');
+    await sees(page.getByRole('listitem').filter({ hasText: 'Replicas 9 → 10' }), /socket.*@n1/);
     await screenshot(page, 'activity');
   });
 
@@ -232,7 +231,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   });
 
   test('no environment variable has reached the browser', async () => {
-    const all = (await Promise.all(received)).join();
+    const all = received.join();
     expect([all.includes('nginx:1.27'), all.includes('hunter2')]).toEqual([true, false]);
   });
 

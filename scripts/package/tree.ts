@@ -11,7 +11,7 @@ import { manPage } from './man.ts';
 import type { Runtime } from './runtime.ts';
 
 /** Folders that the program reads through `installedPath`. */
-const assets: readonly string[] = [];
+const assets: readonly string[] = ['dist/page'];
 
 export const lib = 'lib/tscluster';
 export const commandLink = 'bin/tscluster';

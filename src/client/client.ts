@@ -494,7 +494,7 @@ export class Client {
   async *events(
     filters: Filters,
     signal: AbortSignal,
-    period: Readonly<Partial<Record<'since' | 'until', string | undefined>>> = {},
+    period: Readonly<Partial<Record<'since' | 'until' | 'tail', string | undefined>>> = {},
   ): AsyncGenerator<ApiEvent> {
     const query = { filters: JSON.stringify(filters), ...period };
     const chunks = this.#http.stream('GET', `/v${apiVersion}/events`, { query, signal });

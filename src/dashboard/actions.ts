@@ -7,7 +7,7 @@ import type { ApiNode, ApiService, Client } from '../client/index.ts';
 import { ClusterError, invalid } from '../lib/errors.ts';
 import { quote } from '../lib/text.ts';
 import { taskRow } from '../live/rows.ts';
-import { hasEnded } from '../live/select.ts';
+import { groupBy, hasEnded } from '../live/select.ts';
 import { sameService, sameSpec } from '../model/equal.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { describeMove, describeUpdate } from './plan-text.ts';
@@ -94,11 +94,14 @@ async function nodeAction(client: Client, { kind, id }: Request): Promise<Action
 /** Asks the scheduler, one service after the other, what a constraint against the node would do. */
 async function planDrain(client: Client, { ID, Spec }: ApiNode): Promise<Plan> {
   const [tasks, services] = await Promise.all([client.tasks({ node: [ID] }), client.services()]);
-  const present = new Set(tasks.filter((task) => !hasEnded(taskRow(task))).map(({ ServiceID }) => ServiceID));
+  const present = groupBy(
+    tasks.map(taskRow).filter((task) => !hasEnded(task)),
+    ({ serviceId }) => serviceId,
+  );
   const moves: Plan[] = [];
   for (const service of services.filter((one) => present.has(one.ID))) {
     const { Forecast } = await client.dryRunService(avoiding(service.Spec, ID), service.ID);
-    moves.push(describeMove(Forecast, service.Spec));
+    moves.push(describeMove(Forecast, service.Spec, present.get(service.ID) ?? []));
   }
   const last = `The node accepts no tasks until you activate it.${Spec.Role === 'manager' ? ' It stays a manager.' : ''}`;
   return {

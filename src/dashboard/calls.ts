@@ -4,6 +4,7 @@ import { BoundedCache } from '../lib/bounded-cache.ts';
 import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import type { Random } from '../lib/random.ts';
+import { withoutDigest } from '../live/rows.ts';
 import { type Action, prepareAction } from './actions.ts';
 import { newSecret } from './guard.ts';
 import type { Calls, ServiceDetails, TaskDetails } from './protocol.ts';
@@ -19,6 +20,8 @@ export function createCalls(client: Client, random: Random): Handlers {
   return {
     service: ({ id = '' }) => serviceDetails(client, id),
     task: ({ id = '' }) => taskDetails(client, id),
+    problems: async ({ id = '' }) =>
+      ((await client.node(id)).TsCluster?.NetworkProblems ?? []).map(({ Message }) => Message),
     usage({ service, task, node }) {
       const selection = defined({ service, task, node });
       return client.usage({ ...selection, history: Object.keys(selection).length > 0 });
@@ -50,12 +53,12 @@ async function serviceDetails(client: Client, id: string): Promise<ServiceDetail
     revisions: history.map(({ Revision, Since, Spec }) => ({
       number: Revision,
       since: Date.parse(Since),
-      image: Spec.TaskTemplate.ContainerSpec.Image,
+      image: withoutDigest(Spec.TaskTemplate.ContainerSpec.Image),
     })),
   };
 }
 
 async function taskDetails(client: Client, id: string): Promise<TaskDetails> {
-  const [explanation, { Spec, Status }] = await Promise.all([client.explainTask(id), client.task(id)]);
-  return { explanation, image: Spec.ContainerSpec.Image, status: Status };
+  const [explanation, { Status }] = await Promise.all([client.explainTask(id), client.task(id)]);
+  return { explanation, status: Status };
 }

@@ -1,5 +1,6 @@
 /** Says in sentences what a change will do. Pure. */
 import { count } from '../live/health.ts';
+import type { TaskRow } from '../live/state.ts';
 import { effectiveUpdateConfig, replicasOf } from '../model/defaults.ts';
 import { formatDuration } from '../model/duration.ts';
 import { sameSpec } from '../model/equal.ts';
@@ -22,36 +23,48 @@ export function describeUpdate(forecast: Forecast, { from, to, rollback }: Updat
   const { parallelism, order } = effectiveUpdateConfig(config);
   const stopsAll =
     Kept === 0 && Replaced > 0 && order === 'stop-first' && (parallelism === 0 || parallelism >= Replaced);
+  const onlyScales = !rollback && replicasOf(from) !== replicasOf(to);
   const hosts = hostsOf(forecast);
   return {
     effects: sentences(
       ...differences(from, to),
       added > 0 && `Starts ${count(added, 'new task')}${Replaced === 0 && hosts !== '' ? ` on ${hosts}` : ''}.`,
       Removed > 0 && `Stops ${count(Removed, 'task')}.`,
-      ...(Replaced > 0 ? pace(Replaced, config) : []),
+      ...(Replaced > 0 && !onlyScales ? pace(Replaced, config) : []),
+      Replaced > 0 && onlyScales && `An earlier update has yet to replace ${count(Replaced, 'task')}.`,
       Kept > 0 && `Leaves ${count(Kept, 'task')} untouched.`,
       added + Removed + Replaced + Kept === 0 && 'No task starts or stops.',
     ),
     warnings: sentences(
       unplaced(forecast),
-      stopsAll && `${to.Name} will be unavailable until a new task has started.`,
+      stopsAll && !onlyScales && `${to.Name} will be unavailable until a new task has started.`,
       Removed > 0 && Kept + Created.length === 0 && `${to.Name} will have no tasks.`,
     ),
   };
 }
 
-/** `forecast`: of the service without the node that is drained. */
-export function describeMove(forecast: Forecast, { Name, Mode, TaskTemplate }: ServiceSpec): Plan {
+/**
+ * `forecast` is that of the service without the drained node, and `tasks` are its tasks there. The
+ * text names no nodes, because the moves of other services change the scheduler's choice.
+ */
+export function describeMove(
+  forecast: Forecast,
+  { Name, Mode, TaskTemplate }: ServiceSpec,
+  tasks: readonly Pick<TaskRow, 'slot'>[],
+): Plan {
   if (Mode.Replicated === undefined) {
     const what = Mode.ReplicatedJob === undefined ? 'its task here stops' : 'its tasks here start again elsewhere';
     return { effects: [`${Name}: ${what}.`], warnings: [] };
   }
-  const placed = forecast.Created.filter(({ NodeID }) => NodeID !== '').length + forecast.More;
-  const stuck = unplaced(forecast);
+  // During an update, the forecast also lists tasks of other nodes.
+  const here = new Set(tasks.map(({ slot }) => `${Name}.${slot}`));
+  const pending = forecast.Created.filter((task) => here.has(task.Name) && task.NodeID === '');
+  const placed = here.size - pending.length;
+  const stuck = unplaced({ Created: pending });
   const volumes = (TaskTemplate.ContainerSpec.Mounts ?? []).filter(({ Type }) => Type === 'volume');
   const names = listed(volumes.map(({ Source, Target }) => Source || Target));
   return {
-    effects: sentences(placed > 0 && `${Name}: moves ${count(placed, 'task')} to ${hostsOf(forecast)}.`),
+    effects: sentences(placed > 0 && `${Name}: moves ${count(placed, 'task')} elsewhere.`),
     warnings: sentences(
       stuck && `${stuck} The drain stops its tasks here all the same.`,
       volumes.length > 0 && `${Name} mounts ${names}. Data in local volumes stays on this node.`,
@@ -101,7 +114,7 @@ function pace(replaced: number, config: UpdateConfig | undefined): string[] {
   ];
 }
 
-function unplaced({ Created }: Forecast): string | false {
+function unplaced({ Created }: Pick<Forecast, 'Created'>): string | false {
   const tasks = Created.filter(({ NodeID }) => NodeID === '');
   return tasks[0] !== undefined && `${listed(tasks.map(({ Name }) => Name))} will stay pending: ${tasks[0].Err}.`;
 }

@@ -25,7 +25,6 @@ export interface ServiceDetails {
 
 export interface TaskDetails {
   readonly explanation: TaskExplanation;
-  readonly image: string;
   readonly status: ApiTask['Status'];
 }
 
@@ -40,6 +39,8 @@ export interface LogLine {
 export interface Calls {
   service: { params: { id: string }; result: ServiceDetails };
   task: { params: { id: string }; result: TaskDetails };
+  /** What the node reports as wrong, such as a full disk. */
+  problems: { params: { id: string }; result: readonly string[] };
   usage: { params: Selection; result: ClusterUsage };
   plan: { params: { kind: ActionKind; id: string; value: string }; result: Plan & { readonly id: string } };
   /** Takes the id of a plan. */

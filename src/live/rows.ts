@@ -36,7 +36,7 @@ export function serviceRow(service: ApiService): ServiceRow {
     name: Spec.Name,
     stack: Spec.Labels[stackLabel] ?? '',
     mode: Spec.Mode.Replicated !== undefined ? 'replicated' : Spec.Mode.Global !== undefined ? 'global' : 'job',
-    image: Spec.TaskTemplate.ContainerSpec.Image.replace(/@.*/, ''),
+    image: withoutDigest(Spec.TaskTemplate.ContainerSpec.Image),
     running: ServiceStatus?.RunningTasks ?? 0,
     desired: desiredOf(service),
     completed: ServiceStatus?.CompletedTasks ?? 0,
@@ -60,6 +60,7 @@ export function taskRow(task: ApiTask): TaskRow {
     id: task.ID,
     serviceId: task.ServiceID,
     nodeId: task.NodeID ?? '',
+    image: withoutDigest(task.Spec.ContainerSpec.Image),
     state: task.Status.State,
     desired: task.DesiredState,
     error: task.Status.Err ?? '',
@@ -67,6 +68,10 @@ export function taskRow(task: ApiTask): TaskRow {
     since: Date.parse(task.Status.Timestamp),
     ...defined({ slot: task.Slot, reserved: reserved.cores + reserved.memoryBytes > 0 ? reserved : undefined }),
   };
+}
+
+export function withoutDigest(image: string): string {
+  return image.replace(/@.*/, '');
 }
 
 function amountOf(resources: Resources | undefined): Amount {

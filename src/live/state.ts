@@ -54,6 +54,8 @@ export interface TaskRow {
   readonly nodeId: string;
   /** Absent for a global service. */
   readonly slot?: number;
+  /** Without its digest. */
+  readonly image: string;
   readonly state: string;
   readonly desired: string;
   /** Why it failed, or what it waits for. */

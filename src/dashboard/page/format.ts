@@ -27,10 +27,6 @@ export function timeText(at: number): string {
   return new Date(at).toTimeString().slice(0, 8);
 }
 
-export function withoutDigest(image: string): string {
-  return image.replace(/@.*/, '');
-}
-
 export function linkTo(kind: 'service' | 'task' | 'node' | 'stack', id: string): string {
   return `#/${kind}s/${encodeURIComponent(id)}`;
 }

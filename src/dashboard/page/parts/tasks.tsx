@@ -1,5 +1,5 @@
 /** Tasks as the screens of services, nodes and tasks show them. */
-import { capitalized, count, taskStatus } from '../../../live/health.ts';
+import { count, taskStatus } from '../../../live/health.ts';
 import { groupBy, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, TaskRow } from '../../../live/state.ts';
 import type { TaskExplanation } from '../../../model/explain.ts';
@@ -48,6 +48,7 @@ export function TaskTable({
         State: (task) => <Badge status={taskStatus(task, state.nodes.get(task.nodeId))} />,
         Node: (task) => <Link kind="node" to={state.nodes.get(task.nodeId)} />,
         ...usageColumns(usage?.tasks),
+        Image: ({ image }) => <span class="muted wrap">{image}</span>,
         Since: (task) => <Ago at={task.since} />,
       }}
     />
@@ -75,7 +76,7 @@ export function Waiting({ tasks }: { tasks: readonly TaskExplanation[] }) {
             {nodes.length > 3 ? count(nodes.length, 'node') : nodes.map(({ Hostname }) => Hostname).join(', ')}
           </span>
           <div>
-            {capitalized(reason)}
+            {reason}
             <p class="muted">{nodes[0]?.Remedy}</p>
           </div>
         </div>

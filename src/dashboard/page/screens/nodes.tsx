@@ -4,7 +4,7 @@ import { allocated, drainBlocker, groupBy, hasEnded, sortedByName } from '../../
 import type { ClusterState, NodeRow, TaskRow } from '../../../live/state.ts';
 import type { ClusterUsage } from '../../../model/usage.ts';
 import { bytesText, coresText, linkTo } from '../format.ts';
-import { useUsage } from '../hooks.ts';
+import { useCall, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
 import { Badge, Facts, Filter, Header, matches, Problem, Section, Table, Tabs } from '../parts/basics.tsx';
 import { Events } from '../parts/events.tsx';
@@ -83,10 +83,14 @@ export function NodeScreen({ state, node, tab }: { state: ClusterState; node: No
 
 function Summary({ state, node }: { state: ClusterState; node: LoadedNode }) {
   const usage = useUsage({ node: node.id });
+  const problems = useCall('problems', { id: node.id }, usage); // no event reports them
   const { tasks, capacity } = node;
   return (
     <>
       {node.state !== 'ready' && <Problem text={node.message} />}
+      {problems.data?.map((text) => (
+        <Problem key={text} text={text} />
+      ))}
       {node.availability === 'drain' && tasks.length > 0 && (
         <Section title="Drain" note={`${count(tasks.length, 'task')} left`}>
           <Table

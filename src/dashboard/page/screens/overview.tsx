@@ -7,6 +7,7 @@ import {
   nodeStatus,
   quorumText,
   replicasText,
+  type Status,
   serviceStatus,
   taskStatus,
 } from '../../../live/health.ts';
@@ -16,6 +17,7 @@ import { linkTo } from '../format.ts';
 import { Badge, Empty, Section, useTitle } from '../parts/basics.tsx';
 
 const tilesMax = 500;
+const windowRows = 15;
 /** The style sheet defines them. None is red or amber, which mean trouble. */
 const colorCount = 8;
 /** By name, in the order of first appearance: a new service does not recolour the others. */
@@ -26,9 +28,15 @@ function colorOf(name = ''): string {
   return `color-${colors.get(name)}`;
 }
 
+/** By name. A list that is longer than a window starts with what is in trouble. */
+function inOrder<T extends { name: string }>(rows: ReadonlyMap<string, T>, statusOf: (row: T) => Status): T[] {
+  const rank = (row: T) => Number(rows.size > windowRows && ['critical', 'warning'].includes(statusOf(row).level));
+  return sortedByName(rows.values()).sort((a, b) => rank(b) - rank(a));
+}
+
 export function Overview({ state }: { state: ClusterState }) {
   useTitle('Overview');
-  const nodes = useMemo(() => sortedByName(state.nodes.values()), [state.nodes]);
+  const nodes = useMemo(() => inOrder(state.nodes, (node) => nodeStatus(node, [])), [state.nodes]);
   const tasks = useMemo(() => groupBy(currentTasks([...state.tasks.values()]), ({ nodeId }) => nodeId), [state.tasks]);
   const running = [...state.services.values()].reduce((sum, service) => sum + service.running, 0);
   const unplaced = tasks.get('');
@@ -72,7 +80,7 @@ export function Overview({ state }: { state: ClusterState }) {
 
 function ServiceList({ services }: Pick<ClusterState, 'services'>) {
   const [picked, setPicked] = useState('');
-  const sorted = useMemo(() => sortedByName(services.values()), [services]);
+  const sorted = useMemo(() => inOrder(services, serviceStatus), [services]);
   useHighlight(services.has(picked) ? picked : '');
   if (services.size === 0)
     return (

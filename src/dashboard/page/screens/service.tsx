@@ -3,7 +3,7 @@ import { groupBy, hasEnded, hasFailed } from '../../../live/select.ts';
 import type { ClusterState, ServiceRow, TaskRow } from '../../../live/state.ts';
 import type { ServiceExplanation } from '../../../model/explain.ts';
 import type { ServiceDetails } from '../../protocol.ts';
-import { linkTo, withoutDigest } from '../format.ts';
+import { linkTo } from '../format.ts';
 import { useCall, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
 import { Ago, Facts, Header, Problem, Section, Table, Tabs } from '../parts/basics.tsx';
@@ -151,11 +151,7 @@ function Revisions({ revisions }: Pick<ServiceDetails, 'revisions'>) {
               {id} <span class="muted">{isCurrent && 'current'}</span>
             </>
           ),
-          Image: ({ image }) => (
-            <span class="wrap" title={image}>
-              {withoutDigest(image)}
-            </span>
-          ),
+          Image: ({ image }) => <span class="wrap">{image}</span>,
           Since: ({ since }) => <Ago at={since} />,
         }}
       />

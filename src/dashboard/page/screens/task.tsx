@@ -2,7 +2,7 @@ import { capitalized, taskStatus } from '../../../live/health.ts';
 import { hasEnded, hasFailed, taskName } from '../../../live/select.ts';
 import type { ClusterState, TaskRow } from '../../../live/state.ts';
 import type { TaskDetails } from '../../protocol.ts';
-import { linkTo, withoutDigest } from '../format.ts';
+import { linkTo } from '../format.ts';
 import { useCall, useUsage } from '../hooks.ts';
 import { Ago, Facts, Header, Link, Problem, Section, Tabs } from '../parts/basics.tsx';
 import { Events } from '../parts/events.tsx';
@@ -32,7 +32,7 @@ export function TaskScreen({ state, task, tab }: Props & { tab: string }) {
           Created: <Ago at={task.createdAt} />,
           'Desired state': capitalized(task.desired),
           ID: task.id,
-          Image: data && <span title={data.image}>{withoutDigest(data.image)}</span>,
+          Image: task.image,
           'Exit code': hasEnded(task) && data?.status.ContainerStatus?.ExitCode?.toString(),
         }}
       />

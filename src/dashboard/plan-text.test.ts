@@ -1,0 +1,47 @@
+import { expect, test } from 'vitest';
+import { apiService } from '../live/testing/source.ts';
+import { describeMove, describeUpdate } from './plan-text.ts';
+
+const web = (replicas: number) => apiService('web', replicas, replicas).Spec;
+const nothing = { Created: [], More: 0, Kept: 0, Replaced: 0, Removed: 0 };
+const on = (Name: string, node: string) => ({
+  Name,
+  NodeID: node,
+  Hostname: node,
+  Err: node === '' ? 'no memory' : '',
+});
+
+test('a rollback names all that it undoes, and has the pace of the rollback config', () => {
+  const RollbackConfig = { Parallelism: 0 };
+  const from = { ...web(3), RollbackConfig, TaskTemplate: { ContainerSpec: { Image: 'web:2', Env: ['A=secret'] } } };
+  const forecast = { ...nothing, Created: [on('web.1', 'n1'), on('web.2', '')], Replaced: 2, Removed: 1 };
+  expect(describeUpdate(forecast, { from, to: { ...web(2), RollbackConfig }, rollback: true })).toEqual({
+    effects: [
+      'Changes the image from web:2 to web:1.',
+      'Changes the replicas from 3 to 2.',
+      'Changes these settings: Env.',
+      'Stops 1 task.',
+      'Replaces 2 tasks at once.',
+      'Each old task stops before its new one starts.',
+      'If new tasks fail, the update pauses.',
+    ],
+    warnings: ['web.2 will stay pending: no memory.', 'web will be unavailable until a new task has started.'],
+  });
+});
+
+test('scaling to zero is a warning', () => {
+  const { warnings } = describeUpdate({ ...nothing, Removed: 2 }, { from: web(2), to: web(0), rollback: false });
+  expect(warnings).toEqual(['web will have no tasks.']);
+});
+
+test('scale and drain do not claim the work of an unfinished update', () => {
+  const forecast = { ...nothing, Created: [on('web.1', 'n1'), on('web.2', ''), on('web.3', 'n1')], Replaced: 2 };
+  expect(describeUpdate(forecast, { from: web(2), to: web(3), rollback: false }).effects.slice(1)).toEqual([
+    'Starts 1 new task.',
+    'An earlier update has yet to replace 2 tasks.',
+  ]);
+  expect(describeMove(forecast, web(3), [{ slot: 1 }])).toEqual({
+    effects: ['web: moves 1 task elsewhere.'],
+    warnings: [],
+  });
+});
