@@ -7,7 +7,13 @@ import { installedPath } from '../../src/lib/installation.ts';
 /** Each bundle is the whole program without these lazily loaded modules. */
 const omitted = {
   full: [],
-  client: ['*/node/daemon.ts', '*/node/verify-backup.ts', '*/node/names-process.ts', '*/dev/run.ts'],
+  client: [
+    '*/node/daemon.ts',
+    '*/node/verify-backup.ts',
+    '*/node/names-process.ts',
+    '*/dev/run.ts',
+    '*/dashboard/server.ts',
+  ],
   names: ['./src/cli/run.ts', './src/cli/world.ts', './src/cli/completion/complete.ts'],
 };
 

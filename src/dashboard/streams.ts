@@ -12,6 +12,10 @@ import type { StreamMessage } from './protocol.ts';
 import { runShell } from './shell.ts';
 
 const pastEventsMax = 500;
+/** Without `start` and `die`: in a whole cluster, the containers of one update would hide the rest. */
+const clusterActions = 'create update remove destroy exec_start exec_die archive-path extract-to-dir forward'.split(
+  ' ',
+);
 
 interface Request {
   readonly name: string;
@@ -57,7 +61,10 @@ async function* events(client: Client, { service, task, node }: Params, signal: 
     id === undefined ? [] : [[key, [id]] as const],
   );
   const type = ['service', 'node', 'network', 'secret', 'config', 'volume', 'container', 'access', 'cluster'];
-  const filters = { ...Object.fromEntries(selected), type: task === undefined ? type : ['task', 'container'] };
+  const filters = {
+    ...(selected.length === 0 ? { event: clusterActions } : Object.fromEntries(selected)),
+    type: task === undefined ? type : ['task', 'container'],
+  };
   for await (const event of client.events(filters, signal, { tail: `${pastEventsMax}` })) {
     if (event.message !== undefined) throw new Error(event.message);
     yield event;

@@ -26,6 +26,9 @@ function actionText(action: string, { exitCode, path, port }: Attributes): strin
   const texts: Attributes = {
     create: 'Created',
     remove: 'Removed',
+    destroy: 'Removed',
+    start: 'Started',
+    die: exitCode === undefined ? 'Stopped' : `Exited with code ${exitCode}`,
     exec_die: exitCode === undefined ? 'Command ended' : `Command exited with code ${exitCode}`,
     'archive-path': `Copied ${path} out`,
     'extract-to-dir': `Copied files to ${path}`,

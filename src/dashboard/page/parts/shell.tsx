@@ -42,7 +42,7 @@ export function Shell({ task }: { task: TaskRow }) {
         </button>
         <span class="muted" role="status">
           {isOpen
-            ? 'Ctrl-] moves the focus out of the terminal.'
+            ? 'Ctrl-] moves the focus out. The command runs until you exit it.'
             : ending || 'Activity records the command, but not what you type.'}
         </span>
       </form>

@@ -1,5 +1,5 @@
 /** Tasks as the screens of services, nodes and tasks show them. */
-import { count, taskStatus } from '../../../live/health.ts';
+import { taskStatus } from '../../../live/health.ts';
 import { groupBy, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, TaskRow } from '../../../live/state.ts';
 import type { TaskExplanation } from '../../../model/explain.ts';
@@ -7,8 +7,6 @@ import type { ClusterUsage, UsageRates } from '../../../model/usage.ts';
 import type { TaskDetails } from '../../protocol.ts';
 import { bytesText, cpuText, linkTo, timeText } from '../format.ts';
 import { Ago, Badge, Link, Table } from './basics.tsx';
-
-const reasonsMax = 8;
 
 export function TaskLink({ state, task }: { state: ClusterState; task: TaskRow }) {
   return (
@@ -55,12 +53,12 @@ export function TaskTable({
   );
 }
 
-/** `tasks` wait for the same thing. Nodes that refuse them for the same reason share a line. */
+/** `tasks` wait for the same thing. One node stands for all that the same filter refuses. */
 export function Waiting({ tasks }: { tasks: readonly TaskExplanation[] }) {
   const task = tasks.find(({ Nodes }) => Nodes !== undefined) ?? tasks[0];
   if (task === undefined) return null;
   const refusing = (task.Nodes ?? []).filter(({ Filter }) => Filter !== '');
-  const reasons = [...groupBy(refusing, ({ Reason }) => Reason)];
+  const reasons = [...groupBy(refusing, ({ Filter }) => Filter).values()];
   return (
     <div class="card prose">
       <p>
@@ -70,21 +68,19 @@ export function Waiting({ tasks }: { tasks: readonly TaskExplanation[] }) {
         {tasks.length > 1 ? ` and ${tasks.length - 1} more wait` : ' waits'} for {task.WaitsFor}
         {task.Until !== undefined && `, until ${timeText(task.Until)}`}.
       </p>
-      {reasons.slice(0, reasonsMax).map(([reason, nodes]) => (
-        <div key={reason} class="reason">
-          <span>
-            {nodes.length > 3 ? count(nodes.length, 'node') : nodes.map(({ Hostname }) => Hostname).join(', ')}
-          </span>
-          <div>
-            {reason}
-            <p class="muted">{nodes[0]?.Remedy}</p>
-          </div>
-        </div>
-      ))}
-      {reasons.length > reasonsMax && (
-        <p class="muted">
-          <code>tscluster task explain {task.ID}</code> lists all nodes.
-        </p>
+      {reasons.map(
+        ([node, ...others]) =>
+          node && (
+            <div key={node.Filter} class="reason">
+              <span>
+                {node.Hostname} <span class="muted">{others.length > 0 && `and ${others.length} more`}</span>
+              </span>
+              <div>
+                {node.Reason}
+                <p class="muted">{node.Remedy}</p>
+              </div>
+            </div>
+          ),
       )}
     </div>
   );

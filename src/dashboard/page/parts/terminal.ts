@@ -4,6 +4,7 @@ import { Terminal } from '@xterm/xterm';
 import type { Cancel } from '../../../lib/clock.ts';
 import type { ShellControl, StreamMessage } from '../../protocol.ts';
 import { openSocket } from '../api.ts';
+import './terminal-styles.ts';
 
 interface Options {
   readonly task: string;
@@ -21,7 +22,6 @@ export function openTerminal(element: HTMLElement, options: Options): Cancel {
     fontSize: 13,
     theme: { background, foreground },
     screenReaderMode: true,
-    documentOverride: policyDocument(),
   });
   const fit = new FitAddon();
   terminal.loadAddon(fit);
@@ -61,25 +61,4 @@ function connect(terminal: Terminal, { task, command, onEnd }: Options): WebSock
   terminal.onData((text) => send(new TextEncoder().encode(text)));
   terminal.onResize(({ cols, rows }) => control({ width: cols, height: rows }));
   return socket;
-}
-
-/**
- * xterm.js writes `<style>` elements and `style` attributes, which the content policy forbids. With
- * this document the former get the page's nonce and the latter go through the CSS object model.
- */
-function policyDocument(): Document {
-  const nonce = document.querySelector<HTMLElement>('link[nonce]')?.nonce ?? '';
-  const createElement = (tag: string) =>
-    Object.assign(document.createElement(tag), tag === 'style' ? { nonce } : { setAttribute });
-  return new Proxy(document, {
-    get(target, key) {
-      const value: unknown = key === 'createElement' ? createElement : Reflect.get(target, key);
-      return typeof value === 'function' ? value.bind(target) : value;
-    },
-  });
-}
-
-function setAttribute(this: HTMLElement, name: string, value: string): void {
-  if (name === 'style') this.style.cssText = value;
-  else Element.prototype.setAttribute.call(this, name, value);
 }
