@@ -3,8 +3,8 @@
  * resolved by the caller.
  */
 
-import { compareStrings } from '../../lib/compare.ts';
 import { withDefaultTag } from '../../client/image.ts';
+import { compareStrings } from '../../lib/compare.ts';
 import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import { publishMode } from '../../model/ports.ts';
