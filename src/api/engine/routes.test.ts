@@ -18,6 +18,10 @@ describe('what clients ask of an engine', () => {
         Containers: 1,
       }),
     ]);
+    const filtered = async (filters: object) => (await api.get(`/images/json?filters=${JSON.stringify(filters)}`)).body;
+    expect(await filtered({ reference: ['registry.test/app'] })).toHaveLength(1);
+    expect(await filtered({ reference: ['registry.test/ap'] })).toEqual([]);
+    expect(await filtered({ dangling: ['true'] })).toEqual([]);
     expect((await api.get('/system/df')).body['Images']).toMatchObject([{ Id: digest }]);
     expect((await api.get('/plugins')).body).toEqual([]);
   });
