@@ -18,7 +18,7 @@ export function imageRoutes(app: FastifyInstance, context: ApiContext): void {
     const filters = parseFilters(param(request, 'filters'), listKeys);
     const images = imageDocuments(freshView(context), await list()).filter(
       ({ RepoTags: tags, RepoDigests: digests }) =>
-        filters.any('dangling', (value) => isFalse(value) === (tags.length > 0)) &&
+        filters.any('dangling', (value) => isFalse(value) === tags.length > 0) &&
         filters.any('reference', (wanted) => [...tags, ...digests].some((name) => matchesReference(name, wanted))),
     );
     return respond.json(reply, images);
