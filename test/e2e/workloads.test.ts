@@ -1,6 +1,8 @@
-/** Runtimes, volume plugins and images on two hosts. The second has gVisor and a small disk. */
+/** Runtimes, plugins, GPUs, logs and images on two hosts. The second has gVisor and a small disk. */
+
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, statfsSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { findProgram } from '../../src/worker/programs.ts';
@@ -42,6 +44,7 @@ beforeAll(async () => {
     '--containerd',
     await hosts.startContainerd(worker.dir),
     '--snapshotter=native',
+    '--allow=gpu',
     `--runtime=gvisor=${gvisor}`,
   ];
   await formCluster(hosts, 1, 1);
@@ -86,6 +89,27 @@ test.skipIf(lacks('rclone', 'fusermount'))(
     await eventually(() => cli('volume rm far')).toBe('far\n');
   },
 );
+
+test("each task gets a GPU of its own once CDI describes them, and logs to the cluster's server", async () => {
+  let received = '';
+  const server = createServer((socket) => socket.on('data', (data) => (received += data))).listen(5140, hosts.outside);
+  onTestFinished(() => {
+    server.close();
+    rmSync('/run/cdi/tswl.json', { force: true });
+  });
+  await cli(`update --log-driver syslog --log-opt syslog-address=tcp://${hosts.outside}:5140`);
+  const service = 'service create -d --name gpu --gpus 1 --replicas 2 --stop-grace-period 0s app:1 sh -c'.split(' ');
+  await manager.ok([...service, 'head -c1 /dev/gpu* >/dev/null && echo has /dev/gpu*; sleep 1000']);
+  const devices = ['0', '1'].map((name) => ({
+    name,
+    containerEdits: { deviceNodes: [{ path: `/dev/gpu${name}`, hostPath: '/dev/zero' }] },
+  }));
+  mkdirSync('/run/cdi', { recursive: true });
+  writeFileSync('/run/cdi/tswl.json', JSON.stringify({ cdiVersion: '0.6.0', kind: 'example.com/gpu', devices }));
+  await eventually(async () => received.match(/has .*/g)?.sort()).toEqual(['has /dev/gpu0', 'has /dev/gpu1']);
+  expect(await cli('service logs gpu')).toContain('has /dev/gpu0');
+  await cli('service rm gpu');
+});
 
 test('prune and a full disk remove the images that no service needs, and the node warns', async () => {
   const images = async () =>
