@@ -2,7 +2,7 @@
  * Calls to other nodes over gRPC. Each peer has a connection of its own, with the certificate that
  * was current when it was dialled.
  */
-import { type ChannelCredentials, Client, type ClientDuplexStream, Metadata } from '@grpc/grpc-js';
+import { type ChannelCredentials, Client, type ClientDuplexStream, connectivityState, Metadata } from '@grpc/grpc-js';
 import type { Frame } from '../lib/byte-stream.ts';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
@@ -48,6 +48,9 @@ export class GrpcPeer implements Peer {
   readonly #client: Client;
   readonly #addr: string;
   readonly #clock: Clock;
+  /** Byte streams whose end the manager has not confirmed. */
+  #streams = 0;
+  #isClosing = false;
 
   constructor(addr: string, credentials: ChannelCredentials, clock: Clock, name = managerServerName) {
     this.#addr = addr;
@@ -113,14 +116,26 @@ export class GrpcPeer implements Peer {
   }
 
   openStream(): Duplex<Frame<FromNode>, Frame<ToNode>> {
-    return clientDuplex<Frame<FromNode>, Frame<ToNode>>(this.#open('stream'), {
+    const call = this.#open('stream');
+    this.#streams += 1;
+    call.once('status', () => {
+      this.#streams -= 1;
+      if (this.#isClosing) this.close();
+    });
+    return clientDuplex<Frame<FromNode>, Frame<ToNode>>(call, {
       decode: decodeManagerFrame,
       peer: this.#addr,
     });
   }
 
+  /**
+   * Byte streams deliver what they have queued first. On a closing connection the next keepalive
+   * ping fails, and gRPC then drops the rest.
+   */
   close(): void {
-    this.#client.close();
+    const isConnected = this.#client.getChannel().getConnectivityState(false) === connectivityState.READY;
+    this.#isClosing = isConnected && this.#streams > 0;
+    if (!this.#isClosing) this.#client.close();
   }
 
   #open(name: 'session' | 'logs' | 'stream'): ClientDuplexStream<object, object> {

@@ -3,9 +3,10 @@ import { connect as connectHttp2 } from 'node:http2';
 import { connect as connectTcp, type Socket } from 'node:net';
 import { connect } from 'node:tls';
 import { status as Code } from '@grpc/grpc-js';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ByteStream, channels } from '../lib/byte-stream.ts';
 import type { Cancel } from '../lib/clock.ts';
+import { deferred } from '../lib/deferred.ts';
 import { defined } from '../lib/defined.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { realClock, realRandom } from '../lib/real.ts';
@@ -266,6 +267,22 @@ test('a stream carries more bytes than its window, both ways, and both ends know
   expect(Buffer.concat(received).equals(sent)).toBe(true);
   stream.close();
   peer.close();
+});
+
+test('the last bytes of a stream arrive when a keepalive ping is due while its connection closes', async () => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const accepted = deferred<NodeStream>();
+  vi.spyOn(service, 'stream').mockImplementationOnce((duplex) => accepted.resolve(new ByteStream(duplex)));
+  const peer = dial(identity('w3', 'worker'));
+  const stream: ManagerStream = new ByteStream(peer.openStream());
+  const reader = await accepted.promise;
+  for (let count = 0; count < 200; count++) await stream.write(channels.output, Buffer.alloc(1_000));
+  stream.close();
+  peer.close();
+  let received = 0;
+  for await (const _ of reader.chunks()) if (++received === 10) vi.advanceTimersByTime(5_000);
+  expect(received).toBe(200);
 });
 
 describe('an unidentified caller', () => {
