@@ -92,7 +92,7 @@ function settings(): readonly string[] {
 }
 
 function ports(): readonly string[] {
-  const { listenAddr, apiAddr = '' } = parseDaemonOptions({ apiAddr: '0.0.0.0' }, {});
+  const { listenAddr, apiAddr = '', metricsAddr = '' } = parseDaemonOptions({ apiAddr: '0.0.0.0', metricsAddr: '0.0.0.0' }, {});
   const tcp = (addr: string) => `tcp/${portOf(addr)}`;
   const rows = [
     [
@@ -109,6 +109,7 @@ function ports(): readonly string[] {
     ],
     ['IP protocol 50', 'every node to every node', 'ESP, for encrypted networks', ''],
     [tcp(apiAddr), 'clients to managers', 'The API over TLS; off by default', '`--api-addr`'],
+    [tcp(metricsAddr), 'Prometheus to every node', 'Metrics; off by default', '`--metrics-addr`'],
     [
       `${dynamicPorts.first}–${dynamicPorts.last}`,
       'clients to every node',
