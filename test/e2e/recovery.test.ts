@@ -1,7 +1,7 @@
-/** The loss of managers, with real daemons. Each test continues with the cluster of the one before. */
+/** The loss of managers, with real daemons. The tests share one cluster, in this order. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { findProgram } from '../../src/worker/programs.ts';
-import { containerMap, containers, nodeTable } from './cluster.ts';
+import { containerMap, containers, leaderOf, nodeTable } from './cluster.ts';
 import { backupUnderLoad, configNames, prepare, recoveryReport, untilFollowing, untilManagers } from './disasters.ts';
 import { execute, Hosts, until } from './hosts.ts';
 import { failuresOf, Load } from './load.ts';
@@ -37,6 +37,18 @@ test('F13: one manager of three recovers without touching a container, and the o
   for (const host of lost)
     await until('one history', async () => (await configNames(host)).join() === 'after,before' || undefined);
   expect(await containerMap(hosts)).toBe(before);
+});
+
+test('service create succeeds although the leader stops while it waits', async () => {
+  const leader = await leaderOf(hosts, hosts.host(1));
+  const asked = hosts.host(leader.index === 2 ? 3 : 2);
+  const creating = asked.cli(['service', 'create', '--name', 'late', '--constraint', 'node.labels.go==yes', 'nginx']);
+  await until('the service is stored', () => asked.ok(['service', 'inspect', 'late']));
+  await leader.stop('SIGKILL');
+  await until('a new leader writes', () => asked.ok(['node', 'update', '--label-add', 'go=yes', asked.name]));
+  await leader.start(leader.index === 1 ? [] : ['--boot-id', 'next']);
+  expect(await creating).toMatchObject({ code: 0 });
+  await untilManagers(leader, 3);
 });
 
 test('a backup taken under load restores every acknowledged write on a new host, which finds the worker', async () => {
