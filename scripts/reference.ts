@@ -92,7 +92,11 @@ function settings(): readonly string[] {
 }
 
 function ports(): readonly string[] {
-  const { listenAddr, apiAddr = '', metricsAddr = '' } = parseDaemonOptions({ apiAddr: '0.0.0.0', metricsAddr: '0.0.0.0' }, {});
+  const {
+    listenAddr,
+    apiAddr = '',
+    metricsAddr = '',
+  } = parseDaemonOptions({ apiAddr: '0.0.0.0', metricsAddr: '0.0.0.0' }, {});
   const tcp = (addr: string) => `tcp/${portOf(addr)}`;
   const rows = [
     [
