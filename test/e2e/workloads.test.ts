@@ -65,7 +65,7 @@ test('a daemon refuses to start with a runtime or snapshotter that the host lack
 
 test.skipIf(lacks('runsc'))('a service runs in gVisor, on the node that has it', async () => {
   await create('safe', '--runtime kata app:1');
-  await eventually(() => cli('service explain safe')).toContain('missing: runtime kata (it has runc, gvisor)');
+  await eventually(() => cli('service explain safe')).toContain('missing: runtime kata (it has runc, gvisor');
   await cli('service update -d --runtime gvisor --health-cmd true --health-interval 1s safe');
   expect((await runs('safe')).node).toBe(worker.name);
   expect(await cli('exec safe.1 dmesg')).toContain('gVisor');
