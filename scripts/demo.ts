@@ -1,5 +1,5 @@
 /**
- * The main job, on four hosts of this machine: with containers where they can run, else on
+ * Runs the demo on four hosts of this machine: with containers where they can run, else on
  * `tscluster dev`. The last line is JSON for scripts. KEEP=1 leaves the hosts with containers
  * running.
  */

@@ -57,7 +57,7 @@ function basicTools(): readonly string[] {
 
 process.env['PATH'] = [process.env['PATH'], ...systemFolders].join(delimiter);
 const missing = wanted.filter((program) => isNeeded(program) && findProgram(program.name) === undefined);
-// Without the right to make containers nothing would start them.
+// The programs are not needed without the privileges to create containers.
 if (missing.length > 0 && missingRight() === undefined)
   install([...new Set(missing.flatMap((program) => program.package.split(' ')))]);
 

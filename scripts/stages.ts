@@ -1,4 +1,4 @@
-/** What the demo's story is played on: hosts with containers, or `tscluster dev`. */
+/** The demo's environments: hosts with containers, or `tscluster dev`. */
 import { createServer } from 'node:net';
 import { containerMap, containers, formCluster, page, type TaskRow } from '../test/e2e/cluster.ts';
 import { type DevHost, DevHosts } from '../test/e2e/dev.ts';
@@ -16,11 +16,11 @@ export interface Actor {
   cli(args: readonly string[], input?: string): Promise<Result>;
   /** The same; a failure throws. */
   ok(args: readonly string[], input?: string): Promise<string>;
-  /** What answers on a published port of this host; undefined: nothing. */
+  /** The response from a published port of this host, or undefined if there is none. */
   page(port: number): Promise<string | undefined>;
   cut(): Promise<unknown>;
   heal(): Promise<unknown>;
-  /** Its daemon ends without a word. */
+  /** Kills the host's daemon. */
   crash(): Promise<unknown>;
   start(): Promise<unknown>;
   logTail(): string;
@@ -30,9 +30,9 @@ export interface Actor {
 export interface Stage {
   readonly runtime: 'containerd' | 'embedded';
   readonly hosts: readonly Actor[];
-  /** What runs where, to be compared; absent: containers do not outlive a crash. */
+  /** The containers per host, as comparable text. Absent if containers do not survive a crash. */
   containers?(): Promise<string>;
-  /** The process of this task ends with a failure, and not because the cluster wants it. */
+  /** Makes the task's process fail. */
   fail(task: TaskRow): Promise<unknown>;
   down(): Promise<void>;
 }

@@ -1,6 +1,6 @@
 /**
- * The main job, told once for every kind of host: a service, a dead host, a dead leader, a stack, a
- * failed task.
+ * The demo's scenario, shared by both environments: a service, a dead host, a dead leader, a stack,
+ * a failed task.
  */
 import { join } from 'node:path';
 import { createWeb, leaderOf, nodeTable, running, taskTable } from '../test/e2e/cluster.ts';
@@ -39,7 +39,7 @@ async function service({ stage, step, show }: Narration): Promise<void> {
   });
 }
 
-/** Asks for `front` by its name, at each request anew. */
+/** Resolves the name `front` on every request. */
 const visitorConf = `user root;
 events { }
 http { server { listen 80; location / { resolver 127.0.0.11 valid=1s; set $name front; proxy_pass http://$name; } } }
@@ -65,10 +65,7 @@ async function network({ stage, step, show }: Narration): Promise<void> {
   });
 }
 
-/**
- * The mesh ports on each of these hosts; the second one leads to a service that finds the first by
- * its name.
- */
+/** Checks both ingress ports on each host. The second port's service calls the first by name. */
 async function reachable({ runtime }: Stage, alive: readonly Actor[]): Promise<string> {
   const ports = runtime === 'containerd' ? [8088, 8089] : [8088];
   for (const port of ports) for (const host of alive) await answers(host, port);
@@ -76,7 +73,7 @@ async function reachable({ runtime }: Stage, alive: readonly Actor[]): Promise<s
   return `http://HOST:8088/${byName} answers on ${alive.map((host) => host.name).join(', ')}`;
 }
 
-/** The cable of a host with a replica is pulled and put back; gives a manager that stayed up. */
+/** Disconnects and reconnects a host with a replica. Returns a manager that stayed up. */
 async function failover({ stage, step, show }: Narration): Promise<Actor> {
   const leader = await leaderOf(stage, hostAt(stage, 0));
   const nodes = (await running(leader, 'web')).map((task) => task.node);

@@ -1,6 +1,6 @@
 /**
- * Writes what this version leaves on disk and says to other nodes, for `test/versions.test.ts`:
- * every later version must read it. Run it once before a release (`design/versions.md`).
+ * Writes samples of this version's files and messages, for `test/versions.test.ts`: every later
+ * version must read them. Run it once before a release (`design/versions.md`).
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -6,7 +6,7 @@ import { findProgram, isNeeded, notInstalled, programs } from '../src/worker/pro
 /** The bits of Linux's capability sets, as `/proc/PID/status` shows them. */
 const capabilities = { CAP_NET_ADMIN: 12n, CAP_SYS_ADMIN: 21n };
 
-/** Which right to make hosts with containers is missing here; undefined: none. */
+/** The missing privilege for creating hosts with containers, if any. */
 export function missingRight(): string | undefined {
   if (process.platform !== 'linux') return 'Linux';
   if (process.getuid?.() !== 0) return 'root';
@@ -18,7 +18,7 @@ export function missingRight(): string | undefined {
   return attempt.status === 0 ? undefined : 'the right to make namespaces';
 }
 
-/** What hosts with containers need and this machine does not have; undefined: nothing. */
+/** The missing prerequisite for hosts with containers, if any. */
 export function missingForContainers(): string | undefined {
   const right = missingRight();
   if (right !== undefined) return right;

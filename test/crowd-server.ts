@@ -1,6 +1,6 @@
 /**
- * A manager's port in a process of its own, so that its memory can be measured: says its address,
- * then its bytes whenever it is asked.
+ * A manager's port in a process of its own, so that its memory can be measured: it reports its
+ * address, then its memory use on request.
  */
 import { realClock } from '../src/lib/real.ts';
 import type { TlsIdentity } from '../src/rpc/credentials.ts';

@@ -45,7 +45,7 @@ async function ask<T>(question: object): Promise<T> {
 const megabytes = async () => (await ask<number>({})) / 2 ** 20;
 
 /** As an agent does: it tries until the manager answers. */
-async function beat(nodeId: string): Promise<void> {
+async function heartbeat(nodeId: string): Promise<void> {
   const dialer = new GrpcDialer(identity(nodeId, 'worker'), realClock);
   for (let answered = false; !answered; ) {
     const peer = dialer.dial(`127.0.0.1:${port}`);
@@ -85,13 +85,13 @@ async function flood(path: string, body: Buffer): Promise<void> {
 
 test('a hundred hostile connections of unidentified callers cost a manager less than 50 MB, and nodes still reach it', async () => {
   // A manager that runs for a while has the heap that its nodes need.
-  for (let at = 0; at < 100; at += 1) await beat(`w${at}`);
+  for (let at = 0; at < 100; at += 1) await heartbeat(`w${at}`);
   const before = await megabytes();
   const [allowed, tooLong] = [endless(rights.unidentified.messageBytesMax), endless(16 << 20)];
   const grown: number[] = [];
   for (let at = 0; at < 100; at += 1) {
     await flood(managerMethods.issueCertificate.path, at % 2 === 0 ? allowed : tooLong);
-    if (at % 10 === 9) await beat('w1');
+    if (at % 10 === 9) await heartbeat('w1');
     grown.push((await megabytes()) - before);
   }
   expect(Math.max(...grown)).toBeLessThan(50);

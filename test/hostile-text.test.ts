@@ -156,16 +156,16 @@ const sandbox: SandboxRecord = {
   hostPorts: [{ port: 9090, protocol: 'tcp', target: 80, hostIp: '10.0.0.1' }],
   nameservers: ['9.9.9.9'],
 };
-const place = (number: number) => ({
+const peerOf = (number: number) => ({
   nodeId: `n${number}`,
   underlay: `10.0.0.${number}`,
   gatewaySubnet: `172.28.${number}.0/24`,
   ingressAddress: `10.255.0.${number}`,
 });
-const good = place(3);
+const good = peerOf(3);
 const records = {
-  self: { ...place(1), dataPathPort: 4789, gatewayPools: ['172.28.0.0/14'], ingressPool: '10.255.0.0/16' },
-  peers: [place(2)],
+  self: { ...peerOf(1), dataPathPort: 4789, gatewayPools: ['172.28.0.0/14'], ingressPool: '10.255.0.0/16' },
+  peers: [peerOf(2)],
   networks: [
     {
       id: 'app',
@@ -214,8 +214,8 @@ const records = {
 const nothingRemoved = { removedPeers: [], removedNetworks: [], removedTasks: [], removedServices: [] };
 const full = { kind: 'full', appliesTo: 0, resultsIn: 1, ...nothingRemoved } as const;
 
-function stateOf(told: typeof records, inbox = new NetworkInbox()): NetworkState | undefined {
-  const set = { ...full, ...told, peers: [...(told.peers ?? []), good] };
+function stateOf(received: typeof records, inbox = new NetworkInbox()): NetworkState | undefined {
+  const set = { ...full, ...received, peers: [...(received.peers ?? []), good] };
   const message = decodeManagerMessage({ kind: 'network', set } satisfies ManagerMessage);
   if (message.kind === 'network') inbox.add(message.set);
   return inbox.state();
@@ -230,11 +230,11 @@ test('managers, state on disk: a record of networks that holds no value is left 
     expect(wanted).toContain(part);
   }
   const seen = new Set<string>();
-  for (const told of variants(records)) {
+  for (const received of variants(records)) {
     const inbox = new NetworkInbox();
-    const changed = await refusable(() => stateOf(told, inbox));
+    const changed = await refusable(() => stateOf(received, inbox));
     if (changed === undefined) continue;
-    const onDisk = JSON.stringify({ format: 1, version: 1, ...told, peers: [...(told.peers ?? []), good] });
+    const onDisk = JSON.stringify({ format: 1, version: 1, ...received, peers: [...(received.peers ?? []), good] });
     expect(encodeState(decodeState(onDisk))).toBe(encodeState(changed));
     // Most lack the record, and are alike.
     if (seen.has(encodeState(changed))) continue;
@@ -242,7 +242,7 @@ test('managers, state on disk: a record of networks that holds no value is left 
     const text = await toolsGet({ state: changed, sandboxes });
     expect(around(text)).toBe('');
     if (changed.self !== undefined) expect(text).toContain(good.underlay);
-    else if (told.self !== undefined) expect(inbox.problems()).not.toEqual([]);
+    else if (received.self !== undefined) expect(inbox.problems()).not.toEqual([]);
   }
 });
 
@@ -313,10 +313,10 @@ function sentBy(number: number, message: AgentMessage): AgentMessage {
 }
 
 /**
- * Every message in each variant, each from a node of its own; answers with what `n0` is told of the
+ * Every message in each variant, each from a node of its own; answers with what `n0` learns of the
  * others.
  */
-async function toldOfRogues() {
+async function stateAfterRogues() {
   const { hello, status: report } = agentMessages;
   const talks = Object.values(agentMessages).flatMap((sample) =>
     [...variants<AgentMessage>(sample)].map((message) =>
@@ -356,7 +356,7 @@ async function toldOfRogues() {
 }
 
 test('workers: nothing that they say reaches the tools of other nodes', async () => {
-  const { state, last } = await toldOfRogues();
+  const { state, last } = await stateAfterRogues();
   expect(state?.peers.size).toBeGreaterThan(900);
   const text = state === undefined ? '' : await toolsGet({ state, sandboxes });
   expect(text).toContain(underlayOf(last));
@@ -446,8 +446,8 @@ async function taskOnNode(task: AssignedTask, state: NetworkState) {
     canProtectSubmounts: async () => true,
     withImage: async () => {},
   });
-  const places = { netnsPath: '/run/netns/x', cgroupsPath: `/tscluster/${taskId}`, initPath: undefined };
-  const spec = containerSpec({ task, image, user, host, hostname, templates, mounts, ...places });
+  const hostPaths = { netnsPath: '/run/netns/x', cgroupsPath: `/tscluster/${taskId}`, initPath: undefined };
+  const spec = containerSpec({ task, image, user, host, hostname, templates, mounts, ...hostPaths });
   return {
     tools: await toolsGet({ state, sandboxes: new Map([[taskId, record]]) }),
     lines: Object.values(files).map((text) => text.split(/[\n\r]/).length),

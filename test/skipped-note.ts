@@ -6,10 +6,7 @@ import type { Reporter, TestModule } from 'vitest/node';
 export class SkippedNote implements Reporter {
   readonly #lacking: string | undefined;
 
-  /**
-   * `lacking`: what hosts and containers need and this machine does not give; see
-   * `missingForContainers`.
-   */
+  /** `lacking` is the result of `missingForContainers`. */
   constructor(lacking: string | undefined) {
     this.#lacking = lacking;
   }

@@ -197,7 +197,7 @@ test('--failover-delay becomes a label', async () => {
   expect(daemon.posts().at(-1)?.body).toMatchObject({ Labels: { 'tscluster.failover-delay': '1m30s' } });
 });
 
-test('update changes what it is told of the cluster, and leaves the rest', async () => {
+test('update changes the given cluster settings, and leaves the rest', async () => {
   const spec = {
     Name: 'default',
     Labels: { a: '1', 'tscluster.node-grace': '9s' },

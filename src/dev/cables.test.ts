@@ -39,7 +39,7 @@ async function ask(socket: Socket, text: string): Promise<string> {
 }
 
 test.each(['n1', 'n2'])(
-  'nothing passes while %s is cut; nobody is told, and all goes on when it is healed',
+  'nothing passes while %s is cut; neither end is notified, and traffic resumes when it is healed',
   async (cut) => {
     const [before, other] = [dial('n1'), dial('n3')];
     expect(await ask(before, 'a')).toBe('a');
@@ -62,7 +62,7 @@ test.each(['n1', 'n2'])(
   },
 );
 
-test('who dials a node that does not listen is told at once', async () => {
+test('dialling a node that does not listen fails at once', async () => {
   echo.close();
   const socket = dial('n1');
   await once(socket, 'close');

@@ -122,12 +122,12 @@ describe('published ports', () => {
     const service = { id: 's', name: 'web', mode: 'vip', networks: [] } as const;
     const ports = [{ protocol: 'tcp', published: port, target: 80, source: 'preserve' }] as const;
     const state: NetworkState = { ...emptyNetworkState, version: 1, services: new Map([['s', { ...service, ports }]]) };
-    const told = new Promise<readonly NetworkProblem[]>((resolve) => networks.onProblems(resolve));
+    const reported = new Promise<readonly NetworkProblem[]>((resolve) => networks.onProblems(resolve));
     expect(await networks.apply(state)).toMatchObject([
       { serviceId: 's', message: expect.stringContaining(`another program has port ${port}`) },
     ]);
     await free();
-    expect(await told).toEqual([]);
+    expect(await reported).toEqual([]);
     await networks.destroy();
     const refused = new Promise((resolve) => get({ host: '127.0.0.1', port }).on('error', resolve));
     expect(await refused).toMatchObject({ code: 'ECONNREFUSED' });

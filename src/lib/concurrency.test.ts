@@ -7,7 +7,7 @@ import { Semaphore } from './semaphore.ts';
 import { SerialQueue, SerialQueues } from './serial-queue.ts';
 import { Signal } from './signal.ts';
 
-/** Work that says when it starts, and ends when told to. */
+/** Work that says when it starts, and ends on request. */
 function steps() {
   const started: string[] = [];
   const ends = new Map<string, (error?: Error) => void>();

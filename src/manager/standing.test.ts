@@ -42,7 +42,7 @@ async function leader() {
       const proof = prove(csrPem, { certPem, keyPem });
       return (await ca.issue({ csrPem, token: '', availability: '', proof })).certPem;
     },
-    wish: async (nodeId: string, Role: NodeRole) => {
+    setRole: async (nodeId: string, Role: NodeRole) => {
       await store.transact((tx) => {
         const node = tx.get('node', nodeId) ?? expect.fail();
         tx.update('node', { ...node, spec: { ...node.spec, Role } });
@@ -61,24 +61,24 @@ async function leader() {
 const subject = (certPem: string) => subjectOf(new X509Certificate(certPem));
 
 test("a demoted manager's certificate makes no manager, not even when the node is one again", async () => {
-  const { store, join, renew, wish } = await leader();
+  const { store, join, renew, setRole } = await leader();
   const standing = (certPem: string) => standingOf(store.view, subject(certPem));
   const old = await join('manager');
   const { nodeId } = subject(old);
   expect(standing(old)).toBe('manager');
-  await wish(nodeId, 'worker');
+  await setRole(nodeId, 'worker');
   expect([standing(old), standing(await renew(old))]).toEqual(['former manager', 'worker']);
-  await wish(nodeId, 'manager');
+  await setRole(nodeId, 'manager');
   expect([standing(old), standing(await renew(old))]).toEqual(['former manager', 'manager']);
 });
 
 test('a manager whose copy of the store lags knows who was promoted since by the certificate', async () => {
-  const { join, renew, wish, lagging } = await leader();
+  const { join, renew, setRole, lagging } = await leader();
   const without = await lagging();
   const old = await join('manager');
-  await wish(subject(old).nodeId, 'worker');
+  await setRole(subject(old).nodeId, 'worker');
   const asWorker = await lagging();
-  await wish(subject(old).nodeId, 'manager');
+  await setRole(subject(old).nodeId, 'manager');
   const promoted = subject(await renew(old));
   expect([without, asWorker].map((view) => standingOf(view, promoted))).toEqual(['manager', 'manager']);
   expect(standingOf(asWorker, subject(old))).toBe('former manager');
@@ -92,9 +92,9 @@ test('a removed node is none of ours, whatever its certificate says', async () =
 });
 
 test('a removed manager stays refused, however many workers join and leave after it', async () => {
-  const { store, join, wish } = await leader();
+  const { store, join, setRole } = await leader();
   const [manager, worker] = [subject(await join('manager')), subject(await join('worker'))];
-  await wish(manager.nodeId, 'worker');
+  await setRole(manager.nodeId, 'worker');
   await store.transact((tx) => takeOutNode(tx, manager.nodeId));
   await store.transact((tx) => {
     const cluster = tx.cluster() ?? expect.fail();

@@ -7,7 +7,7 @@ const block = (text: string) => parseBlock(text) ?? { family: 4 as const, base: 
 const eth0 = (cidr: string) => [{ name: 'eth0', cidr }];
 
 describe('address plan', () => {
-  test('without wishes, on a host elsewhere, is the default', () => {
+  test('without options, on a host elsewhere, is the default', () => {
     expect(planAddresses({}, eth0('203.0.113.7/24'))).toEqual(defaultClusterNetwork);
   });
 
@@ -49,8 +49,8 @@ describe('address plan', () => {
       { addressPools: ['10.20.0.0/16'], ingressPool: '10.20.3.0/24' },
       'address pools overlap: --default-addr-pool 10.20.0.0/16 and --ingress-pool 10.20.3.0/24',
     ],
-  ])('%j is refused', (wish, message) => {
-    expect(() => checkAddressPlan(wish)).toThrow(message);
+  ])('%j is refused', (requested, message) => {
+    expect(() => checkAddressPlan(requested)).toThrow(message);
   });
 
   test('defaults keep clear of what the host has routes to, as far as anything else is left', () => {

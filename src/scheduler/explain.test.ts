@@ -26,7 +26,7 @@ const spec = (change: Partial<ServiceSpec> = {}): ServiceSpec => ({
 });
 const predict = (world: World, wanted: ServiceSpec, service?: Service) =>
   forecast(world.store.view, { spec: wanted, now: world.clock.time, ...defined({ service }) });
-const where = (places: readonly PlannedTask[]) => places.map(({ Name, Hostname, Err }) => [Name, Hostname || Err]);
+const where = (planned: readonly PlannedTask[]) => planned.map(({ Name, Hostname, Err }) => [Name, Hostname || Err]);
 
 describe('explain: a task that waits for a node', () => {
   test('each filter says what is asked, what there is, and what would help', async () => {
@@ -147,7 +147,7 @@ describe('explain: every node that a service is not on', () => {
     expect(Nodes).toBeUndefined();
   });
 
-  test('nodes that a global service has no task on are told with the reason, those out of its constraints last', async () => {
+  test('nodes that a global service has no task on are listed with the reason, those out of its constraints last', async () => {
     const ssd = { Labels: { disk: 'ssd' } };
     const world = await worldOf({}, ssd, { ...ssd, Availability: 'pause' }, ssd, ssd);
     const Placement = { Constraints: ['node.labels.disk==ssd'] };
@@ -169,8 +169,8 @@ describe('explain: every node that a service is not on', () => {
     await world.service('web', 3, reserve(2.5e9));
     await world.spec('web', { TaskTemplate: reserve(3e9), UpdateConfig: { Parallelism: 1, Order: 'start-first' } });
     const { Tasks } = explain(world);
-    const told = Tasks.filter((task) => task.Nodes !== undefined).map((task) => reasons(task.Nodes)[0]);
-    expect(told.sort()).toEqual([
+    const result = Tasks.filter((task) => task.Nodes !== undefined).map((task) => reasons(task.Nodes)[0]);
+    expect(result.sort()).toEqual([
       'n1: not enough left: CPUs 2.5 wanted, 1.5 of 4 free',
       'n1: not enough left: CPUs 3 wanted, 1.5 of 4 free',
     ]);
@@ -219,7 +219,7 @@ describe('explain: other states', () => {
     expect(explain(world).Findings).toEqual(['1 task failed several times in a row and waits longer each time']);
   });
 
-  test('a place that the restart policy gave up says so, with the error', async () => {
+  test('a slot that the restart policy gave up says so, with the error', async () => {
     const world = await worldOf({});
     await world.service('web', 2, nginx({ RestartPolicy: { Condition: 'none' } }));
     await world.report(world.running('web')[0]?.id ?? '', TaskState.failed);
@@ -230,7 +230,7 @@ describe('explain: other states', () => {
     expect(Tasks[0]?.WaitsFor).toBe('nothing: it failed: reported');
   });
 
-  test('a place given up after several failures is not said to wait for another try', async () => {
+  test('a slot given up after several failures is not said to wait for another try', async () => {
     const world = await worldOf({});
     await world.service('web', 1, nginx({ RestartPolicy: { Delay: 1e9, MaxAttempts: 2 } }));
     for (let round = 0; round < 3; round++) {
@@ -314,16 +314,16 @@ describe('forecast', () => {
     await world.service('other', 2);
     const before = world.commits;
     const wanted = spec({ Mode: { Replicated: { Replicas: 7 } } });
-    const told = predict(world, wanted);
+    const result = predict(world, wanted);
     expect(world.commits).toBe(before);
     await world.service('web', 7);
     const counts = (hosts: readonly string[]) =>
       ['n1', 'n2', 'n3'].map((id) => hosts.filter((host) => host === id).length);
-    expect(told.Created).toHaveLength(7);
-    expect(counts(told.Created.map(({ Hostname }) => Hostname)).sort()).toEqual(
+    expect(result.Created).toHaveLength(7);
+    expect(counts(result.Created.map(({ Hostname }) => Hostname)).sort()).toEqual(
       counts(world.running('web').map((task) => task.nodeId)).sort(),
     );
-    expect([told.Kept, told.Replaced, told.Removed, told.More]).toEqual([0, 0, 0, 0]);
+    expect([result.Kept, result.Replaced, result.Removed, result.More]).toEqual([0, 0, 0, 0]);
   });
 
   test('what finds no node says why, node by node', async () => {
@@ -367,8 +367,8 @@ describe('forecast', () => {
     ]);
     await world.spec('web', { Mode: { Global: {} } });
     const narrowed = { ...global, TaskTemplate: nginx({ Placement: { Constraints: ['node.labels.disk==ssd'] } }) };
-    const told = predict(world, narrowed, get(world));
-    expect([told.Kept, told.Replaced, told.Removed]).toEqual([1, 0, 1]);
+    const result = predict(world, narrowed, get(world));
+    expect([result.Kept, result.Replaced, result.Removed]).toEqual([1, 0, 1]);
     const job = spec({ Mode: { ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 9 } } });
     expect(predict(world, job).Created.map(({ Name }) => Name)).toEqual(['web.0', 'web.1']);
     expect(predict(world, spec({ Mode: { GlobalJob: {} } })).Created).toHaveLength(2);

@@ -21,7 +21,7 @@ const updates = (Order: 'stop-first' | 'start-first', Parallelism = 1): { Update
 });
 
 interface Outcome {
-  readonly told: Forecast;
+  readonly plan: Forecast;
   /** Task → node as predicted, and as it came to be. */
   readonly predicted: Readonly<Record<string, string>>;
   readonly real: Readonly<Record<string, string>>;
@@ -33,14 +33,14 @@ async function compare(world: World, change: Partial<ServiceSpec>): Promise<Outc
   const service = world.get('web');
   if (service === undefined) throw new Error('no service');
   const before = new Set(world.running('web').map((task) => task.id));
-  const told = forecast(world.store.view, { spec: { ...service.spec, ...change }, service, now: world.clock.time });
+  const plan = forecast(world.store.view, { spec: { ...service.spec, ...change }, service, now: world.clock.time });
   await world.spec('web', change);
   await world.advance(120_000);
   const made = world.running('web').filter((task) => !before.has(task.id));
   const name = (task: (typeof made)[number]) => `web.${task.pinned === true ? task.nodeId : task.slot}`;
   return {
-    told,
-    predicted: Object.fromEntries(told.Created.map((place) => [place.Name, place.Hostname])),
+    plan,
+    predicted: Object.fromEntries(plan.Created.map((planned) => [planned.Name, planned.Hostname])),
     real: Object.fromEntries(made.map((task) => [name(task), task.nodeId])),
     stayed: world.running('web').length - made.length,
   };
@@ -50,9 +50,9 @@ describe('forecast of an update', () => {
   test('start-first: the old task is still there when the new one looks for a node, so it finds none', async () => {
     const world = await worldOf({});
     await world.spec('web', { TaskTemplate: nginx(cpus(3)), ...updates('start-first') });
-    const { told, real, stayed } = await compare(world, { TaskTemplate: again(cpus(3)) });
+    const { plan, real, stayed } = await compare(world, { TaskTemplate: again(cpus(3)) });
     const err = 'no suitable node (insufficient resources on 1 node)';
-    expect(told.Created).toMatchObject([
+    expect(plan.Created).toMatchObject([
       { Name: 'web.1', NodeID: '', Err: err, Nodes: [{ Reason: 'not enough left: CPUs 3 wanted, 1 of 4 free' }] },
     ]);
     expect([real, stayed]).toEqual([{}, 1]);
@@ -60,7 +60,7 @@ describe('forecast of an update', () => {
     expect(task?.status.err).toBe(err);
   });
 
-  test('stop-first: the same takes the place of the old one', async () => {
+  test('stop-first: the same replaces the old one', async () => {
     const world = await worldOf({});
     await world.spec('web', { TaskTemplate: nginx(cpus(3)), ...updates('stop-first') });
     const { predicted, real } = await compare(world, { TaskTemplate: again(cpus(3)) });
@@ -80,8 +80,8 @@ describe('forecast of an update', () => {
         Mode: { Replicated: { Replicas: 2 } },
         ...updates('start-first', parallelism),
       });
-      const { told, predicted, real } = await compare(world, { TaskTemplate: again(cpus(2)) });
-      expect(told.Created.filter(({ Err }) => Err !== '')).toHaveLength(errs);
+      const { plan, predicted, real } = await compare(world, { TaskTemplate: again(cpus(2)) });
+      expect(plan.Created.filter(({ Err }) => Err !== '')).toHaveLength(errs);
       if (errs === 0) expect(real).toEqual(predicted);
     }
   });
@@ -96,15 +96,15 @@ describe('forecast of an update', () => {
     await world.spec('web', { TaskTemplate: nginx(cpus(0.5)), Mode, ...updates(order, parallelism) });
     const image = await compare(world, { TaskTemplate: again(cpus(0.5)) });
     expect(image.real).toEqual(image.predicted);
-    expect(image.told).toMatchObject({ Kept: 0, Replaced: 6, Removed: 0 });
+    expect(image.plan).toMatchObject({ Kept: 0, Replaced: 6, Removed: 0 });
     const Placement = { Constraints: ['node.labels.disk==ssd'] };
     const narrowed = await compare(world, { TaskTemplate: again({ ...cpus(0.5), Placement }) });
     expect(narrowed.real).toEqual(narrowed.predicted);
-    expect(narrowed.stayed).toBe(narrowed.told.Kept);
-    expect(narrowed.told.Kept).toBeGreaterThan(0);
+    expect(narrowed.stayed).toBe(narrowed.plan.Kept);
+    expect(narrowed.plan.Kept).toBeGreaterThan(0);
     const more = await compare(world, { Mode: { Replicated: { Replicas: 9 } } });
     expect(more.real).toEqual(more.predicted);
-    expect([more.told.Kept, more.stayed]).toEqual([6, 6]);
+    expect([more.plan.Kept, more.stayed]).toEqual([6, 6]);
   });
 
   test('fewer replicas: those that the reconciler keeps are replaced, not those of the lowest numbers', async () => {
@@ -114,12 +114,12 @@ describe('forecast of an update', () => {
     await world.service('web', 4);
     const nodes = world.running('web').map((task) => task.nodeId);
     expect(nodes).toEqual(['n1', 'n1', 'n1', 'n2']);
-    const { told, predicted, real } = await compare(world, {
+    const { plan, predicted, real } = await compare(world, {
       Mode: { Replicated: { Replicas: 2 } },
       TaskTemplate: again(),
     });
     expect(Object.keys(predicted).sort()).toEqual(['web.1', 'web.4']);
-    expect(told).toMatchObject({ Kept: 0, Replaced: 2, Removed: 2 });
+    expect(plan).toMatchObject({ Kept: 0, Replaced: 2, Removed: 2 });
     expect(real).toEqual(predicted);
   });
 
@@ -130,16 +130,16 @@ describe('forecast of an update', () => {
     world.agent = (task) => (task.slot === 1 ? undefined : obedient(task));
     await world.report(first?.id ?? '', TaskState.failed);
     await world.advance(10_000);
-    const { told, predicted, real } = await compare(world, {
+    const { plan, predicted, real } = await compare(world, {
       Mode: { Replicated: { Replicas: 2 } },
       TaskTemplate: again(),
     });
     expect(Object.keys(predicted).sort()).toEqual(['web.2', 'web.3']);
     expect(real).toEqual(predicted);
-    expect(told.Removed).toBe(1);
+    expect(plan.Removed).toBe(1);
   });
 
-  test('a place that the restart policy gave up counts as taken: it is made anew only for a new spec', async () => {
+  test('a slot that the restart policy gave up counts as taken: it is made anew only for a new spec', async () => {
     const world = await worldOf({}, {});
     const once = { RestartPolicy: { Condition: 'none' } } as const;
     await world.service('web', 3, nginx(once));
@@ -152,7 +152,7 @@ describe('forecast of an update', () => {
     const anew = await compare(world, { TaskTemplate: again(once) });
     expect(Object.keys(anew.predicted).sort()).toEqual(['web.1', 'web.2', 'web.3', 'web.4']);
     expect(anew.real).toEqual(anew.predicted);
-    expect(anew.told).toMatchObject({ Kept: 0, Replaced: 3, Removed: 0 });
+    expect(anew.plan).toMatchObject({ Kept: 0, Replaced: 3, Removed: 0 });
   });
 
   test('a global service: nodes that fit no more, that fit now, and that stay', async () => {
@@ -161,7 +161,7 @@ describe('forecast of an update', () => {
     await world.spec('web', { Mode: { Global: {} }, TaskTemplate: nginx(on('a')), ...updates('stop-first') });
     const moved = await compare(world, { TaskTemplate: nginx(on('b')) });
     expect(moved.real).toEqual(moved.predicted);
-    expect([moved.told.Kept, moved.told.Removed, moved.stayed]).toEqual([1, 1, 1]);
+    expect([moved.plan.Kept, moved.plan.Removed, moved.stayed]).toEqual([1, 1, 1]);
     const image = await compare(world, { TaskTemplate: again({ ...on('b'), ...cpus(3) }) });
     expect(image.real).toEqual({ 'web.n2': 'n2', 'web.n3': 'n3' });
     expect(image.real).toEqual(image.predicted);
@@ -176,8 +176,8 @@ describe('forecast of an update', () => {
       TaskTemplate: nginx({ Placement: { MaxReplicas: 250 } }),
       Mode: { Replicated: { Replicas: 252 } },
     };
-    const told = forecast(world.store.view, { spec, now: 0, ...defined({ service }) });
-    expect([told.Created.length, told.More]).toEqual([200, 51]);
-    expect(told.Created.filter(({ Err }) => Err !== '')).toHaveLength(2);
+    const plan = forecast(world.store.view, { spec, now: 0, ...defined({ service }) });
+    expect([plan.Created.length, plan.More]).toEqual([200, 51]);
+    expect(plan.Created.filter(({ Err }) => Err !== '')).toHaveLength(2);
   });
 });

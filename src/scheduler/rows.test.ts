@@ -337,7 +337,7 @@ describe('filters', () => {
 });
 
 describe('accounting', () => {
-  test('S33: a task counts once however often it is told, and gives back exactly what it took', () => {
+  test('S33: a task counts once however often it is reported, and gives back exactly what it took', () => {
     const cluster = new Cluster(node('n1'));
     const generic = { GenericResources: [{ DiscreteResourceSpec: { Kind: 'gpu', Value: 2 } }] };
     const info = cluster.index.get('n1');
@@ -355,11 +355,11 @@ describe('accounting', () => {
     expect([info?.nanoCpus, info?.memoryBytes, info?.genericInUse('gpu'), info?.total]).toEqual([0, 0, 0, 0]);
   });
 
-  test('S33: a handover that is told of while the index is built, and again by the build, counts once', () => {
+  test('S33: a handover that is reported while the index is built, and again by the build, counts once', () => {
     const cluster = ClusterIndex.of([node('n1')], [], 0);
-    const wish = { node: 'n1', state: TaskState.running, desired: TaskState.running, memory: 0, over: undefined };
-    const successor = taskOf('t2', { ...wish, node: '', state: TaskState.pending, over: 1 });
-    cluster.changeTask(undefined, taskOf('t1', wish));
+    const fields = { node: 'n1', state: TaskState.running, desired: TaskState.running, memory: 0, over: undefined };
+    const successor = taskOf('t2', { ...fields, node: '', state: TaskState.pending, over: 1 });
+    cluster.changeTask(undefined, taskOf('t1', fields));
     cluster.changeTask(undefined, successor);
     cluster.changeTask(undefined, successor);
     expect(cluster.get('n1')?.tasksOf('s0')).toBe(0);
@@ -368,11 +368,11 @@ describe('accounting', () => {
   });
 
   /**
-   * Whatever happens to tasks: the index that was told each change equals one made from the end.
+   * Whatever happens to tasks: the index that received each change equals one made from the end.
    */
   test('property: the index is exact under every path', () => {
     const states = [TaskState.pending, TaskState.assigned, TaskState.running, TaskState.failed, TaskState.shutdown];
-    const wishes = [
+    const desiredStates = [
       TaskState.ready,
       TaskState.running,
       TaskState.complete,
@@ -383,19 +383,19 @@ describe('accounting', () => {
       at: fc.nat(9),
       node: fc.constantFrom('', 'n1', 'n2', 'n9'),
       state: fc.constantFrom(...states),
-      desired: fc.constantFrom(...wishes),
+      desired: fc.constantFrom(...desiredStates),
       memory: fc.nat(5),
       over: fc.option(fc.nat(9), { nil: undefined }),
       gone: fc.boolean(),
       nodeGone: fc.constantFrom(undefined, undefined, undefined, 'n1', 'n2'),
     });
     /**
-     * How many changes there were before anybody was told; after how many more each task is read as
+     * How many changes there were before the subscription; after how many more each task is read as
      * it is then.
      */
-    const build = fc.record({ untold: fc.nat(8), reads: fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }) });
+    const build = fc.record({ unobserved: fc.nat(8), reads: fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }) });
     fc.assert(
-      fc.property(fc.array(change, { maxLength: 40, size: 'max' }), build, (changes, { untold, reads }) => {
+      fc.property(fc.array(change, { maxLength: 40, size: 'max' }), build, (changes, { unobserved, reads }) => {
         const index = ClusterIndex.of([node('n1'), node('n2')], [], 0);
         const tasks = new Map<string, Task>();
         const found = new Set<string>();
@@ -404,19 +404,19 @@ describe('accounting', () => {
           if (found.delete(id) && task !== undefined) index.changeTask(undefined, task);
         };
         for (const [step, one] of changes.entries()) {
-          if (step === untold) for (const id of tasks.keys()) found.add(id);
-          for (const [at, after] of reads.entries()) if (step === untold + after) read(`t${at}`);
+          if (step === unobserved) for (const id of tasks.keys()) found.add(id);
+          for (const [at, after] of reads.entries()) if (step === unobserved + after) read(`t${at}`);
           const id = `t${one.at}`;
           const after: Task | undefined = one.gone ? undefined : taskOf(id, one);
-          if (step >= untold) index.changeTask(tasks.get(id), after);
+          if (step >= unobserved) index.changeTask(tasks.get(id), after);
           // The build lists what there is when it begins, and sees later ones that take an old
           // one's id.
-          if (step >= untold && !tasks.has(id)) found.add(id);
+          if (step >= unobserved && !tasks.has(id)) found.add(id);
           if (after === undefined) tasks.delete(id);
           else tasks.set(id, after);
           if (one.nodeGone !== undefined) index.putNode(node(one.nodeGone));
         }
-        if (changes.length <= untold) for (const id of tasks.keys()) found.add(id);
+        if (changes.length <= unobserved) for (const id of tasks.keys()) found.add(id);
         for (const id of [...found]) read(id);
         const fresh = ClusterIndex.of([node('n1'), node('n2')], tasks.values(), 0);
         for (const id of ['n1', 'n2']) expect(sums(index, id)).toEqual(sums(fresh, id));
@@ -581,7 +581,7 @@ describe('generic resources with names', () => {
     expect(held(world)).toEqual(['a', 'b']);
   });
 
-  test('a counted one is told as a count', async () => {
+  test('a counted one is reported as a count', async () => {
     const world = new World();
     const GenericResources = [{ DiscreteResourceSpec: { Kind: 'gpu', Value: 4 } }];
     await world.node('n1', { resources: { GenericResources } });

@@ -134,8 +134,8 @@ describe('a service of several replicas', () => {
       await keeps(world, `n${4 - slot}`, { name: name(slot), usedBy: `db.${slot}`, usedAt: slot });
     }
     await world.service('db', 3, db(volume(source)));
-    const places = world.running('db').map(({ slot, nodeId }) => [slot, nodeId]);
-    expect(Object.fromEntries(places)).toEqual({ 1: 'n3', 2: 'n2', 3: 'n1' });
+    const nodeBySlot = world.running('db').map(({ slot, nodeId }) => [slot, nodeId]);
+    expect(Object.fromEntries(nodeBySlot)).toEqual({ 1: 'n3', 2: 'n2', 3: 'n1' });
   });
 
   test('spreads where no slot has data yet, though a node has a volume of that name', async () => {

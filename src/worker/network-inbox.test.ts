@@ -72,10 +72,10 @@ describe('network inbox', () => {
   });
 
   test('a node with an address of another family is left out and reported, in whichever order the records arrive', () => {
-    const place = { dataPathPort: 4789, gatewayPools: ['172.28.0.0/14'], ingressPool: '10.255.0.0/16' };
+    const plan = { dataPathPort: 4789, gatewayPools: ['172.28.0.0/14'], ingressPool: '10.255.0.0/16' };
     const inbox = new NetworkInbox();
     inbox.add(full({ peers: [peer(2), peer(3, 'fd00::3')] }));
-    inbox.add(next(1, { self: { ...peer(1), ...place } }));
+    inbox.add(next(1, { self: { ...peer(1), ...plan } }));
     expect(peersOf(inbox)).toEqual(['n2@10.0.0.1']);
     expect(inbox.problems()).toEqual([{ message: expect.stringMatching(/"n3" is left out: fd00::3 .*family/) }]);
     inbox.add(next(2, { peers: [peer(3)] }));
@@ -137,7 +137,7 @@ function nodeNetworks() {
 const taken: NetworkProblem = { message: 'port 80 is taken' };
 
 describe('node networks', () => {
-  test('of the states that wait for a slow driver only the newest is applied, and each is acknowledged when it is in place', async () => {
+  test('of the states that wait for a slow driver only the newest is applied, and each is acknowledged when it is applied', async () => {
     const { clock, networks, sent, versions, applier } = nodeNetworks();
     applier.add(full());
     await clock.runUntilIdle();
@@ -153,7 +153,7 @@ describe('node networks', () => {
     expect(sent.slice(1)).toEqual([{ kind: 'networkAck', version: 4, problems: [taken] }]);
   });
 
-  test('problems that come or go by themselves are reported with the version in place, and cut short', async () => {
+  test('problems that come or go by themselves are reported with the applied version, and cut short', async () => {
     const { clock, networks, sent, applier } = nodeNetworks();
     networks.problems([taken]); // nobody has said anything yet
     applier.add(full());
@@ -186,7 +186,7 @@ describe('node networks', () => {
     expect(sent).toEqual([{ kind: 'networkAck', version: 1, problems: [] }]);
   });
 
-  test('a state that is not in place is not acknowledged: its problems are reported with the last one that was', async () => {
+  test('a state that is not applied is not acknowledged: its problems are reported with the last one that was', async () => {
     const { clock, networks, sent, applier } = nodeNetworks();
     let inPlace: NetworkState | undefined;
     networks.inPlace = () => inPlace;
@@ -207,7 +207,7 @@ describe('node networks', () => {
     inPlace = networks.applied.at(-1);
     networks.problems([]);
     expect(sent.splice(0)).toEqual([{ kind: 'networkAck', version: 2, problems: [] }]);
-    // What was in place in an earlier session says nothing in this one, whatever its number.
+    // What was applied in an earlier session says nothing in this one, whatever its number.
     applier.reset();
     networks.problems([taken]);
     applier.add(full());
@@ -226,7 +226,7 @@ describe('node networks', () => {
     expect(versions()).toEqual([1, 1]);
   });
 
-  test('without networks every state is in place at once', async () => {
+  test('without networks every state is applied at once', async () => {
     const clock = new VirtualClock();
     const sent: AgentMessage[] = [];
     const applier = new NodeNetworks({

@@ -61,7 +61,7 @@ describe('a program', () => {
 });
 
 describe('a program that goes on', () => {
-  test('is heard line by line, and ends when it is told', async () => {
+  test('is heard line by line, and ends on request', async () => {
     const lines: string[] = [];
     const second = deferred<void>();
     const program = start('sh', ['-c', 'echo one; echo two; read -r end'], (line) => {

@@ -327,7 +327,7 @@ describe('stopping', () => {
     return controller;
   };
 
-  test('the stop signal of the task is sent, and the exit code told', async () => {
+  test('the stop signal of the task is sent, and the exit code reported', async () => {
     const script = 'trap "exit 9" USR1; echo ready; while true; do sleep 0.05; done';
     const task = shell(script, { StopSignal: 'SIGUSR1' });
     const controller = await running(task);

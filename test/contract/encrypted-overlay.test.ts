@@ -54,7 +54,7 @@ class ScriptKernel implements Kernel {
 }
 
 const key = (number: number): NetworkKey => ({ number, secret: `${number}`.repeat(64) });
-const place = (at: number) => ({
+const peerOf = (at: number) => ({
   ...{
     nodeId: `n${at}`,
     underlay: `10.99.0.${at}`,
@@ -91,19 +91,19 @@ class ScriptNode {
     };
     return {
       ...emptyNetworkState,
-      peers: new Map([[`n${other}`, place(other)]]),
+      peers: new Map([[`n${other}`, peerOf(other)]]),
       networks: new Map([['app', { ...network, options: { encrypted: '' }, keys }]]),
       tasks: new Map([['t', task]]),
     };
   }
 
   async use(...keys: readonly NetworkKey[]): Promise<string> {
-    await this.#encryption.bring(place(this.#at), this.#state(keys));
+    await this.#encryption.bring(peerOf(this.#at), this.#state(keys));
     return this.#kernel.take();
   }
 
   async wire(): Promise<string> {
-    const [self, state] = [place(this.#at), this.#state([])];
+    const [self, state] = [peerOf(this.#at), this.#state([])];
     const network = state.networks.get('app') ?? expect.fail();
     const sandbox = { taskId: 'c', mode: 'own' as const, netns: `c${this.#at}`, hostPorts: [], nameservers: [] };
     const plan = planNetwork(network, self, {

@@ -1,7 +1,4 @@
-/**
- * A registry in this process that misbehaves on request: asks for credentials, breaks transfers
- * off, counts what it is asked.
- */
+/** An in-process registry that can demand credentials and abort transfers, and counts requests. */
 
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';

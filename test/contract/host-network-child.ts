@@ -1,6 +1,6 @@
 /**
- * One host of host-network.test.ts: born in the host's namespace, it drives the host's part as it
- * is told, one JSON line at a time.
+ * One host of host-network.test.ts. Runs in the host's namespace and drives the host network from
+ * commands sent as JSON lines.
  */
 import { createInterface } from 'node:readline';
 import { messageOf } from '../../src/lib/errors.ts';

@@ -39,7 +39,7 @@ const web: ServiceRecord = {
   ],
 };
 const cluster: Cluster = { tasks: [w2, w3, c1], services: [web] };
-/** The same with only these tasks of the service in its maps. */
+/** The same with only these tasks of the service as backends. */
 const behind = (...active: readonly TaskSpec[]): Cluster => ({
   ...cluster,
   tasks: cluster.tasks.map((task) => ({ ...task, active: active.includes(task) })),
@@ -126,7 +126,7 @@ describe('a port that another program has', () => {
   });
 });
 
-describe('a task that leaves the maps', () => {
+describe('a task that is withdrawn as a backend', () => {
   test('keeps its connections', async () => {
     await world.sync(behind(w2), false);
     const client = connect(`${host(1)}:8080`);
@@ -147,7 +147,7 @@ describe('a task that leaves the maps', () => {
     );
   });
 
-  test('still gets what peers with older maps send', async () => {
+  test('still gets what peers with older records send', async () => {
     await world.sync(behind(w2, w3), false);
     const withoutRecord = {
       ...cluster,

@@ -117,7 +117,7 @@ export class World {
     return JSON.parse(value) as Answer;
   }
 
-  /** On every host: what it should have; answers with the problems and the number of changes. */
+  /** Applies the desired state on every host. Returns the problems and the number of changes. */
   sync(cluster: Cluster, full = true): Promise<readonly Answer[]> {
     return Promise.all([1, 2, 3].map((host) => this.ask(host, 'sync', cluster, { full })));
   }
@@ -174,8 +174,8 @@ export function inNetns(where: string, program: string, args: readonly string[])
 }
 
 /**
- * What answered, `refused` at once, or `silence`: the kernel takes connections however busy the
- * machine is, the answer may take longer.
+ * Returns the response, `refused` or `silence`. The kernel accepts connections promptly even on a
+ * busy machine; the response may take longer.
  */
 export async function get(from: string, target: string): Promise<string> {
   const { code, stdout } = await inNetns(from, 'curl', [

@@ -1,7 +1,7 @@
 /**
  * Nodes for tests of the network driver: namespaces on one bridge, in each a child process with a
  * driver of its own, and containers that are namespaces with a small server. Everything carries one
- * prefix and goes at the end.
+ * prefix and is removed at the end.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -146,10 +146,7 @@ export interface LabContainer {
   active: boolean;
 }
 
-/**
- * A cluster in miniature: what the managers would say is computed here from containers and
- * services.
- */
+/** A miniature cluster that computes the managers' network records from containers and services. */
 export class Lab {
   readonly prefix: string;
   readonly nodes: readonly LabNode[];
@@ -206,10 +203,10 @@ export class Lab {
     return container;
   }
 
-  /** Everybody is told what is so now. */
+  /** Sends the current network state to every node. */
   async tell(): Promise<void> {
     this.#version++;
-    // As it is on disk, which has no keys.
+    // Uses the on-disk format, which omits keys.
     const networks = [...this.networks.values()];
     const textFor = (node: LabNode) =>
       JSON.stringify({ ...(JSON.parse(encodeState(this.stateFor(node))) as object), networks });

@@ -71,7 +71,7 @@ const found = {
   known: await ask(alone.netnsPath, 'known.example'),
   unknown: await ask(alone.netnsPath, 'unknown.example'),
   ofTheCluster: await ask(alone.netnsPath, 'web'),
-  noneIsTold: readFileSync(none.resolvConfPath, 'utf8').includes('127.0.0.11'),
+  noneUsesResolver: readFileSync(none.resolvConfPath, 'utf8').includes('127.0.0.11'),
   noneIsAnswered: await ask(none.netnsPath, 'known.example'),
 };
 await driver.destroy();

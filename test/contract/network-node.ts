@@ -19,7 +19,7 @@ import { decodeState } from '../../src/worker/network/records.ts';
 const [stateDir = '', prefix = ''] = process.argv.slice(2);
 const log = process.env['TRACE'] === undefined ? silentLog : terminalLog(new Set(['all']));
 const kernels = { host: createKernel(), overlay: createKernel() };
-/** As a kernel that takes no rules: out of memory, a module that is gone. */
+/** Simulates a kernel that rejects rules, as when it lacks memory or a module. */
 let refusesRules = false;
 const moody: Kernel = {
   get changes() {
@@ -60,7 +60,7 @@ const calls: Record<string, (argument: unknown) => Promise<unknown>> = {
     return driver.apply(state);
   },
   list: () => driver.list(),
-  /** A full sync; how often it ran a program to change something, and what it could not do. */
+  /** Runs a full sync. Returns the number of modifying commands and the problems. */
   sync: async () => {
     const before = { host: kernels.host.changes, overlay: kernels.overlay.changes };
     again();
@@ -71,7 +71,7 @@ const calls: Record<string, (argument: unknown) => Promise<unknown>> = {
   refuseRules: async (refuses) => {
     refusesRules = refuses as boolean;
   },
-  /** The version that is in place. */
+  /** The applied version. */
   inPlace: async () => driver.inPlace()?.version ?? -1,
   destroy: () => driver.destroy(),
   close: () => driver.close(),

@@ -37,7 +37,7 @@ test('a container without networks asks 127.0.0.11, which reaches a resolver on 
     known: '192.0.2.77',
     unknown: 'ENOTFOUND',
     ofTheCluster: 'ENOTFOUND',
-    noneIsTold: false,
+    noneUsesResolver: false,
     noneIsAnswered: 'ECONNREFUSED',
   });
 });

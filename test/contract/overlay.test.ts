@@ -129,7 +129,7 @@ describe('an overlay network', () => {
     await lab.tell();
   });
 
-  test('what a node could not change is not in place there, and is made up for, with the connections to what is gone', async () => {
+  test('what a node could not change is not applied there, and is retried, with the connections to what is gone', async () => {
     const node = lab.node(1);
     const inside = (...args: string[]) =>
       execute('nsenter', [`--net=/run/netns/${node.prefix}-net-netone000000`, ...args]);

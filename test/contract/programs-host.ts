@@ -32,7 +32,7 @@ async function notices(watched: Watched, change: () => Promise<unknown>): Promis
 }
 
 /**
- * Whether a comparison that finds nothing changes nothing: or the next one would follow for ever.
+ * Whether a sync that finds no drift writes nothing. Otherwise each sync would trigger the next.
  */
 async function isQuiet(): Promise<boolean> {
   const self = {

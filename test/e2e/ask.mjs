@@ -1,5 +1,5 @@
 /**
- * One question to one address, from the network namespace that this process is in. Plain
+ * Sends one request to one address, from the network namespace that this process is in. Plain
  * JavaScript: see probe.mjs.
  */
 import { randomInt } from 'node:crypto';
@@ -8,9 +8,8 @@ import http from 'node:http';
 import packet from 'dns-packet';
 
 /**
- * Calls `expired` when the time is over, and `again` some times before. Counts beats instead of
- * looking at a clock: while this process stood still on a busy machine, answers may have come that
- * it has not read yet.
+ * Calls `again` a few times, then `expired` on timeout. Counts timer ticks instead of reading a
+ * clock, because responses may be waiting unread after this process stalled.
  */
 function limit(limitMs, expired, again = () => {}) {
   let left = Math.max(4, Math.round(limitMs / 500));
@@ -34,7 +33,7 @@ export function askHttp({ host, port, limitMs }) {
   });
 }
 
-/** One datagram there, one back; asked again a few times, as whoever uses UDP does. */
+/** Sends a datagram and waits for the reply, with a few retries. */
 function exchange({ host, port, limitMs, data }) {
   return new Promise((resolve) => {
     const socket = dgram.createSocket(host.includes(':') ? 'udp6' : 'udp4');
@@ -59,7 +58,7 @@ export async function askUdp({ host, port, limitMs }) {
   return typeof answer === 'string' ? answer : answer.toString().trim();
 }
 
-/** Answers are sorted text; no such name is `NXDOMAIN`, nothing of the kind is the empty list. */
+/** Returns the sorted answers, `NXDOMAIN` for an unknown name, or an empty list for NODATA. */
 export async function askDns({ name, type, limitMs }) {
   const data = packet.encode({
     type: 'query',

@@ -33,8 +33,8 @@ function readable(texts: readonly string[]): readonly string[] {
 }
 
 test('A16 A17 A18 A19 A24: a manager that starts again is locked until it gets the right key, and its containers go on', async () => {
-  const told = await host.ok(['init', '--autolock']);
-  const key = /SWMKEY-1-\S{43}/.exec(told)?.[0] ?? expect.fail(told);
+  const output = await host.ok(['init', '--autolock']);
+  const key = /SWMKEY-1-\S{43}/.exec(output)?.[0] ?? expect.fail(output);
   await host.ok(['secret', 'create', 'words', '-'], 'words that nobody finds');
   await host.ok(['service', 'create', '-q', '--name', 'web', 'nginx']);
   const before = [await containerMap(hosts), (await running(host, 'web')).map(({ id }) => id)];

@@ -1,4 +1,4 @@
-/** Asking a cluster of test hosts the questions that the demo and the end-to-end tests both ask. */
+/** Cluster queries shared by the demo and the end-to-end tests. */
 import { execute, type Host, type Hosts, until } from './hosts.ts';
 
 /** `service create` of three nginx tasks that answer on port 8080 of their hosts. */
@@ -8,14 +8,14 @@ export const createWeb = [
 ];
 
 /**
- * `update` of a cluster whose nodes may be silent for long: on a busy machine a daemon can miss
- * three beats, and its tasks would move.
+ * Lengthens the node grace period: on a busy machine a daemon can miss three heartbeats, and its
+ * tasks would move.
  */
 export const beCalm = ['update', '--node-grace', '1m'];
-/** As by default, for tests of what happens then. */
+/** Restores the default grace period, for failover tests. */
 export const beQuick = ['update', '--node-grace', '3s'];
 
-/** Whoever answers to `tscluster` commands. */
+/** A target for `tscluster` commands. */
 type Asked = Pick<Host, 'ok'>;
 
 export interface TaskRow {
@@ -106,7 +106,7 @@ export async function leaderOf<H extends Pick<Host, 'name'>>(
   return host;
 }
 
-/** Tasks that should run and do, as far as anybody knows: not those of a node that is down. */
+/** Tasks whose desired and observed states are `running`, except on down nodes. */
 export async function running(ask: Asked, service: string): Promise<readonly TaskRow[]> {
   const table = await taskTable(ask, service, ['desired-state=running']);
   const isKnown = (task: TaskRow) => !/^"?node .* is down/.test(task.error);

@@ -64,12 +64,12 @@ describe.skipIf(findProgram('docker') === undefined)("Docker's client", () => {
   test.each([
     [['nope'], 126, /exec: "nope": executable file not found in \$PATH/],
     [['/etc/passwd'], 126, /permission denied/],
-  ])('is told why %j does not start', async (command, code, text) => {
+  ])('learns why %j does not start', async (command, code, text) => {
     const run = await docker(['exec', 'web.1', ...command]);
     expect([run.code, run.stdout]).toEqual([code, expect.stringMatching(text)]);
   });
 
-  test('is told of users and folders that are not there', async () => {
+  test('gets an error for users and folders that are not there', async () => {
     expect((await docker(['exec', '-u', 'nobody7', 'web.1', 'true'])).stdout).toContain('unable to find user nobody7');
     expect((await docker(['exec', '-w', '/nodir', 'web.1', 'true'])).stdout).toContain('/nodir');
   });

@@ -1,6 +1,6 @@
 /**
- * `tscluster dev` as a process of its own, with a place of its own for temporary files: beside
- * whatever cluster the user has.
+ * Runs `tscluster dev` as a child process with a private temporary directory, so that it does not
+ * disturb the user's own cluster.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -58,7 +58,7 @@ export class DevHost {
 export class DevHosts {
   readonly hosts: readonly DevHost[];
   readonly process: ChildProcess;
-  /** What it said when it was ready. */
+  /** The output printed at startup. */
   readonly introduction: string;
   readonly dir: string;
 
@@ -74,19 +74,18 @@ export class DevHosts {
   }
 
   /**
-   * Resolves when the cluster is ready. `dir`: that of an earlier one, whose remains are then in
-   * the way.
+   * Resolves when the cluster is ready. `dir` reuses an earlier cluster's directory and leftovers.
    */
   static async up(count: number, dir?: string): Promise<DevHosts> {
-    const place = dir ?? (await mkdtemp(join(tmpdir(), 'tsd-')));
+    const tempDir = dir ?? (await mkdtemp(join(tmpdir(), 'tsd-')));
     const child = spawn(process.execPath, [program, 'dev', '--nodes', String(count)], {
-      env: environment(place),
+      env: environment(tempDir),
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     let text = '';
     for await (const chunk of child.stdout) {
       text += String(chunk);
-      if (text.includes('Ctrl-C')) return new DevHosts(child, text, place, count);
+      if (text.includes('Ctrl-C')) return new DevHosts(child, text, tempDir, count);
     }
     throw new Error('tscluster dev ended before its cluster was ready');
   }

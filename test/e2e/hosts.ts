@@ -78,10 +78,10 @@ export function appearance(path: string, limitMs: number): Promise<void> {
   });
 }
 
-/** Only ends what hangs. How long something takes is for benchmarks. */
+/** Only guards against hangs. Benchmarks measure speed. */
 export const hangMs = 300_000;
 
-/** Resolves when somebody listens: a socket's file is there a moment before. */
+/** Resolves when the socket accepts connections. Its file appears slightly earlier. */
 function connection(path: string): Promise<true> {
   return new Promise((resolve, reject) => {
     const socket = connect(path, () => {
@@ -188,7 +188,7 @@ export class Host {
     if (!this.alive) throw new Error(`daemon of ${this.name} ended with ${child.exitCode}: ${this.logTail()}`);
   }
 
-  /** Ends the daemon with a signal and waits until it is gone. Containers go on. */
+  /** Ends the daemon with a signal and waits until it is gone. Containers keep running. */
   async stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
     const child = this.#daemon;
     if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
@@ -320,7 +320,7 @@ export class Hosts {
   }
 
   /**
-   * Lets the hosts reach what this machine reaches: forwarding and masquerade, taken back by {@link
+   * Lets the hosts reach what this machine reaches: forwarding and masquerade, undone by {@link
    * down}.
    */
   async openInternet(): Promise<void> {
@@ -338,7 +338,7 @@ export class Hosts {
 
   /**
    * All network namespaces share the kernel's one table of neighbours, 1024 by default: too few for
-   * the containers of several hosts that all talk to each other. Taken back by {@link down}.
+   * the containers of several hosts that all talk to each other. Undone by {@link down}.
    */
   makeRoomForNeighbours(): void {
     for (const family of ['ipv4', 'ipv6']) {
@@ -371,7 +371,7 @@ export class Hosts {
 
   /** Stops every process, container, mount and namespace of this prefix, also of an earlier run. */
   async down(): Promise<void> {
-    // Who serves a host's socket goes first: it would start again what ends.
+    // Kill the daemons first, or they would restart the other processes.
     await killAll((command) => command.includes(`${this.dir}/`) && command.includes('/tscluster.sock'));
     for (const { dir, containerdNamespace } of this.hosts)
       for (const socket of [this.containerdSocket, join(dir, 'c.sock')])
@@ -499,7 +499,7 @@ async function killAll(matches: (command: string) => boolean): Promise<void> {
 }
 
 /**
- * What killed daemons and shims could not remove themselves: secrets in memory, runc's state, empty
+ * Removes the leftovers of killed daemons and shims: secrets in memory, runc's state, empty
  * cgroups.
  */
 async function removeRemains(host: Host): Promise<void> {

@@ -1,27 +1,27 @@
 /**
- * Asks the same things over and over from the network namespace that this process is in: the first
- * line of standard input says what, every other one names the phase that begins, its end asks for
- * the report: which questions went wrong or took long. A line with the phase's name tells that each
- * lane has an answer to a question it began in that phase. Plain JavaScript: see probe.mjs.
+ * Generates load from this process's network namespace. The first line of standard input lists the
+ * lanes, and each further line starts a phase. At EOF it reports the failed and slow requests. It
+ * prints a phase's name once every lane has completed a request begun in that phase. Plain
+ * JavaScript: see probe.mjs.
  */
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { askDns, askHttp } from './ask.mjs';
 
-/** So that the load does not keep the machine from what is tested under it. */
+/** Keeps the load from starving the system under test. */
 const pauseMs = 20;
-/** Longer than a busy machine takes for anything: what has no answer by then has none. */
+/** The request timeout, generous enough for a busy machine. */
 const limitMs = 30_000;
 const slowMs = 900;
 const oddMax = 200;
 
 let phase = '';
 let ended = false;
-/** Have no answer to a question of this phase yet. */
+/** Lanes that have not completed a request in this phase yet. */
 let waiting = new Set();
 const odd = [];
 
-/** What is wrong about the answer; undefined: nothing. */
+/** Sends one request. Returns a description of the failure, or undefined on success. */
 async function ask(lane) {
   if (lane.kind === 'dns') {
     const answer = await askDns({ name: lane.name, type: 'A', limitMs });

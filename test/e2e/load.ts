@@ -1,6 +1,5 @@
 /**
- * Requests and questions that go on while something changes, from this namespace or from inside a
- * container's.
+ * Background requests and DNS queries, sent from this namespace or a container's during a change.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
@@ -31,12 +30,12 @@ export class Load {
   readonly #answered = new Map<string, () => void>();
 
   /**
-   * `place` is what `nsenter` gets; absent for this process's own namespace. Each lane asks one
-   * thing at a time, from the first phase on.
+   * `netns` is the argument for `nsenter`; undefined means this process's namespace. Each lane
+   * sends one request at a time, starting with the first phase.
    */
-  constructor(place: string | undefined, lanes: readonly Lane[]) {
+  constructor(netns: string | undefined, lanes: readonly Lane[]) {
     const node = [process.execPath, script];
-    const [program = '', ...args] = place === undefined ? node : ['nsenter', `--net=${place}`, ...node];
+    const [program = '', ...args] = netns === undefined ? node : ['nsenter', `--net=${netns}`, ...node];
     const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] });
     this.#child = child;
     let last = '';
@@ -68,14 +67,14 @@ export class Load {
     });
   }
 
-  /** Ends after the requests under way; gives what was odd. */
+  /** Waits for the requests in flight. Returns the failed and slow ones. */
   stop(): Promise<readonly Odd[]> {
     this.#child.stdin?.end();
     return this.#report;
   }
 }
 
-/** What went wrong, not what took long. */
+/** Only the failed requests, not the slow ones. */
 export function failuresOf(odd: readonly Odd[]): readonly string[] {
   return odd.flatMap(({ phase, error, ms }) => (error === undefined ? [] : [`${phase}: ${error} after ${ms} ms`]));
 }

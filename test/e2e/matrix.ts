@@ -1,7 +1,6 @@
 /**
- * Who can reach whom, as the store implies it, held against what every container, every host and
- * the world outside really get: names, virtual addresses, tasks' own addresses, published ports,
- * what must not be reachable, and what is gone.
+ * Compares the connectivity that the store implies with probes from every container, every host and
+ * outside: names, virtual IPs, task addresses, published ports, isolation and removed objects.
  */
 import { containers } from './cluster.ts';
 import type { Host, Hosts } from './hosts.ts';
@@ -42,7 +41,7 @@ function fromContainer(self: Endpoint, now: Truth, seen: Seen): readonly Expecta
   return found;
 }
 
-/** What a container on these networks must see of it. */
+/** Expectations for the service, as seen from a container on these networks. */
 function ofService(service: Service, networks: readonly string[], now: Truth): Expectation[] {
   const all = networksOf(service, now);
   const views = networks.filter((network) => all.has(network)).map((network) => viewOf(service, network, now));
@@ -54,7 +53,7 @@ function ofService(service: Service, networks: readonly string[], now: Truth): E
 interface View {
   readonly suffix: string;
   readonly names: readonly string[];
-  /** What its name leads to. */
+  /** The addresses that the service's name resolves to. */
   readonly addresses: readonly string[];
   readonly virtual: readonly string[];
   readonly tasks: readonly { readonly hostname: string; readonly addresses: readonly string[] }[];
@@ -77,7 +76,7 @@ function viewOf(service: Service, network: string, { endpoints, networks }: Trut
   };
 }
 
-/** Names without a network lead to one of the asker's. */
+/** An unqualified name resolves on one of the client's networks. */
 function plainNames(service: Service, views: readonly View[]): readonly Expectation[] {
   const tasks = views.flatMap((view) => view.tasks.map(({ hostname }) => hostname));
   const names = new Set(views.flatMap((view) => view.names));
@@ -120,7 +119,7 @@ function answersOne(host: string, hostnames: ReadonlySet<string>): readonly Expe
   ];
 }
 
-/** An address that was somebody's: nobody answers, and it has no name. */
+/** A released address must not respond and must have no reverse record. */
 function nobody(host: string): readonly Expectation[] {
   const expected = 'nobody, since it is gone';
   return [
@@ -172,15 +171,15 @@ export function reverseName(address: string): string {
   return `${[...all.join('')].reverse().join('.')}.ip6.arpa`;
 }
 
-/** A place on a host that is asked for published ports. */
+/** A host address at which published ports are probed. */
 interface Entry {
   readonly node: string;
   readonly address: string;
 }
 
 /**
- * Published ports through `entries`; `client` is who the container must see, where that can be
- * said.
+ * Published ports through `entries`; `client` is the source address that the container must see, if
+ * predictable.
  */
 function published(now: Truth, seen: Seen, entries: readonly Entry[], client?: string): readonly Expectation[] {
   const { services, endpoints } = now;
@@ -205,7 +204,7 @@ function onPort(
   hostnames: readonly string[],
   client?: string,
 ): Expectation {
-  // Of datagrams that nobody takes, a host tells only so many senders a second.
+  // Hosts rate-limit ICMP port-unreachable replies.
   if (hostnames.length === 0)
     return protocol === 'udp'
       ? { probe: { kind: 'udp', host, port, silent: true }, expected: 'nobody', holds: isNobody }
@@ -220,9 +219,9 @@ function onPort(
 
 interface Round {
   readonly hosts: Hosts;
-  /** Whose API says what is true. */
+  /** The host whose API provides the expected state. */
   readonly ask: Host;
-  /** The hosts that are to be asked. */
+  /** The hosts to probe. */
   readonly alive: readonly Host[];
   readonly seen: Seen;
   readonly probers: Probers;
@@ -231,16 +230,15 @@ interface Round {
 interface Location {
   readonly name: string;
   /** For {@link Probers}. */
-  readonly place: string | undefined;
+  readonly netns: string | undefined;
   readonly expectations: readonly Expectation[];
 }
 
 /**
- * Everywhere that is asked from, and what must be seen there now. Containers of a host that are on
- * the same networks share what leads elsewhere: one of them is asked everything, the others for
- * their own service.
+ * All probe sources with their expectations. Containers on the same host and networks share their
+ * routes, so one probes everything and the others only their own service.
  */
-async function placesOf({ hosts, ask, alive, seen }: Round): Promise<readonly Location[]> {
+async function locationsOf({ hosts, ask, alive, seen }: Round): Promise<readonly Location[]> {
   const now = await truth(ask);
   seen.note(now);
   const entries = alive.map(({ name, address }) => ({ node: name, address }));
@@ -253,7 +251,7 @@ async function placesOf({ hosts, ask, alive, seen }: Round): Promise<readonly Lo
     asked.add(group);
     return {
       name: `${endpoint.service} on ${endpoint.node}`,
-      place: `/proc/${pids.get(endpoint.taskId)}/ns/net`,
+      netns: `/proc/${pids.get(endpoint.taskId)}/ns/net`,
       expectations: isFirst
         ? [...fromContainer(endpoint, now, seen), ...published(now, seen, entries)]
         : now.services.filter(({ name }) => name === endpoint.service).flatMap((own) => ofService(own, networks, now)),
@@ -263,21 +261,21 @@ async function placesOf({ hosts, ask, alive, seen }: Round): Promise<readonly Lo
     ...inside,
     ...alive.map(({ name, namespace }) => ({
       name,
-      place: `/run/netns/${namespace}`,
+      netns: `/run/netns/${namespace}`,
       expectations: published(now, seen, [{ node: name, address: '127.0.0.1' }, ...entries]),
     })),
-    { name: 'outside', place: undefined, expectations: published(now, seen, entries, hosts.outside) },
+    { name: 'outside', netns: undefined, expectations: published(now, seen, entries, hosts.outside) },
   ];
 }
 
-/** Everything once; gives what is wrong. */
+/** Runs every probe once and returns the mismatches. */
 async function mismatches(round: Round, limitMs: number): Promise<readonly string[]> {
-  const places = await placesOf(round);
-  round.probers.keep(new Set(places.map(({ place }) => place)));
-  const found = places.map(async ({ name, place, expectations }) => {
+  const locations = await locationsOf(round);
+  round.probers.keep(new Set(locations.map(({ netns }) => netns)));
+  const found = locations.map(async ({ name, netns, expectations }) => {
     const questions = expectations.map(({ probe }) => probe);
     try {
-      const answers = await round.probers.ask(place, questions, limitMs);
+      const answers = await round.probers.ask(netns, questions, limitMs);
       return expectations.flatMap((one, at) =>
         mismatch(one, answers[at] ?? 'nothing').map((text) => `${name}: ${text}`),
       );
@@ -295,13 +293,12 @@ function mismatch({ probe, expected, holds }: Expectation, answer: Answer): read
 }
 
 /**
- * What changed may be seen a moment later than the store says it. The moment is counted in rounds,
- * since those take longer on a busy machine too; each gives answers twice the time of the one
- * before.
+ * The data plane may lag the store. The allowance is counted in rounds, which also slow down on a
+ * busy machine. Each round doubles the probe timeout.
  */
 const roundsMax = 5;
 
-/** Throws what is still wrong in the last round. */
+/** Throws if mismatches remain after the last round. */
 export async function expectMatrix(round: Round): Promise<void> {
   let wrong: readonly string[] = [];
   for (let at = 0; at < roundsMax; at++) {

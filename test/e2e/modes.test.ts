@@ -9,7 +9,7 @@ import { execute, type Host, Hosts, type Result, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 const withDocker = test.skipIf(findProgram('docker') === undefined);
-/** Runs until it is told to stop, and then stops at once. */
+/** Runs until it is signalled to stop, and then stops at once. */
 const patient = "trap 'exit 0' TERM; while :; do sleep 1 & wait; done";
 const quickVerdict = ['--update-monitor', '500ms', '--rollback-monitor', '500ms'];
 /** For what fails at once: a busy machine may need long to tell. */
@@ -44,7 +44,7 @@ async function dockerOk(...args: string[]): Promise<string> {
   return result.stdout;
 }
 
-/** `service create` of tasks that run until they are told to stop. */
+/** `service create` of tasks that run until they are signalled to stop. */
 function create(name: string, ...flags: string[]): Promise<string> {
   return first.ok(['service', 'create', '-d', '--name', name, ...flags, 'busybox', 'sh', '-c', patient]);
 }
@@ -111,11 +111,11 @@ describe('jobs', () => {
     const flags = ['--mode', 'replicated-job', ...policy];
     await first.ok(['service', 'create', '-d', '--name', 'doomed', ...flags, 'busybox', 'sh', '-c', 'exit 4']);
     const over = 'not restarted, as the restart policy says (any, at most 1 attempts)';
-    const told = await until('the end of all attempts', async () => {
+    const explanation = await until('the end of all attempts', async () => {
       const text = await first.ok(['service', 'explain', 'doomed']);
       return text.includes(over) ? text : undefined;
     });
-    expect(told).not.toContain('longer each time');
+    expect(explanation).not.toContain('longer each time');
     const tasks = await taskTable(first, 'doomed');
     expect(tasks.map((task) => task.error.replaceAll('"', ''))).toEqual(
       Array.from({ length: 2 }, () => 'task: non-zero exit (4)'),
@@ -140,7 +140,7 @@ describe('an update', () => {
     expect(await updateState('web')).toBe('rollback_completed');
     const after = await settled('web', ['n1', 'n2', 'n3']);
     const kept = after.filter(({ id }) => before.some((task) => task.id === id));
-    expect(kept).toHaveLength(2); // only the place that had failed was touched
+    expect(kept).toHaveLength(2); // only the slot that had failed was touched
 
     const flags = [
       '--update-monitor',

@@ -97,7 +97,7 @@ describe('the matrix of names, addresses and ports is what the store says', () =
   });
 });
 
-/** The daemon: containers go on, and are told names all the time. */
+/** The daemon: containers keep running, and resolve names all the time. */
 async function killAndStart(host: Host, ask: Host): Promise<void> {
   const before = await containers(hosts, host);
   const names = await askNames(host, ask);
@@ -120,13 +120,13 @@ async function killAndStart(host: Host, ask: Host): Promise<void> {
 /** Questions from inside a container on that host, about what stays as it is. */
 async function askNames(host: Host, ask: Host): Promise<Load> {
   const now = await truth(ask);
-  const { place } = await bed.inside('web', { on: (one) => one === host, ask });
+  const { netns } = await bed.inside('web', { on: (one) => one === host, ask });
   const [network = ''] = now.endpoints.find(({ service }) => service === 'web')?.addresses.keys() ?? [];
   const web = now.services.find(({ name }) => name === 'web')?.vips.get(network) ?? [];
   const api = now.endpoints.filter(({ service }) => service === 'api');
   const tasks = api.flatMap(({ addresses }) => addresses.get(network) ?? []);
   expect([web.length, tasks.length]).toEqual([1, 2]);
-  return new Load(place, [
+  return new Load(netns, [
     { kind: 'dns', name: 'web', expected: web },
     { kind: 'dns', name: 'tasks.api', expected: [...tasks].sort() },
   ]);
@@ -183,17 +183,17 @@ describe('names that are not of the cluster come from the world outside', () => 
   const question: Probe = { kind: 'dns', name: 'world.test', type: 'A' };
 
   test('to a container on a network', async () => {
-    const { place } = await bed.inside('web');
-    expect(await bed.ask(place, [question])).toEqual([['192.0.2.1']]);
+    const { netns } = await bed.inside('web');
+    expect(await bed.ask(netns, [question])).toEqual([['192.0.2.1']]);
   });
 
   test('to a container on none of the cluster’s networks', async () => {
     await bed.create('plain', 1);
     try {
       await bed.settled();
-      const { place, pid } = await bed.inside('plain');
+      const { netns, pid } = await bed.inside('plain');
       expect(readFileSync(`/proc/${pid}/root/etc/resolv.conf`, 'utf8')).toMatch(/^nameserver 127\.0\.0\.11$/m);
-      expect(await bed.ask(place, [question])).toEqual([['192.0.2.1']]);
+      expect(await bed.ask(netns, [question])).toEqual([['192.0.2.1']]);
     } finally {
       await bed.remove('plain');
     }
@@ -209,8 +209,8 @@ describe('what is apart stays apart', () => {
       .flatMap((endpoint) => endpoint.addresses.get(back) ?? []);
     expect(addresses.length).toBeGreaterThan(0);
     const probes: Probe[] = addresses.map((host) => ({ kind: 'http', host, port: httpPort, silent: true }));
-    const { place } = await bed.inside('web');
-    for (const answer of await bed.ask(place, probes)) expect([answer, isNobody(answer)]).toEqual([answer, true]);
+    const { netns } = await bed.inside('web');
+    for (const answer of await bed.ask(netns, probes)) expect([answer, isNobody(answer)]).toEqual([answer, true]);
   });
 
   test('the same address on two networks leads to two services', async () => {
@@ -219,8 +219,8 @@ describe('what is apart stays apart', () => {
     const host = vip('web') ?? '';
     expect([host, vip('other')]).toEqual(['10.77.0.2', '10.77.0.2']); // the subnets are the same, and both were the first there
     for (const service of ['web', 'other']) {
-      const { place } = await bed.inside(service);
-      const answers = await bed.ask(place, Array(8).fill({ kind: 'http', host, port: httpPort }));
+      const { netns } = await bed.inside(service);
+      const answers = await bed.ask(netns, Array(8).fill({ kind: 'http', host, port: httpPort }));
       const ids = now.endpoints.filter((one) => one.service === service).map(hostnameOf);
       for (const answer of answers) expect(ids).toContain(String(answer).split(' ')[0]);
     }
@@ -235,13 +235,13 @@ async function loads(entries: readonly Host[], client: (host: Host) => boolean):
   const [vip = ''] = [
     ...((await truth(first)).services.find(({ name }) => name === 'web')?.vips.values() ?? []),
   ].flat();
-  const { place } = await bed.inside('api', { on: client });
+  const { netns } = await bed.inside('api', { on: client });
   return [
     new Load(
       undefined,
       [...entries, ...entries].map(({ address }) => ({ kind: 'http', host: address, port: 8080 })),
     ),
-    new Load(place, [
+    new Load(netns, [
       { kind: 'http', name: 'web', port: httpPort },
       { kind: 'http', host: vip, port: httpPort },
     ]),

@@ -1,7 +1,4 @@
-/**
- * Four hosts with three overlay networks, and services on them: what the tests of networks change
- * and put right again.
- */
+/** The fixture of the network tests: four hosts, three overlay networks and services on them. */
 import { createSocket, type Socket } from 'node:dgram';
 import packet from 'dns-packet';
 import { beCalm, containers, formCluster } from './cluster.ts';
@@ -13,7 +10,7 @@ import { type Endpoint, get, Seen, truth } from './truth.ts';
 
 export class Bed {
   readonly hosts: Hosts;
-  /** Is asked, and is never cut off. */
+  /** Serves the tests' API requests and is never disconnected. */
   readonly first: Host;
   /** Service → how many tasks it should have. */
   readonly wanted = new Map<string, number>();
@@ -104,9 +101,9 @@ export class Bed {
     );
   }
 
-  /** Asks from a place, see {@link Probers}. */
-  ask(place: string | undefined, questions: readonly Probe[]): Promise<readonly Answer[]> {
-    return this.#probers.ask(place, questions, 10_000);
+  /** Probes from a network namespace; see {@link Probers}. */
+  ask(netns: string | undefined, questions: readonly Probe[]): Promise<readonly Answer[]> {
+    return this.#probers.ask(netns, questions, 10_000);
   }
 
   matrix(alive: readonly Host[] = this.hosts.hosts, ask = this.first): Promise<void> {
@@ -123,17 +120,17 @@ export class Bed {
     return (await truth(ask)).endpoints.filter((endpoint) => endpoint.service === service);
   }
 
-  /** Where a container of the service is, for `nsenter`: the first one on a host that will do. */
+  /** Finds the network namespace of the service's first container on a matching host. */
   async inside(
     service: string,
     { on = () => true, ask = this.first }: { on?: (host: Host) => boolean; ask?: Host } = {},
-  ): Promise<{ readonly place: string; readonly host: Host; readonly id: string; readonly pid: number }> {
+  ): Promise<{ readonly netns: string; readonly host: Host; readonly id: string; readonly pid: number }> {
     const task = (await this.tasksOf(service, ask)).find(({ node }) => on(this.named(node)));
     if (task === undefined) throw new Error(`no task of ${service}`);
     const host = this.named(task.node);
     const pid = (await containers(this.hosts, host)).get(task.taskId);
     if (pid === undefined) throw new Error(`no container of ${task.taskId}`);
-    return { place: `/proc/${pid}/ns/net`, host, id: task.taskId, pid };
+    return { netns: `/proc/${pid}/ns/net`, host, id: task.taskId, pid };
   }
 }
 
@@ -142,7 +139,7 @@ async function nodeStates(ask: Host): Promise<readonly { readonly name: string; 
   return nodes.map(({ Description, Status }) => ({ name: Description.Hostname, state: Status.State }));
 }
 
-/** The world's name server: knows one name. Containers ask it for what is not the cluster's. */
+/** An upstream DNS server with one record, for names outside the cluster. */
 async function worldNames(address: string): Promise<Socket> {
   const socket = createSocket('udp4');
   socket.on('message', (message, from) => {

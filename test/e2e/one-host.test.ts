@@ -80,7 +80,7 @@ test('a member starts although the port of a saved --api-addr is taken, and list
   await until('the port', async () => (await listeners()).stdout.includes(`pid=${host.pid},`) || undefined);
 });
 
-test('a daemon that is told to stop while it starts ends at once, at every moment', async () => {
+test('a daemon that is signalled to stop while it starts ends at once, at every moment', async () => {
   const began = performance.now();
   await host.stop();
   await host.start();

@@ -6,9 +6,9 @@
 import { createInterface } from 'node:readline';
 import { askDns, askHttp, askUdp } from './ask.mjs';
 
-/** For what nobody should answer: who does, does so at once. */
+/** A short timeout for probes that expect no response: a wrong response would come quickly. */
 const silentLimitMs = 300;
-/** What is measured is the network, not how much a busy machine can do at once. */
+/** Limits concurrency, so that probes test the network and not the machine's capacity. */
 const lanes = 8;
 
 const kinds = { http: askHttp, udp: askUdp, dns: askDns };

@@ -1,7 +1,4 @@
-/**
- * What the store says about names, addresses and ports, as the API shows it; and what it has said
- * before.
- */
+/** The current and past names, addresses and ports in the store, read through the API. */
 import { request } from 'node:http';
 import type { Host } from './hosts.ts';
 
@@ -31,9 +28,9 @@ export interface Service {
 
 export interface Truth {
   readonly services: readonly Service[];
-  /** Tasks that run and shall. */
+  /** Tasks whose desired and observed states are `running`. */
   readonly endpoints: readonly Endpoint[];
-  /** Tasks that are about to start or to end: what they have may answer and need not. */
+  /** Starting or stopping tasks, which may or may not respond. */
   readonly changing: readonly Endpoint[];
   /** Network id → name. */
   readonly networks: ReadonlyMap<string, string>;
@@ -172,7 +169,7 @@ export function hostnameOf({ taskId }: Endpoint): string {
   return taskId.slice(0, 12);
 }
 
-/** Of a published port, `tcp 8080`. */
+/** Formats a published port as `tcp 8080`. */
 export function portText({ protocol, published }: HostPort): string {
   return `${protocol} ${published}`;
 }
@@ -183,7 +180,7 @@ export function networksOf(service: Service, { endpoints }: Truth): ReadonlySet<
   return new Set([...service.vips.keys(), ...own.flatMap(({ addresses }) => [...addresses.keys()])]);
 }
 
-/** Names that lead somewhere on a network. */
+/** The names that resolve on a network. */
 export function namesOn(network: string, now: Truth): readonly string[] {
   const services = now.services.filter((service) => networksOf(service, now).has(network));
   const tasks = [...now.endpoints, ...now.changing].filter(({ addresses }) => addresses.has(network));
@@ -201,17 +198,11 @@ function addressesOn(network: string, now: Truth): readonly string[] {
   ];
 }
 
-/**
- * Each kind: how many of the latest are asked for. A host or a container is asked for all of them
- * every time.
- */
+/** How many recently removed items of each kind are probed, from every source in every round. */
 const namesMax = 8;
 const addressesMax = 8;
 
-/**
- * Whatever the store has ever said, the latest last. What of it the store says no more must not
- * answer.
- */
+/** Every name, address and port seen in the store, oldest first. Removed ones must not respond. */
 export class Seen {
   readonly #names = new Set<string>();
   /** By network id. */
@@ -229,7 +220,7 @@ export class Seen {
     for (const port of now.endpoints.flatMap(({ hostPorts }) => hostPorts)) this.#ports.add(portText(port));
   }
 
-  /** That are on none of the networks. */
+  /** Former names that no longer exist on any of the networks. */
   namesGone(networks: readonly string[], now: Truth): readonly string[] {
     const there = new Set(networks.flatMap((network) => namesOn(network, now)));
     return [...this.#names].filter((name) => !there.has(name)).slice(-namesMax);
@@ -240,7 +231,7 @@ export class Seen {
     return [...(this.#addresses.get(network) ?? [])].filter((address) => !there.has(address)).slice(-addressesMax);
   }
 
-  /** That a host has neither for a service nor for a task of its own. */
+  /** Former ports that the node no longer publishes, in ingress or host mode. */
   portsGone(node: string, now: Truth): readonly HostPort[] {
     const tasks = [...now.endpoints, ...now.changing].filter((task) => task.node === node);
     const there = new Set(

@@ -1,7 +1,6 @@
 /**
- * Thousands of agents in a process of their own, as far as a manager notices them: they register,
- * beat, take assignments and report what a real agent reports, in the steps and with the batching
- * of a real one. Containers take a moment to start.
+ * Thousands of fake agents in one process. They register, send heartbeats, receive assignments and
+ * report status with the steps and batching of a real agent. Containers take a moment to start.
  */
 
 import { between } from '../../src/lib/random.ts';
@@ -49,7 +48,7 @@ class StubAgent {
     link.send({ kind: 'hello', description: descriptionOf(this.#nodeId), addr: '10.0.0.1' });
   }
 
-  /** The host is cut off: nothing is said any more. */
+  /** Simulates a partition: the agent stops sending. */
   silence(): void {
     this.#isSilent = true;
   }

@@ -1,4 +1,4 @@
-/** Counts what there is, commit by commit. */
+/** Counts nodes and tasks incrementally from commits. */
 import { createHash } from 'node:crypto';
 import type { MemoryStore } from '../../src/manager/store/store.ts';
 import type { Node, Task } from '../../src/model/objects.ts';

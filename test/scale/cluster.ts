@@ -1,7 +1,7 @@
 /**
  * One manager in this process, which is measured; agents in another process. Two more managers,
- * each in its own process, join when they are told to; once the first one is lost, the agents'
- * streams lead to whichever of them is elected.
+ * each in its own process, join on request; once the first one is lost, the agents' streams are
+ * routed to whichever of them is elected.
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
@@ -21,7 +21,7 @@ export class ScaleCluster {
   readonly #agents: ChildProcess;
   readonly #sessions: Sessions;
   readonly #peers: Peer[] = [];
-  /** Where the agents' streams lead; undefined: this process. */
+  /** The manager that serves each agent stream; undefined means this process. */
   readonly #routes = new Map<number, Peer>();
   #isLost = false;
 
@@ -48,7 +48,7 @@ export class ScaleCluster {
     this.#order({ kind: 'silence', node });
   }
 
-  /** Resolves when the others have all that this one has. */
+  /** Resolves when the new managers have caught up. */
   async addManagers(until: (holds: () => boolean) => Promise<void>): Promise<void> {
     const { raft } = this.member;
     for (const name of peerNames) {
@@ -61,7 +61,7 @@ export class ScaleCluster {
     }
   }
 
-  /** This manager is gone from one moment to the next. Resolves with the one that is elected. */
+  /** Stops this manager abruptly. Resolves with the new leader. */
   async loseLeader(): Promise<Peer> {
     this.#isLost = true;
     this.#sessions.cut();
@@ -133,7 +133,7 @@ export class Peer {
     if (this.#process.connected) this.#process.send(order);
   }
 
-  /** One question of a kind at a time. */
+  /** Only one caller may wait for each kind of message. */
   heard<K extends PeerNews['kind']>(kind: K): Promise<NewsOf<K>> {
     return new Promise((resolve) => this.#waiting.set(kind, (news) => resolve(news as NewsOf<K>)));
   }
@@ -176,7 +176,7 @@ async function bootstrap(store: Store, nodes: number): Promise<void> {
   );
   const numbers = Array.from({ length: nodes }, (_, at) => at);
   await store.batch(numbers, (tx, at) => tx.create('node', newNode(`node${at}`, 'worker', 'active', tx.now)));
-  // Members that are no nodes would be taken out of the group. No agent registers for them.
+  // Members without a node object would be removed from Raft. No agent registers for these nodes.
   const names = ['manager1', ...peerNames];
   await store.batch(names, (tx, name) => tx.create('node', newNode(name, 'manager', 'drain', tx.now)));
 }

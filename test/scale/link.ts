@@ -5,13 +5,13 @@
 import { realClock } from '../../src/lib/real.ts';
 import type { Duplex } from '../../src/lib/stream.ts';
 
-/** `open` and `close` are the agents' and either side's; `data` is one message. */
+/** Agents send `open`, either side sends `close`, and `data` carries one message. */
 export type Parcel =
   | { readonly kind: 'open'; readonly stream: number; readonly nodeId: string }
   | { readonly kind: 'data'; readonly stream: number; readonly bytes: Uint8Array }
   | { readonly kind: 'close'; readonly stream: number };
 
-/** What the manager tells the agents' process besides. */
+/** Control commands from the manager's process to the agents' process. */
 export type Order =
   | { readonly kind: 'start'; readonly nodes: number }
   | { readonly kind: 'silence'; readonly node: number }
@@ -61,7 +61,7 @@ export class Link<Out, In> implements Duplex<Out, In> {
   }
 }
 
-/** What is posted in one turn travels together, as on a busy connection. */
+/** Batches the messages of one event loop turn, as a busy connection would. */
 export class Outbox {
   readonly #send: (parcels: readonly Parcel[]) => void;
   #parcels: Parcel[] = [];

@@ -56,7 +56,7 @@ async function run(): Promise<void> {
   await loseLeader();
 }
 
-/** What the new leader's process does is measured there, from before the loss. */
+/** The new leader measures its own process, starting before the failover. */
 async function loseLeader(): Promise<void> {
   const name = 'the leader is lost';
   const [before, { version }] = [census.fingerprint(), view];
@@ -111,7 +111,7 @@ function spec(Name: string): ServiceSpec {
   };
 }
 
-/** Only counters are looked at: a walk over all tasks would be measured, too. */
+/** Polls only counters: a scan of all tasks would distort the measurement. */
 async function until(holds: () => boolean): Promise<void> {
   const end = realClock.monotonic() + limitMs;
   while (!holds()) {

@@ -15,20 +15,17 @@ export interface Cost {
   readonly proposals: number;
   readonly delayP99Ms: number;
   readonly delayLongestMs: number;
-  /**
-   * The longest without the time in which the process was ready and the host gave its core to
-   * another one.
-   */
+  /** The longest event loop delay, excluding time spent waiting for a CPU. */
   readonly delayOwnMs: number;
   readonly heapMb: number;
   readonly rssMb: number;
   readonly logMb: number;
 }
 
-/** Delays are measured by a timer of this period; what is shown is beyond it. */
+/** The period of the sampling timer, which is subtracted from the reported delays. */
 const resolutionMs = 5;
 
-/** Whose cost it is. */
+/** The manager being measured. */
 export interface Measured {
   readonly store: MemoryStore;
   readonly directory: string;

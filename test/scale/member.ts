@@ -23,7 +23,7 @@ export type { MemberInfo };
 
 export interface MemberOptions {
   readonly self: MemberInfo;
-  /** The others; none: it founds the group. */
+  /** The other members. If empty, this member bootstraps the group. */
   readonly members: readonly MemberInfo[];
   readonly bootstrap?: ManagerOptions['bootstrap'];
 }
@@ -92,10 +92,7 @@ export class Member {
     this.#server = parts.server;
   }
 
-  /**
-   * Falls silent at once, as though its host had lost power: nobody is told, leadership is not
-   * handed over.
-   */
+  /** Stops abruptly, as on power loss, without notifying peers or transferring leadership. */
   async close(): Promise<void> {
     this.#server.forceShutdown();
     await this.raft.close({ transfer: false });

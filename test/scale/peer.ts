@@ -32,7 +32,7 @@ let opened: Opened | undefined;
 let end: (() => Promise<Cost>) | undefined;
 
 function tell(news: PeerNews): void {
-  // At the end the other side goes first, with news still under way.
+  // At shutdown the parent disconnects first, while messages are still pending.
   if (process.connected) process.send?.(news, undefined, undefined, () => {});
 }
 

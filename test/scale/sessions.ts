@@ -28,14 +28,14 @@ export class Sessions {
     if (this.#inbox.length === parcels.length) this.#read();
   }
 
-  /** As when this host is gone: the other ends notice, this one is told nothing. */
+  /** Simulates the loss of this host: the agents notice, but the manager is not notified. */
   cut(): void {
     for (const stream of this.#links.keys()) this.#outbox.post({ kind: 'close', stream });
     this.#links.clear();
     this.#registered.clear();
   }
 
-  /** Connections of their own would be read a few at a time, too. */
+  /** Reads a few messages at a time, as with separate connections. */
   #read(): void {
     for (const parcel of this.#inbox.splice(0, parcelsPerTurn)) this.#hear(parcel);
     if (this.#inbox.length > 0) realClock.defer(() => this.#read());

@@ -1,19 +1,18 @@
-/**
- * That nothing which the allocator gives has two owners, at any commit, and that nothing is given
- * again too soon.
- */
+/** Checks at every commit that no allocated resource has two owners or is reused too soon. */
 import type { Network, Node, Service, Task } from '../../src/model/objects.ts';
 import { isTerminal } from '../../src/model/task-state.ts';
 import type { ChangeEvent } from '../../src/model/view.ts';
 import type { World } from './world.ts';
 
-/** Addresses rest for a minute; leaders disagree about the time by up to three seconds. */
+/**
+ * Addresses are quarantined for a minute; leaders disagree about the time by up to three seconds.
+ */
 const restMs = 55_000;
 
 export class Addresses {
   readonly #world: World;
   readonly #owners = new Map<string, string>();
-  /** When and by whom it was given back. */
+  /** The last owner and release time of each resource. */
   readonly #freed = new Map<string, { readonly owner: string; readonly at: number }>();
 
   constructor(world: World) {
@@ -24,9 +23,9 @@ export class Addresses {
     return this.#owners.size;
   }
 
-  /** Of every commit once, in order. */
+  /** Call once per commit, in order. */
   committed(events: readonly ChangeEvent[]): void {
-    // What one object gives back in a commit another may have in the same.
+    // Releases come first: another object may acquire a resource in the same commit.
     for (const event of events) this.#release(event);
     for (const event of events) this.#take(event);
   }

@@ -12,7 +12,7 @@ import { createDialer } from './dialer.ts';
 import { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
 
-/** Longer than anybody's patience that does not mind what a container is given to stop. */
+/** Long enough to exceed any timeout that ignores the container's stop grace period. */
 export const slowMs = [0, 90_000] as const;
 
 export class AgentHost {
@@ -110,7 +110,7 @@ export class AgentHost {
     agent.start().catch((error: unknown) => this.#world.fail(`${this.name} cannot start: ${String(error)}`));
   }
 
-  /** The daemon dies; containers go on. */
+  /** The daemon dies; containers keep running. */
   crash(): void {
     this.#end();
     this.#world.network.reset(this.name);
@@ -123,7 +123,7 @@ export class AgentHost {
     this.#world.network.powerOff(this.name);
   }
 
-  /** The daemon dies and finds its data directory empty; containers go on. */
+  /** The daemon dies and finds its data directory empty; containers keep running. */
   loseDisk(): void {
     this.crash();
     this.#disk.wipe();
@@ -133,14 +133,14 @@ export class AgentHost {
     this.#disk.slow = slow;
   }
 
-  /** The host has so much memory from now on, and its agent says so. */
+  /** Changes the host's memory, which the agent then reports. */
   resize(memoryBytes = memoryDescription.resources.MemoryBytes ?? 0): void {
     this.#memoryBytes = memoryBytes;
     const process = this.#process;
     process?.clock.enter(() => this.#world.run(process.agent.describe()));
   }
 
-  /** The daemon is stopped on purpose; containers go on. */
+  /** The daemon is stopped on purpose; containers keep running. */
   async stop(): Promise<void> {
     const process = this.#process;
     if (process === undefined) return;
@@ -211,8 +211,7 @@ class TaskDisk {
 }
 
 /**
- * The host's runtime as one daemon sees it: what it asked for happens, but a dead daemon hears no
- * answer.
+ * Wraps the runtime for one daemon process. Calls take effect, but never return to a dead daemon.
  */
 function guarded(executor: Executor, process: ProcessClock): Executor {
   return {

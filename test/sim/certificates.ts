@@ -1,7 +1,7 @@
 /**
- * Certificates of simulated agents: real ones, changed by the real agent code. Only runs that are
- * about them have any: signing takes real time. Managers believe the host's name, as everywhere
- * here; whether they would have is `trouble`.
+ * Real certificates for simulated agents, renewed by the real agent code. Only certificate
+ * scenarios use them, because signing is slow. Simulated managers trust the host name; `trouble`
+ * checks whether real authentication would succeed.
  */
 import { silentLog } from '../../src/lib/log.ts';
 import { between } from '../../src/lib/random.ts';
@@ -36,7 +36,7 @@ export class NodeIdentity {
     this.#stored = { certPem, keyPem, caPem: root.certPem };
   }
 
-  /** What an agent needs to have a certificate, in one process on this host. */
+  /** The certificate dependencies of one agent process on this host. */
   open(clock: ProcessClock, { agent, managers }: Surroundings): Pick<AgentOptions, 'certificate' | 'onCertificate'> {
     let identity = this.#stored;
     let queue = Promise.resolve();
@@ -61,10 +61,7 @@ export class NodeIdentity {
     return { certificate: () => certificateFacts(identity), onCertificate: (desired) => own.follow(desired) };
   }
 
-  /**
-   * Why the managers would not let this node in any more, or the node would not believe a manager
-   * that has what it should.
-   */
+  /** Why managers would reject this node, or the node would reject a valid manager. */
   trouble(root: RootCa, manager: string): string | undefined {
     const now = this.#world.clock.now();
     if (!isTrusted(this.#stored.certPem, desiredCertificate(root).trustRoot, now))

@@ -1,7 +1,6 @@
 /**
- * What must hold at every moment of a simulated run, judged from outside: replicas, acknowledged
- * writes, running containers. Checkers only look; none of them uses the code under test to judge
- * it.
+ * Invariants of a simulated run, over replicas, acknowledged writes and running containers.
+ * Checkers are read-only and do not rely on the code under test.
  */
 
 import type { CommitEvent } from '../../src/manager/store/port.ts';
@@ -21,13 +20,13 @@ import type { World } from './world.ts';
  */
 const doubleLimitMs = 15_000;
 /**
- * How long a node may be away before the leader must have noticed: it has 6 s to register with a
- * new leader, 3 s between beats, and the news has to be committed over a slow network. A node that
- * said goodbye has 30 s.
+ * How long a node may be unreachable before the leader must have noticed: it has 6 s to register
+ * with a new leader, 3 s between heartbeats, and the status has to be committed over a slow
+ * network. A node that shut down gracefully has 30 s.
  */
 const awayLimitMs = 12_000;
 const goodbyeLimitMs = 35_000;
-/** Comparing whole states is the dearest check: every so many steps. */
+/** The interval in steps between full state comparisons, the most expensive check. */
 const replicaCheckEvery = 100;
 
 export class Checkers {
@@ -41,7 +40,7 @@ export class Checkers {
    */
   readonly #objects = new Map<string, string>();
   readonly #doubleSince = new Map<string, number>();
-  /** Since when an agent is out of the reach of one and the same leader. */
+  /** Since when each agent has been unreachable from the same leader. */
   readonly #away = new Map<string, { readonly leader: ProcessClock; readonly since: number }>();
   readonly #addresses: Addresses;
   readonly #doubles: Doubles;
@@ -56,12 +55,12 @@ export class Checkers {
     this.#doubles = new Doubles(world);
   }
 
-  /** How many things that the allocator gives have an owner. */
+  /** The number of allocated resources. */
   get addressesHeld(): number {
     return this.#addresses.size;
   }
 
-  /** The newest version that did more than to clear away what had ended before. */
+  /** The newest version that was more than garbage collection. */
   get newestWork(): number {
     return this.#newestWork;
   }
@@ -94,7 +93,7 @@ export class Checkers {
     this.#jobsAreBounded();
   }
 
-  /** Once the cluster has settled: all replicas have everything, and the same. */
+  /** Checks that all replicas are complete and equal. Call once the cluster has settled. */
   final(): void {
     this.#replicasAgree();
     const versions = new Set(this.#managers().map((host) => host.process?.store.view.version));
@@ -154,8 +153,7 @@ export class Checkers {
   }
 
   /**
-   * Whoever leads: of one execution of a job no more slots are busy than may be, and no slot that
-   * is done.
+   * Under any leader, a job execution stays within its concurrency and reruns no completed slot.
    */
   #jobsAreBounded(): void {
     const view = this.#world.leader()?.process?.store.view;
@@ -175,7 +173,7 @@ export class Checkers {
     }
   }
 
-  /** As long as one leader has its majority, it knows who is away. */
+  /** A stable leader with a quorum must detect unreachable nodes. */
   #absenceIsNoticed(): void {
     const world = this.#world;
     const leader = world.leader();
@@ -199,10 +197,7 @@ export class Checkers {
     }
   }
 
-  /**
-   * A slot may run twice while a node is away (nobody can tell it to stop); once all is well it
-   * must end.
-   */
+  /** A slot may run twice while a node is unreachable, but not for long after the cluster heals. */
   #noLongDoubles(): void {
     const now = this.#world.clock.monotonic();
     if (!this.#world.calm) return this.#doubleSince.clear();

@@ -1,7 +1,7 @@
 /**
- * Users: they change services, configs and nodes through any manager, one after the other, and
- * remember what was acknowledged. An error that may mean "perhaps" makes the outcome unknown; an
- * error that can only mean a bug ends the run.
+ * Simulated users. They change services, configs and nodes sequentially through any manager, and
+ * record acknowledged writes. An ambiguous error makes the outcome unknown; an error that implies a
+ * bug fails the run.
  */
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError, messageOf } from '../../src/lib/errors.ts';
@@ -61,7 +61,7 @@ export class Client {
     return [...this.#configs];
   }
 
-  /** What was acknowledged is there. */
+  /** Checks that no acknowledged write was lost. */
   final(): void {
     const view = this.#world.leader()?.process?.store.view;
     if (view === undefined) return this.#world.fail('nobody leads');
@@ -107,7 +107,7 @@ export class Client {
     if (network !== undefined) await this.#call(backend, 'network.remove', { id: network.id });
   }
 
-  /** As `node update --role`, at the leader; nobody minds when it is refused. */
+  /** Like `node update --role` on the leader. Ignores a refusal. */
   async setRole(host: string, Role: NodeRole): Promise<boolean> {
     const backend = this.#world.leader()?.process?.manager.backend;
     const node = backend?.view.get('node', host);
@@ -117,7 +117,7 @@ export class Client {
     return (await this.#call(backend, 'node.update', request)) !== undefined;
   }
 
-  /** Again until the wish is known. */
+  /** Retries until the desired role is stored. */
   async desireRole(host: string, role: NodeRole): Promise<void> {
     for (;;) {
       const node = this.#world.leader()?.process?.store.view.get('node', host);
@@ -126,7 +126,7 @@ export class Client {
     }
   }
 
-  /** As `ca --rotate`; again until it is acknowledged. */
+  /** Like `ca --rotate`. Retries until acknowledged. */
   async rotateRoot(): Promise<void> {
     for (;;) {
       const backend = this.#world.leader()?.process?.manager.backend;
@@ -142,7 +142,7 @@ export class Client {
     }
   }
 
-  /** As `node rm --force`; again until it is acknowledged. */
+  /** Like `node rm --force`. Retries until acknowledged. */
   async removeNode(id: string): Promise<void> {
     for (;;) {
       const backend = this.#world.leader()?.process?.manager.backend;
@@ -152,7 +152,7 @@ export class Client {
     }
   }
 
-  /** Every drained node back to work; tried until it is so. */
+  /** Reactivates every drained node, retrying until it succeeds. */
   activateNodes(): void {
     this.#world.run(this.#activate());
     this.#world.clock.timer(1_000, () => this.activateNodes());
@@ -310,7 +310,7 @@ export class Client {
     };
   }
 
-  /** Networks, and a port that all nodes answer. */
+  /** Chooses networks and an ingress port. */
   #newReach(backend: ManagerBackend): {
     readonly template?: Pick<TaskSpec, 'Networks'>;
     readonly service?: Pick<ServiceSpec, 'EndpointSpec'>;

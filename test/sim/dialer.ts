@@ -1,6 +1,6 @@
 /**
- * Calls between nodes over the simulated network: what `src/rpc` is on gRPC. A node's identity is
- * its host's name.
+ * Calls between nodes over the simulated network, replacing `src/rpc`. A node's identity is its
+ * host's name.
  */
 import type { Frame } from '../../src/lib/byte-stream.ts';
 import type { Duplex } from '../../src/lib/stream.ts';

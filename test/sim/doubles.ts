@@ -1,7 +1,6 @@
 /**
- * That the next task of a slot starts only once no earlier one runs there any more. Excused are
- * tasks that may run beside the old one (start-first), and those whose predecessor was on a node
- * that was down when they were released, because nobody can tell then.
+ * Checks that a task starts only after earlier tasks of its slot have stopped. Exempt are
+ * start-first tasks, and tasks released while their predecessor's node was down.
  */
 import type { Task } from '../../src/model/objects.ts';
 import { TaskState } from '../../src/model/task-state.ts';
@@ -35,7 +34,7 @@ export class Doubles {
     this.#world = world;
   }
 
-  /** Of every commit once. */
+  /** Call once per commit. */
   committed(events: readonly ChangeEvent[]): void {
     for (const { table, before, after } of events) {
       if (table !== 'node') continue;

@@ -1,12 +1,9 @@
-/**
- * What goes wrong, when and for how long: all of it drawn from the seed. Every fault ends by
- * itself.
- */
+/** Injects faults. The seed decides their kind, time and duration. Every fault heals by itself. */
 import { between, type Random, seededRandom } from '../../src/lib/random.ts';
 import type { ManagerHost } from './manager-host.ts';
 import type { World } from './world.ts';
 
-/** Begins, and returns how it ends. */
+/** Starts a fault and returns the function that heals it. */
 type Fault = () => () => void;
 
 const gapMs = [300, 4_000] as const;
@@ -63,7 +60,7 @@ export class Faults {
 
   #start(name: string, fault: Fault): void {
     if (this.#pending.has(name)) return;
-    // Mostly a majority of the managers is left, so that there is a leader whose work can go wrong.
+    // Usually preserves a quorum, so that the leader's loops are exercised.
     const managersHit = [...this.#pending.keys()].filter(hitsManager).length;
     if (hitsManager(name) && managersHit > 0 && between(this.#random, 0, 3) > 0) return;
     this.#world.trace(`fault ${name}`);
@@ -124,7 +121,7 @@ export class Faults {
     return [`split ${a} ${b}`, () => (network.split(a, b), () => network.join(a, b))];
   }
 
-  /** A stop on purpose takes its time; the new process waits for the old one. */
+  /** A graceful stop takes time; the new process waits for the old one. */
   #restart(host: { stop(): Promise<void>; start(): Promise<void> | void }): () => void {
     this.#stopping += 1;
     const stopped = host.stop().finally(() => {
@@ -139,8 +136,7 @@ export class Faults {
   }
 
   /**
-   * Without power it is demoted and promoted again: sooner or later than it comes back, wholly or
-   * only in part.
+   * Demotes and promotes a powered-off manager. It may return before, between or after the changes.
    */
   #demote(manager: ManagerHost): () => void {
     const { clock, client } = this.#world;

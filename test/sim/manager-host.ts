@@ -35,7 +35,7 @@ interface RaftIdentity {
   readonly members: readonly Member[];
   /** See `Group`. */
   readonly recoveredAt: number;
-  /** The others are lost: it is to go on as the only member. */
+  /** The other members are lost: start as the only member. */
   readonly isAlone?: true;
 }
 
@@ -166,7 +166,7 @@ export class ManagerHost {
     process.clock.defer(() => this.#startAnew(process)); // it answers first
   }
 
-  /** `tscluster recover`: it goes on alone, with what it has. */
+  /** Like `tscluster recover`: continues from the local log as the only member. */
   async recover(): Promise<void> {
     const identity = this.#identity;
     if (identity === undefined) throw new Error(`${this.name} is no member`);
@@ -176,7 +176,7 @@ export class ManagerHost {
     await this.start();
   }
 
-  /** `tscluster restore` on a new machine in the place of this one. */
+  /** Like `tscluster restore` on a machine that replaces this one. */
   async restore(file: Uint8Array): Promise<void> {
     this.crash();
     const { clock } = this.#world;
@@ -194,9 +194,7 @@ export class ManagerHost {
     await this.start();
   }
 
-  /**
-   * Its id was taken out of the group: it goes on as another member, with nothing of the old one.
-   */
+  /** Rejoins with a new id and empty state after removal from the Raft group. */
   #startAnew(process: Process): void {
     if (this.#process !== process) return;
     this.#world.trace(`${this.name} is no member any more and joins again`);
@@ -218,7 +216,7 @@ export class ManagerHost {
     (this.#process?.clock ?? this.#starting)?.enter(deliver);
   }
 
-  /** As a node does that was given the manager role: again and again, until it is a member. */
+  /** Retries joining until it is a member, as a promoted node does. */
   async #join(clock: ProcessClock): Promise<RaftIdentity> {
     const dialer = createDialer(this.#world, clock);
     for (;;) {
@@ -237,7 +235,7 @@ export class ManagerHost {
     return this.#process?.clock;
   }
 
-  /** Power loss: nothing runs on, what was not synced is gone. */
+  /** Power loss: the process dies and unsynced writes are lost. */
   crash(): void {
     this.#end();
     this.#world.network.powerOff(this.name);

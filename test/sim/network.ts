@@ -1,4 +1,4 @@
-/** The simulated network: who reaches whom, how slowly, and streams and calls that feel it. */
+/** The simulated network: partitions and latency, and the streams and calls subject to them. */
 import type { Clock } from '../../src/lib/clock.ts';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { between, type Random } from '../../src/lib/random.ts';
@@ -11,7 +11,7 @@ interface Connection {
   readonly to: string;
   readonly pair: Pick<MemoryDuplexPair<unknown, unknown>, 'cut' | 'stall'>;
   openEnds: number;
-  /** One end's process is gone; the other learns it as soon as the way is open. */
+  /** The process at one end died. The other end notices as soon as the hosts are connected. */
   dead: boolean;
 }
 
@@ -35,7 +35,7 @@ export class SimNetwork {
   #connections: Connection[] = [];
   readonly #calls = new Set<Call>();
 
-  /** What every message takes at most, one way, ms. */
+  /** The maximum one-way latency. */
   readonly #latencyMaxMs: number;
 
   constructor(clock: Clock, random: Random, latencyMaxMs: number) {
@@ -130,8 +130,8 @@ export class SimNetwork {
   }
 
   /**
-   * A call that answers, fails, or hangs until its limit when the way is cut meanwhile. `find`:
-   * undefined = nobody listens.
+   * A unary call. It times out if the link is cut meanwhile. `find` returns undefined if no process
+   * listens.
    */
   call<T>(
     caller: ProcessClock,
@@ -164,7 +164,7 @@ export class SimNetwork {
     });
   }
 
-  /** The host's process died: the kernel resets its connections where the way is open. */
+  /** The host's process died: the kernel resets its connections to reachable peers. */
   reset(host: string): void {
     for (const connection of this.#connections) {
       if (connection.from === host || connection.to === host) connection.dead = true;
@@ -177,7 +177,7 @@ export class SimNetwork {
     this.#update();
   }
 
-  /** Power loss: nobody is told. */
+  /** Power loss: peers are not notified. */
   powerOff(host: string): void {
     this.#down.add(host);
     this.reset(host);
@@ -193,7 +193,7 @@ export class SimNetwork {
   }
 }
 
-/** What crosses the wire is a document, not an object. */
+/** Messages are serialised, so the two ends share no objects. */
 export function copy<T>(value: T): T {
   return value === undefined ? value : (JSON.parse(JSON.stringify(value)) as T);
 }

@@ -1,5 +1,5 @@
 /**
- * That what the allocator gave comes back: told by networks so small that a leak of one address
+ * Checks that allocations are released, using networks so small that a leak of one address
  * stops everything.
  */
 import { expect, test } from 'vitest';
@@ -80,7 +80,7 @@ test.each([1, 2, 3, 4])(
       );
       expect(executor.networks?.attached.size).toBe(0);
     }
-    // The places of the nodes: a subnet each, and an address.
+    // The nodes' allocations: a subnet each, and an address.
     expect(world.checkers.addressesHeld).toBe(
       2 * [...(view?.list('node') ?? [])].filter(({ network }) => network).length,
     );
@@ -122,7 +122,7 @@ test('nodes on an encrypted network understand each other while its keys, its no
   await reach(world.agents.length, '2,1');
 });
 
-/** A manager without an agent is reached by nobody: it has a place, and no address. */
+/** A manager without an agent is reached by nobody: it has a subnet, and no address. */
 function hasNodeNetwork(world: World, name: string): boolean {
   const node = world.leader()?.process?.store.view.get('node', name);
   return node?.network !== undefined && node.status.addr !== '';

@@ -6,9 +6,8 @@ export interface ProcessClockOptions {
 }
 
 /**
- * The clock of one simulated process, and the gate to all that happens in it: after `kill` nothing
- * of that process ever runs again; while it is frozen (a stopped process, a paused machine)
- * everything that comes in waits.
+ * The clock of one simulated process, through which all its events pass. After `kill` none runs.
+ * While the process is frozen (stopped, or its machine paused), events are queued.
  */
 export class ProcessClock implements Clock {
   /** Where the process runs. */
@@ -49,7 +48,7 @@ export class ProcessClock implements Clock {
     if (this.#alive) this.#waiting ??= [];
   }
 
-  /** One thing at a time, each in a turn of its own, before anything that comes in later. */
+  /** Runs the queued events in order, one per turn, before any new event. */
   thaw(): void {
     const run = this.#waiting?.shift();
     if (run === undefined) {
@@ -60,14 +59,14 @@ export class ProcessClock implements Clock {
     this.#world.defer(() => this.thaw());
   }
 
-  /** Something from outside happens to the process. */
+  /** Delivers an external event to the process. */
   enter(run: () => void): void {
     if (!this.#alive) return;
     if (this.#waiting === undefined) run();
     else this.#waiting.push(run);
   }
 
-  /** Somebody sets the wall clock. */
+  /** Steps the wall clock. */
   set(skewMs: number): void {
     this.#skewMs = skewMs;
   }

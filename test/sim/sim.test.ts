@@ -123,7 +123,7 @@ describe('the checkers notice', () => {
     expect(await complaintAbout({ executor }, [1])).toMatch(/applying assignments .*undefined is no object/);
   });
 
-  test('nodes that acknowledge what is not in place', async () => {
+  test('nodes that acknowledge records that they have not applied', async () => {
     const network = (real: NetworkStateDriver) =>
       withApply(real, async (state) => {
         void real.apply(state).catch(() => {});

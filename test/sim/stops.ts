@@ -1,7 +1,7 @@
 /**
- * That nobody is stopped while another node that the leader has a session with still leads clients
- * to it, unless ten seconds have passed since it was decided. Listens to what managers send; what a
- * node has in place is looked up there.
+ * Checks that no task is stopped while another connected node still routes to it, unless the stop
+ * was decided ten seconds ago or more. Observes the managers' messages and each node's applied
+ * network state.
  */
 import type { Duplex } from '../../src/lib/stream.ts';
 import type { AgentMessage, AssignedTask, ManagerMessage } from '../../src/model/assignment.ts';
@@ -23,20 +23,20 @@ interface Watched {
 export class Stops {
   readonly #world: World;
   readonly #open = new Set<Watched>();
-  /** Since when a task is to stop. */
+  /** When the stop of each task was decided. */
   readonly #decided = new Map<string, number>();
-  /** Since when a service has no published port any more: its tasks were taken out of maps then. */
+  /** When each service lost its last published port, which withdrew its tasks as backends. */
   readonly #unpublished = new Map<string, number>();
-  /** Those that were let go: they are told again whenever their node opens a session. */
+  /** Tasks whose stop was sent. It is sent again whenever their node opens a session. */
   readonly #letGo = new Set<string>();
-  /** Stops that a manager sent while the task was, or had lately been, in maps. */
+  /** The number of stops sent for current or recent backends. */
   checked = 0;
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** Of every commit once. */
+  /** Call once per commit. */
   committed(events: readonly ChangeEvent[]): void {
     for (const event of events) {
       if (event.table === 'service') this.#service(event.before, event.after);
@@ -94,12 +94,12 @@ export class Stops {
     this.checked += 1;
     for (const session of this.#open) {
       const agent = world.agents.find(({ name }) => name === session.host);
-      // The task may have been let go just before a node registered: that node is told so by its
-      // first message.
+      // The stop may have been released just before a node registered. That node's first message
+      // then withdraws the task.
       const isKnown = session.leader === leader && (session.welcomedAt ?? now) < now;
       if (session.host === nodeId || !isKnown || agent === undefined) continue;
-      // A node that was away learns with its first message that the port is gone. No client of it
-      // is promised an answer.
+      // A returning node learns from its first message that the port is gone. Clients of that port
+      // have no guarantee.
       if ((attachments ?? []).length === 0 && (session.welcomedAt ?? now) > unpublishedAt) continue;
       if (agent.executor.networks?.state.tasks.get(id)?.active === true)
         world.fail(`task ${id} is told to stop after ${sinceMs} ms, and ${session.host} leads clients to it`);

@@ -1,4 +1,4 @@
-/** What runs in the containers of jobs: work that ends by itself after a while, sometimes badly. */
+/** The workload of job containers: it exits after a while, sometimes with a failure. */
 import { between, type Random, seededRandom } from '../../src/lib/random.ts';
 import type { World } from './world.ts';
 

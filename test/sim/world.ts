@@ -46,7 +46,7 @@ export interface WorldOptions {
   readonly sabotage?: Sabotage;
   /** Gets every line of the event log. */
   readonly onTrace?: (line: string) => void;
-  /** The cluster's root; agents have certificates of it. Absent: nobody has any. */
+  /** The root CA that signs the agents' certificates. If absent, the run uses no certificates. */
   readonly root?: Authority;
 }
 
@@ -56,11 +56,11 @@ const skewMaxMs = 1_500;
 /** A rack, a rack, a region, a continent. */
 const latenciesMaxMs = [3, 3, 20, 80];
 const faultsMs = 60_000;
-/** Setting up; ending faults; everything as desired once they have ended. */
+/** Time limits for setup, for ending the faults, and for convergence afterwards. */
 const setUpLimitMs = 30_000;
 const stopLimitMs = 30_000;
 const settleLimitMs = 120_000;
-/** How long it has to stay as desired afterwards, with nothing written. */
+/** How long the cluster must stay converged, without writes. */
 const restMs = 12_000;
 
 export class World {
@@ -133,8 +133,8 @@ export class World {
   }
 
   /**
-   * A run by a script instead of by chance: all set up, then `work`, then all healed, as desired,
-   * and at rest.
+   * A scripted run: sets up, runs `work`, heals all faults, and waits for convergence and
+   * quiescence.
    */
   async script(work: () => Promise<void>): Promise<void> {
     await this.setUp();
@@ -184,13 +184,13 @@ export class World {
     return this.#skews.get(host) ?? 0;
   }
 
-  /** Somebody sets the clock of a host: it is ahead by `skewMs` from now on. */
+  /** Sets a host's clock ahead by `skewMs`. */
   setClock(host: ManagerHost | AgentHost, skewMs: number): void {
     this.#skews.set(host.name, skewMs);
     host.clock?.set(skewMs);
   }
 
-  /** Of the whole event log: equal for equal seeds. */
+  /** A hash of the whole event log, equal for equal seeds. */
   digest(): string {
     return this.#hash.copy().digest('hex');
   }
@@ -208,7 +208,7 @@ export class World {
     this.#onTrace?.(text);
   }
 
-  /** An error in the log is the product's own: what hosts and networks do to it are warnings. */
+  /** A logged error indicates a product bug. Host and network faults must log only warnings. */
   logOf(part: string): Log {
     const write = (level: string) => (message: string, fields?: LogFields) =>
       this.#onTrace?.(`${this.clock.monotonic()} [${part}] ${level}: ${message} ${show(fields)}`);
@@ -221,7 +221,7 @@ export class World {
     };
   }
 
-  /** Nobody waits for `work`, but it must not fail. */
+  /** Runs `work` in the background. A rejection fails the run. */
   run(work: Promise<void>): void {
     work.catch((error: unknown) =>
       this.fail(error instanceof Error ? (error.stack ?? error.message) : messageOf(error)),
@@ -271,7 +271,7 @@ export class World {
     return slots;
   }
 
-  /** Why the cluster is not as desired yet; undefined: it is. */
+  /** Why the cluster has not converged, or undefined if it has. */
   unfinished(): string | undefined {
     const view = this.leader()?.process?.store.view;
     if (view === undefined) return 'nobody leads';
@@ -331,7 +331,7 @@ export class World {
     return undefined;
   }
 
-  /** Every slot, or every node, completed once more than it failed; nothing of it runs any more. */
+  /** Checks that the job has completed in every slot or on every node, and no longer runs. */
   #wrongJob(view: ClusterView, service: Service): string | undefined {
     const { Name, Mode } = service.spec;
     const tasks = [...view.tasksOfService(service.id)].filter(
@@ -345,7 +345,7 @@ export class World {
     return busy === undefined ? undefined : `${Name} is done, and task ${busy.id} goes on`;
   }
 
-  /** Whatever runs is wanted. */
+  /** Describes a container that runs but should not, if any. */
   #wrongContainer(view: ClusterView): string | undefined {
     for (const { name, executor } of this.agents) {
       for (const taskId of executor.running()) {
@@ -389,21 +389,21 @@ export class World {
     for (const agent of this.agents) agent.start();
   }
 
-  /** As desired means for good: nothing is written any more. */
+  /** Checks that the converged cluster stops writing. */
   async #rest(): Promise<void> {
     await this.pass(restMs / 2); // acknowledgements and late explanations
     const before = this.checkers.newestWork;
     await this.pass(restMs / 2);
     const after = this.checkers.newestWork;
     if (before !== after) this.fail(`the cluster does not come to rest: version ${before} became ${after}`);
-    // What ended a minute ago is cleared away even now, which takes the replicas a moment.
+    // Garbage collection still runs, and takes a moment to replicate.
     await this.until(() => this.unfinished(), stepMs * 50);
     await this.#nothingLeft();
     this.#networksAgree();
     this.#throwIfFailed();
   }
 
-  /** Every node has in place what the store implies, and its containers are attached as it says. */
+  /** Checks that every node's applied network state and attachments match the store. */
   #networksAgree(): void {
     const view = this.leader()?.process?.store.view;
     if (view === undefined) return this.fail('nobody leads');
@@ -438,7 +438,7 @@ export class World {
     for (const end = this.clock.monotonic() + ms; this.clock.monotonic() < end; ) await this.#step();
   }
 
-  /** Steps until `why`, which says what is missing still, is undefined; the limit fails the run. */
+  /** Steps until `why` returns undefined instead of an unmet condition. A timeout fails the run. */
   async until(why: () => string | undefined, limitMs: number): Promise<void> {
     const end = this.clock.monotonic() + limitMs;
     for (let missing = why(); missing !== undefined; missing = why()) {

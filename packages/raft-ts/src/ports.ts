@@ -8,7 +8,7 @@ import type { ConfState, Entry, HardState, Index, Message, NodeId, RandomSource,
 export interface LogBatch {
   readonly hardState?: HardState;
   readonly entries: readonly Entry[];
-  /** The log now starts behind this snapshot. */
+  /** The log now starts after this snapshot. */
   readonly snapshot?: SnapshotMeta;
   readonly sync: boolean;
 }
@@ -45,7 +45,7 @@ export interface LogStore {
 export interface SnapshotSink {
   /**
    * Payload bytes that an earlier, interrupted transfer of the same snapshot left. They are durable
-   * and verified, and the next write continues behind them. Default: 0.
+   * and verified, and the next write continues after them. Default: 0.
    */
   readonly offset?: number;
   /**

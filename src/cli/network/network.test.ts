@@ -138,7 +138,7 @@ test('network rm goes on after a failure; --force does not mind what is gone', a
   expect(await daemon.run(['network', 'rm', '-f', 'a'])).toEqual({ code: 0, stdout: 'a\n', stderr: '' });
 });
 
-test('network prune removes only when it is told to', async () => {
+test('network prune removes only after confirmation', async () => {
   daemon.on('GET', '/networks', () => [overlay('a')]).on('POST', '/networks/prune', () => ({ NetworksDeleted: ['a'] }));
   const asked = await daemon.run(['network', 'prune']);
   expect([asked.code, asked.stderr]).toEqual([

@@ -80,7 +80,7 @@ const waiting = (world: World, id: string) =>
 const reasons = (world: World, id: string) => [...new Set(waiting(world, id).map((task) => task.status.err))];
 
 describe('what is given', () => {
-  test('a service on an overlay network: subnet, virtual address, addresses of its tasks, places of the nodes', async () => {
+  test('a service on an overlay network: subnet, virtual address, addresses of its tasks, subnets of the nodes', async () => {
     const world = await worldOf(2);
     await network(world, 'web');
     expect(get(world, 'web')?.allocation).toEqual({
@@ -542,15 +542,15 @@ describe('networks', () => {
   });
 });
 
-describe('places of nodes', () => {
+describe('subnets of nodes', () => {
   test('are kept, free again a minute after the node was removed, and who gets none says so', async () => {
     const world = new World();
     await world.cluster(5);
     await pools(world, { gatewayPools: ['172.28.0.0/23'] });
     for (const id of ['n1', 'n2', 'n3']) await world.node(id);
     await world.start();
-    const place = (id: string) => world.store.view.get('node', id)?.network?.gatewaySubnet;
-    expect(['n1', 'n2', 'n3'].map(place)).toEqual(['172.28.0.0/24', '172.28.1.0/24', undefined]);
+    const gatewayOf = (id: string) => world.store.view.get('node', id)?.network?.gatewaySubnet;
+    expect(['n1', 'n2', 'n3'].map(gatewayOf)).toEqual(['172.28.0.0/24', '172.28.1.0/24', undefined]);
     expect(world.store.view.get('node', 'n3')?.networkProblems).toEqual([
       {
         message:
@@ -559,11 +559,11 @@ describe('places of nodes', () => {
     ]);
     await newLeader(world);
     await world.removeNode('n1');
-    expect(place('n3')).toBeUndefined();
+    expect(gatewayOf('n3')).toBeUndefined();
     await world.advance(59_999);
-    expect(place('n3')).toBeUndefined();
+    expect(gatewayOf('n3')).toBeUndefined();
     await world.advance(1);
-    expect(['n2', 'n3'].map(place)).toEqual(['172.28.1.0/24', '172.28.0.0/24']);
+    expect(['n2', 'n3'].map(gatewayOf)).toEqual(['172.28.1.0/24', '172.28.0.0/24']);
     expect(world.clock.timers).toBe(0);
   });
 
@@ -615,8 +615,8 @@ describe('places of nodes', () => {
       clock.runDeferred();
       await nextTurn();
     }
-    const places = new Set(Array.from(store.view.list('node'), (node) => node.network?.gatewaySubnet));
-    expect(places.size).toBe(5_000);
+    const gateways = new Set(Array.from(store.view.list('node'), (node) => node.network?.gatewaySubnet));
+    expect(gateways.size).toBe(5_000);
     const stopped = loop.stop();
     clock.runDeferred();
     await stopped;

@@ -86,7 +86,7 @@ class Witness {
     const { view } = this.#world.store;
     for (const { id, network } of view.list('node')) {
       if (network === undefined) continue;
-      yield { owner: `node ${id}`, held: { networkId: 'places', addresses: [network.gatewaySubnet] } };
+      yield { owner: `node ${id}`, held: { networkId: 'gateways', addresses: [network.gatewaySubnet] } };
       yield { owner: `node ${id}`, held: { networkId: 'ingress', addresses: [network.ingressAddress] } };
     }
     for (const { id, endpoint } of view.list('service')) {
@@ -109,8 +109,8 @@ class Witness {
       if (twice !== undefined) this.errors.push(`${formatBlock(twice)} is given twice`);
     }
     if (new Set(given.map(({ vni }) => vni)).size !== given.length) this.errors.push('a VXLAN id is given twice');
-    const places = Array.from(view.list('node'), ({ network }) => network?.gatewaySubnet).filter(Boolean);
-    if (new Set(places).size !== places.length) this.errors.push('a gateway subnet is given twice');
+    const gateways = Array.from(view.list('node'), ({ network }) => network?.gatewaySubnet).filter(Boolean);
+    if (new Set(gateways).size !== gateways.length) this.errors.push('a gateway subnet is given twice');
   }
 
   #lookAtPorts(): void {
@@ -148,7 +148,7 @@ const endpoint: fc.Arbitrary<EndpointSpec> = fc.oneof(
 const event = fc.oneof(
   fc
     .record({ id: service, networks: fc.subarray(networkIds), replicas: fc.nat(5), image: fc.nat(1), endpoint })
-    .map((wish) => act(`service ${JSON.stringify(wish)}`, (run) => put(run, wish))),
+    .map((desired) => act(`service ${JSON.stringify(desired)}`, (run) => put(run, desired))),
   service.map((id) => act(`remove ${id}`, (run) => remove(run, id))),
   fc.constantFrom(...networkIds).map((id) => act(`remove network ${id}`, (run) => removeNetwork(run, id))),
   fc.constantFrom(...networkIds).map((id) => act(`network ${id}`, (run) => makeNetwork(run, id))),
@@ -180,7 +180,7 @@ async function newLeader({ world, shaky }: Run): Promise<void> {
   await world.start();
 }
 
-/** A client's call, which is told when there is no answer. */
+/** A client's call, which fails when there is no answer. */
 async function call(world: World, work: Promise<void>): Promise<void> {
   await work.catch((error: unknown) => {
     if (!(error instanceof ClusterError)) throw error;

@@ -149,7 +149,7 @@ describe('a certificate', () => {
     await expect(renew(certPem)).rejects.toMatchObject({ kind: 'not_found', message: /was removed/ });
   });
 
-  test('V11: is not given for a malformed request, which is told so', async () => {
+  test('V11: is not given for a malformed request, and the error says so', async () => {
     const { ask, tokens, store } = await authority();
     await expect(ask(tokens.worker)).resolves.toBeDefined();
     const proof = { certPem: 'nonsense', signature: '' };

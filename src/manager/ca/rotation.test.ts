@@ -17,7 +17,7 @@ function leaf(signer: Authority): string {
 }
 
 describe('a rotation of the root', () => {
-  test('K5: to a given root begins, and another takes its place', () => {
+  test('K5: to a given root begins, and another replaces it', () => {
     const begun = changedRoot(present, two, now);
     expect(begun).toMatchObject({ ...present, rotation: two });
     expect(changedRoot(begun, three, now)).toMatchObject({ ...present, rotation: three });

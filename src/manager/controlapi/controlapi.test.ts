@@ -279,7 +279,7 @@ describe('a service is accepted', () => {
       update({ Order: '', FailureAction: '', MaxFailureRatio: 0 }),
     ],
     [
-      'with every wish about its updates',
+      'with every update option',
       spec({
         UpdateConfig: {
           Parallelism: 0,
@@ -492,7 +492,7 @@ describe('service.update', () => {
     expect(both.sort()).toEqual(['accepted', 'conflict: update out of sequence']);
   });
 
-  /** What the loops do: a step of an update, a beat. The spec stays. */
+  /** What the loops do: a step of an update, a heartbeat. The spec stays. */
   async function writeStatus(store: World['store'], id: string, updateStatus: Service['updateStatus']): Promise<void> {
     await store.transact((tx) => {
       const { meta: _, updateStatus: __, ...draft } = tx.get('service', id) ?? expect.fail();

@@ -47,15 +47,15 @@ describe('dispatcher and agent: the life of a task', () => {
     host.executor.exit('t3', 3);
     host.executor.exit('sick', 137, 'unhealthy container');
     await cluster.clock.advance(50);
-    const told = (id: string) => cluster.store.view.get('task', id)?.status;
-    expect(told('t0')).toMatchObject({ state: TaskState.complete, message: 'finished', err: '' });
-    expect(told('t3')).toMatchObject({
+    const statusOf = (id: string) => cluster.store.view.get('task', id)?.status;
+    expect(statusOf('t0')).toMatchObject({ state: TaskState.complete, message: 'finished', err: '' });
+    expect(statusOf('t3')).toMatchObject({
       state: TaskState.failed,
       message: 'started',
       err: 'task: non-zero exit (3)',
       container: { exitCode: 3 },
     });
-    expect(told('sick')).toMatchObject({ err: 'task: non-zero exit (137): unhealthy container' });
+    expect(statusOf('sick')).toMatchObject({ err: 'task: non-zero exit (137): unhealthy container' });
   });
 
   test('desired ready waits before the start, desired shutdown stops, removal leaves nothing', async () => {
@@ -64,15 +64,15 @@ describe('dispatcher and agent: the life of a task', () => {
     await cluster.clock.advance(1_000);
     expect(cluster.taskState('t1')).toBe(TaskState.ready);
     expect(host.executor.isRunning('t1')).toBe(false);
-    const wish = (desired: typeof TaskState.running | typeof TaskState.shutdown) =>
+    const setDesired = (desired: typeof TaskState.running | typeof TaskState.shutdown) =>
       cluster.change((tx) => {
         const task = tx.get('task', 't1');
         if (task !== undefined) tx.update('task', { ...task, desired });
       });
-    await wish(TaskState.running);
+    await setDesired(TaskState.running);
     await cluster.clock.advance(50);
     expect(cluster.taskState('t1')).toBe(TaskState.running);
-    await wish(TaskState.shutdown);
+    await setDesired(TaskState.shutdown);
     await cluster.clock.advance(50);
     expect(cluster.store.view.get('task', 't1')?.status).toMatchObject({
       state: TaskState.shutdown,
@@ -161,7 +161,7 @@ describe('dispatcher and agent: a removed node', () => {
     host.stall(true);
     await removeNode(cluster, 'n1');
     await cluster.clock.advance(10_000);
-    expect(host.executor.isRunning('t1')).toBe(true); // nobody has told it
+    expect(host.executor.isRunning('t1')).toBe(true); // it has not been notified
     host.stall(false);
     await cluster.clock.until(() => host.removed, 10_000);
     await cluster.clock.until(() => host.disk.size === 0, 1_000);
@@ -459,7 +459,7 @@ describe('log broker', () => {
     expect(lines.map((line) => line.text).sort()).toEqual(['from t0\n', 'from t1\n']);
   });
 
-  test('follows new lines and new tasks until it is told to stop', async () => {
+  test('follows new lines and new tasks until it is cancelled', async () => {
     const { cluster, hosts } = await withService('n1');
     const [host] = hosts;
     const following = reader(cluster, { ...query, follow: true });

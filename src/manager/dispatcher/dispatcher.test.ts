@@ -71,7 +71,7 @@ describe('dispatcher: registration', () => {
     expect(cluster.taskState('t1')).toBe(TaskState.running);
   });
 
-  test('D4 C8: unknown nodes are refused, removed ones are told so', async () => {
+  test('D4 C8: unknown nodes are refused, removed ones are notified', async () => {
     const cluster = await clusterWithNode();
     const unknown = rawSession(cluster, 'n9');
     await cluster.clock.runUntilIdle();
@@ -92,7 +92,7 @@ describe('dispatcher: registration', () => {
     expect(again.closed).toHaveLength(1);
   });
 
-  test('one node can neither hold all places of those that register, nor fill the log with descriptions', async () => {
+  test('one node can neither exhaust the registration limit, nor fill the log with descriptions', async () => {
     const cluster = await clusterWithNode();
     const silent = [1, 2, 3].map(() => rawSession(cluster, 'n1'));
     const fourth = rawSession(cluster, 'n1');
@@ -220,8 +220,8 @@ describe('dispatcher: who is up', () => {
     const cluster = await clusterWithNode();
     const session = rawSession(cluster, 'n1');
     await session.hello();
-    // The process is stopped for ten seconds: its timers fire late, before the beats that wait in
-    // the sockets are read.
+    // The process is stopped for ten seconds: its timers fire late, before the heartbeats that wait
+    // in the sockets are read.
     const { clock } = cluster;
     const monotonic = clock.monotonic.bind(clock);
     let lateMs = 0;
@@ -238,7 +238,7 @@ describe('dispatcher: who is up', () => {
     expect(cluster.nodeState('n1')).toBe('down');
   });
 
-  test('the grace follows the cluster setting at once, but is never less than two beats', async () => {
+  test('the grace follows the cluster setting at once, but is never less than two heartbeats', async () => {
     const cluster = await clusterWithNode();
     const set = (grace: string) =>
       cluster.change((tx) => {

@@ -21,7 +21,7 @@ test('a node is silent when its grace is over, not before', async () => {
   expect(silent).toEqual(['n1']);
 });
 
-test('a beat that this process, having stood still, reads right after its timers counts', async () => {
+test('a heartbeat counts if a stalled process reads it right after its timers fire', async () => {
   const { clock, silent, liveness } = watched();
   const defer = clock.defer.bind(clock);
   // In one round of the event loop: timers, then sockets, then what was deferred.

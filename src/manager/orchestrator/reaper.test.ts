@@ -73,7 +73,7 @@ test('a crash loop that is to be ignored leaves no more than three ended tasks b
   expect(world.tasks('web').filter((task) => task.slot === 1)).toHaveLength(4);
 });
 
-test('what was kept for an update goes once that is completed, though nothing else happens in its place', async () => {
+test('what was kept for an update goes once that is completed, though nothing else happens in its slot', async () => {
   const world = await worldOf(1, 1);
   const restart = { RestartPolicy: { Delay: 0 } };
   await world.spec('web', { Mode: { Replicated: { Replicas: 2 } }, TaskTemplate: nginx(restart) });

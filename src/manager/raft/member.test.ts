@@ -182,19 +182,19 @@ describe('a group of managers', () => {
     expect(first.raft.members().map((member) => member.reachability)).toEqual(['reachable', 'reachable', 'reachable']);
   });
 
-  test('F3: another manager takes over from a silent leader, and both are told', async () => {
+  test('F3: another manager takes over from a silent leader, and both are notified', async () => {
     const world = new World(3);
     const [first, second, third] = await world.three();
-    const told: [string, boolean, string | undefined][] = [];
+    const notified: [string, boolean, string | undefined][] = [];
     for (const { raft, self } of [first, second, third]) {
-      raft.onLeadership((isLeader, leader) => told.push([self.nodeId, isLeader, leader?.nodeId]));
+      raft.onLeadership((isLeader, leader) => notified.push([self.nodeId, isLeader, leader?.nodeId]));
     }
     world.cut(first);
     await world.runtime.until(() => second.raft.isLeader() || third.raft.isLeader(), { limitMs: 5_000 });
     const next = world.leader();
     await world.runtime.until(() => first.raft.leader() === undefined);
-    expect(told).toContainEqual(['node-1', false, undefined]);
-    expect(told).toContainEqual([next.self.nodeId, true, next.self.nodeId]);
+    expect(notified).toContainEqual(['node-1', false, undefined]);
+    expect(notified).toContainEqual([next.self.nodeId, true, next.self.nodeId]);
     await world.wait(create(next, 't1'));
     await world.runtime.advance(2_000);
     expect(next.raft.members()[0]).toMatchObject({ nodeId: 'node-1', reachability: 'unreachable' });
@@ -410,18 +410,18 @@ describe('faults', () => {
 });
 
 describe('membership', () => {
-  test('F7: a member that is taken out is told, the leader included', async () => {
+  test('F7: a member that is taken out is notified, the leader included', async () => {
     const world = new World(10);
     const [first, , third] = await world.three();
     await world.wait(first.raft.removeMember('node-3'));
     await world.runtime.advance(1_000);
     expect(first.raft.members().map((member) => member.nodeId)).toEqual(['node-1', 'node-2']);
-    let told = false;
+    let notified = false;
     first.raft.onRemoved(() => {
-      told = true;
+      notified = true;
     });
     await world.wait(first.raft.removeMember('node-1'));
-    await world.runtime.until(() => told);
+    await world.runtime.until(() => notified);
     expect(first.raft.isMember()).toBe(false);
     expect(third.raft.isLeader()).toBe(false);
   });

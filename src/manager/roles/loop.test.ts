@@ -9,16 +9,16 @@ import { createRoles } from './loop.ts';
 
 /** This manager is `m1`; the loop has run until nothing is left to do. */
 async function reconciled(
-  nodes: readonly { readonly id: string; readonly role: NodeRole; readonly wished: NodeRole }[],
+  nodes: readonly { readonly id: string; readonly role: NodeRole; readonly desired: NodeRole }[],
   members: readonly string[],
   { stuck = '', times = Number.POSITIVE_INFINITY, forMs = 100 } = {},
 ) {
   const clock = new VirtualClock();
   const store = createStore({ proposer: null, now: () => clock.now() });
   await store.transact((tx) => {
-    for (const { id, role, wished } of nodes) {
+    for (const { id, role, desired } of nodes) {
       const node = newNode(id, role, 'active', 0);
-      tx.create('node', { ...node, spec: { ...node.spec, Role: wished } });
+      tx.create('node', { ...node, spec: { ...node.spec, Role: desired } });
     }
   });
   const left = new Set(members);
@@ -43,12 +43,12 @@ async function reconciled(
   return { members: [...left], handedOver, role: (id: string) => store.view.get('node', id)?.role };
 }
 
-const manager = (id: string) => ({ id, role: 'manager', wished: 'manager' }) as const;
+const manager = (id: string) => ({ id, role: 'manager', desired: 'manager' }) as const;
 
 describe('roles', () => {
   test('F23: a demotion that a new leader finds is finished: the manager leaves the group, then it is a worker', async () => {
     const { members, role } = await reconciled(
-      [manager('m1'), { id: 'm2', role: 'manager', wished: 'worker' }],
+      [manager('m1'), { id: 'm2', role: 'manager', desired: 'worker' }],
       ['m1', 'm2'],
     );
     expect(members).toEqual(['m1']);
@@ -57,7 +57,7 @@ describe('roles', () => {
 
   test('F21: a demoted leader only hands over: it is still a member, so it is no worker yet', async () => {
     const { members, handedOver, role } = await reconciled(
-      [{ id: 'm1', role: 'manager', wished: 'worker' }, manager('m2')],
+      [{ id: 'm1', role: 'manager', desired: 'worker' }, manager('m2')],
       ['m1', 'm2'],
     );
     expect(handedOver).not.toEqual([]);
@@ -66,13 +66,13 @@ describe('roles', () => {
   });
 
   test('a worker that is a member all the same, and the member of a removed node, are taken out', async () => {
-    const worker = { id: 'm2', role: 'worker', wished: 'worker' } as const;
+    const worker = { id: 'm2', role: 'worker', desired: 'worker' } as const;
     const { members } = await reconciled([manager('m1'), worker], ['m1', 'm2', 'gone']);
     expect(members).toEqual(['m1']);
   });
 
   test('a node that is being promoted stays a member', async () => {
-    const joining = { id: 'm2', role: 'worker', wished: 'manager' } as const;
+    const joining = { id: 'm2', role: 'worker', desired: 'manager' } as const;
     const { members, role } = await reconciled([manager('m1'), joining], ['m1', 'm2']);
     expect(members).toEqual(['m1', 'm2']);
     expect(role('m2')).toBe('manager');
@@ -81,10 +81,10 @@ describe('roles', () => {
   test('a demotion that must wait holds up no other change, least of all a promotion', async () => {
     const { members, role } = await reconciled(
       [
-        { id: 'm1', role: 'manager', wished: 'manager' },
-        { id: 'm2', role: 'manager', wished: 'worker' },
-        { id: 'm3', role: 'manager', wished: 'worker' },
-        { id: 'm4', role: 'worker', wished: 'manager' },
+        { id: 'm1', role: 'manager', desired: 'manager' },
+        { id: 'm2', role: 'manager', desired: 'worker' },
+        { id: 'm3', role: 'manager', desired: 'worker' },
+        { id: 'm4', role: 'worker', desired: 'manager' },
       ],
       ['m1', 'm2', 'm3', 'gone'],
       { stuck: 'm2' },
@@ -94,7 +94,7 @@ describe('roles', () => {
   });
 
   test('it is tried again after a while', async () => {
-    const nodes = [manager('m1'), { id: 'm2', role: 'manager', wished: 'worker' }] as const;
+    const nodes = [manager('m1'), { id: 'm2', role: 'manager', desired: 'worker' }] as const;
     const { role } = await reconciled(nodes, ['m1', 'm2'], { stuck: 'm2', times: 1, forMs: 3_000 });
     expect(role('m2')).toBe('worker');
   });

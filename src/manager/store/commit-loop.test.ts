@@ -9,7 +9,7 @@ import { createStore } from './store.ts';
 function setUp(over: Partial<CommitLoopOptions> = {}) {
   const clock = new VirtualClock();
   const store = createStore({ proposer: null, now: () => clock.now() });
-  const told: string[] = [];
+  const calls: string[] = [];
   const loop = new CommitLoop({
     store,
     clock,
@@ -17,49 +17,49 @@ function setUp(over: Partial<CommitLoopOptions> = {}) {
     doing: 'testing',
     retryMs: 500,
     record: (events) => {
-      told.push(...events.map(({ table }) => `record ${table}`));
+      calls.push(...events.map(({ table }) => `record ${table}`));
       return events.some(({ table }) => table === 'network');
     },
     markAll: () => {
-      told.push('mark all');
+      calls.push('mark all');
       return [];
     },
-    run: async () => void told.push('run'),
+    run: async () => void calls.push('run'),
     ...over,
   });
   const create = (table: 'network' | 'config', Name: string) =>
     clock.settle(store.transact((tx) => tx.create(table, { id: Name, spec: { Name, Labels: {}, Data: '' } } as never)));
-  const said = () => told.splice(0).join(', ');
-  return { clock, loop, told, create, said };
+  const takeCalls = () => calls.splice(0).join(', ');
+  return { clock, loop, calls, create, takeCalls };
 }
 
 test('looks at everything first, then runs for commits that matter to it', async () => {
-  const { clock, loop, create, said } = setUp();
+  const { clock, loop, create, takeCalls } = setUp();
   loop.start();
   await clock.advance(0);
-  expect(said()).toBe('mark all, run');
+  expect(takeCalls()).toBe('mark all, run');
   await create('config', 'a');
   await clock.advance(0);
-  expect(said()).toBe('record config');
+  expect(takeCalls()).toBe('record config');
   await create('network', 'b');
   await clock.advance(0);
-  expect(said()).toBe('record network, run');
+  expect(takeCalls()).toBe('record network, run');
 });
 
 test('after a run that failed it looks at everything again, later', async () => {
   let fails = true;
-  const { clock, loop, told, said } = setUp({
+  const { clock, loop, calls, takeCalls } = setUp({
     run: async () => {
-      told.push(fails ? 'fail' : 'run');
+      calls.push(fails ? 'fail' : 'run');
       if (fails) throw new Error('no quorum');
     },
   });
   loop.start();
   await clock.advance(499);
-  expect(said()).toBe('mark all, fail');
+  expect(takeCalls()).toBe('mark all, fail');
   fails = false;
   await clock.advance(1);
-  expect(said()).toBe('mark all, run');
+  expect(takeCalls()).toBe('mark all, run');
 });
 
 test('a run that fails for want of the store is a warning, and any other failure an error', async () => {
@@ -79,16 +79,16 @@ test('a run that fails for want of the store is a warning, and any other failure
 });
 
 test('it runs at the time that was set last, and not once it is stopped', async () => {
-  const { clock, loop, said } = setUp();
+  const { clock, loop, takeCalls } = setUp();
   loop.start();
   await clock.advance(0);
-  said();
+  takeCalls();
   loop.wakeAt(clock.now() + 100);
   loop.wakeAt(clock.now() + 300);
   await clock.advance(299);
-  expect(said()).toBe('');
+  expect(takeCalls()).toBe('');
   await clock.advance(1);
-  expect(said()).toBe('run');
+  expect(takeCalls()).toBe('run');
   loop.wakeAt(clock.now() + 100);
   await loop.stop();
   loop.wakeAt(clock.now() + 200);
@@ -97,9 +97,9 @@ test('it runs at the time that was set last, and not once it is stopped', async 
 
 test('stop waits for the run under way, and nothing comes after it: no commit, no retry', async () => {
   let fail: (error: Error) => void = () => {};
-  const { clock, loop, told, create, said } = setUp({
+  const { clock, loop, calls, create, takeCalls } = setUp({
     run: () => {
-      told.push('begin');
+      calls.push('begin');
       return new Promise((_, reject) => {
         fail = reject;
       });
@@ -107,46 +107,46 @@ test('stop waits for the run under way, and nothing comes after it: no commit, n
   });
   loop.start();
   await clock.advance(0);
-  const stopped = loop.stop().then(() => told.push('stopped'));
+  const stopped = loop.stop().then(() => calls.push('stopped'));
   await create('network', 'a');
-  expect(said()).toBe('mark all, begin');
+  expect(takeCalls()).toBe('mark all, begin');
   fail(new Error('no answer'));
   await clock.settle(stopped);
   await clock.settle(loop.stop());
   await clock.advance(10_000);
-  expect(said()).toBe('stopped');
+  expect(takeCalls()).toBe('stopped');
 });
 
 test('long work is cut into turns: it is written piece by piece, and others act in between', async () => {
-  const { clock, loop, told, said } = setUp({
+  const { clock, loop, calls, takeCalls } = setUp({
     run: async () => {
-      await loop.work(steps(), { write: (_, item) => void told.push(`write ${item}`) });
+      await loop.work(steps(), { write: (_, item) => void calls.push(`write ${item}`) });
     },
   });
   function* steps() {
     yield ['a', 'b'];
     loop.spend(stepsPerTurn);
-    clock.defer(() => told.push('another'));
+    clock.defer(() => calls.push('another'));
     yield ['c'];
-    told.push('go on');
+    calls.push('go on');
     yield undefined;
     yield ['d'];
   }
   loop.start();
   await clock.advance(0);
-  expect(said()).toBe('mark all, write a, write b, write c, another, go on, write d');
+  expect(takeCalls()).toBe('mark all, write a, write b, write c, another, go on, write d');
 });
 
 test('the items of a batch that was refused in part are marked again, a little later', async () => {
   const marked = new Set(['a', 'b']);
   let isLate = true;
-  const { clock, loop, told, said } = setUp({
+  const { clock, loop, calls, takeCalls } = setUp({
     run: async () => {
-      await loop.work(steps(), { write, again: (item) => marked.add(item), written: () => told.push('written') });
+      await loop.work(steps(), { write, again: (item) => marked.add(item), written: () => calls.push('written') });
     },
   });
   function write(_: unknown, item: string): void {
-    told.push(`write ${item}`);
+    calls.push(`write ${item}`);
     if (isLate && item === 'b') throw new ClusterError('conflict', 'another writer was faster');
   }
   function* steps() {
@@ -157,10 +157,10 @@ test('the items of a batch that was refused in part are marked again, a little l
   }
   loop.start();
   await clock.advance(retryMs - 1);
-  expect(said()).toBe('mark all, write a, write b, written');
+  expect(takeCalls()).toBe('mark all, write a, write b, written');
   isLate = false;
   await clock.advance(1);
-  expect(said()).toBe('write a, write b, written');
+  expect(takeCalls()).toBe('write a, write b, written');
   await clock.advance(10_000);
-  expect(said()).toBe('');
+  expect(takeCalls()).toBe('');
 });

@@ -52,8 +52,8 @@ test('what a clock that was ahead has stamped counts from now on, and what is ri
   await write('t1');
   await store.transact((tx) => {
     const rootCa = { certPem: '', keyPem: '', joinTokens: { worker: '', manager: '' } };
-    const place = { gatewaySubnet: 'g', ingressAddress: 'i', until: tx.now + hourMs };
-    const restingPlaces = { gone: place };
+    const quarantined = { gatewaySubnet: 'g', ingressAddress: 'i', until: tx.now + hourMs };
+    const restingPlaces = { gone: quarantined };
     tx.create('cluster', { id: 'c', spec: defaultClusterSpec, rootCa, removedNodes: {}, nextRaftId: 2, restingPlaces });
   });
   const right = store.view.get('task', 't1');

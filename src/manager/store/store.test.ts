@@ -296,7 +296,7 @@ describe('apply', () => {
     expect(store.view.version).toBe(5);
   });
 
-  test('two that make a task in the same place at the same moment: the second sees the first and is built again', async () => {
+  test('two that make a task in the same slot at the same moment: the second sees the first and is built again', async () => {
     const store = local();
     const proposer = held(store);
     const fill = (id: string, at: Partial<Draft<'task'>>) =>

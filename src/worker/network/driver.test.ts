@@ -191,7 +191,7 @@ describe('containers that come at once', () => {
   });
 });
 
-describe('what is in place', () => {
+describe('the applied state', () => {
   test('is the last state that every part has carried out', async () => {
     const driver = open();
     expect(driver.inPlace()).toBeUndefined();

@@ -15,7 +15,7 @@ describe('the fake network', () => {
   });
 });
 
-test('what it is made to fail at is in place when it succeeds, which is reported', async () => {
+test('a state that failed is applied and reported once it succeeds', async () => {
   const driver = new FakeNetworkDriver();
   let reported = 0;
   driver.onProblems(() => reported++);

@@ -287,8 +287,8 @@ export function decodeBatch(bytes: Uint8Array): Message[] {
 }
 
 /**
- * The payload bytes, and a generous estimate for the rest. Decides on streams, frames and the
- * writer's first buffer.
+ * The payload size plus a generous estimate of the overhead. Used to choose the stream, split
+ * frames and size the writer's buffer.
  */
 export function approximateSize(message: Message): number {
   let size = 64;

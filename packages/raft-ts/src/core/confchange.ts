@@ -15,7 +15,7 @@ function sorted(ids: Iterable<NodeId>): NodeId[] {
   return [...new Set(ids)].sort((a, b) => a - b);
 }
 
-/** Ids ascending and each once, so that equal configurations look equal. */
+/** Sorts and deduplicates the ids, so that equal configurations compare equal. */
 export function normalConf(conf: ConfState): ConfState {
   return {
     voters: sorted(conf.voters),

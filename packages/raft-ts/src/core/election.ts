@@ -111,9 +111,9 @@ export function onVoteAck(s: CoreState, m: VoteAck): void {
 }
 
 /**
- * Votes and their answers carry what is committed. Without it, a membership change could keep the
- * node with the longest log from campaigning, when only nodes that cannot win know that it is
- * committed.
+ * Votes and their answers carry the commit index. Without it, a membership change could keep the
+ * node with the longest log from campaigning, when only nodes that cannot win know that the change
+ * is committed.
  */
 function commitByVote(s: CoreState, committed: EntryId): void {
   if (s.role === 'leader' || committed.index <= s.log.commit || !s.log.matches(committed)) return;

@@ -122,9 +122,9 @@ export class RaftLog {
   }
 
   /**
-   * Takes a leader's entries behind `prev`, which must match. Entries that are here already stay: a
-   * delayed shorter message must not remove what a later one brought. Returns the index from which
-   * on entries were replaced or added, if any.
+   * Merges a leader's entries after `prev`, which must match. Matching entries stay: a delayed,
+   * shorter message must not truncate the entries of a later one. Returns the first index replaced
+   * or added, if any.
    */
   merge(prev: EntryId, entries: readonly Entry[]): Index | undefined {
     const fresh = entries.findIndex((entry) => !this.matches(entry));
@@ -142,7 +142,7 @@ export class RaftLog {
     this.unstable.append(entries);
   }
 
-  /** False when so much was committed before. */
+  /** Returns false if `index` was already committed. */
   commitTo(index: Index): boolean {
     if (index <= this.#commit) return false;
     must(index <= this.lastIndex, `commit ${index} is beyond the last index ${this.lastIndex}: was the log truncated?`);

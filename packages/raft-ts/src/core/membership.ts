@@ -16,7 +16,7 @@ export function applyConfChange(s: CoreState, change: ConfChange, at: EntryId): 
   s.appliedConfIndex = at.index;
   const result = changeConf(s.appliedConf, change);
   if (!result.ok) {
-    // Every node finds the same here, and ignores the entry.
+    // Every node reaches the same result and ignores the entry.
     s.trace('conf-ignored', { index: at.index, why: result.why });
     return s.appliedConf;
   }

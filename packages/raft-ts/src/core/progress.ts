@@ -15,7 +15,7 @@ export class Progress {
    * another one.
    */
   readonly epoch: Index;
-  /** Empty but in state `replicate`. */
+  /** Empty except in state `replicate`. */
   readonly inflights: Inflights;
   /** The peer has this entry, and all before it, on disk. */
   match = 0;
@@ -24,7 +24,7 @@ export class Progress {
   state: 'probe' | 'replicate' | 'snapshot' = 'probe';
   /** Index of the snapshot in transfer, in state `snapshot` only. */
   pendingSnapshot = 0;
-  /** The peer has answered since CheckQuorum last looked. */
+  /** The peer has answered since the last quorum check. */
   recentlyActive = false;
   learner = false;
   /** No more appends until the peer answers an append or a heartbeat. */
@@ -85,7 +85,7 @@ export class Progress {
     this.paused = this.inflights.full();
   }
 
-  /** False when the leader knew that the peer has `index`. */
+  /** Returns false if the peer had already acknowledged `index`. */
   acked(index: Index): boolean {
     if (index <= this.match) return false;
     this.match = index;
@@ -94,7 +94,10 @@ export class Progress {
     return true;
   }
 
-  /** The peer refused the append behind `rejected`; false when the refusal is out of date. */
+  /**
+   * Handles the rejection of the append that follows index `rejected`. Returns false if it is
+   * stale.
+   */
   refused(rejected: Index, hint: Index): boolean {
     if (this.state === 'replicate' && rejected > this.match) {
       this.becomeProbe();

@@ -1,6 +1,6 @@
 /**
- * What the leader appends to its log for the host: payloads and membership changes, and the limits
- * on both.
+ * Appends the host's proposals (payloads and membership changes) to the leader's log, within
+ * limits.
  */
 import { changeConf, encodeConfChange, isJoint } from './confchange.ts';
 import type { CoreState } from './state.ts';

@@ -53,7 +53,7 @@ export class RaftCore {
   }
 
   readonly #s: CoreState;
-  /** What the last Ready with a `state` said. */
+  /** The state last reported in a Ready. */
   #shown: VisibleState;
 
   constructor(config: CoreConfig, log: StableLog, from: Recovered) {
@@ -134,7 +134,7 @@ export class RaftCore {
     return s.appendsDue || s.heartbeatsDue || hasAppend(s) || hasApply(s) || !this.#isStateShown();
   }
 
-  /** What the host has to do. Each thing is given out once. */
+  /** Returns the host's pending work. Each item is returned once. */
   takeReady(): Ready {
     const s = this.#s;
     sendDue(s);

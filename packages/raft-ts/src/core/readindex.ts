@@ -60,13 +60,13 @@ export class ReadQueue {
     return this.#acks.get(id);
   }
 
-  /** Takes out the reads that `round` confirms. */
+  /** Removes and returns the reads that `round` confirms. */
   confirm(round: number): readonly IndexedRead[] {
     const rest = this.#waiting.findIndex((read) => read.round > round);
     return this.#waiting.splice(0, rest < 0 ? this.#waiting.length : rest);
   }
 
-  /** Takes out all reads, which this leader can no longer answer. */
+  /** Removes and returns all reads, which this leader can no longer answer. */
   drain(): readonly PendingRead[] {
     const all = [...this.#parked, ...this.#waiting];
     this.#parked = [];

@@ -18,7 +18,7 @@ export function payloadBytes(entries: readonly Entry[]): number {
   return bytes;
 }
 
-/** Sends what is due. Once per Ready, so that what was proposed together travels together. */
+/** Sends pending appends. Runs once per Ready, so that proposals are batched. */
 export function sendDue(s: CoreState): void {
   if (s.role !== 'leader') return;
   if (s.heartbeatsDue) broadcastHeartbeat(s);

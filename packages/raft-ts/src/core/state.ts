@@ -21,7 +21,7 @@ import type {
   Term,
 } from './types.ts';
 
-/** An append task that the disk has not reported yet, and what becomes known when it does. */
+/** An append task in flight, and the state that is durable once it completes. */
 export interface AppendInProgress {
   readonly seq: number;
   /** The term in which the task was made. In a later one its entries and its vote prove nothing. */
@@ -41,7 +41,7 @@ export class CoreState {
 
   // Term and role; roles.ts changes them.
 
-  /** Never falls. */
+  /** Never decreases. */
   term: Term;
   /** Changes from 0 once per term (election.ts); 0 again only in a new term. */
   vote: NodeId | 0;
@@ -53,8 +53,8 @@ export class CoreState {
 
   ticks = 0;
   /**
-   * Since the last message of a leader, the last vote or the last campaign; on a leader, since
-   * CheckQuorum looked.
+   * Since the last message of a leader, the last vote or the last campaign; on a leader, since the
+   * last quorum check.
    */
   electionElapsed = 0;
   heartbeatElapsed = 0;
@@ -88,15 +88,12 @@ export class CoreState {
   uncommittedBytes = 0;
   /** The node that is to take over, 0 for none (membership.ts). */
   transferee: NodeId | 0 = 0;
-  /**
-   * `sendDue` in replication.ts sends what peers lack, once per Ready: what was proposed together
-   * travels together.
-   */
+  /** Makes `sendDue` in replication.ts send peers their missing entries, batched once per Ready. */
   appendsDue = false;
   heartbeatsDue = false;
   /** Reads that wait for a quorum (reads.ts). */
   reads = new ReadQueue();
-  /** Number of the newest round of heartbeats that proves a read. Never falls. */
+  /** Number of the newest round of heartbeats that proves a read. Never decreases. */
   round = 0;
 
   /** Follower: reads that the leader was asked for (reads.ts). */

@@ -20,7 +20,7 @@ function isValidHead(s: CoreState, { from, to, term }: Message): boolean {
   return isPeer && to === s.id && Number.isSafeInteger(term) && term >= 1;
 }
 
-/** Whether the core drops `m` because no correct peer sends it. The host gets to know. */
+/** Whether the core drops `m` because no correct peer sends it. Notifies the host. */
 export function refuses(s: CoreState, m: Message): boolean {
   const why = refusalOf(s, m);
   if (why === undefined) return false;

@@ -34,7 +34,7 @@ export function takeAppend(s: CoreState): AppendTask | undefined {
   const onDurable = s.messagesAfterAppend;
   s.messagesAfterAppend = [];
   if (!hasWrites(s) && s.appendsInProgress.length === 0) {
-    // All that they depend on is durable.
+    // The state that these messages depend on is already durable.
     s.messages.push(...onDurable);
     return undefined;
   }

@@ -1,4 +1,4 @@
-/** What time does: election timeouts, heartbeats, and CheckQuorum. */
+/** Handles ticks: election timeouts, heartbeats, and CheckQuorum. */
 import { campaign, isPromotable } from './election.ts';
 import { abortTransfer } from './membership.ts';
 import { broadcastHeartbeat } from './replication.ts';

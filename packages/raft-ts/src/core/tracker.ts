@@ -43,8 +43,7 @@ export class Tracker {
   }
 
   /**
-   * Members that stay keep their progress. New ones count as active until CheckQuorum has looked
-   * once.
+   * Members that stay keep their progress. New ones count as active until the next quorum check.
    */
   setConf(conf: ConfState, { epoch, lastIndex }: { readonly epoch: Index; readonly lastIndex: Index }): void {
     this.#conf = normalConf(conf);

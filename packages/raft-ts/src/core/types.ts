@@ -141,8 +141,7 @@ export interface StableLog {
 }
 
 /**
- * What the host read from its disk. `applied`: what its state machine has, at least up to the
- * snapshot.
+ * The state read from disk. `applied` is the state machine's last index, at least the snapshot's.
  */
 export interface Recovered {
   readonly hardState: HardState;
@@ -150,7 +149,7 @@ export interface Recovered {
   readonly applied: Index;
 }
 
-/** Why a request was dropped. What it asked for certainly never happens. */
+/** Why a request was dropped. A dropped request never takes effect. */
 export type DropReason =
   | 'no-leader'
   | 'not-leader'
@@ -208,7 +207,7 @@ export interface VoteAck extends Head {
   readonly granted: boolean;
   readonly committed: EntryId;
 }
-/** Keeps the leader in office. `commit` is never beyond what this follower is known to have. */
+/** Maintains leadership. `commit` never exceeds this follower's match index. */
 export interface Heartbeat extends Head {
   readonly type: 'heartbeat';
   readonly commit: Index;

@@ -62,7 +62,7 @@ export class Unstable {
     return this.#snapshotInProgress ? undefined : this.#snapshot;
   }
 
-  /** The disk has everything in here. */
+  /** Marks the current contents as handed to the disk. */
   acceptInProgress(): void {
     this.#offsetInProgress = this.#offset + this.#entries.length;
     this.#snapshotInProgress = this.#snapshot !== undefined;
@@ -94,7 +94,7 @@ export class Unstable {
     this.#offsetInProgress = this.#offset;
   }
 
-  /** Appends `entries` and removes whatever was at and behind the first of them. */
+  /** Appends `entries`, truncating the log at the index of the first one. */
   append(entries: readonly Entry[]): void {
     const first = entries[0]?.index;
     if (first === undefined) return;

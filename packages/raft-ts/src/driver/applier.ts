@@ -16,10 +16,10 @@ import { PendingEntries } from './pending.ts';
 
 interface ApplierHost extends Pick<LoopHost, 'run' | 'fail'> {
   readonly metrics: Metrics;
-  /** What the state machine has at the start. */
+  /** The state machine's last entry at startup. */
   readonly applied: EntryId;
   readonly conf: ConfState;
-  /** Runs before a membership change is applied: a peer may not be one any more afterwards. */
+  /** Runs before a membership change is applied, since the change may remove a peer. */
   readonly beforeConfig: () => void;
 }
 
@@ -235,8 +235,8 @@ export class Applier<R> {
 }
 
 /**
- * Every node ignores a change that does not fit the configuration at its index. The caller must get
- * to know that.
+ * Every node ignores a change that does not fit the configuration at its index. The caller must be
+ * informed.
  */
 function tookEffect(change: ConfChange, conf: ConfState): boolean {
   if (change.ops.length === 0) return conf.outgoing.length === 0;

@@ -1,5 +1,5 @@
 /**
- * Decides when to take a snapshot, and how much of the log to keep behind it. The leader keeps the
+ * Decides when to take a snapshot, and how much of the log to keep before it. The leader keeps the
  * entries that a lagging peer needs next, and takes no newer snapshot, while it sends that peer a
  * snapshot and until the peer has caught up. Otherwise a slow peer would get one snapshot after the
  * other for ever, and an interrupted transfer could not continue. This ends when the log has grown
@@ -17,10 +17,12 @@ import { current, type Settings } from './options.ts';
 import type { Waiter } from './pending.ts';
 import type { SnapshotSender } from './snapshot-sender.ts';
 
-/** Lagging peers count until the log is so many times larger than when a snapshot is due. */
+/**
+ * Entries are retained for lagging peers until the log is this multiple of the snapshot threshold.
+ */
 const growthMax = 4;
 
-/** A peer that needs the entries behind `index`. */
+/** A peer that needs the entries after `index`. */
 interface Lagging {
   readonly index: Index;
   /** When it last made progress. */
@@ -71,7 +73,7 @@ export class Compaction<R> {
     this.#lagging.set(to, { index, movedMs: this.#settings.runtime.now(), match: 0 });
   }
 
-  /** This node leads no longer. */
+  /** Called on loss of leadership. */
   forgetPeers(): void {
     this.#lagging.clear();
   }
@@ -187,7 +189,7 @@ export class Compaction<R> {
     if (newest.index === this.#newestSnapshot) await this.#settings.snapshots.prune(1, newest.id);
   }
 
-  /** The log may lose the entries up to here. */
+  /** The highest index that may be compacted. */
   #floor(meta: SnapshotMeta): Index {
     const { keepEntries, snapshotEveryEntries, snapshotEveryBytes } = this.#settings;
     const { core, log } = this.#host;

@@ -16,7 +16,7 @@ export class Contacts {
     this.#lastMs.set(id, this.#options.runtime.now());
   }
 
-  /** Two election timeouts: for so long a leader itself trusts a silent peer. */
+  /** Allows two election timeouts, the longest that a leader tolerates a silent peer. */
   isReachable(id: NodeId): boolean {
     const { runtime, electionTicks, tickMs } = this.#options;
     const lastMs = this.#lastMs.get(id) ?? Number.NEGATIVE_INFINITY;

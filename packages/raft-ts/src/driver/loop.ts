@@ -16,7 +16,7 @@ import type { RecoveredNode } from './recover.ts';
 import { Ticker } from './ticker.ts';
 import { Turns } from './turns.ts';
 
-/** After so many apply tasks the next turn continues: a long replay must not delay heartbeats. */
+/** After this many apply tasks the next turn continues: a long replay must not delay heartbeats. */
 const appliesPerTurn = 8;
 
 export class CoreLoop<R> {
@@ -71,7 +71,7 @@ export class CoreLoop<R> {
     this.#turns.later();
   }
 
-  /** A caller has come. A first one need not wait for others to share a write with. */
+  /** Schedules a turn for a new request. The first request does not wait for a batch to form. */
   wake(isFirst: boolean): void {
     if (isFirst && this.parts.applier.proposals.size === 0) this.#turns.soon();
     else this.#turns.later();
@@ -164,7 +164,7 @@ export class CoreLoop<R> {
     const { inbox, contacts, writes, applier } = this.parts;
     for (const { from } of messages) contacts.heardFrom(from);
     inbox.push(messages);
-    // With a busy disk, or many callers that wait, it is better to take more at once.
+    // Larger batches pay off when the disk is busy or many callers wait.
     if (writes.size === 0 || applier.proposals.size <= 1) this.#turns.soon();
     else this.#turns.later();
   }

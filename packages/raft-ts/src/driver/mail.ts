@@ -39,9 +39,7 @@ export class Mail {
     return true;
   }
 
-  /**
-   * Also sends the messages that wait. After what comes next, a peer may not hear from us again.
-   */
+  /** Also sends the delayed appends, because this may be the last chance to reach a peer. */
   flushAll(): void {
     this.#stopTimer();
     for (const message of this.#waiting.values()) this.#add(message);
@@ -60,7 +58,7 @@ export class Mail {
     if (waiting !== undefined) {
       this.#waiting.delete(message.to);
       if (!supersedes(message, waiting)) this.#add(waiting);
-      // A timer that went on would cut the wait of the next commit index short.
+      // A timer left running would shorten the delay of the next commit index.
       if (message.entries.length > 0 && this.#waiting.size === 0) this.#stopTimer();
     }
     const { commitDelayMs, runtime } = this.#options;

@@ -131,7 +131,7 @@ export class RaftNode<R> {
   }
 
   /**
-   * Resolves when the log on disk begins behind a new snapshot that contains the entry `from`. For
+   * Resolves when the log on disk begins after a new snapshot that contains the entry `from`. For
    * hosts that want old files replaced.
    */
   snapshot(from: Index): Promise<void> {

@@ -72,7 +72,7 @@ export interface RaftNodeOptions<R> {
    * The next append may carry it as well. 0: not at all.
    */
   readonly commitDelayMs?: number;
-  /** The node takes a snapshot after so many applied entries or bytes, whichever comes first. */
+  /** The node takes a snapshot after this many applied entries or bytes, whichever comes first. */
   readonly snapshotEveryEntries?: Changeable;
   readonly snapshotEveryBytes?: number;
   /** Entries before the snapshot that stay in memory, so that a slow peer needs no snapshot. */
@@ -81,7 +81,7 @@ export interface RaftNodeOptions<R> {
   readonly bounds?: Partial<NodeBounds>;
   readonly maxProposalBytes?: number;
   readonly proposalTimeoutMs?: number;
-  /** The node gives up a snapshot transfer that makes no progress for so long. */
+  /** The node aborts a snapshot transfer that makes no progress for this long. */
   readonly snapshotStallMs?: number;
   /** Gets the events of core and driver (docs/trace.md). Called often; must not throw. */
   readonly trace?: (event: TraceEvent) => void;

@@ -14,7 +14,10 @@ export interface WaitOptions {
 export class Waiter<T> {
   readonly beganMs: number;
   readonly deadlineMs: number;
-  /** The entry of the proposal, once the core has it. From then on, giving up means not knowing. */
+  /**
+   * The entry of the proposal, once the core has it. From then on, an abort leaves the outcome
+   * unknown.
+   */
   at: EntryId | undefined;
   readonly #resolve: (value: T) => void;
   readonly #reject: (reason: unknown) => void;

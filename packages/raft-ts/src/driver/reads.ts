@@ -11,7 +11,7 @@ import type { Waiter } from './pending.ts';
 
 interface Group {
   readonly waiters: readonly Waiter<Index>[];
-  /** Questions to the core without an answer. */
+  /** Tokens of unanswered read index requests. */
   readonly tokens: number[];
   askedAtTick: number;
   index: Index | undefined;

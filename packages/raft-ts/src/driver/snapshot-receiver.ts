@@ -1,6 +1,5 @@
 /**
- * Stores the snapshots of leaders. An interrupted transfer continues, the next time, behind what
- * has been stored.
+ * Stores snapshots from leaders. An interrupted transfer resumes after the bytes already stored.
  */
 import type { RaftCore } from '../core/raft.ts';
 import type { Index, InstallSnapshot, SnapshotMeta, Term } from '../core/types.ts';
@@ -30,7 +29,7 @@ export class SnapshotReceiver {
   readonly #core: RaftCore;
   readonly #host: ReceiverHost;
   #receiving: Receiving | undefined;
-  /** A partial snapshot that was not the beginning of what the leader sent. */
+  /** A partial snapshot that turned out not to be a prefix of the leader's. */
   #mismatched: string | undefined;
   #closed = false;
 
@@ -69,7 +68,7 @@ export class SnapshotReceiver {
     if (this.#core.refuses(message)) throw new SnapshotRefused('Cannot receive snapshot: no correct leader sends it');
   }
 
-  /** The node needs it no longer, or its sender leads no longer. */
+  /** Whether the snapshot is no longer needed, or its sender is no longer the leader. */
   #isStale(message: InstallSnapshot): boolean {
     const { term, commit } = this.#core.status();
     return message.term < term || message.snapshot.index <= commit;

@@ -1,6 +1,6 @@
 /**
- * Sends snapshots to peers. Every transfer ends in bounded time, and the core gets to know its
- * outcome.
+ * Sends snapshots to peers. Every transfer ends in bounded time, and its outcome is reported to the
+ * core.
  */
 import type { RaftCore } from '../core/raft.ts';
 import type { InstallSnapshot, NodeId } from '../core/types.ts';
@@ -53,7 +53,7 @@ export class SnapshotSender {
     );
   }
 
-  /** This node leads no longer. */
+  /** Aborts all transfers, by default because leadership was lost. */
   stop(reason = 'no longer the leader'): void {
     for (const { abort } of this.#sending.values()) abort.abort(new SnapshotRefused(reason));
     this.#sending.clear();

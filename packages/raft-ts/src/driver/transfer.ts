@@ -16,7 +16,7 @@ export class Transfer {
     this.#waiter = waiter;
   }
 
-  /** Ends the transfer when another node leads, or when this one leads on and has given up. */
+  /** Ends the transfer when another node leads, or when this leader has aborted it. */
   saw(leader: NodeId | 0, transferee: NodeId | 0): void {
     if (leader === 0 || this.#waiter === undefined) return;
     if (leader !== this.#id) this.#waiter.resolve(leader);

@@ -16,7 +16,7 @@ export class Churn implements FaultHost {
   readonly #world: World;
   readonly #chance: Chance;
   #changing = false;
-  /** Only ends what it has begun. */
+  /** Once set, the operator finishes changes in progress but starts no new ones. */
   stopped = false;
 
   constructor(world: World) {

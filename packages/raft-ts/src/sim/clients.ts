@@ -73,7 +73,7 @@ export class Clients {
       const leader = this.#world.leader();
       if (leader !== undefined) return leader;
     }
-    // A node that wrongly believes to lead gives the most interesting answers.
+    // A stale leader is the most likely to give a wrong answer.
     const leaders = up.filter(({ status }) => status?.role === 'leader');
     return this.#chance.pick(leaders.length > 1 && this.#chance.chance(0.7) ? leaders : up);
   }

@@ -34,7 +34,7 @@ export class Coverage {
   readonly #epochs = new Map<string, number>();
   readonly #autoLeaves = new Map<number, number>();
 
-  /** The situation has come about. */
+  /** Counts one occurrence of the situation. */
   hit(situation: string): void {
     this.counts.set(situation, (this.counts.get(situation) ?? 0) + 1);
   }
@@ -118,7 +118,7 @@ export class Coverage {
     if (term() > before && before > 0) this.hit('write finished in a later term');
   }
 
-  /** Takes in the counts of another run. */
+  /** Merges the counts of another run. */
   add(other: ReadonlyMap<string, number>): void {
     for (const [name, count] of other) this.counts.set(name, (this.counts.get(name) ?? 0) + count);
   }

@@ -82,7 +82,7 @@ export class DiskInspector {
   }
 
   /**
-   * Whether a correct log may find this: everything that is certain, and then any beginning of the
+   * Whether a correct log may recover `found`: all durable writes, followed by any prefix of the
    * rest.
    */
   recovered(found: LogView, powerLost: boolean): boolean {

@@ -32,7 +32,7 @@ export class InjectedDiskError extends Error {
 }
 
 interface Flight {
-  /** What a crash may leave of it. */
+  /** Applies the partial effect that a crash may leave. */
   readonly tear: (() => void) | undefined;
 }
 
@@ -42,7 +42,7 @@ const allocating: ReadonlySet<Kind> = new Set(['create', 'write', 'rename']);
 
 export class SimDisk {
   readonly inspector: DiskInspector;
-  /** Every operation takes so many times longer. */
+  /** Multiplies the latency of every operation. */
   slowness = 1;
   full = false;
   /** The next change fails. */
@@ -59,7 +59,7 @@ export class SimDisk {
     this.inspector = new DiskInspector(options.hashOf);
   }
 
-  /** The process that used the disk is gone. `power`: so is what was not yet durable. */
+  /** Crashes the process that uses the disk. With `power`, unsynced writes may be lost too. */
   crash(power: boolean): void {
     const { chance, hit } = this.#options;
     for (const { tear } of this.#flights) {
@@ -184,7 +184,7 @@ export class SimDisk {
     });
   }
 
-  /** Sometimes the process hears of it only later, and may have crashed by then. */
+  /** Sometimes delays the completion, so that the process may crash before it sees the result. */
   #answerLater<T>(
     clock: ProcessClock,
     done: Promise<T>,

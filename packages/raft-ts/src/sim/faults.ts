@@ -8,7 +8,7 @@ import type { Timed } from './swarm.ts';
 import { timedFaults } from './swarm.ts';
 import type { World } from './world.ts';
 
-/** Something that a fault may not touch just now, e.g. while membership changes. */
+/** Tells the fault injector which nodes it may destroy, and replaces them. */
 export interface FaultHost {
   /** May this node be lost for good? */
   expendable(node: SimNode): boolean;

@@ -77,7 +77,7 @@ export class LogView {
     return index === this.#base.index ? this.#base.term : this.at(index)?.term;
   }
 
-  /** Config entries behind `index`. */
+  /** Config entries after `index`. */
   configsAfter(index: Index): number {
     let count = 0;
     for (let at = Math.max(0, index - this.#base.index); at < this.#seen.length; at++) {

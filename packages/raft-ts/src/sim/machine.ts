@@ -24,10 +24,7 @@ export function encodeWrite(write: Write): Uint8Array {
   return utf8.encode(JSON.stringify(write));
 }
 
-/**
- * What one register does; the machine and the judge of histories use the same words, not the same
- * state.
- */
+/** The semantics of one register, shared by the state machine and the linearizability check. */
 export function act(value: string, request: Request): { readonly value: string; readonly output: string } {
   switch (request.kind) {
     case 'read':

@@ -82,7 +82,7 @@ export class SimNetwork {
     }
   }
 
-  /** False: the sender notices at once. */
+  /** Returns false if the sender detects the failure immediately. */
   carry(parcel: Parcel): boolean {
     const { chance, swarm, hit } = this.#options;
     if (this.isCut(parcel.from, parcel.to)) return !chance.chance(0.3);

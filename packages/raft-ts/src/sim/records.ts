@@ -1,4 +1,4 @@
-/** Reads what the log writes to its files, apart from the log itself. */
+/** Decodes the log's writes independently of the log itself. */
 import { decodeRecordBody, type StoredBatch } from '../wal/batch.ts';
 import {
   align,

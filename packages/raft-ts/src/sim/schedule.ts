@@ -9,7 +9,7 @@ export interface ScheduledEvent {
   dueMs: number;
   order: number;
   readonly run: () => void;
-  /** The process in which it happens; dead: it does not, paused: it waits. */
+  /** The event is dropped if this process is dead, and deferred while it is paused. */
   readonly owner: ProcessClock | undefined;
   cancelled: boolean;
 }

@@ -32,8 +32,7 @@ export async function shrink(failed: Run, options: WorldOptions): Promise<Shrunk
     without = fewer;
     run = again;
   }
-  // A run is the same up to the step where it is stopped, so whether the failure shows grows with
-  // the step.
+  // A stopped run is a prefix of the full run, so binary search finds the first failing step.
   let [low, high] = [0, run.steps];
   while (low + 1 < high) {
     const middle = Math.floor((low + high) / 2);

@@ -21,7 +21,7 @@ export interface Process {
   readonly clock: ProcessClock;
   readonly machine: Registers;
   raft: RaftNode<string> | undefined;
-  /** Stopped by itself; the reason is known to be ours. */
+  /** The node stopped itself because of an injected fault. */
   broken: boolean;
 }
 
@@ -186,7 +186,7 @@ export class SimNode implements Observed {
     world.onBroken(this);
   }
 
-  /** The process is gone at once; `power`: and the page cache with it. */
+  /** Kills the process. With `power`, the page cache is lost too. */
   crash(power: boolean): void {
     const { process } = this;
     if (process === undefined) return;

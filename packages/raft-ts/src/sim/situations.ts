@@ -85,7 +85,7 @@ export const situations: readonly string[] = [
   'write torn by a crash',
 ];
 
-/** From so many seeds on a batch is expected to meet them all. */
+/** A batch of at least this many seeds must cover every situation. */
 export const batchMin = 300;
 
 /** The situations that never came about. */

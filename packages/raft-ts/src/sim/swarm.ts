@@ -40,7 +40,10 @@ export type FaultClass = (typeof faultClasses)[number];
 export interface Swarm {
   readonly nodes: number;
   readonly electionTicks: number;
-  /** Share of starts with the option off: 0, 1, or nodes that differ and change their minds. */
+  /**
+   * Share of starts with the option off: 0, 1, or a fraction, so that it varies between nodes and
+   * restarts.
+   */
   readonly noPreVote: number;
   readonly noCheckQuorum: number;
   readonly tickMs: number;
@@ -56,7 +59,7 @@ export interface Swarm {
   readonly requests: number;
   readonly thinkMs: number;
   readonly readShare: number;
-  /** What a write may be, each as likely as another. */
+  /** The kinds of write, chosen uniformly. */
   readonly writes: readonly Write['kind'][];
   readonly commitDelayMs: number;
   /** Share of leadership-sensitive requests that go to any node instead of the presumed leader. */

@@ -33,7 +33,7 @@ export interface WorldOptions {
   /** Lets all promises settle that can, e.g. by waiting for one real turn of the event loop. */
   readonly settle: () => Promise<void>;
   readonly without?: ReadonlySet<FaultClass>;
-  /** In place of what the seed draws. */
+  /** Overrides the parameters drawn from the seed. */
   readonly swarm?: Partial<Swarm>;
   /** Stops after so many events. */
   readonly untilStep?: number;
@@ -61,7 +61,7 @@ export class StepLimit extends Error {
 type TraceLine = readonly [atMs: number, step: number, actor: string, kind: string, detail: unknown];
 const traceLines = 400;
 const fullCheckEvery = 64;
-/** Many times what any run takes: beyond it something goes round in circles. */
+/** Far more steps than any run needs. Exceeding it indicates a livelock. */
 const stepsMax = 150_000;
 
 export class World implements NodeHost {

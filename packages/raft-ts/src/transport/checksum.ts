@@ -3,7 +3,7 @@ import { crc32c } from '../wal/crc32c.ts';
 import { SnapshotMismatch } from '../wal/errors.ts';
 
 /**
- * The position in a payload, and the CRC-32C up to there. It is unknown behind bytes that were
+ * The position in a payload, and the CRC-32C up to there. The CRC is unknown once bytes were
  * skipped.
  */
 export class PayloadSum {
@@ -20,7 +20,7 @@ export class PayloadSum {
     if (this.crc !== undefined) this.crc = crc32c(chunk, this.crc);
   }
 
-  /** Throws unless this is the sum that the sender came to. */
+  /** Throws unless the length and checksum match the sender's. */
   mustBe(total: { readonly bytes: number; readonly crc: number }): void {
     if (this.bytes === total.bytes && (this.crc === undefined || this.crc === total.crc)) return;
     throw new SnapshotMismatch(
@@ -30,7 +30,7 @@ export class PayloadSum {
   }
 }
 
-/** The payload behind its first `offset` bytes; `sum` counts all of it. */
+/** The payload after its first `offset` bytes; `sum` counts all of it. */
 export async function* behind(
   chunks: AsyncIterable<Uint8Array>,
   offset: number,

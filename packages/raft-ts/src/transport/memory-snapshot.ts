@@ -28,7 +28,7 @@ type Piece =
   | { readonly number: number; readonly data: Uint8Array }
   | { readonly number: number; readonly total: { readonly bytes: number; readonly crc: number } };
 
-/** What the receiver says: give me this piece (the first one behind `offset`), or how it ended. */
+/** The receiver requests a piece (the first starts at `offset`) or reports the outcome. */
 type Request = { readonly want: number; readonly offset: number } | { readonly ended: true; readonly error?: unknown };
 
 const ackBytes = 64;

@@ -180,8 +180,8 @@ async function removeLeftover(path: string): Promise<void> {
 }
 
 /**
- * "pid start boot"; only "pid" where the system does not say more; undefined when there is no such
- * process, or only its exit code is left, for a parent that has not asked for it yet.
+ * Returns "pid start boot", or only "pid" if the system offers no more. Undefined if the process
+ * does not exist or is a zombie.
  */
 async function identify(pid: number): Promise<string | undefined> {
   try {
@@ -191,7 +191,7 @@ async function identify(pid: number): Promise<string | undefined> {
   }
   const stat = await readText(`/proc/${String(pid)}/stat`);
   const boot = await readText('/proc/sys/kernel/random/boot_id');
-  // Counted from field 3, behind the command name, which may contain blanks and parentheses.
+  // Counted from field 3, after the command name, which may contain blanks and parentheses.
   const fields = stat?.slice(stat.lastIndexOf(')') + 2).split(' ');
   const [state = ''] = fields ?? [];
   if (state === 'Z' || state === 'X') return undefined;

@@ -76,7 +76,7 @@ export class Source {
     return position >= this.#start && end <= this.#start + this.#bytes.length;
   }
 
-  /** The end of what is not zero at or after `from`; `from` if everything is. */
+  /** The end of the non-zero bytes at or after `from`; `from` if there are none. */
   async endOfContent(from: number): Promise<number> {
     let end = from;
     for (let at = from; at < this.size; at += windowBytes) {
@@ -156,7 +156,7 @@ function sectorEnd(position: number): number {
   return position + sectorSize - (position % sectorSize);
 }
 
-/** Why the record was complete once; undefined if a crash may have torn it. */
+/** Evidence that the record was once complete; undefined if a crash may have torn it. */
 async function damage(source: Source, suspect: Suspect, end: number): Promise<string | undefined> {
   const { position, next, segment } = suspect;
   const border = sectorEnd(position);

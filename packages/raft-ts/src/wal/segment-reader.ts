@@ -102,7 +102,7 @@ function plainBatches(bytes: Uint8Array): readonly StoredBatch[] {
 }
 
 /**
- * The next segment's header proves that every record of the one before is there. Anything behind
+ * The next segment's header proves that every record of the one before is there. Anything after
  * them was never durable.
  */
 function checkFollows(before: ReadSegment, header: ReadSegmentHeader): void {

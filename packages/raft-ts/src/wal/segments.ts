@@ -130,7 +130,7 @@ export class SegmentWriter {
   }
 
   /**
-   * Continues behind the last good record of the newest segment. First everything that was read
+   * Continues after the last good record of the newest segment. First everything that was read
    * becomes durable, since the node acts on it. The last record is written again: if the sync
    * before the restart failed, only the page cache may have it, and may not write it any more.
    */

@@ -245,14 +245,14 @@ describe('reads', () => {
     const cluster = Cluster.of(three);
     cluster.elect(1);
     cluster.read(1, 7);
-    const [beat] = cluster.wire.filter((m) => m.type === 'heartbeat');
+    const [heartbeat] = cluster.wire.filter((m) => m.type === 'heartbeat');
     cluster.settle();
     expect(cluster.host(1).reads).toHaveLength(1);
     cluster.isolate(1);
     cluster.read(1, 7);
     cluster.heal();
     cluster.wire = [];
-    if (beat) cluster.deliver(beat);
+    if (heartbeat) cluster.deliver(heartbeat);
     cluster.settle();
     expect(cluster.host(1).reads).toHaveLength(1);
     cluster.run(1);

@@ -54,7 +54,7 @@ describe('certainly not committed', () => {
     expect(await first).toBeInstanceOf(OutcomeUnknown);
   });
 
-  test('another leader filled its place: Superseded, and it is nowhere', async () => {
+  test('another leader overwrote its index: Superseded, and it is nowhere', async () => {
     const cluster = await three({ proposalTimeoutMs: 60_000 });
     const [old] = cluster.ids();
     cluster.cut.add(old);

@@ -126,8 +126,8 @@ describe('the log reader', () => {
         const bytes = new Uint8Array(segmentHeaderSize + align(recordHeaderSize + body.length));
         const header = encodeSegmentHeader({ number: 1, firstSequence: 1, previousCrc: 0 });
         bytes.set(header.bytes);
-        const place = { sequence: 1, previousCrc: 0, segmentCrc: header.crc, position: segmentHeaderSize };
-        putRecord(bytes, segmentHeaderSize, { ...place, body });
+        const chain = { sequence: 1, previousCrc: 0, segmentCrc: header.crc, position: segmentHeaderSize };
+        putRecord(bytes, segmentHeaderSize, { ...chain, body });
         const fileSystem = new Watched([[`${directory}/0000000000000001.wal`, bytes]]);
         await inspectLog({ directory, fileSystem });
         await opened(fileSystem);

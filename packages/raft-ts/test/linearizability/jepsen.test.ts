@@ -93,13 +93,13 @@ describe('reading a log', () => {
 });
 
 /** One line per event: process, type, operation, key and value of texts by key. */
-function maps(...events: readonly (readonly [number, string, string, string, string])[]): string {
+function ednOf(...events: readonly (readonly [number, string, string, string, string])[]): string {
   const line = ([process, type, op, key, value]: (typeof events)[number]): string =>
     `{:process ${String(process)}, :type :${type}, :f :${op}, :key "${key}", :value ${value}}\n`;
   return events.map(line).join('');
 }
 
-describe('reading maps', () => {
+describe('reading EDN events', () => {
   test('of a register, keys in any order, with a hint or other keys behind', () => {
     const text = [
       '{:type :invoke, :f :cas, :value [nil 1], :process 4, :time 17, :index 0}',
@@ -125,7 +125,7 @@ describe('reading maps', () => {
       [2, 'ok', 'get', '2', '""'],
       [2, 'invoke', 'get', '1', 'nil'],
     ] as const;
-    const seen = (value: string): string => maps(...events, [2, 'ok', 'get', '1', value]);
+    const seen = (value: string): string => ednOf(...events, [2, 'ok', 'get', '1', value]);
     const path = folder({
       'a.txt': seen('"xy z"'),
       'b.txt': seen('"xy zlost"'),

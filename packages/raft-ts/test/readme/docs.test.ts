@@ -43,15 +43,15 @@ function documented(checker: ts.TypeChecker, exported: ts.Symbol): [ts.Symbol, s
   const symbol = isAlias ? checker.getAliasedSymbol(exported) : exported;
   const [declaration] = symbol.declarations ?? [];
   if (declaration === undefined) return [];
-  const place = relative(source, declaration.getSourceFile().fileName);
-  const found: [ts.Symbol, string][] = [[symbol, `${place}: ${symbol.name}`]];
+  const sourcePath = relative(source, declaration.getSourceFile().fileName);
+  const found: [ts.Symbol, string][] = [[symbol, `${sourcePath}: ${symbol.name}`]];
   if (!ts.isClassDeclaration(declaration)) return found;
   const implementing = declaration.heritageClauses?.some(({ token }) => token === ts.SyntaxKind.ImplementsKeyword);
   for (const member of implementing === true ? [] : declaration.members) {
     const isHidden = (ts.getCombinedModifierFlags(member) & ts.ModifierFlags.Private) !== 0;
     if (!ts.isMethodDeclaration(member) || ts.isPrivateIdentifier(member.name) || isHidden) continue;
     const method = checker.getSymbolAtLocation(member.name);
-    if (method !== undefined) found.push([method, `${place}: ${symbol.name}.${method.name}`]);
+    if (method !== undefined) found.push([method, `${sourcePath}: ${symbol.name}.${method.name}`]);
   }
   return found;
 }

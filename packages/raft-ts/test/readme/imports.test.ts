@@ -22,11 +22,11 @@ describe('what imports what', () => {
 
   test('elsewhere only Node is imported, and gRPC by its own transport alone', () => {
     const foreign = sources(source).flatMap((file) => {
-      const place = relative(source, file);
+      const sourcePath = relative(source, file);
       const names = importsOf(file).filter((name) => !name.startsWith('.') && !name.startsWith('node:'));
       return names
-        .filter((name) => !(place.startsWith('transport/grpc/') && name === '@grpc/grpc-js'))
-        .map((name) => `${place}: ${name}`);
+        .filter((name) => !(sourcePath.startsWith('transport/grpc/') && name === '@grpc/grpc-js'))
+        .map((name) => `${sourcePath}: ${name}`);
     });
     expect(foreign).toEqual([]);
   });

@@ -1,4 +1,4 @@
-/** Power failures, failing calls and rotten bits at every place, tried one by one. */
+/** Power failures, failing calls and rotten bits at every position, tried one by one. */
 import { afterAll, describe, expect, test } from 'vitest';
 import type { LogBatch, OpenedLog } from '../../src/index.ts';
 import { createWalLogStore, MemoryFileSystem } from '../../src/wal/index.ts';

@@ -111,7 +111,7 @@ describe('damage', () => {
     return { directory, at };
   }
 
-  test('is reported with its place', async () => {
+  test('is reported with its position', async () => {
     const { directory, at } = await flipped('log', (bytes) => bytes.indexOf('xxx') + 100);
     const { status, lines: found } = await verified(directory);
     expect(status).toBe(1);

@@ -136,7 +136,7 @@ describe('a resumed snapshot', () => {
     await sink.abort();
   }
 
-  test('goes on only for the same name, place and configuration', async () => {
+  test('goes on only for the same name, log position and configuration', async () => {
     const disk = new RecordingDisk();
     await partOf(storeOn(disk), incoming);
     for (const other of [

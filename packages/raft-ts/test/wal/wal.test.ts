@@ -34,9 +34,9 @@ test('crc32c gives the published check value', () => {
 describe.each([
   ['on disk', async () => ({ fileSystem: nodeFileSystem, directory: await scratch() })],
   ['in memory', async () => ({ fileSystem: new MemoryFileSystem(), directory: '/log' })],
-])('the log %s', (_name, place) => {
+])('the log %s', (_name, makeOptions) => {
   test('gives back what was appended, with replaced suffixes, the newest state and the newest snapshot', async () => {
-    const options = await place();
+    const options = await makeOptions();
     const log = createWalLogStore(options);
     expect(plain(await log.open())).toEqual({ hardState: { term: 0, vote: 0, commit: 0 }, entries: [] });
     await log.append(batch(entries(1, 5), { hardState: { term: 1, vote: 1, commit: 0 } }));
@@ -59,7 +59,7 @@ describe.each([
   });
 
   test('starts new segments, removes those that a snapshot covers, and still opens', async () => {
-    const options = { ...(await place()), segmentBytes: 4096, growBytes: 1024 };
+    const options = { ...(await makeOptions()), segmentBytes: 4096, growBytes: 1024 };
     const log = createWalLogStore(options);
     await log.open();
     const segments = async () => (await options.fileSystem.list(options.directory)).filter((n) => n.endsWith('.wal'));
@@ -81,7 +81,7 @@ describe.each([
   });
 
   test('what compaction was asked to keep behind the snapshot is still there after a restart', async () => {
-    const options = { ...(await place()), segmentBytes: 4096, growBytes: 1024 };
+    const options = { ...(await makeOptions()), segmentBytes: 4096, growBytes: 1024 };
     const log = createWalLogStore(options);
     await log.open();
     for (let i = 1; i <= 100; i++) await log.append(batch([entry(i, 1, 'x'.repeat(200))]));
@@ -98,7 +98,7 @@ describe.each([
   });
 
   test('cannot be opened twice', async () => {
-    const options = await place();
+    const options = await makeOptions();
     const log = createWalLogStore(options);
     await log.open();
     await expect(createWalLogStore(options).open()).rejects.toMatchObject({ name: 'DirectoryLocked' });
@@ -109,7 +109,7 @@ describe.each([
   });
 
   test('sealed records need the right key and do not show their content', async () => {
-    const options = { ...(await place()), sealer: xor };
+    const options = { ...(await makeOptions()), sealer: xor };
     const log = createWalLogStore(options);
     await log.open();
     await log.append(batch([entry(1, 1, 'attack at dawn')]));

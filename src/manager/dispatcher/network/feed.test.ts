@@ -31,7 +31,7 @@ function memoryStore(): MemoryStore {
 /** Any change that managers and users could make, sensible or not. */
 function change(tx: Transaction, random: Random): void {
   const nodeId = `n${between(random, 1, 6)}`;
-  // A place is given for ever; only nodes that never connect here may lose theirs.
+  // A node keeps its subnet; only nodes that never connect here may lose theirs.
   const settled = connecting.includes(nodeId) ? tx.get('node', nodeId)?.network !== undefined : false;
   const networkId = `net${between(random, 1, 3)}`;
   const serviceId = `s${between(random, 1, 3)}`;
@@ -154,7 +154,7 @@ class Nodes {
 
 describe('network feed', () => {
   test.each([1, 2, 3, 4])(
-    'whatever happens, each connected node knows what the store implies, and is told of every withdrawal (seed %i)',
+    'whatever happens, each connected node knows what the store implies, and is notified of every withdrawal (seed %i)',
     async (seed) => {
       const random = seededRandom(seed);
       const store = memoryStore();

@@ -11,7 +11,7 @@ type RawSession = ReturnType<typeof rawSession>;
 const nodeIds = ['n1', 'n2', 'n3'];
 const attachments = [{ networkId: 'net', addresses: ['10.0.0.5/24'] }];
 const ready = { state: 'ready', message: '', addr: '10.0.0.9', since: 0 } as const;
-const place = (number: number) => ({
+const nodeNetwork = (number: number) => ({
   gatewaySubnet: `172.28.${number}.0/24`,
   ingressAddress: `10.255.0.${number}`,
 });
@@ -27,7 +27,7 @@ async function twoTasks(web: Partial<Draft<'task'>> = {}) {
   await cluster.start();
   await cluster.change((tx) => {
     for (const [at, id] of nodeIds.entries())
-      tx.create('node', { ...nodeDraft(id), status: ready, network: place(at + 1) });
+      tx.create('node', { ...nodeDraft(id), status: ready, network: nodeNetwork(at + 1) });
     tx.create('network', {
       id: 'net',
       spec: { Name: 'net', Labels: {}, Driver: 'overlay' },
@@ -55,7 +55,7 @@ function acknowledge(session: RawSession, problems: readonly NetworkProblem[] = 
   session.left.send({ kind: 'networkAck', version, problems });
 }
 
-/** The sessions give their beats meanwhile. */
+/** The sessions send heartbeats meanwhile. */
 async function pass(cluster: TestCluster, seconds: number, sessions: readonly RawSession[]): Promise<void> {
   for (let second = 0; second < seconds; second++) {
     for (const session of sessions) session.left.send({ kind: 'beat' });
@@ -74,8 +74,8 @@ function stop(cluster: TestCluster, id = 'web', desired: Draft<'task'>['desired'
   });
 }
 
-/** What the node was last told is desired of the task. */
-function told(session: RawSession, id = 'web'): number | undefined {
+/** The task's desired state as last sent to the node. */
+function sentState(session: RawSession, id = 'web'): number | undefined {
   return session
     .sets()
     .flatMap((set) => set.tasks)
@@ -83,7 +83,7 @@ function told(session: RawSession, id = 'web'): number | undefined {
 }
 
 describe('a node that registers', () => {
-  test('is told of the networks before it is told of its tasks, which bring their addresses', async () => {
+  test('receives the networks before its tasks, which bring their addresses', async () => {
     const cluster = await twoTasks();
     const [n1, , n3] = await connected(cluster);
     expect(n1.received.map(({ kind }) => kind).slice(2, 5)).toEqual(['role', 'network', 'assignments']);
@@ -129,17 +129,17 @@ describe('a node that registers', () => {
     expect(JSON.stringify(n3.received)).not.toContain('abab');
   });
 
-  test('is told to all others in one small message each', async () => {
+  test('is announced to all others in one small message each', async () => {
     const cluster = await twoTasks();
     const [n1] = await connected(cluster);
-    await cluster.change((tx) => tx.create('node', { ...nodeDraft('n4'), status: ready, network: place(4) }));
+    await cluster.change((tx) => tx.create('node', { ...nodeDraft('n4'), status: ready, network: nodeNetwork(4) }));
     await cluster.clock.runUntilIdle();
     expect(networkSets(n1.received).slice(1)).toEqual([
       {
         kind: 'incremental',
         appliesTo: 1,
         resultsIn: 2,
-        peers: [{ nodeId: 'n4', underlay: '10.0.0.9', ...place(4) }],
+        peers: [{ nodeId: 'n4', underlay: '10.0.0.9', ...nodeNetwork(4) }],
         removedPeers: [],
         networks: [],
         removedNetworks: [],
@@ -161,7 +161,7 @@ describe('an address on the gateway subnet', () => {
     container: { containerId: 'c', pid: 7, exitCode: 0, gateway },
   });
 
-  test('is told to the others once its node has reported it', async () => {
+  test('is announced to the others once its node has reported it', async () => {
     const cluster = await twoTasks();
     const [n1, n2] = await connected(cluster);
     n1.left.send({ kind: 'status', reports: [{ taskId: 'web', status: reported('172.28.1.9') }] });
@@ -180,7 +180,7 @@ describe('an address on the gateway subnet', () => {
 });
 
 describe('a task that is to stop', () => {
-  test('is told so when every node has it out of its maps, and the drain time has passed', async () => {
+  test('is stopped when every node has removed it from its backends, and the drain time has passed', async () => {
     const cluster = await twoTasks();
     const [n1, n2] = await connected(cluster);
     await stop(cluster);
@@ -191,9 +191,9 @@ describe('a task that is to stop', () => {
     await cluster.clock.advance(900);
     acknowledge(n2);
     await cluster.clock.advance(990);
-    expect(told(n1)).toBe(TaskState.running);
+    expect(sentState(n1)).toBe(TaskState.running);
     await cluster.clock.advance(20);
-    expect(told(n1)).toBe(TaskState.shutdown);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 
   test('waits ten seconds at most for a node that does not acknowledge', async () => {
@@ -204,9 +204,9 @@ describe('a task that is to stop', () => {
     await cluster.clock.runUntilIdle();
     acknowledge(n1);
     await pass(cluster, 10, sessions);
-    expect(told(n1)).toBe(TaskState.running);
+    expect(sentState(n1)).toBe(TaskState.running);
     await pass(cluster, 2, sessions);
-    expect(told(n1)).toBe(TaskState.remove);
+    expect(sentState(n1)).toBe(TaskState.remove);
   });
 
   test('does not wait for a node that is lost meanwhile, nor for one that never had it', async () => {
@@ -217,10 +217,10 @@ describe('a task that is to stop', () => {
     acknowledge(n1);
     n2.cut();
     await cluster.clock.advance(1_010);
-    expect(told(n1)).toBe(TaskState.shutdown);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 
-  test('waits for a node that returns meanwhile until that has the new maps', async () => {
+  test('waits for a node that returns meanwhile until it has the new records', async () => {
     const cluster = await twoTasks();
     const [n1, n2] = await connected(cluster);
     await stop(cluster);
@@ -232,9 +232,9 @@ describe('a task that is to stop', () => {
     await cluster.clock.advance(500);
     acknowledge(again);
     await cluster.clock.advance(990);
-    expect(told(n1)).toBe(TaskState.running);
+    expect(sentState(n1)).toBe(TaskState.running);
     await cluster.clock.advance(20);
-    expect(told(n1)).toBe(TaskState.shutdown);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 
   test('waits for a node that returns during the drain, for the time that is left', async () => {
@@ -248,13 +248,13 @@ describe('a task that is to stop', () => {
     const again = rawSession(cluster, 'n2');
     await again.hello();
     await cluster.clock.advance(600);
-    expect(told(n1)).toBe(TaskState.running);
+    expect(sentState(n1)).toBe(TaskState.running);
     acknowledge(again);
     await cluster.clock.advance(10);
-    expect(told(n1)).toBe(TaskState.shutdown);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 
-  test('whose node is away when the drain time has passed is held until those that return with it have new maps', async () => {
+  test('whose node is away when the drain time has passed is held until those that return with it have new records', async () => {
     const cluster = await twoTasks();
     const [n1, n2, n3] = await connected(cluster);
     n2.cut();
@@ -267,10 +267,10 @@ describe('a task that is to stop', () => {
     await again2.hello();
     await again1.hello();
     acknowledge(again1);
-    expect(told(again1)).toBe(TaskState.running);
+    expect(sentState(again1)).toBe(TaskState.running);
     acknowledge(again2);
     await cluster.clock.advance(1_010);
-    expect(told(again1)).toBe(TaskState.shutdown);
+    expect(sentState(again1)).toBe(TaskState.shutdown);
   });
 
   test('does not wait for a node that never came to a new leader and is down', async () => {
@@ -287,7 +287,7 @@ describe('a task that is to stop', () => {
     await cluster.clock.runUntilIdle();
     for (const session of sessions) acknowledge(session);
     await cluster.clock.advance(1_010);
-    expect(told(n1)).toBe(TaskState.shutdown);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 
   test('and whose node was down when that was decided waits for those who have not heard of it, either', async () => {
@@ -303,10 +303,10 @@ describe('a task that is to stop', () => {
     for (const session of [n2, n3, n1]) await session.hello();
     for (const session of [n1, n3]) acknowledge(session);
     await cluster.clock.advance(1_100);
-    expect(told(n1)).toBe(TaskState.running);
+    expect(sentState(n1)).toBe(TaskState.running);
     acknowledge(n2);
     await cluster.clock.advance(1_010);
-    expect(told(n1)).toBe(TaskState.shutdown);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 
   test('waits for a node whose acknowledgement of an earlier change is still due', async () => {
@@ -319,10 +319,10 @@ describe('a task that is to stop', () => {
     await cluster.clock.runUntilIdle();
     acknowledge(n1);
     await cluster.clock.advance(1_500);
-    expect(told(n1)).toBe(TaskState.running);
+    expect(sentState(n1)).toBe(TaskState.running);
     acknowledge(n2);
     await cluster.clock.advance(1_010);
-    expect(told(n1)).toBe(TaskState.shutdown);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 
   test.each([
@@ -335,20 +335,20 @@ describe('a task that is to stop', () => {
     await cluster.clock.runUntilIdle();
     for (const session of [n1, n2]) acknowledge(session);
     await cluster.clock.advance(Math.max(0, drainMs - 10));
-    if (drainMs > 0) expect(told(n1)).toBe(TaskState.running);
+    if (drainMs > 0) expect(sentState(n1)).toBe(TaskState.running);
     await cluster.clock.advance(20);
-    expect(told(n1)).toBe(TaskState.shutdown);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 
   test.each<[string, Partial<Draft<'task'>>]>([
     ['was never active', { status: { state: TaskState.starting, timestamp: 1, message: '', err: '' } }],
     ['has neither a network nor a published port', { attachments: [] }],
-  ])('is told at once when it %s', async (_, web) => {
+  ])('is stopped at once when it %s', async (_, web) => {
     const cluster = await twoTasks(web);
     const [n1] = await connected(cluster);
     await stop(cluster);
     await cluster.clock.runUntilIdle();
-    expect(told(n1)).toBe(TaskState.shutdown);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 
   test('and is on no network, but has a port that every node answers, waits for every node', async () => {
@@ -373,10 +373,10 @@ describe('a task that is to stop', () => {
     expect(networkSets(n3.received).at(-1)?.removedTasks).toEqual(['web']);
     for (const session of [n1, n2]) acknowledge(session);
     await cluster.clock.advance(1_500);
-    expect(told(n1)).toBe(TaskState.running);
+    expect(sentState(n1)).toBe(TaskState.running);
     acknowledge(n3);
     await cluster.clock.advance(1_010);
-    expect(told(n1)).toBe(TaskState.shutdown);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 
   test('of a removed service waits again after a change of leader: nodes may route its port', async () => {
@@ -384,10 +384,10 @@ describe('a task that is to stop', () => {
     await stop(cluster);
     await cluster.elect('m2:2377', { clean: true });
     const [n1, ...others] = await connected(cluster);
-    expect(told(n1)).toBe(TaskState.running);
+    expect(sentState(n1)).toBe(TaskState.running);
     for (const session of others) acknowledge(session);
     await cluster.clock.advance(1_010);
-    expect(told(n1)).toBe(TaskState.shutdown);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 
   test('and fails meanwhile, is held no longer', async () => {
@@ -412,13 +412,13 @@ describe('a task that is to stop', () => {
     n1.cut();
     const again = rawSession(cluster, 'n1');
     await again.hello();
-    expect(told(again)).toBe(TaskState.running);
+    expect(sentState(again)).toBe(TaskState.running);
     for (const session of [again, n2]) acknowledge(session);
     await cluster.clock.advance(1_010);
-    expect(told(again)).toBe(TaskState.shutdown);
+    expect(sentState(again)).toBe(TaskState.shutdown);
   });
 
-  test('is held by a new leader once more, until the nodes that come have new maps and the others are down', async () => {
+  test('is held by a new leader once more, until the nodes that come have new records and the others are down', async () => {
     const cluster = await twoTasks();
     await connected(cluster);
     await stop(cluster);
@@ -427,20 +427,20 @@ describe('a task that is to stop', () => {
     const again = rawSession(cluster, 'n1');
     await again.hello();
     acknowledge(again);
-    expect(told(again)).toBe(TaskState.running);
+    expect(sentState(again)).toBe(TaskState.running);
     await pass(cluster, 3, [again]); // n2 and n3 never come
-    expect(told(again)).toBe(TaskState.running);
+    expect(sentState(again)).toBe(TaskState.running);
     await pass(cluster, 2, [again]); // they are down
-    expect(told(again)).toBe(TaskState.shutdown);
+    expect(sentState(again)).toBe(TaskState.shutdown);
     again.cut();
     const later = rawSession(cluster, 'n1');
     await later.hello();
-    expect(told(later)).toBe(TaskState.shutdown);
+    expect(sentState(later)).toBe(TaskState.shutdown);
   });
 });
 
 describe('acknowledgements', () => {
-  test('of versions that this session was never told count for nothing', async () => {
+  test('of versions that this session was never sent count for nothing', async () => {
     const cluster = await twoTasks();
     const [n1, n2] = await connected(cluster);
     await stop(cluster);
@@ -448,10 +448,10 @@ describe('acknowledgements', () => {
     acknowledge(n1);
     n2.left.send({ kind: 'networkAck', version: 99, problems: [] });
     await cluster.clock.advance(1_500);
-    expect(told(n1)).toBe(TaskState.running);
+    expect(sentState(n1)).toBe(TaskState.running);
   });
 
-  test('of a version that still has the task in its maps count for nothing', async () => {
+  test('of a version that still has the task in its backends count for nothing', async () => {
     const cluster = await twoTasks();
     const [n1, n2] = await connected(cluster);
     await stop(cluster);
@@ -459,7 +459,7 @@ describe('acknowledgements', () => {
     acknowledge(n1);
     n2.left.send({ kind: 'networkAck', version: 1, problems: [] });
     await cluster.clock.advance(1_500);
-    expect(told(n1)).toBe(TaskState.running);
+    expect(sentState(n1)).toBe(TaskState.running);
   });
 
   test('bring problems, which are stored once, bounded in pace and length, and cleared when they are gone', async () => {
@@ -490,7 +490,7 @@ describe('acknowledgements', () => {
 });
 
 describe('nodes with agents', () => {
-  test('have in place what the store implies, attach what they run, and say so', async () => {
+  test('apply what the store implies, attach what they run, and say so', async () => {
     const cluster = await twoTasks();
     const hosts = [];
     for (const id of nodeIds) {

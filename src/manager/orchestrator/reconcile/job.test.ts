@@ -110,7 +110,8 @@ test('property: what is known slot by slot says the same as a look at all tasks,
             `t${id}`,
             taskOf(`t${id}`, { ...one, ...(before && { slot: before.slot, iteration: before.jobIteration ?? 0 }) }),
           );
-        // What was there before the leader began is read later, and some of it is told of first.
+        // What was there before the leader began is read later, and some of it arrives as events
+        // first.
         if (number >= from) look(before?.slot ?? one.slot);
         if (number === from) for (const { slot } of tasks.values()) look(slot);
         if (number < from) continue;

@@ -23,7 +23,7 @@ test('the time of a slot whose tasks never ran begins when the update began ther
   expect(assess([ended({ endedAt: 900_000 })], context)).toMatchObject({ stage: 'underway', begunAt: 100 });
 });
 
-test('how long a task ran is told by the stamps of the leader, whatever was written about it since', () => {
+test('how long a task ran follows from the timestamps of the leader, whatever was written about it since', () => {
   const early = ended({ runningSince: 200, endedAt: 5_200 });
   expect(assess([early], context).failure).toEqual({ taskId: 't', why: '' });
   expect(assess([ended({ runningSince: 200, endedAt: 5_201 })], context).failure).toBeUndefined();

@@ -290,7 +290,7 @@ describe('rolling update', () => {
     expect(images(world)).toEqual(['slow', 'slow', 'slow']);
   });
 
-  test('host ports: a new task takes the place of its old one, though every node is taken', async () => {
+  test('host ports: a new task replaces its old one, though every node is taken', async () => {
     const EndpointSpec = { Ports: [{ TargetPort: 80, PublishedPort: 8080, PublishMode: 'host' }] };
     const world = await worldOf(2, 2, { EndpointSpec });
     await world.spec('web', change('nginx:2'));

@@ -95,7 +95,7 @@ test('a container without networks is answered as well, with nothing of the clus
   expect((await ask(to, 'web')).code).toBe('SERVFAIL');
 });
 
-test('a change is in place when it is acknowledged, and a container that goes is not answered any more', async () => {
+test('a change is applied when it is acknowledged, and a container that goes is not answered any more', async () => {
   const names = part();
   const first = state('10.0.1.2');
   const [one] = first.sandboxes.values();
@@ -194,7 +194,7 @@ test('a process of another version is replaced', async () => {
   expect([pid() === older, alive(older)]).toEqual([false, false]);
 });
 
-test('the address moves with the node’s place, and an address that comes late is waited for', async () => {
+test('the address moves with the node’s subnet, and an address that comes late is waited for', async () => {
   const names = part();
   await names.sync(state('10.0.1.2'));
   await names.sync(state('10.0.1.2', { gatewaySubnet: otherSubnet }));

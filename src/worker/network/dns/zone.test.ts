@@ -219,23 +219,23 @@ describe('changes', () => {
   });
 
   const ids = ['n1', 'n2', 'n3'];
-  const places = fc.uniqueArray(fc.constantFrom(...ids), { maxLength: 3 });
+  const networkIds = fc.uniqueArray(fc.constantFrom(...ids), { maxLength: 3 });
   const names = fc.constantFrom('a', 'b', 'A', 'a.n1-name', 'tasks.a', 'x.y');
   const address = fc.nat({ max: 5 }).map((n) => `10.0.1.${n + 2}/24`);
   const on = (networks: readonly string[], one: string) => Object.fromEntries(networks.map((id) => [id, [one]]));
   const states: fc.Arbitrary<Parts> = fc.record({
-    networks: places.map((known) => known.map((id) => network(id, ['10.0.1.0/24']))),
+    networks: networkIds.map((known) => known.map((id) => network(id, ['10.0.1.0/24']))),
     sandboxes: fc
       .uniqueArray(
         fc
-          .tuple(fc.constantFrom('t1', 't2', 't3'), places, fc.nat({ max: 3 }))
+          .tuple(fc.constantFrom('t1', 't2', 't3'), networkIds, fc.nat({ max: 3 }))
           .map(([id, nets, at]) => sandbox(id, `172.28.1.${at}`, nets)),
         { selector: ({ gateway }) => gateway, comparator: 'SameValueZero' },
       )
       .map((all) => [...new Map(all.map((each) => [each.taskId, each])).values()]),
     services: fc.uniqueArray(
       fc
-        .tuple(fc.constantFrom('s1', 's2'), names, places, address, names, fc.boolean())
+        .tuple(fc.constantFrom('s1', 's2'), names, networkIds, address, names, fc.boolean())
         .map(([id, name, nets, one, alias, vip]) =>
           service(id, on(nets, one), { name, aliases: [alias], mode: vip ? 'vip' : 'dnsrr' }),
         ),
@@ -243,7 +243,7 @@ describe('changes', () => {
     ),
     endpoints: fc.uniqueArray(
       fc
-        .tuple(fc.constantFrom('t1', 't2', 't9'), fc.constantFrom('s1', 's2'), places, address, names, fc.boolean())
+        .tuple(fc.constantFrom('t1', 't2', 't9'), fc.constantFrom('s1', 's2'), networkIds, address, names, fc.boolean())
         .map(([id, of, nets, one, name, active]) => endpoint(id, of, on(nets, one), { names: [name], active })),
       { selector: ({ taskId }) => taskId },
     ),
@@ -281,9 +281,11 @@ describe('changes', () => {
         const moved = <T extends { readonly networkId: string; readonly addresses: readonly string[] }>(
           all: readonly T[],
         ) =>
-          all.map((place) => ({
-            ...place,
-            addresses: place.addresses.map((each) => each.replace(/^10\.0\.1/, own(place.networkId).slice(0, -2))),
+          all.map((attachment) => ({
+            ...attachment,
+            addresses: attachment.addresses.map((each) =>
+              each.replace(/^10\.0\.1/, own(attachment.networkId).slice(0, -2)),
+            ),
           }));
         const zone = zoneOf({
           ...state,

@@ -170,7 +170,7 @@ describe('other nodes may send', () => {
     endpoints: [endpoint('a', 1, 5, false)],
     ports: [port(8080), port(9, { source: 'local' })],
   };
-  test('to published ports of containers here, also while these leave the maps', () => {
+  test('to published ports of containers here, also while these are withdrawn as backends', () => {
     expect(elements(world, 'admitted')).toEqual(['172.28.1.5 . tcp . 80']);
   });
 

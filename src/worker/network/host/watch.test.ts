@@ -20,7 +20,7 @@ function handClock() {
 
 const removal = (rule: string) => `echo 'delete rule ${rule} handle 7'`;
 
-test('rules of ours that go are told once, until it is started again; those of others and of single ports are not', async () => {
+test('removals of our rules are reported once, until it is started again; those of others and of single ports are not', async () => {
   const { clock, take } = handClock();
   let changes = 0;
   const rules = ['inet filter input', 'ip tsc p_12345678', 'ip tsc nat', 'ip tsc forward'];

@@ -27,7 +27,7 @@ export interface Watch {
   readonly observed: ReadonlyMap<NodeId, Observed>;
   readonly limits: { readonly maxMessageBytes: number; readonly maxUncommittedBytes: number };
   readonly largestProposal: number;
-  /** The run has failed; the first one counts. */
+  /** Fails the run. Only the first violation is reported. */
   violate(invariant: number, what: string): void;
   hit(situation: string): void;
   /** For checks that need the ledger, which is up to date only after the step. */
@@ -48,7 +48,7 @@ export class Ledger {
   readonly votes = new Map<string, NodeId>();
   /** Prefix hash by (index, term). */
   readonly prefixes = new Map<number, number>();
-  /** Content of the state machine behind each applied index. */
+  /** Content of the state machine after each applied index. */
   readonly contents = new Map<Index, number>();
   /** Applied anywhere, ever. */
   applied: Index = 1;

@@ -1,10 +1,9 @@
 /**
- * The search of Wing and Gong for an order of the operations that the model accepts and that keeps
- * every operation which had returned before another was called ahead of it, with Lowe's memory of
- * configurations: what led nowhere once is not tried again.
+ * Wing and Gong's search for an order of the operations that the model accepts and that respects
+ * real time, with Lowe's memoization of failed configurations.
  *
- * Operations of unknown outcome may be left out, so they are tried last, only where they change
- * something, and of several alike only the one called first.
+ * Operations of unknown outcome may be omitted. They are therefore tried last, only if they change
+ * the state, and among identical ones only the earliest.
  */
 import { Timeline } from './timeline.ts';
 import type { Model, Operation } from './types.ts';

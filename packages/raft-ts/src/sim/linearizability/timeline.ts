@@ -1,7 +1,6 @@
 /**
- * Calls and returns of the answered operations in the order of time, as a list from which an
- * operation can be lifted and to which it can be put back (last lifted, first back). What stands
- * before the first return may come next.
+ * Calls and returns of the answered operations in time order, as a list from which operations are
+ * removed and restored in LIFO order. Any call before the first return may be linearized next.
  *
  * Node 0 is the head; operation i has its call at 2i + 1 and its return at 2i + 2.
  */

@@ -3,7 +3,7 @@ import { encodeMessage, readMessage } from '../../codec/message.ts';
 import { CodecError, Reader, Writer } from '../../codec/wire.ts';
 import type { InstallSnapshot } from '../../core/types.ts';
 
-/** `last`: all has been sent, and this is what it came to. */
+/** `last` marks the final chunk and carries the payload's totals. */
 export interface Chunk {
   readonly head?: InstallSnapshot;
   readonly data: Uint8Array;

@@ -1,7 +1,7 @@
 /**
  * One stream of message batches to one peer. It reconnects by itself, after pauses that double up
- * to a limit, and drops messages meanwhile. It also drops messages when the receiver has not
- * acknowledged too many bytes.
+ * to a limit, and drops messages meanwhile. It also drops messages when too many bytes are
+ * unacknowledged.
  */
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import type { Runtime } from '../../ports.ts';

@@ -114,7 +114,7 @@ export class IncomingStream implements IncomingSnapshot {
     this.#frames = (call.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>)[Symbol.asyncIterator]();
   }
 
-  /** What the stream is about; undefined if it begins with anything else. */
+  /** Reads the opening snapshot message; undefined if the stream begins with anything else. */
   async head(): Promise<InstallSnapshot | undefined> {
     return (await this.#next())?.head;
   }

@@ -250,7 +250,7 @@ export class GrpcTransport implements Transport {
     call.on('cancelled', () => this.#calls.leave(call));
   }
 
-  /** Only messages from the admitted sender to this node; undefined if the bytes are none. */
+  /** Only messages from the admitted sender to this node; undefined if the frame is malformed. */
   #decode(frame: Buffer, from: NodeId): readonly Message[] | undefined {
     try {
       return decodeBatch(frame).filter((message) => message.from === from && message.to === this.#options.id);
