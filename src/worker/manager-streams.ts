@@ -30,13 +30,22 @@ const discardMs = 10;
  * so that they never use up the streams of this node.
  */
 const detachedMax = 16;
+/** A new connection stays this long even without streams: `cp` and scripts open several in a row. */
+const reuseMs = 5_000;
+
+interface SharedConnection {
+  readonly peer: Peer;
+  /** Its streams, and one more during `reuseMs`. */
+  users: number;
+  readonly reuse: AbortController;
+}
 
 export class ManagerStreams {
   readonly #options: ManagerStreamsOptions;
   /** Open streams, with the kind of their request once it has arrived. */
   readonly #open = new Map<ManagerStream, ToNode['kind'] | undefined>();
   /** A connection for all streams to one manager, by its address. */
-  readonly #connections = new Map<string, { readonly peer: Peer; streams: number }>();
+  readonly #connections = new Map<string, SharedConnection>();
   /** Oldest first. */
   readonly #detached = new Set<ManagerStream>();
 
@@ -46,19 +55,14 @@ export class ManagerStreams {
 
   /** A manager at `addr` waits for a stream. */
   async open(id: string, addr: string): Promise<void> {
-    const { dialer, log } = this.#options;
+    const { log } = this.#options;
     try {
-      const connection = this.#connections.get(addr) ?? { peer: dialer.dial(addr), streams: 0 };
-      this.#connections.set(addr, connection);
-      connection.streams += 1;
+      const connection = this.#connections.get(addr) ?? this.#dial(addr);
+      connection.users += 1;
       try {
         await this.#serve(id, new ByteStream(connection.peer.openStream()));
       } finally {
-        connection.streams -= 1;
-        if (connection.streams === 0) {
-          this.#connections.delete(addr);
-          connection.peer.close();
-        }
+        this.#release(addr, connection);
       }
     } catch (error) {
       log.warn('opening a stream to a manager', { manager: addr, reason: messageOf(error) });
@@ -70,7 +74,24 @@ export class ManagerStreams {
   }
 
   closeAll(): void {
+    for (const { reuse } of this.#connections.values()) reuse.abort();
     for (const stream of [...this.#open.keys()]) stream.close(new ClusterError('unavailable', 'the node stops'));
+  }
+
+  #dial(addr: string): SharedConnection {
+    const { dialer, clock } = this.#options;
+    const connection = { peer: dialer.dial(addr), users: 1, reuse: new AbortController() };
+    const release = () => this.#release(addr, connection);
+    this.#connections.set(addr, connection);
+    void sleep(clock, reuseMs, connection.reuse.signal).then(release, release);
+    return connection;
+  }
+
+  #release(addr: string, connection: SharedConnection): void {
+    connection.users -= 1;
+    if (connection.users > 0) return;
+    this.#connections.delete(addr);
+    connection.peer.close();
   }
 
   async #serve(id: string, stream: ManagerStream): Promise<void> {
