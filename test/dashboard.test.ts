@@ -109,7 +109,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await visit(page, 'shop_web');
     await click(page, 'button', 'Update image');
     await dialog().getByLabel('Image').fill('nginx:1.28');
-    await sees(dialog(), 'Replaces 10 tasks, 4 at a time');
+    await sees(dialog(), 'Replaces 10 tasks, 4 at a time, 1h apart.');
     await screenshot(page, 'update');
     await confirm('Update');
     await sees(region(page, 'Rollout'), '4 of 10 up to date');
@@ -203,6 +203,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await screenshot(page, 'nodes');
     await page.keyboard.press('5');
     await sees(page.getByRole('listitem').filter({ hasText: 'Replicas 9 → 10' }), /socket.*@n1/);
+    expect(await page.getByText('allocator').count()).toBe(0);
     await screenshot(page, 'activity');
   });
 

@@ -102,7 +102,7 @@ function imageOf({ TaskTemplate }: ServiceSpec): string {
 
 function pace(replaced: number, config: UpdateConfig | undefined): string[] {
   const { parallelism, delayMs, order, failureAction } = effectiveUpdateConfig(config);
-  const delay = delayMs > 0 ? `, ${formatDuration(delayMs * 1e6)} apart` : '';
+  const delay = delayMs > 0 ? `, ${formatDuration(delayMs * 1e6).replace(/(?<=[hm])0[ms]/g, '')} apart` : '';
   const steps = parallelism === 0 || parallelism >= replaced ? ' at once' : `, ${parallelism} at a time${delay}`;
   const reaction = { pause: 'pauses', continue: 'continues', rollback: 'is rolled back' }[failureAction];
   return [

@@ -4,6 +4,7 @@ import type { ApiEvent, Client } from '../client/index.ts';
 import type { Clock } from '../lib/clock.ts';
 import { invalid, messageOf } from '../lib/errors.ts';
 import { quote } from '../lib/text.ts';
+import { isBookkeeping } from '../live/event-text.ts';
 import { diff, emptyState, type Patch } from '../live/state.ts';
 import { watchCluster } from '../live/watch.ts';
 import type { Params } from './calls.ts';
@@ -13,9 +14,7 @@ import { runShell } from './shell.ts';
 
 const pastEventsMax = 500;
 /** Without `start` and `die`: in a whole cluster, the containers of one update would hide the rest. */
-const clusterActions = 'create update remove destroy exec_start exec_die archive-path extract-to-dir forward'.split(
-  ' ',
-);
+const clusterActions = 'create update remove exec_start exec_die archive-path extract-to-dir forward'.split(' ');
 
 interface Request {
   readonly name: string;
@@ -67,7 +66,7 @@ async function* events(client: Client, { service, task, node }: Params, signal: 
   };
   for await (const event of client.events(filters, signal, { tail: `${pastEventsMax}` })) {
     if (event.message !== undefined) throw new Error(event.message);
-    yield event;
+    if (!isBookkeeping(event)) yield event;
   }
   throw new Error('The manager has closed the connection');
 }

@@ -22,11 +22,18 @@ export function describeEvent({ Type, Action = '', Actor: { Attributes = {} } = 
   return { level, text: capitalized(parts.filter(Boolean).join(', ') || 'updated') };
 }
 
+/** The managers wrote something into an object that its event does not name. */
+export function isBookkeeping(event: ApiEvent): boolean {
+  return (
+    ['allocator', 'orchestrator'].includes(event.Actor?.Attributes?.['by'] ?? '') &&
+    describeEvent(event).text === 'Updated'
+  );
+}
+
 function actionText(action: string, { exitCode, path, port }: Attributes): string {
   const texts: Attributes = {
     create: 'Created',
     remove: 'Removed',
-    destroy: 'Removed',
     start: 'Started',
     die: exitCode === undefined ? 'Stopped' : `Exited with code ${exitCode}`,
     exec_die: exitCode === undefined ? 'Command ended' : `Command exited with code ${exitCode}`,

@@ -28,7 +28,7 @@ export function launchBrowser(): Promise<Browser> {
 /** A page with a profile of its own. `errors` gets exceptions and violations of the content policy. */
 export async function newPage(browser: Browser, errors: string[] = []): Promise<Page> {
   const page = await browser.newPage({ viewport: { width: 1280, height: 720 } });
-  page.setDefaultTimeout(40_000);
+  page.setDefaultTimeout(hangMs);
   page.on('pageerror', (error) => errors.push(error.message));
   page.on('console', (message) => /Content.Security.Policy/.test(message.text()) && errors.push(message.text()));
   return page;

@@ -17,6 +17,7 @@ export function Logs({ state, selection }: { state: ClusterState; selection: Sel
     return task === undefined ? id.slice(0, 12) : taskName(state, task);
   };
   const lines = (paused ?? items).filter(({ text, taskId }) => matches(filter, text, nameOf(taskId)));
+  const nameChars = Math.max(...lines.map(({ taskId }) => nameOf(taskId).length));
   useLayoutEffect(() => {
     if (paused === undefined) box.current?.scrollTo(0, box.current.scrollHeight);
   }, [items, paused, filter]);
@@ -43,7 +44,7 @@ export function Logs({ state, selection }: { state: ClusterState; selection: Sel
         {lines.map(({ key, at, taskId, text }) => (
           <div key={key}>
             <span class="muted">
-              {timeText(at)} {selection.service && `${nameOf(taskId)} `}
+              {timeText(at)} {selection.service && nameOf(taskId).padEnd(nameChars + 1)}
             </span>
             <span>{text}</span>
           </div>
