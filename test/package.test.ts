@@ -84,11 +84,14 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     }
   });
 
-  test('run a cluster and its client without node_modules', async () => {
+  test('run a cluster, its client and the dashboard without node_modules', async () => {
     expect(await ok('tscluster', '--version')).toBe(`tscluster version ${version}\n`);
     const host = await started(['dev'], /unix:\S+(?=\s)/);
     await ok('tscluster', '-H', host, 'network', 'create', 'shop');
     await ok('tscluster', '-H', host, 'service', 'create', '-d', '--name', 'web', 'nginx');
+    const page = await started(['-H', host, 'dashboard'], /http:\S+\/(?=#)/);
+    for (const name of ['main.js', 'style.css'])
+      expect(await (await fetch(page + name)).text()).toBe(readFileSync(installedPath(`dist/page/${name}`), 'utf8'));
     for (const [line, name] of [
       ['service ps w', 'web'],
       ['node ps n1', 'n1'],
