@@ -31,7 +31,7 @@ import { type ConvertInput, imageLabel, scopedName, stackLabels } from './names.
 import { checkHostIp } from './ports.ts';
 import { hasConditions, runsOnce, startOrder } from './start-order.ts';
 import { effectiveCapabilities, parseBytes, parseCpus } from './values.ts';
-import { gpuCount, isSecurityOption } from './warnings.ts';
+import { gpuCount, isHostEntry, isSecurityOption } from './warnings.ts';
 
 export function convertService(key: string, input: ConvertInput): ServiceSpec {
   const entry = input.file.services[key] ?? {};
@@ -181,7 +181,7 @@ function containerSpec(entry: ServiceEntry, input: ConvertInput): ContainerSpec 
       Mounts: mounts(entry, input),
       StopGracePeriod: optional(entry.stop_grace_period, parseDuration),
       Healthcheck: healthcheck(entry),
-      Hosts: entry.extra_hosts?.map(hostLine),
+      Hosts: entry.extra_hosts?.filter(isHostEntry).map(hostLine),
       DNSConfig: nonEmpty({ Nameservers: entry.dns, Search: entry.dns_search, Options: entry.dns_opt }),
       Secrets: sorted(secrets, (use) => use.SecretName),
       Configs: sorted(configs, (use) => use.ConfigName),
@@ -224,7 +224,6 @@ function privileges({ credential_spec: credentials, security_opt: options = [] }
 /** `host:ip` → `ip host`. */
 function hostLine(text: string): string {
   const at = text.indexOf(':');
-  if (at < 1) throw invalid(`invalid extra_hosts entry "${text}": use host:ip`);
   return `${text.slice(at + 1)} ${text.slice(0, at)}`;
 }
 

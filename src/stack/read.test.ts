@@ -227,6 +227,15 @@ describe('what people write beyond that', () => {
     );
   });
 
+  test('an extra_hosts entry without an address is skipped with a warning', async () => {
+    const { a, warnings } = await plan('services: { a: { image: x, extra_hosts: [nas, "db:10.0.0.1", ""] } }');
+    expect(a?.TaskTemplate?.ContainerSpec?.Hosts).toEqual(['10.0.0.1 db']);
+    expect(warnings).toEqual([
+      'services.a: extra_hosts entry "nas" is ignored: use host:ip',
+      'services.a: extra_hosts entry "" is ignored: use host:ip',
+    ]);
+  });
+
   test.each([
     ['gpus: 2', 2, []],
     ['gpus: all', 1, ['services.a: a cluster counts GPUs: "all" is taken for one, so say how many']],

@@ -44,6 +44,7 @@ function serviceWarnings(entry: ServiceEntry, file: StackFile): string[] {
       ? [`ports are not published by a service on the network "${host}"`]
       : []),
     ...(ignored.length > 0 ? [`security_opt has no effect here: ${ignored.join(', ')}`] : []),
+    ...extraHostWarnings(entry),
     ...gpuWarnings(entry),
     ...hostWarnings(entry),
     ...runtimeWarnings(entry),
@@ -55,6 +56,17 @@ function restartWarnings({ restart, deploy }: ServiceEntry): string[] {
   return [
     'restart "no" has no effect, as in Docker\'s stacks: its tasks restart whenever they end, unless deploy.restart_policy.condition is "none" or "on-failure"',
   ];
+}
+
+/** True for `host:ip`. Docker skips entries without a colon, such as an unset variable. */
+export function isHostEntry(text: string): boolean {
+  return text.indexOf(':') > 0;
+}
+
+function extraHostWarnings({ extra_hosts: hosts = [] }: ServiceEntry): string[] {
+  return hosts
+    .filter((text) => !isHostEntry(text))
+    .map((text) => `extra_hosts entry "${text}" is ignored: use host:ip`);
 }
 
 export function isSecurityOption(option: string): boolean {
