@@ -1,4 +1,6 @@
-/** profile.ts loads this into the daemons. SIGUSR2 starts V8's profiler; the next writes its file. */
+/**
+ * profile.ts loads this into the daemons. SIGUSR2 starts V8's profiler; the next writes its file.
+ */
 import { renameSync, writeFileSync } from 'node:fs';
 import { Session } from 'node:inspector/promises';
 

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:streams`: rate and memory of `exec`, and what eight streams at full speed do to the
- * session that carries a worker's heartbeats. Needs root. Exit code 1: a round trip on the session
- * took a heartbeat period, or a node went down.
+ * `npm run bench:streams`: rate and memory of `exec`, and what eight streams at full speed do to
+ * the session that carries a worker's heartbeats. Needs root. Exit code 1: a round trip on the
+ * session took a heartbeat period, or a node went down.
  */
 import { readFileSync } from 'node:fs';
 import { loadavg } from 'node:os';

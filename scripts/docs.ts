@@ -1,4 +1,6 @@
-/** `npm run docs`: writes the generated pages. `test/docs.test.ts` fails while they are outdated. */
+/**
+ * `npm run docs`: writes the generated pages. `test/docs.test.ts` fails while they are outdated.
+ */
 import { writeFile } from 'node:fs/promises';
 import { referencePages } from './reference.ts';
 

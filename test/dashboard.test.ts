@@ -30,7 +30,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   let page: Page;
   let dashboard: Awaited<ReturnType<typeof startDashboard>>;
   const dialog = () => page.getByRole('dialog');
-  const spec = async (name: string) => (await client.service(name)).Spec;
+  const spec = async (name: string) => (await client.services.inspect(name)).Spec;
   const confirm = async (verb: string) => {
     await click(dialog(), 'button', verb);
     await dialog().waitFor({ state: 'detached' });

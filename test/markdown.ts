@@ -28,7 +28,9 @@ export function commandsOf({ kind, text }: Block): readonly ShownCommand[] {
   return [...lines].map(([, host, line = '']) => ({ host, line }));
 }
 
-/** The lines of `shown` that `output` lacks. `…` stands for any text, and spacing does not count. */
+/**
+ * The lines of `shown` that `output` lacks. `…` stands for any text, and spacing does not count.
+ */
 export function missingLines(shown: string, output: string): readonly string[] {
   return shown.split('\n').filter((line) => {
     const literal = line.trim().replace(/[.*+?^${}()|[\]\\]/g, '\\$&');

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:install -- ROOT.tar [--archive] [--prepare]`: takes a package of `release/` through
- * its whole life in a fresh system under systemd, checks each step, and prints times and sizes.
- * `mmdebstrap --variant=minbase bookworm ROOT.tar` makes such a system. Needs root.
+ * `npm run bench:install -- ROOT.tar [--archive] [--prepare]`: takes a package of `release/`
+ * through its whole life in a fresh system under systemd, checks each step, and prints times and
+ * sizes. `mmdebstrap --variant=minbase bookworm ROOT.tar` makes such a system. Needs root.
  */
 import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';

@@ -1,4 +1,6 @@
-/** Bundles the sources and their dependencies. `packaging/launcher.cjs` chooses among the bundles. */
+/**
+ * Bundles the sources and their dependencies. `packaging/launcher.cjs` chooses among the bundles.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';

@@ -1,4 +1,7 @@
-/** `npm run package [-- --arch amd64] [--fast]`: writes the packages and their checksums to `release/`. */
+/**
+ * `npm run package [-- --arch amd64] [--fast]`: writes the packages and their checksums to
+ * `release/`.
+ */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';

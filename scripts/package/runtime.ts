@@ -7,7 +7,9 @@ import { installedPath } from '../../src/lib/installation.ts';
 
 const nodeVersion = '24.24.0';
 
-/** By Debian's name of the architecture. `npm view NAME@VERSION dist.integrity` shows the digest. */
+/**
+ * By Debian's name of the architecture. `npm view NAME@VERSION dist.integrity` shows the digest.
+ */
 const builds = new Map([
   [
     'amd64',

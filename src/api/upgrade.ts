@@ -103,8 +103,8 @@ export async function pass(input: Readable, write: (bytes: Uint8Array) => Promis
 }
 
 /**
- * A client that has closed its side may still read, or may be gone. Only a write tells, and a silent
- * command makes none. An empty write fails in the same way, and the client does not see it.
+ * A client that has closed its side may still read, or may be gone. Only a write tells, and a
+ * silent command makes none. An empty write fails in the same way, and the client does not see it.
  */
 function closeWhenGone(socket: Socket, clock: Clock): void {
   let cancel = () => {};

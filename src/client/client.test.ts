@@ -89,7 +89,7 @@ describe('the client over TCP', () => {
         ['500', 'internal'],
       ] as const;
       for (const [status, kind] of kinds) {
-        const error = await client.service(status).catch((reason: unknown) => reason);
+        const error = await client.services.inspect(status).catch((reason: unknown) => reason);
         expect(error).toBeInstanceOf(DaemonError);
         expect([isKind(error, kind), (error as Error).message]).toEqual([true, 'because']);
       }

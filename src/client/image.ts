@@ -27,7 +27,7 @@ export async function pinImage(
   const image = spec.TaskTemplate.ContainerSpec.Image;
   if (image.includes('@')) return spec;
   try {
-    const answer = await client.distribution(image, registryAuth);
+    const answer = await client.images.distribution(image, registryAuth);
     const digest = answer.Descriptor?.digest ?? '';
     if (digest === '') return spec; // nothing is pulled there: tscluster dev
     if (!digestPattern.test(digest)) throw new Error(`no digest in the answer`);

@@ -32,22 +32,22 @@ export function prepareAction(client: Client, request: Request): Promise<Action>
 }
 
 async function serviceAction(client: Client, request: Request): Promise<Action> {
-  const service = await client.service(request.id);
+  const service = await client.services.inspect(request.id);
   const rollback = request.kind === 'rollback';
   const notices: string[] = [];
   const changed = changedSpec(service, request);
   const spec = request.kind === 'image' ? await pinImage(client, changed, (text) => notices.push(text)) : changed;
-  const { Forecast, Warnings } = await client.dryRunService(spec, service.ID);
+  const { Forecast, Warnings } = await client.services.dryRun(spec, service.ID);
   const { effects, warnings } = describeUpdate(Forecast, { from: service.Spec, to: spec, rollback });
   return {
     effects,
     warnings: [...warnings, ...notices, ...(Warnings ?? [])],
     async apply() {
       // The version also grows with the progress of an update, so the specs are compared.
-      const now = await client.service(service.ID);
+      const now = await client.services.inspect(service.ID);
       const hasSameTarget = !rollback || sameService(changedSpec(now, request), spec);
       if (!sameService(now.Spec, service.Spec) || !hasSameTarget) throw changedSince('service');
-      await client.updateService(service.ID, spec, { version: now.Version.Index, rollback });
+      await client.services.update(service.ID, spec, { version: now.Version.Index, rollback });
     },
   };
 }
@@ -79,28 +79,28 @@ const activation: Plan = {
 };
 
 async function nodeAction(client: Client, { kind, id }: Request): Promise<Action> {
-  const node = await client.node(id);
+  const node = await client.nodes.inspect(id);
   const Availability = kind === 'drain' ? 'drain' : 'active';
   return {
     ...(kind === 'drain' ? await planDrain(client, node) : activation),
     async apply() {
-      const now = await client.node(node.ID);
+      const now = await client.nodes.inspect(node.ID);
       if (!sameSpec(now.Spec, node.Spec)) throw changedSince('node');
-      await client.updateNode(node.ID, now.Version.Index, { ...now.Spec, Availability });
+      await client.nodes.update(node.ID, now.Version.Index, { ...now.Spec, Availability });
     },
   };
 }
 
 /** Asks the scheduler, one service after the other, what a constraint against the node would do. */
 async function planDrain(client: Client, { ID, Spec }: ApiNode): Promise<Plan> {
-  const [tasks, services] = await Promise.all([client.tasks({ node: [ID] }), client.services()]);
+  const [tasks, services] = await Promise.all([client.tasks.list({ node: [ID] }), client.services.list()]);
   const present = groupBy(
     tasks.map(taskRow).filter((task) => !hasEnded(task)),
     ({ serviceId }) => serviceId,
   );
   const moves: Plan[] = [];
   for (const service of services.filter((one) => present.has(one.ID))) {
-    const { Forecast } = await client.dryRunService(avoiding(service.Spec, ID), service.ID);
+    const { Forecast } = await client.services.dryRun(avoiding(service.Spec, ID), service.ID);
     moves.push(describeMove(Forecast, service.Spec, present.get(service.ID) ?? []));
   }
   const last = `The node accepts no tasks until you activate it.${Spec.Role === 'manager' ? ' It stays a manager.' : ''}`;

@@ -21,7 +21,7 @@ export function createCalls(client: Client, random: Random): Handlers {
     service: ({ id = '' }) => serviceDetails(client, id),
     task: ({ id = '' }) => taskDetails(client, id),
     problems: async ({ id = '' }) =>
-      ((await client.node(id)).TsCluster?.NetworkProblems ?? []).map(({ Message }) => Message),
+      ((await client.nodes.inspect(id)).TsCluster?.NetworkProblems ?? []).map(({ Message }) => Message),
     usage({ service, task, node }) {
       const selection = defined({ service, task, node });
       return client.usage({ ...selection, history: Object.keys(selection).length > 0 });
@@ -43,9 +43,9 @@ export function createCalls(client: Client, random: Random): Handlers {
 
 async function serviceDetails(client: Client, id: string): Promise<ServiceDetails> {
   const [explanation, history, current] = await Promise.all([
-    client.explainService(id),
-    client.serviceHistory(id),
-    client.tasks({ service: [id], 'desired-state': ['running'], '_up-to-date': ['true'] }),
+    client.services.explain(id),
+    client.services.history(id),
+    client.tasks.list({ service: [id], 'desired-state': ['running'], '_up-to-date': ['true'] }),
   ]);
   return {
     explanation,
@@ -59,6 +59,6 @@ async function serviceDetails(client: Client, id: string): Promise<ServiceDetail
 }
 
 async function taskDetails(client: Client, id: string): Promise<TaskDetails> {
-  const [explanation, { Status }] = await Promise.all([client.explainTask(id), client.task(id)]);
+  const [explanation, { Status }] = await Promise.all([client.tasks.explain(id), client.tasks.inspect(id)]);
   return { explanation, status: Status };
 }

@@ -13,7 +13,10 @@ export async function* followLogs(
 ): AsyncGenerator<LogLine> {
   const [kind, id, tail] =
     service === undefined ? (['tasks', task, '500'] as const) : (['services', service, '50'] as const);
-  const spec = service === undefined ? (await client.task(id)).Spec : (await client.service(id)).Spec.TaskTemplate;
+  const spec =
+    service === undefined
+      ? (await client.tasks.inspect(id)).Spec
+      : (await client.services.inspect(id)).Spec.TaskTemplate;
   const call = [kind, id, { follow: true, timestamps: true, details: true, tail }, signal] as const;
   const lines = spec.ContainerSpec.TTY === true ? rawLines(client.rawLogs(...call)) : framedLines(client.logs(...call));
   let head = { at: 0, taskId: task };

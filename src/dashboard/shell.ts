@@ -21,15 +21,15 @@ export async function runShell(
   const { task = '', command = '', width, height } = params;
   page.pause(); // keys that are typed early wait for the command
   try {
-    const id = await client.createExec(task, {
+    const id = await client.containers.createExec(task, {
       ...{ Cmd: command.trim().split(/\s+/), Env: ['TERM=xterm-256color'], User: '', WorkingDir: '' },
       ...{ Privileged: false, Tty: true, AttachStdin: true, AttachStdout: true, AttachStderr: true },
     });
-    const socket = await client.attachExec(id, { Tty: true, ConsoleSize: [Number(height), Number(width)] });
+    const socket = await client.containers.attachExec(id, { Tty: true, ConsoleSize: [Number(height), Number(width)] });
     // A resize fails when the command has just ended, which the stream reports.
-    const resize = (size: TerminalSize) => void client.resizeExec(id, size).catch(() => {});
+    const resize = (size: TerminalSize) => void client.containers.resizeExec(id, size).catch(() => {});
     await relay(page, addAbortSignal(signal, socket), { resize, signal });
-    return (await client.exec(id)).ExitCode;
+    return (await client.containers.inspectExec(id)).ExitCode;
   } finally {
     page.removeAllListeners('message').resume();
   }

@@ -13,7 +13,9 @@ import type { StreamMessage } from './protocol.ts';
 import { runShell } from './shell.ts';
 
 const pastEventsMax = 500;
-/** Without `start` and `die`: in a whole cluster, the containers of one update would hide the rest. */
+/**
+ * Without `start` and `die`: in a whole cluster, the containers of one update would hide the rest.
+ */
 const clusterActions = 'create update remove exec_start exec_die archive-path extract-to-dir forward'.split(' ');
 
 interface Request {

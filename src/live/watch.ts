@@ -12,7 +12,9 @@ import { Signal } from '../lib/signal.ts';
 import { nodeRow, serviceRow, taskRow } from './rows.ts';
 import { type ClusterState, emptyState, replaceRows } from './state.ts';
 
-export type ClusterSource = Pick<Client, 'changes' | 'nodes' | 'services' | 'tasks'>;
+export type ClusterSource = Pick<Client, 'changes'> & {
+  readonly [Resource in 'nodes' | 'services' | 'tasks']: Pick<Client[Resource], 'list'>;
+};
 
 const batchMs = 250;
 /** Ids travel in a URL. With more of them, the whole lists are read. */
@@ -138,9 +140,9 @@ class Subscription {
 
 async function readAll(source: ClusterSource, state: ClusterState): Promise<ClusterState> {
   const [nodes, services, tasks] = await Promise.all([
-    source.nodes(),
-    source.services({}, { status: true }),
-    source.tasks(),
+    source.nodes.list(),
+    source.services.list({}, { status: true }),
+    source.tasks.list(),
   ]);
   return {
     loaded: true,
@@ -154,8 +156,8 @@ async function readAll(source: ClusterSource, state: ClusterState): Promise<Clus
 async function readStale(source: ClusterSource, state: ClusterState, stale: Stale): Promise<ClusterState> {
   const [nodes, services, tasks] = await Promise.all([
     stale.managers ? readManagers(source, state) : [],
-    stale.services.size > 0 ? source.services({ id: [...stale.services] }, { status: true }) : [],
-    stale.tasks.size > 0 ? source.tasks({ id: [...stale.tasks] }) : [],
+    stale.services.size > 0 ? source.services.list({ id: [...stale.services] }, { status: true }) : [],
+    stale.tasks.size > 0 ? source.tasks.list({ id: [...stale.tasks] }) : [],
   ]);
   return {
     ...state,
@@ -167,9 +169,11 @@ async function readStale(source: ClusterSource, state: ClusterState, stale: Stal
 
 /** Includes demoted nodes, which leave the Raft group some time after their role has changed. */
 async function readManagers(source: ClusterSource, { nodes }: ClusterState): Promise<ApiNode[]> {
-  const managers = await source.nodes({ role: ['manager'] });
+  const managers = await source.nodes.list({ role: ['manager'] });
   const demoted = [...nodes.values()].filter(
     ({ id, manager }) => manager !== '' && !managers.some(({ ID }) => ID === id),
   );
-  return demoted.length === 0 ? managers : [...managers, ...(await source.nodes({ id: demoted.map(({ id }) => id) }))];
+  return demoted.length === 0
+    ? managers
+    : [...managers, ...(await source.nodes.list({ id: demoted.map(({ id }) => id) }))];
 }

@@ -1,6 +1,6 @@
 /**
- * `GET /metrics` for Prometheus, on a port of its own that serves nothing else. Like Docker's, it has
- * no authentication. It asks no other node, and does no work before the first scrape.
+ * `GET /metrics` for Prometheus, on a port of its own that serves nothing else. Like Docker's, it
+ * has no authentication. It asks no other node, and does no work before the first scrape.
  */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';

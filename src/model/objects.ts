@@ -6,7 +6,7 @@
 import type { Cluster } from './cluster.ts';
 import type { Node } from './node.ts';
 import type { Revision, Service } from './service.ts';
-import type { Availability, ConfigSpec, NetworkSpec, NodeRole, Platform, SecretSpec, VolumeSpec } from './spec.ts';
+import type { ConfigSpec, NetworkSpec, SecretSpec, VolumeSpec } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
 import type { Task } from './task.ts';
 
@@ -106,5 +106,3 @@ export const tableNames = [
   'access',
   'volume',
 ] as const satisfies readonly TableName[];
-
-export type { Availability, NodeRole, Platform };

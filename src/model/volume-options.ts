@@ -22,7 +22,9 @@ export interface VolumePlugin {
   readonly options: Labels;
 }
 
-/** Undefined for the driver `local`. Docker's `:latest` after the name of a driver means nothing. */
+/**
+ * Undefined for the driver `local`. Docker's `:latest` after the name of a driver means nothing.
+ */
 export function volumePlugin(volume: Mount['VolumeOptions']): VolumePlugin | undefined {
   const { Name: name = '', Options: options = {} } = volume?.DriverConfig ?? {};
   return hasLocalDriver(volume) ? undefined : { driver: name.replace(/:latest$/, ''), options };

@@ -108,8 +108,8 @@ export class ClusterNode implements NodeBackend {
     this.#assertNoMember();
     return this.#exclusively(async () => {
       const { clock, random } = this.#options;
-      const addresses = this.#addresses(request);
-      const network = planAddresses(request.network ?? {}, hostAddresses(), await this.#routes());
+      const addresses = nodeAddresses(request, this.#options);
+      const network = planAddresses(request.network ?? {}, hostAddresses(), await knownRoutes(this.#options));
       const { nodeId, identity, bootstrap } = newCluster(request, { clock, random, addresses, network });
       await this.#forget();
       await this.#begin(identity, { isAlone: true, bootstrap });
@@ -140,7 +140,7 @@ export class ClusterNode implements NodeBackend {
     return this.#exclusively(async () => {
       // The node may have left or been demoted during the survey.
       if (member !== this.#member) throw refused('notMember');
-      const addresses = request.advertiseAddr === '' ? {} : this.#addresses(request);
+      const addresses = request.advertiseAddr === '' ? {} : nodeAddresses(request, this.#options);
       await member.stop();
       const known = member.identity.current;
       const next = { ...known, ...addresses };
@@ -166,7 +166,7 @@ export class ClusterNode implements NodeBackend {
     return this.#exclusively(async () => {
       const { clock, random, dataDir, route } = this.#options;
       const backup = openBackup(file, secret);
-      const addresses = this.#addresses(request);
+      const addresses = nodeAddresses(request, this.#options);
       await assertFree(addresses.listenAddr);
       await this.#forget();
       const directory = raftPath(dataDir);
@@ -215,18 +215,8 @@ export class ClusterNode implements NodeBackend {
     });
   }
 
-  /** The host's routes. Empty on failure: directly attached networks are known anyway. */
-  async #routes(): Promise<readonly HostNetwork[]> {
-    try {
-      return await hostRoutes();
-    } catch (error) {
-      this.#options.log.warn('asking for the routes of this host', { reason: messageOf(error) });
-      return [];
-    }
-  }
-
   async #join(request: JoinRequest): Promise<{ nodeId: string }> {
-    const addresses = this.#addresses(request);
+    const addresses = nodeAddresses(request, this.#options);
     const token = parseJoinToken(request.joinToken);
     if (request.remoteAddrs.length === 0)
       throw new ClusterError('invalid', 'at least one RemoteAddr is required to join');
@@ -275,17 +265,6 @@ export class ClusterNode implements NodeBackend {
     await rm(join(this.#options.dataDir, 'tasks'), { recursive: true, force: true });
   }
 
-  #addresses(request: { listenAddr: string; advertiseAddr: string }): { listenAddr: string; advertiseAddr: string } {
-    const { listenAddr, advertiseAddr } = this.#options;
-    // Docker's client always sends its default listen address, so prefer the daemon's setting to
-    // that.
-    const asked = request.listenAddr === '' || request.listenAddr === '0.0.0.0:2377' ? listenAddr : request.listenAddr;
-    return {
-      listenAddr: listenAddress(asked),
-      advertiseAddr: advertiseAddress(request.advertiseAddr || advertiseAddr, asked),
-    };
-  }
-
   #assertNoMember(): void {
     if (this.#member !== undefined) throw refused('alreadyMember');
   }
@@ -304,4 +283,24 @@ export class ClusterNode implements NodeBackend {
 /** Ms since the epoch. */
 function expiryOf(identity: StoredIdentity): number {
   return Date.parse(new X509Certificate(identity.certPem).validTo);
+}
+
+/** The host's routes. Empty on failure: directly attached networks are known anyway. */
+async function knownRoutes({ log }: ClusterNodeOptions): Promise<readonly HostNetwork[]> {
+  try {
+    return await hostRoutes();
+  } catch (error) {
+    log.warn('asking for the routes of this host', { reason: messageOf(error) });
+    return [];
+  }
+}
+
+function nodeAddresses(request: AddressRequest, { listenAddr, advertiseAddr }: ClusterNodeOptions): AddressRequest {
+  // Docker's client always sends its default listen address, so prefer the daemon's setting to
+  // that.
+  const asked = request.listenAddr === '' || request.listenAddr === '0.0.0.0:2377' ? listenAddr : request.listenAddr;
+  return {
+    listenAddr: listenAddress(asked),
+    advertiseAddr: advertiseAddress(request.advertiseAddr || advertiseAddr, asked),
+  };
 }

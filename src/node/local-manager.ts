@@ -96,19 +96,7 @@ export class LocalManager {
     const runtime = raftRuntime(clock, random);
     const late: { server?: RpcServer; raft?: RaftMember } = {};
     const { recoveredAt = 0, isAlone = false } = options.raft;
-    const transport = new GrpcTransport({
-      id: options.raft.id,
-      // Including the recovery time rejects messages from members of an earlier group.
-      cluster: recoveredAt === 0 ? options.clusterId : `${options.clusterId}/${recoveredAt}`,
-      runtime,
-      credentials: clientCredentials(identity),
-      channelOptions: {
-        'grpc.ssl_target_name_override': managerServerName,
-        'grpc.default_authority': managerServerName,
-      },
-      ...defined({ targetOf: options.route }),
-      authorize: (call, from) => isMember(late, call, from),
-    });
+    const transport = raftTransport(options, runtime, late);
     const storage = openRaftStorage({ directory: options.dataDir, random, dataKeys: options.raft.dataKeys });
     const self = { raftId: options.raft.id, nodeId, addr: identity.advertiseAddr };
     const raft = await RaftMember.open({
@@ -147,10 +135,7 @@ export class LocalManager {
       clock,
     });
     late.server = server;
-    store.subscribe((commit) => {
-      for (const { table, before } of commit.events)
-        if (table === 'node' && before !== undefined) server.recheck(before.id);
-    });
+    recheckChangedNodes(store, server);
     const guard = new MembershipGuard({
       raft,
       self,
@@ -196,7 +181,9 @@ export class LocalManager {
     return this.backend.view.cluster();
   }
 
-  /** A backup of this manager's copy of the state. Undefined: a quorum with other managers has it. */
+  /**
+   * A backup of this manager's copy of the state. Undefined: a quorum with other managers has it.
+   */
   async backupIfLast(): Promise<AsyncIterable<Uint8Array> | undefined> {
     const hasQuorum = await this.#raft.readBarrier().then(
       () => true,
@@ -333,4 +320,32 @@ function isMember(late: { server?: RpcServer; raft?: RaftMember }, call: RaftCal
   if (nodeId === undefined || late.raft === undefined) return false;
   const known = late.raft.members().find((member) => member.raftId === from);
   return known === undefined || known.nodeId === nodeId;
+}
+
+function raftTransport(
+  options: LocalManagerOptions,
+  runtime: ReturnType<typeof raftRuntime>,
+  late: Parameters<typeof isMember>[0],
+): GrpcTransport {
+  const { recoveredAt = 0 } = options.raft;
+  return new GrpcTransport({
+    id: options.raft.id,
+    // Including the recovery time rejects messages from members of an earlier group.
+    cluster: recoveredAt === 0 ? options.clusterId : `${options.clusterId}/${recoveredAt}`,
+    runtime,
+    credentials: clientCredentials(options.identity),
+    channelOptions: {
+      'grpc.ssl_target_name_override': managerServerName,
+      'grpc.default_authority': managerServerName,
+    },
+    ...defined({ targetOf: options.route }),
+    authorize: (call, from) => isMember(late, call, from),
+  });
+}
+
+/** A node that is demoted or removed loses the connections of its former role. */
+function recheckChangedNodes(store: MemoryStore, server: RpcServer): void {
+  store.subscribe(({ events }) => {
+    for (const { table, before } of events) if (table === 'node' && before !== undefined) server.recheck(before.id);
+  });
 }

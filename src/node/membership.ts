@@ -61,7 +61,7 @@ const managerReturnMs = 3_000;
 
 export class Membership {
   readonly #options: MembershipOptions;
-  readonly #identity: MemberIdentity;
+  readonly identity: MemberIdentity;
   readonly #dialer: GrpcDialer;
   readonly #worker: LocalWorker;
   readonly #role: ManagerRole;
@@ -73,7 +73,7 @@ export class Membership {
   constructor(options: MembershipOptions, identity: MemberIdentity) {
     const { clock, route } = options;
     this.#options = options;
-    this.#identity = identity;
+    this.identity = identity;
     this.#dialer = new GrpcDialer(identity.current, clock, route);
     this.#certificate = this.#newCertificate();
     this.#role = new ManagerRole({
@@ -103,12 +103,8 @@ export class Membership {
     return this.#worker.agent;
   }
 
-  get identity(): MemberIdentity {
-    return this.#identity;
-  }
-
   info(): MemberInfo {
-    const { nodeId, clusterId, role } = this.#identity.subject;
+    const { nodeId, clusterId, role } = this.identity.subject;
     return {
       nodeId,
       clusterId,
@@ -123,7 +119,7 @@ export class Membership {
 
   /** `isNew`: the membership is new, not resumed. `bootstrap`: this node creates the cluster. */
   async start({ isNew, bootstrap }: { readonly isNew: boolean; readonly bootstrap?: Bootstrap }): Promise<void> {
-    const identity = this.#identity;
+    const identity = this.identity;
     const trouble = identity.standing === 'locked' ? lockedMessage : this.#trouble();
     if (trouble !== '') this.#options.log.error('this node cannot take part in its cluster', { reason: trouble });
     if (identity.standing !== 'member') return this.#worker.start();
@@ -207,21 +203,21 @@ export class Membership {
    * Why this node cannot take part in its cluster now; empty = it can, or it needs its unlock key.
    */
   #trouble(): string {
-    if (this.#identity.standing === 'removed') return removedMessage;
-    return this.#identity.standing === 'locked' ? '' : this.#certificate.trouble();
+    if (this.identity.standing === 'removed') return removedMessage;
+    return this.identity.standing === 'locked' ? '' : this.#certificate.trouble();
   }
 
   #nodeAddr(): string {
-    return this.#identity.current.advertiseAddr.replace(/:\d+$/, '');
+    return this.identity.current.advertiseAddr.replace(/:\d+$/, '');
   }
 
   #managers(): readonly ManagerPeer[] {
-    return this.manager?.peers() ?? this.#identity.current.managers;
+    return this.manager?.peers() ?? this.identity.current.managers;
   }
 
   #newWorker(): LocalWorker {
     const { worker, clock, random, log } = this.#options;
-    const { current, subject, standing } = this.#identity;
+    const { current, subject, standing } = this.identity;
     return new LocalWorker({
       parts: worker,
       nodeId: subject.nodeId,
@@ -231,7 +227,7 @@ export class Membership {
       random,
       log,
       addr: this.#nodeAddr(),
-      certificate: () => certificateFacts(this.#identity.current),
+      certificate: () => certificateFacts(this.identity.current),
       onRole: (role) => this.#role.follow(role),
       onCertificate: (desired) => this.#certificate.follow(desired),
       onManagers: (peers) => this.#rememberManagers(peers),
@@ -245,7 +241,7 @@ export class Membership {
   #newCertificate(): OwnCertificate {
     const { clock, random, log } = this.#options;
     return new OwnCertificate({
-      current: () => this.#identity.current,
+      current: () => this.identity.current,
       use: (next) => this.#useCertificate(next),
       isAccepted: () => this.#worker.connected(),
       signOwn: (csrPem) => this.manager?.signOwn(csrPem),
@@ -259,9 +255,9 @@ export class Membership {
   }
 
   async #useCertificate(next: TlsIdentity): Promise<void> {
-    const isRenewed = next.certPem !== this.#identity.current.certPem;
-    const identity = { ...this.#identity.current, ...next };
-    await this.#identity.save(identity);
+    const isRenewed = next.certPem !== this.identity.current.certPem;
+    const identity = { ...this.identity.current, ...next };
+    await this.identity.save(identity);
     this.#dialer.renew(identity);
     this.manager?.renew(identity);
     if (isRenewed) this.#worker.reconnect();
@@ -270,7 +266,7 @@ export class Membership {
 
   /** The managers removed this node, which is final. Resolves once that is on disk. */
   #removed(): Promise<void> {
-    const identity = this.#identity;
+    const identity = this.identity;
     this.#certificate.stop();
     this.#role.cancelRetry();
     this.#serially(async () => {
@@ -288,7 +284,7 @@ export class Membership {
    */
   #followLaterGroup({ recoveredAt, managers }: Group): void {
     this.#serially(async () => {
-      const identity = this.#identity;
+      const identity = this.identity;
       if (recoveredAt > (identity.current.recoveredAt ?? 0)) {
         const known = managers.length > 0 ? managers : identity.current.managers;
         await identity.save({ ...identity.current, recoveredAt, managers: known });
@@ -303,7 +299,7 @@ export class Membership {
   #rememberManagers(managers: readonly ManagerPeer[]): void {
     if (managers.length === 0) return;
     this.#serially(async () => {
-      const identity = this.#identity;
+      const identity = this.identity;
       if (JSON.stringify(identity.current.managers) === JSON.stringify(managers)) return;
       identity.current = { ...identity.current, managers };
       await identity.save();

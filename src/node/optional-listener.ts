@@ -19,7 +19,8 @@ interface Options {
 /**
  * Listens on `addr` (host:port), and returns the function that stops it. A node outside a cluster
  * gets the error, so that a wrong flag is noticed. A member has to start even if the address is
- * gone or taken since its last boot: it logs the error and keeps trying, with a new server each time.
+ * gone or taken since its last boot: it logs the error and keeps trying, with a new server each
+ * time.
  */
 export async function listenOptionally(
   addr: string,

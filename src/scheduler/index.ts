@@ -7,15 +7,15 @@
  */
 export { ClusterIndex } from './cluster-index.ts';
 export { explainService, explainTask } from './explain.ts';
-export type { FilterName } from './filters.ts';
+
 export { filtersFor, firstRefusal, hasRoom } from './filters.ts';
-export type { Proposal } from './forecast.ts';
+
 export { forecast } from './forecast.ts';
-export { failuresFaulty, failureWindowMs, groupKey, isReady, NodeInfo } from './node-info.ts';
-export type { Refusals } from './refusal-text.ts';
+export { failureWindowMs, groupKey, NodeInfo } from './node-info.ts';
+
 export { explanation } from './refusal-text.ts';
-export type { Confirmation, GroupResult, Placement } from './schedule.ts';
+export type { Placement } from './schedule.ts';
 export { confirmGroup, scheduleGroup } from './schedule.ts';
 export { comesFirst } from './start-order.ts';
-export type { Waiting } from './volume-affinity.ts';
+
 export { sendHome } from './volume-affinity.ts';

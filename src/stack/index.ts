@@ -1,4 +1,4 @@
-export type { FilePlan, NetworkPlan, ServicePlan, StackPlan } from './convert.ts';
+export type { FilePlan, NetworkPlan, StackPlan } from './convert.ts';
 export { imageLabel } from './names.ts';
 export { type LoadedStack, loadStack, locatedRefusal, planStack } from './read.ts';
 export { renderStack } from './render.ts';

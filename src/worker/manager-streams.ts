@@ -30,7 +30,9 @@ const discardMs = 10;
  * so that they never use up the streams of this node.
  */
 const detachedMax = 16;
-/** A new connection stays this long even without streams: `cp` and scripts open several in a row. */
+/**
+ * A new connection stays this long even without streams: `cp` and scripts open several in a row.
+ */
 const reuseMs = 5_000;
 
 interface SharedConnection {

@@ -1,6 +1,7 @@
 /**
- * Replays the requests of monitoring tools and proxies. Each file in `calls` says where its requests
- * come from. The fields that an answer must have are chosen by hand: a text is a regular expression.
+ * Replays the requests of monitoring tools and proxies. Each file in `calls` says where its
+ * requests come from. The fields that an answer must have are chosen by hand: a text is a regular
+ * expression.
  */
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
@@ -26,9 +27,9 @@ beforeAll(async () => {
   );
   const client = createClient({ socketPath });
   const task = await until('a task', async () =>
-    (await client.tasks()).find(({ Status }) => Status.State === 'running'),
+    (await client.tasks.list()).find(({ Status }) => Status.State === 'running'),
   );
-  const $CONTAINER = (await client.containers())[0]?.Id;
+  const $CONTAINER = (await client.containers.list())[0]?.Id;
   client.close();
   variables = { $NETWORK, $CONTAINER, $SERVICE: task.ServiceID, $NODE: task.NodeID, $CIDR: '[\\d.]+/\\d+' };
 });

@@ -25,7 +25,9 @@ export function launchBrowser(): Promise<Browser> {
   });
 }
 
-/** A page with a profile of its own. `errors` gets exceptions and violations of the content policy. */
+/**
+ * A page with a profile of its own. `errors` gets exceptions and violations of the content policy.
+ */
 export async function newPage(browser: Browser, errors: string[] = []): Promise<Page> {
   const page = await browser.newPage({ viewport: { width: 1280, height: 720 } });
   page.setDefaultTimeout(hangMs);

@@ -1,7 +1,7 @@
 /**
- * Follows the guides in docs/ on real hosts: each command with a prompt runs in a shell on that host,
- * and the last one of a block must print the text block that follows it. Each page continues with
- * the cluster of the one before.
+ * Follows the guides in docs/ on real hosts: each command with a prompt runs in a shell on that
+ * host, and the last one of a block must print the text block that follows it. Each page continues
+ * with the cluster of the one before.
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,8 @@ import { execute, type Host, Hosts, projectDir, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 /** A reader repeats these until the cluster has caught up. All others must work at once. */
-const repeatable = /^curl|^tscluster (exec|\w+ ls|stack services|service logs|access create|node (rm|readmit)|recover +#)/;
+const repeatable =
+  /^curl|^tscluster (exec|\w+ ls|stack services|service logs|access create|node (rm|readmit)|recover +#)/;
 
 let hosts: Hosts;
 let managerToken = '';

@@ -37,7 +37,9 @@ export async function largeDashboard() {
   return { dashboard, fail };
 }
 
-/** Waits, without polling, for the first frame with the element. Returns the ms since navigation. */
+/**
+ * Waits, without polling, for the first frame with the element. Returns the ms since navigation.
+ */
 export function drawn(page: Page, selector: string): Promise<number> {
   return page.evaluate(`new Promise((resolve) => {
     const check = () => {

@@ -16,7 +16,9 @@ export function hasPreviousCommit(): boolean {
   return spawnSync('git', [...git, 'cat-file', '-e', previousCommit]).status === 0;
 }
 
-/** Builds it below `folder`, with its own raft-ts and today's npm packages. Returns its executable. */
+/**
+ * Builds it below `folder`, with its own raft-ts and today's npm packages. Returns its executable.
+ */
 export async function buildPrevious(folder: string): Promise<string> {
   const root = join(folder, 'previous');
   const raft = join(root, 'packages/raft-ts');

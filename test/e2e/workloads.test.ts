@@ -1,4 +1,6 @@
-/** Runtimes, plugins, GPUs, logs and images on two hosts. The second has gVisor and a small disk. */
+/**
+ * Runtimes, plugins, GPUs, logs and images on two hosts. The second has gVisor and a small disk.
+ */
 
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';

@@ -48,9 +48,9 @@ export function withAttachments(view: ClusterView, task: Task, json: string): st
 }
 
 /**
- * Prometheus finds tasks by their attachments, and Docker attaches published ones to `ingress`. Here
- * such a task has no address that other hosts reach, so it shows its node's: the published ports
- * answer there. One invalid address would fail the discovery of all tasks.
+ * Prometheus finds tasks by their attachments, and Docker attaches published ones to `ingress`.
+ * Here such a task has no address that other hosts reach, so it shows its node's: the published
+ * ports answer there. One invalid address would fail the discovery of all tasks.
  */
 function ingressAttachment(view: ClusterView, task: Task): string {
   if (!hasIngressPorts(task.endpoint) || !isOnNode(task)) return '';

@@ -1,6 +1,6 @@
 /**
- * Asks nodes for their usage. A stream stays open for a while after an answer: clients ask every ten
- * seconds, and each new stream costs a TLS handshake.
+ * Asks nodes for their usage. A stream stays open for a while after an answer: clients ask every
+ * ten seconds, and each new stream costs a TLS handshake.
  */
 import { type Cancel, deadline } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';

@@ -32,7 +32,7 @@ async function createAccess(ctx: Context, name: string, readOnly: boolean): Prom
   try {
     const key = generateKey();
     const body = { Name: name, ReadOnly: readOnly, SigningRequest: createRequest(key) };
-    const { Hosts, CA: ca, Certificate: cert } = await client.createAccess(body);
+    const { Hosts, CA: ca, Certificate: cert } = await client.access.create(body);
     const [host = '', ...rest] = Hosts;
     others = rest;
     await archive.writeFile(contextArchive(name, host, { ca, cert, key }));

@@ -11,7 +11,7 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS]')
     .option('--format <format>', formatHelp)
     .action(async (options: ListOptions) => {
-      const accesses = await (await ctx.client()).accesses();
+      const accesses = await (await ctx.client()).access.list();
       const sorted = accesses.sort((a, b) => naturally(a.Name, b.Name));
       printList(ctx, columns(ctx.clock.now()), sorted, options);
       if (options.format === undefined && accesses.some(({ State }) => State !== 'valid'))

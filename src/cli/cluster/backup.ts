@@ -35,11 +35,11 @@ async function backup(ctx: Context, file: string): Promise<void> {
   if (file === '-') {
     if (ctx.stdout.isTTY === true)
       throw new CliError('Error: a backup is no text: give a file, or pipe it to a program');
-    for await (const chunk of client.backup()) ctx.stdout.write(chunk);
+    for await (const chunk of client.swarm.backup()) ctx.stdout.write(chunk);
     return;
   }
   const { writeWhole } = await import('../../node/whole-file.ts');
-  const bytes = await writeWhole(resolve(ctx.cwd, file), client.backup()).catch((error) => {
+  const bytes = await writeWhole(resolve(ctx.cwd, file), client.swarm.backup()).catch((error) => {
     throw error instanceof Error && 'syscall' in error ? fileError(file, error) : error;
   });
   ctx.stdout.write(`Backup written to ${file} (${Math.ceil(bytes / 1024)} KiB).
@@ -48,7 +48,7 @@ To restore it you need today's join token of managers (tscluster join-token mana
 }
 
 async function orUnlockKey(client: Client): Promise<string> {
-  return (await client.unlockKey()) === '' ? '' : ', or the unlock key';
+  return (await client.swarm.unlockKey()) === '' ? '' : ', or the unlock key';
 }
 
 /** Checks the file format before the user is asked for a secret. */
@@ -86,7 +86,7 @@ async function withSecret<T>(ctx: Context, open: (secret: string) => Promise<T>)
 async function ownSecrets(ctx: Context): Promise<string> {
   try {
     const client = await ctx.client();
-    return `${(await client.swarm()).JoinTokens?.Manager ?? ''} ${await client.unlockKey()}`.trim();
+    return `${(await client.swarm.inspect()).JoinTokens?.Manager ?? ''} ${await client.swarm.unlockKey()}`.trim();
   } catch {
     return '';
   }

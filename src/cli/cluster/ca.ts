@@ -53,7 +53,7 @@ async function show(ctx: Context, options: Options): Promise<void> {
 }
 
 async function print(ctx: Context, client: Client): Promise<void> {
-  const { TLSInfo, RootRotationInProgress, TsCluster } = await client.swarm();
+  const { TLSInfo, RootRotationInProgress, TsCluster } = await client.swarm.inspect();
   const root = TLSInfo?.TrustRoot ?? '';
   if (root === '') throw new CliError('Error: No CA information available');
   ctx.stdout.write(`${root.trim()}\n`);
@@ -62,7 +62,7 @@ async function print(ctx: Context, client: Client): Promise<void> {
   const made = TsCluster?.UnlockKeyMade;
   ctx.stderr.write(
     `Root certificate:   created ${day(validFrom)}, valid until ${day(validTo)}\n` +
-      `Node certificates:  ${firstEnd(await client.nodes())}\n` +
+      `Node certificates:  ${firstEnd(await client.nodes.list())}\n` +
       `Unlock key:         ${made === undefined ? 'none, autolock is off' : `created ${day(made)}`}\n`,
   );
   if (RootRotationInProgress === true)
@@ -108,7 +108,7 @@ async function rotate(ctx: Context, options: Options): Promise<void> {
       ...(caCert === undefined && caKey === undefined ? { ForceRotate: (CAConfig.ForceRotate ?? 0) + 1 } : {}),
     },
   }));
-  if (!quiet && (await client.accesses()).length > 0)
+  if (!quiet && (await client.access.list()).length > 0)
     ctx.stderr.write('Access from other machines ends with the old root: create it again ("tscluster access ls").\n');
   if (detach === true) return;
   if ((await followed(ctx, client, quiet)) && !quiet) await print(ctx, client);
@@ -123,7 +123,7 @@ async function followed(ctx: Context, client: Client, quiet: boolean): Promise<b
   const forget = ctx.onInterrupt(() => void (isInterrupted = true));
   try {
     for (;;) {
-      const { lines, isDone } = progressOf(await client.swarm(), await client.nodes());
+      const { lines, isDone } = progressOf(await client.swarm.inspect(), await client.nodes.list());
       display.show(lines);
       if (isDone) return true;
       if (isInterrupted) {

@@ -4,7 +4,7 @@ import type { ClusterSpec } from '../../model/spec.ts';
 
 const attemptsMax = 5;
 
-type Rotations = Omit<Parameters<Client['updateSwarm']>[1], 'version'>;
+type Rotations = Omit<Parameters<Client['swarm']['update']>[1], 'version'>;
 
 /**
  * Reads, changes and writes the cluster's settings, and tries again after a conflict. Returns the
@@ -16,9 +16,9 @@ export async function changeCluster(
   rotations: Rotations = {},
 ): Promise<ClusterSpec> {
   for (let attempt = 1; ; attempt++) {
-    const { Spec, Version } = await client.swarm();
+    const { Spec, Version } = await client.swarm.inspect();
     try {
-      await client.updateSwarm(change(Spec), { version: Version.Index, ...rotations });
+      await client.swarm.update(change(Spec), { version: Version.Index, ...rotations });
       return Spec;
     } catch (error) {
       if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;

@@ -70,7 +70,7 @@ export function checkAvailability(value: string | undefined): void {
 
 async function init(ctx: Context, options: Options): Promise<void> {
   const client = await ctx.client();
-  const nodeId = await client.initSwarm({
+  const nodeId = await client.swarm.init({
     ListenAddr: options.listenAddr ?? '',
     AdvertiseAddr: options.advertiseAddr ?? '',
     DataPathAddr: options.dataPathAddr ?? '',
@@ -86,7 +86,7 @@ async function init(ctx: Context, options: Options): Promise<void> {
   ctx.stdout.write(
     `Cluster initialized: current node (${nodeId}) is now a manager.\n\n${await joinCommands(client, nodeId)}`,
   );
-  if (options.autolock === true) ctx.stdout.write(unlockAdvice(await client.unlockKey()));
+  if (options.autolock === true) ctx.stdout.write(unlockAdvice(await client.swarm.unlockKey()));
 }
 
 function ownPools({ gatewayPool, ingressPool }: Options): Pick<InitBody, 'TsCluster'> {

@@ -20,7 +20,7 @@ export function define(command: Command, ctx: Context): void {
 
 /** For both roles, with the address of this manager. */
 export async function joinCommands(client: Client, managerId: string): Promise<string> {
-  const [{ JoinTokens }, node] = await Promise.all([client.swarm(), client.node(managerId)]);
+  const [{ JoinTokens }, node] = await Promise.all([client.swarm.inspect(), client.nodes.inspect(managerId)]);
   const join = (token = '') => `    tscluster join --token ${token} ${node.ManagerStatus?.Addr ?? ''}\n`;
   return (
     `To add a worker to this cluster, run the following command:\n\n${join(JoinTokens?.Worker)}\n` +
@@ -36,13 +36,13 @@ async function showToken(ctx: Context, role: string, options: Options): Promise<
     await changeCluster(client, (spec) => spec, rotations);
     if (options.quiet !== true) ctx.stdout.write(`Successfully rotated ${role} join token.\n\n`);
   }
-  const { JoinTokens } = await client.swarm();
+  const { JoinTokens } = await client.swarm.inspect();
   const token = (role === 'worker' ? JoinTokens?.Worker : JoinTokens?.Manager) ?? '';
   if (options.quiet === true) {
     ctx.stdout.write(`${token}\n`);
     return;
   }
-  const node = await client.node((await client.info()).Swarm.NodeID);
+  const node = await client.nodes.inspect((await client.info()).Swarm.NodeID);
   const addr = node.ManagerStatus?.Addr ?? '';
   ctx.stdout.write(
     `To add a ${role} to this cluster, run the following command:\n\n    tscluster join --token ${token} ${addr}\n\n`,

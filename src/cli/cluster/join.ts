@@ -49,7 +49,7 @@ function withPort(address: string): string {
 async function join(ctx: Context, address: string, options: Options & { readonly token: string }): Promise<void> {
   const client = await ctx.client();
   const wasMember = (await client.info()).Swarm.LocalNodeState !== 'inactive';
-  await client.joinSwarm({
+  await client.swarm.join({
     ListenAddr: options.listenAddr ?? '',
     AdvertiseAddr: options.advertiseAddr ?? '',
     DataPathAddr: options.dataPathAddr ?? '',

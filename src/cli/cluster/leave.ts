@@ -13,7 +13,7 @@ export function define(command: Command, ctx: Context): void {
 async function leave(ctx: Context, force: boolean): Promise<void> {
   const client = await ctx.client();
   const info = await client.info();
-  const { Backup } = await client.leaveSwarm(force);
+  const { Backup } = await client.swarm.leave(force);
   const advice = Backup === undefined ? nextStep(info) : restoreAdvice(Backup.File, Backup.Token);
   ctx.stdout.write(
     `Node left the cluster. Its containers are removed; images, volumes, logs and backups stay.\n${advice}`,

@@ -19,11 +19,11 @@ nothing: it says which managers answer, how old the data of this one is, and wha
 
 async function recover(ctx: Context, force: boolean): Promise<void> {
   const client = await ctx.client();
-  const report = await client.recovery();
+  const report = await client.swarm.recovery();
   if (!force) ctx.stdout.write(describe(report, ctx.clock.now()));
   if (report.Refusal !== '') throw new CliError(`Error: ${report.Refusal}`);
   if (!force) throw new CliError('To do it, run: tscluster recover --force');
-  await client.forceNewCluster();
+  await client.swarm.forceNewCluster();
   ctx.stdout.write(`The cluster goes on, with this node as its only manager. Add others before you rely on it:
 
     tscluster join-token manager

@@ -23,7 +23,7 @@ export function define(command: Command, ctx: Context): void {
     const client = await ctx.client();
     const { advertiseAddr: AdvertiseAddr = '', listenAddr: ListenAddr = '' } = options;
     const nodeId = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
-      client.restore(bytes, secret, { AdvertiseAddr, ListenAddr }),
+      client.swarm.restore(bytes, secret, { AdvertiseAddr, ListenAddr }),
     );
     ctx.stdout.write(`The cluster goes on as of ${new Date(madeAt).toISOString()}, with this node as its only manager.
 

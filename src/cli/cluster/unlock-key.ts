@@ -28,7 +28,7 @@ async function showKey(ctx: Context, options: Options): Promise<void> {
     await changeCluster(client, keep, { rotateUnlockKey: true });
     if (options.quiet !== true) ctx.stdout.write('Successfully rotated manager unlock key.\n\n');
   }
-  const key = await client.unlockKey();
+  const key = await client.swarm.unlockKey();
   if (key === '') throw new CliError('no unlock key is set');
   ctx.stdout.write(options.quiet === true ? `${key}\n` : unlockAdvice(key));
 }

@@ -8,6 +8,6 @@ export function define(command: Command, ctx: Context): void {
     const { LocalNodeState } = (await client.info()).Swarm;
     if (LocalNodeState === 'inactive') throw new CliError('Error: This node is not part of a cluster');
     if (LocalNodeState !== 'locked') throw new CliError('Error: this node is not locked');
-    await client.unlock((await ctx.readLine('Enter unlock key: ')).trim());
+    await client.swarm.unlock((await ctx.readLine('Enter unlock key: ')).trim());
   });
 }

@@ -64,7 +64,7 @@ async function update(ctx: Context, options: Options): Promise<void> {
   const before = await changeCluster(client, (spec) => changed(spec, options));
   ctx.stdout.write('Cluster updated.\n');
   const isNewlyLocked = options.autolock === true && !before.EncryptionConfig.AutoLockManagers;
-  if (isNewlyLocked) ctx.stdout.write(`\n${unlockAdvice(await client.unlockKey())}`);
+  if (isNewlyLocked) ctx.stdout.write(`\n${unlockAdvice(await client.swarm.unlockKey())}`);
 }
 
 function changed(spec: ClusterSpec, options: Options): ClusterSpec {

@@ -17,7 +17,7 @@ export function define(command: Command, ctx: Context): void {
     .option('--template-driver <driver>', 'Template driver')
     .action(async (name: string, file: string, options: Options) => {
       const data = await readData(ctx, file);
-      const { ID } = await (await ctx.client()).createConfig({
+      const { ID } = await (await ctx.client()).configs.create({
         Name: name,
         Labels: labelMap(options.label),
         Data: data.toString('base64'),

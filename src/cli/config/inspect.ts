@@ -7,7 +7,7 @@ import { heading, labelLines, line } from '../output/pretty.ts';
 export function define(command: Command, ctx: Context): void {
   defineInspect(command, ctx, {
     argument: 'CONFIG',
-    fetch: async (context, id) => (await context.client()).config(id),
+    fetch: async (context, id) => (await context.client()).configs.inspect(id),
     pretty: (object) => prettyConfig(object as ApiConfig),
   });
 }

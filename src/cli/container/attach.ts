@@ -11,7 +11,7 @@ export function define(command: Command, ctx: Context): void {
       // The task keeps running when the user leaves, because attach forwards neither input nor
       // signals.
       const hasEnded = await showContainerLogs(ctx, name, { follow: true, tail: '0' });
-      const exitCode = async () => (await (await ctx.client()).container(name)).State.ExitCode;
+      const exitCode = async () => (await (await ctx.client()).containers.inspect(name)).State.ExitCode;
       ctx.fail(hasEnded ? await exitCode() : exitCodes.interrupted);
     });
 }

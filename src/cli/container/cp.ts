@@ -40,7 +40,8 @@ async function copy(ctx: Context, source: string, destination: string): Promise<
   if ((from === undefined) === (to === undefined))
     throw new CliError('Error: exactly one of the two must be in a container: CONTAINER:PATH');
   const client = await ctx.client();
-  if (from !== undefined) await download(ctx, client.archive(from.container, from.path), { ...from, to: destination });
+  if (from !== undefined)
+    await download(ctx, client.containers.archive(from.container, from.path), { ...from, to: destination });
   else if (to !== undefined) await upload(ctx, client, { ...to, from: source });
 }
 
@@ -70,17 +71,17 @@ async function upload(
   client: Client,
   { container, path, from }: ContainerPath & { readonly from: string },
 ) {
-  const put = (directory: string, archive: Readable) => client.putArchive(container, directory, archive);
+  const put = (directory: string, archive: Readable) => client.containers.putArchive(container, directory, archive);
   if (from === '-') return put(path, Readable.from(ctx.terminal.read(new AbortController().signal)));
   const source = resolve(ctx.cwd, from);
   const [parent, name] = meansContents(from) ? [source, '.'] : [dirname(source), basename(source)];
-  if (await client.isDirectory(container, path).catch(orMissing))
+  if (await client.containers.isDirectory(container, path).catch(orMissing))
     return pack(['-C', parent, '-cf', '-', '--', name], (archive) => put(path, archive));
   if (await isDirectory(source)) {
     const exec = { Env: [], User: '0:0', WorkingDir: '/', Privileged: false, Tty: false };
     const quiet = { AttachStdin: false, AttachStdout: true, AttachStderr: true };
-    const id = await client.createExec(container, { Cmd: ['mkdir', path], ...exec, ...quiet });
-    await once((await client.attachExec(id, { Tty: false })).resume(), 'end');
+    const id = await client.containers.createExec(container, { Cmd: ['mkdir', path], ...exec, ...quiet });
+    await once((await client.containers.attachExec(id, { Tty: false })).resume(), 'end');
     return pack(['-C', source, '-cf', '-', '.'], (archive) => put(path, archive));
   }
   const scratch = await mkdtemp(join(ctx.env['TMPDIR'] ?? '/tmp', 'tscluster-cp-'));

@@ -51,18 +51,18 @@ export async function execute(ctx: Context, { container, args, options }: Call):
   const input = interactive && !detach;
   if (tty && input && !ctx.terminal.isTTY) throw new CliError('the input device is not a TTY');
   const client = await ctx.client();
-  const id = await client.createExec(container, {
+  const id = await client.containers.createExec(container, {
     ...{ Cmd: args, Env: await environment(ctx, options), Tty: tty, Privileged: options.privileged === true },
     ...{ User: options.user ?? '', WorkingDir: options.workdir ?? '' },
     ...{ AttachStdin: input, AttachStdout: !detach, AttachStderr: !detach },
   });
-  if (detach) return client.startExec(id);
+  if (detach) return client.containers.startExec(id);
   const size = tty ? ctx.terminal.size() : undefined;
   const ConsoleSize = size === undefined ? {} : { ConsoleSize: [size.height, size.width] };
-  const socket = await client.attachExec(id, { Tty: tty, ...ConsoleSize });
-  const resize = (now: { readonly width: number; readonly height: number }) => client.resizeExec(id, now);
+  const socket = await client.containers.attachExec(id, { Tty: tty, ...ConsoleSize });
+  const resize = (now: { readonly width: number; readonly height: number }) => client.containers.resizeExec(id, now);
   await relay(ctx, socket, { tty, input, detachKeys: options.detachKeys, resize });
-  ctx.fail((await client.exec(id)).ExitCode ?? 0);
+  ctx.fail((await client.containers.inspectExec(id)).ExitCode ?? 0);
 }
 
 /** A name without a value takes it from the CLI's environment. */

@@ -7,13 +7,13 @@ import { defineInspect } from '../inspect.ts';
 
 /** Docker's lookup order. */
 const kinds: Readonly<Record<string, (client: Client, name: string) => Promise<unknown>>> = {
-  container: (client, name) => client.container(name),
-  network: (client, name) => client.network(name),
-  service: (client, name) => client.service(name),
-  task: (client, name) => client.task(name),
-  node: (client, name) => client.node(name),
-  secret: (client, name) => client.secret(name),
-  config: (client, name) => client.config(name),
+  container: (client, name) => client.containers.inspect(name),
+  network: (client, name) => client.networks.find(name),
+  service: (client, name) => client.services.inspect(name),
+  task: (client, name) => client.tasks.inspect(name),
+  node: (client, name) => client.nodes.inspect(name),
+  secret: (client, name) => client.secrets.inspect(name),
+  config: (client, name) => client.configs.inspect(name),
 };
 
 export function define(command: Command, ctx: Context): void {

@@ -26,7 +26,7 @@ export function define(command: Command, ctx: Context): void {
 export async function showContainerLogs(ctx: Context, name: string, options: Options): Promise<boolean> {
   checkTail(options.tail);
   const client = await ctx.client();
-  const { Id, Config } = await client.container(name);
+  const { Id, Config } = await client.containers.inspect(name);
   const leave = new AbortController();
   const cancelInterrupt = ctx.onInterrupt(() => leave.abort());
   const { follow, tail, timestamps, since } = options;

@@ -33,7 +33,7 @@ function parsePorts(text: string): Ports {
 /** Until Ctrl-C. */
 async function forward(ctx: Context, container: string, wanted: readonly Ports[]): Promise<void> {
   const client = await ctx.client();
-  await client.container(container); // says at once when there is none
+  await client.containers.inspect(container); // says at once when there is none
   const sockets = new Set<Socket>();
   const servers = wanted.map(({ remote }) =>
     createServer({ allowHalfOpen: true }, (near) => {
@@ -64,7 +64,7 @@ async function connect(
   { container, port }: { readonly container: string; readonly port: number },
 ): Promise<void> {
   near.on('error', () => near.destroy());
-  const far = await client.forward(container, port);
+  const far = await client.containers.forward(container, port);
   far.on('error', () => near.destroy());
   near.on('close', () => far.destroy());
   near.pipe(far);

@@ -11,7 +11,7 @@ export function define(command: Command, ctx: Context): void {
 }
 
 async function showPorts(ctx: Context, name: string, port: string | undefined): Promise<void> {
-  const { NetworkSettings } = await (await ctx.client()).container(name);
+  const { NetworkSettings } = await (await ctx.client()).containers.inspect(name);
   const wanted = port === undefined || port.includes('/') ? port : `${port}/tcp`;
   const ports = Object.entries(NetworkSettings.Ports).filter(([key]) => wanted === undefined || key === wanted);
   if (ports.length === 0 && port !== undefined) {

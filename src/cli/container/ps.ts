@@ -37,12 +37,12 @@ export function define(command: Command, ctx: Context): void {
 async function listContainers(ctx: Context, options: Options): Promise<void> {
   const client = await ctx.client();
   const limit = options.latest === true ? 1 : options.last;
-  const containers = await client.containers(options.filter, defined({ all: options.all, limit }));
+  const containers = await client.containers.list(options.filter, defined({ all: options.all, limit }));
   if (options.quiet === true && options.format === undefined) {
     for (const { Id } of containers) ctx.stdout.write(`${options.trunc ? shortId(Id) : Id}\n`);
     return;
   }
-  const nodes = new Map((await client.nodes()).map((node) => [node.ID, nodeName(node)]));
+  const nodes = new Map((await client.nodes.list()).map((node) => [node.ID, nodeName(node)]));
   printList(ctx, columns(ctx, { trunc: options.trunc, nodes }), containers, { format: options.format });
 }
 

@@ -48,12 +48,16 @@ export async function showSums(ctx: Context, names: readonly string[], options: 
 }
 
 async function services(client: Client, names: readonly string[]): Promise<Row[]> {
-  const found = await (names.length === 0 ? client.services() : Promise.all(names.map((name) => client.service(name))));
+  const found = await (names.length === 0
+    ? client.services.list()
+    : Promise.all(names.map((name) => client.services.inspect(name))));
   return found.map(({ ID, Spec }) => ({ id: ID, name: Spec.Name }));
 }
 
 async function nodes(client: Client, names: readonly string[]): Promise<Row[]> {
-  const found = await (names.length === 0 ? client.nodes() : Promise.all(names.map((name) => client.node(name))));
+  const found = await (names.length === 0
+    ? client.nodes.list()
+    : Promise.all(names.map((name) => client.nodes.inspect(name))));
   return found.map((one) => ({ id: one.ID, name: nodeName(one), totalBytes: one.Description?.Resources?.MemoryBytes }));
 }
 

@@ -38,11 +38,11 @@ async function showStats(ctx: Context, names: readonly string[], options: Option
     return showSums(ctx, names, { ...options, kind: options.node ? 'nodes' : 'services' });
   const client = await ctx.client();
   const all = options.all === true ? { all: true as const } : {};
-  const wanted = names.length > 0 ? names : (await client.containers({}, all)).map(({ Id }) => Id);
+  const wanted = names.length > 0 ? names : (await client.containers.list({}, all)).map(({ Id }) => Id);
   if (options.stream) return follow(ctx, client, { wanted, trunc: options.trunc });
   const found: ApiStats[] = [];
   const ask = async (name: string) => {
-    for await (const stats of client.stats(name, { stream: false })) found.push(stats);
+    for await (const stats of client.containers.stats(name, { stream: false })) found.push(stats);
   };
   await Promise.all(wanted.map((name) => forEach(ctx, [name], ask)));
   printList(ctx, columnsOf(options.trunc), sorted(found), { format: options.format });
@@ -69,7 +69,7 @@ async function follow(
   await Promise.all(
     wanted.map((name) =>
       forEach(ctx, [name], async () => {
-        for await (const stats of client.stats(name, { stream: true }, leave.signal)) {
+        for await (const stats of client.containers.stats(name, { stream: true }, leave.signal)) {
           known.set(stats.id, stats);
           draw();
         }

@@ -9,7 +9,7 @@ export function define(command: Command, ctx: Context): void {
     .argument('[format...]')
     .action(async (name: string | undefined, format: string[]) => {
       if (name === undefined) return (await import('../top/session.ts')).showTop(ctx);
-      const { Titles, Processes } = await (await ctx.client()).top(name, format.join(' '));
+      const { Titles, Processes } = await (await ctx.client()).containers.top(name, format.join(' '));
       ctx.stdout.write(renderTable([Titles, ...Processes]));
     });
 }

@@ -14,7 +14,8 @@ export function hasUnit(): boolean {
 
 /**
  * Restarts the unit with `trial` on top of its settings, and enables it. Returns when the daemon
- * answers. If it does not start, the unit returns to its settings, and this throws the daemon's log.
+ * answers. If it does not start, the unit returns to its settings, and this throws the daemon's
+ * log.
  */
 export function restartUnit(trial: Variables): void {
   const since = `--since=@${Date.now() / 1000}`;

@@ -18,7 +18,7 @@ export function define(command: Command, ctx: Context): void {
     .option('--format <format>', formatHelp)
     .option('-q, --quiet', 'Only display image IDs')
     .action(async ({ format, quiet }: Options) => {
-      const { images, warnings } = await (await ctx.client()).images();
+      const { images, warnings } = await (await ctx.client()).images.list();
       for (const warning of warnings) ctx.stderr.write(`WARNING: ${warning}\n`);
       const rows = images.toSorted((a, b) => naturally(a.name, b.name) || naturally(a.hostname, b.hostname));
       if (quiet !== true || format !== undefined) return printList(ctx, columns(ctx.clock.now()), rows, { format });

@@ -25,7 +25,7 @@ async function prune(ctx: Context, { all = false, filter, force = false }: Optio
     const which = all ? 'pulled and imported' : 'pulled';
     throw new CliError(`This removes the ${which} images that no service needs, on every node. To do it, add --force.`);
   }
-  const pruned = await (await ctx.client()).pruneImages({ ...filter, dangling: [String(!all)] });
+  const pruned = await (await ctx.client()).images.prune({ ...filter, dangling: [String(!all)] });
   for (const warning of pruned.Warnings) ctx.stderr.write(`WARNING: ${warning}\n`);
   const lines = pruned.ImagesDeleted.map(({ Deleted, Node }) => `${Node}: ${Deleted}\n`);
   if (lines.length > 0) ctx.stdout.write(`Deleted Images:\n${lines.join('')}\n`);

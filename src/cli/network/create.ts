@@ -44,7 +44,7 @@ export function define(command: Command, ctx: Context): void {
     .option('--scope <scope>', 'The network\'s scope ("swarm")')
     .option('--subnet <cidr>', 'Subnet in CIDR format', collect)
     .action(async (name: string, flags: Flags) => {
-      const { Id, Warning = '' } = await (await ctx.client()).createNetwork(networkBody(name, flags));
+      const { Id, Warning = '' } = await (await ctx.client()).networks.create(networkBody(name, flags));
       if (Warning !== '') ctx.stderr.write(`WARNING: ${Warning}\n`);
       ctx.stdout.write(`${Id}\n`);
     });

@@ -8,7 +8,7 @@ export function define(command: Command, ctx: Context): void {
     argument: 'NETWORK',
     fetch: async (context, id) => {
       const { verbose = false } = command.opts<{ verbose?: boolean }>();
-      return (await context.client()).inspectNetwork(id, { verbose });
+      return (await context.client()).networks.inspect(id, { verbose });
     },
   });
 }

@@ -21,7 +21,7 @@ export function define(command: Command, ctx: Context): void {
     .option('--no-trunc', 'Do not truncate the output')
     .option('-q, --quiet', 'Only display network IDs')
     .action(async (options: Options) => {
-      const networks = await (await ctx.client()).networks(options.filter);
+      const networks = await (await ctx.client()).networks.list(options.filter);
       networks.sort((a, b) => naturally(a.Name, b.Name));
       const idOf = (network: ApiNetwork) => (options.trunc ? shortId(network.Id) : network.Id);
       if (options.quiet === true && options.format === undefined) {

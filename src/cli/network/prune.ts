@@ -27,7 +27,7 @@ export function define(command: Command, ctx: Context): void {
 async function prune(ctx: Context, { filter, force = false }: Options): Promise<void> {
   const client = await ctx.client();
   if (!force) {
-    const unused = await client.networks({ dangling: ['true'] });
+    const unused = await client.networks.list({ dangling: ['true'] });
     if (unused.length === 0) return void ctx.stderr.write(nothingToPrune);
     // Networks cannot be listed by all of prune's filters, so their names are not printed.
     if (filter !== undefined) {
@@ -39,7 +39,7 @@ async function prune(ctx: Context, { filter, force = false }: Options): Promise<
       `This removes all networks that no service uses: ${unused.map(({ Name }) => Name).join(', ')}. To continue, add --force.`,
     );
   }
-  const { NetworksDeleted: names } = await client.pruneNetworks(filter);
+  const { NetworksDeleted: names } = await client.networks.prune(filter);
   if ((names ?? []).length > 0) ctx.stdout.write(`Deleted Networks:\n${(names ?? []).join('\n')}\n\n`);
   else ctx.stderr.write(nothingToPrune);
 }

@@ -12,7 +12,7 @@ export function define(command: Command, ctx: Context): void {
       const client = await ctx.client();
       await forEach(ctx, names, async (name) => {
         try {
-          await client.removeNetwork(name);
+          await client.networks.remove(name);
         } catch (error) {
           if (!force || !isKind(error, 'not_found')) throw error;
         }

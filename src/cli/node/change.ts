@@ -14,11 +14,11 @@ export async function changeNode(
   change: (spec: NodeSpec) => NodeSpec | undefined,
 ): Promise<boolean> {
   for (let attempt = 1; ; attempt++) {
-    const node = await client.node(id);
+    const node = await client.nodes.inspect(id);
     const spec = change({ ...node.Spec, Labels: node.Spec.Labels ?? {} });
     if (spec === undefined) return false;
     try {
-      await client.updateNode(node.ID, node.Version.Index, spec);
+      await client.nodes.update(node.ID, node.Version.Index, spec);
       return true;
     } catch (error) {
       if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;

@@ -11,7 +11,7 @@ export function define(command: Command, ctx: Context): void {
     argument: 'NODE',
     fetch: async (context, id) => {
       const client = await context.client();
-      return client.node(await resolveNode(client, id));
+      return client.nodes.inspect(await resolveNode(client, id));
     },
     pretty: (node) => prettyNode(node as ApiNode),
   });

@@ -23,7 +23,7 @@ export function define(command: Command, ctx: Context): void {
 
 async function listNodes(ctx: Context, options: Options): Promise<void> {
   const client = await ctx.client();
-  const nodes = await client.nodes(options.filter);
+  const nodes = await client.nodes.list(options.filter);
   nodes.sort((a, b) => naturally(a.Description.Hostname ?? '', b.Description.Hostname ?? '') || naturally(a.ID, b.ID));
   if (options.quiet === true && options.format === undefined) {
     for (const node of nodes) ctx.stdout.write(`${node.ID}\n`);

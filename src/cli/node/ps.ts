@@ -27,9 +27,9 @@ async function listTasks(ctx: Context, nodes: readonly string[], options: Option
   const tasks: ApiTask[] = [];
   let found = 0;
   await forEach(ctx, nodes.length === 0 ? ['self'] : nodes, async (name) => {
-    const node = await client.node(await resolveNode(client, name));
+    const node = await client.nodes.inspect(await resolveNode(client, name));
     found++;
-    tasks.push(...(await client.tasks({ ...options.filter, node: [node.ID] })));
+    tasks.push(...(await client.tasks.list({ ...options.filter, node: [node.ID] })));
   });
   if (found > 0) await printTasks(ctx, tasks, options);
 }

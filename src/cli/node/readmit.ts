@@ -9,7 +9,7 @@ export function define(command: Command, ctx: Context): void {
     .action(async (nodes: string[]) => {
       const client = await ctx.client();
       await forEach(ctx, nodes, async (name) => {
-        await client.readmitNode(name);
+        await client.nodes.readmit(name);
         ctx.stdout.write(`Node ${name} can renew its certificate within the next 24 hours.\n`);
       });
     });

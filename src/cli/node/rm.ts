@@ -10,7 +10,7 @@ export function define(command: Command, ctx: Context): void {
     .action(async (nodes: string[], options: { force?: true }) => {
       const client = await ctx.client();
       await forEach(ctx, nodes, async (name) => {
-        await client.removeNode(name, options.force === true);
+        await client.nodes.remove(name, options.force === true);
         ctx.stdout.write(`${name}\n`);
       });
     });

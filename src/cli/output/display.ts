@@ -1,8 +1,8 @@
 import type { Context } from '../context.ts';
 
 /**
- * Shows progress on standard error. A terminal gets a redrawn block. A log gets the whole block when
- * its first line changes, and the changed lines in between.
+ * Shows progress on standard error. A terminal gets a redrawn block. A log gets the whole block
+ * when its first line changes, and the changed lines in between.
  */
 export class Display {
   readonly #ctx: Context;

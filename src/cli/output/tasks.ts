@@ -63,7 +63,7 @@ async function printFailures(ctx: Context, rows: readonly Row[]): Promise<void> 
   const failed = rows.filter(({ task }) => task.Status.State === 'failed');
   const newest = failed.filter(({ name }, at) => failed[at - 1]?.name !== name);
   for (const { task, fullName } of newest.slice(0, failuresMax)) {
-    const whole = await client.task(task.ID).catch(() => task); // the history may have dropped it since
+    const whole = await client.tasks.inspect(task.ID).catch(() => task); // the history may have dropped it since
     const lines = outputLines(whole.Status.Output);
     if (lines.length > 0)
       ctx.stderr.write(printableLines(`\n${fullName}: ${task.Status.Err ?? ''}\n${lines.join('\n')}\n`));
@@ -72,7 +72,7 @@ async function printFailures(ctx: Context, rows: readonly Row[]): Promise<void> 
 
 async function fetchReferents(ctx: Context): Promise<Referents> {
   const client = await ctx.client();
-  const [services, nodes] = await Promise.all([client.services(), client.nodes()]);
+  const [services, nodes] = await Promise.all([client.services.list(), client.nodes.list()]);
   return { services, nodes };
 }
 

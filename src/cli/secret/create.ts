@@ -31,7 +31,7 @@ async function createSecret(ctx: Context, name: string, file: string | undefined
   }
   const data = file === undefined ? undefined : await readData(ctx, file);
   if (data?.length === 0) throw invalid(`the content of secret "${name}" is empty`);
-  const { ID } = await (await ctx.client()).createSecret({
+  const { ID } = await (await ctx.client()).secrets.create({
     Name: name,
     Labels: labelMap(options.label),
     ...defined({ Data: data?.toString('base64') }),

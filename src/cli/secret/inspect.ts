@@ -7,7 +7,7 @@ import { heading, labelLines, line } from '../output/pretty.ts';
 export function define(command: Command, ctx: Context): void {
   defineInspect(command, ctx, {
     argument: 'SECRET',
-    fetch: async (context, id) => (await context.client()).secret(id),
+    fetch: async (context, id) => (await context.client()).secrets.inspect(id),
     pretty: (object) => prettySecret(object as ApiSecret),
   });
 }

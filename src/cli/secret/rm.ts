@@ -9,7 +9,7 @@ export function define(command: Command, ctx: Context): void {
     .action(async (names: string[]) => {
       const client = await ctx.client();
       await forEach(ctx, names, async (name) => {
-        await client.removeSecret(name);
+        await client.secrets.remove(name);
         ctx.stdout.write(`${name}\n`);
       });
     });

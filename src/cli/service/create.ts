@@ -64,8 +64,8 @@ async function createService(
   let spec = await withReferences(ctx, createSpec({ ...given, envFileLines, environment: ctx.env }), flags);
   const client = await ctx.client();
   if (flags.resolveImage) spec = await pinImage(client, spec, (text) => ctx.stderr.write(text), auth);
-  if (flags.dryRun === true) return showForecast(ctx, await client.dryRunService(spec));
-  const { ID, Warnings } = await client.createService(spec, auth);
+  if (flags.dryRun === true) return showForecast(ctx, await client.services.dryRun(spec));
+  const { ID, Warnings } = await client.services.create(spec, auth);
   for (const warning of Warnings ?? []) ctx.stderr.write(`${warning}\n`);
   ctx.stdout.write(`${ID}\n`);
   if (flags.detach !== true) await waitForService(ctx, ID, { quiet: flags.quiet === true });

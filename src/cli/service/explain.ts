@@ -14,7 +14,7 @@ export function define(command: Command, ctx: Context): void {
     .argument('<service>')
     .option('--format <format>', 'Output format: "text" or "json"')
     .action(async (name: string, options: ExplainOptions) => {
-      const explanation = await (await ctx.client()).explainService(name);
+      const explanation = await (await ctx.client()).services.explain(name);
       ctx.stdout.write(formatted(explanation, options, () => serviceText(explanation, ctx.clock.now())));
     });
 }

@@ -23,7 +23,7 @@ export function define(command: Command, ctx: Context): void {
 
 async function list(ctx: Context, name: string, { format, quiet }: { format?: string; quiet?: true }): Promise<void> {
   const client = await ctx.client();
-  const revisions = await client.serviceHistory(name);
+  const revisions = await client.services.history(name);
   if (quiet === true && format === undefined) {
     for (const { Revision } of revisions) ctx.stdout.write(`${Revision}\n`);
     return;

@@ -12,7 +12,7 @@ import { ago } from '../output/time.ts';
 export function define(command: Command, ctx: Context): void {
   defineInspect(command, ctx, {
     argument: 'SERVICE',
-    fetch: async (context, id) => (await context.client()).service(id, { insertDefaults: true }),
+    fetch: async (context, id) => (await context.client()).services.inspect(id, { insertDefaults: true }),
     pretty: (object, context) => prettyService(object as ApiService, context),
   });
 }
@@ -131,7 +131,7 @@ function resources(task: TaskSpec): string {
 async function networks({ Spec, Endpoint }: ApiService, ctx: Context): Promise<string> {
   const client = await ctx.client();
   const texts = (Spec.TaskTemplate.Networks ?? []).map(async ({ Target }) => {
-    const name = await client.network(Target).then(
+    const name = await client.networks.find(Target).then(
       (network) => network.Name,
       () => Target,
     );

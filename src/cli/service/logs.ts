@@ -86,13 +86,13 @@ interface Target {
 
 async function findTarget(client: Client, name: string): Promise<Target> {
   try {
-    const service = await client.service(name);
+    const service = await client.services.inspect(name);
     return { kind: 'services', id: service.ID, tty: service.Spec.TaskTemplate.ContainerSpec.TTY === true };
   } catch (error) {
     if (!isKind(error, 'not_found')) throw error;
   }
   try {
-    const task = await client.task(name);
+    const task = await client.tasks.inspect(name);
     return { kind: 'tasks', id: task.ID, tty: task.Spec.ContainerSpec.TTY === true };
   } catch (error) {
     if (isKind(error, 'not_found')) throw new CliError(`no such task or service: ${name}`);
@@ -182,9 +182,9 @@ class TaskNames {
   /** Removed objects are shown by id. */
   async #lookUp(context: TaskContext): Promise<string> {
     const [task, service, node] = await Promise.all([
-      this.#client.task(context.task).catch(() => undefined),
-      this.#client.service(context.service).catch(() => undefined),
-      this.#client.node(context.node).catch(() => undefined),
+      this.#client.tasks.inspect(context.task).catch(() => undefined),
+      this.#client.services.inspect(context.service).catch(() => undefined),
+      this.#client.nodes.inspect(context.node).catch(() => undefined),
     ]);
     const cut = (id: string) => (this.#options.trunc ? shortId(id) : id);
     const serviceName = service?.Spec.Name ?? cut(context.service);

@@ -12,6 +12,6 @@ export function define(command: Command, ctx: Context): void {
     .option('-q, --quiet', 'Only display IDs')
     .action(async (options: ServiceListOptions & { filter?: Filters }) => {
       const client = await ctx.client();
-      printServices(ctx, await client.services(options.filter, { status: options.quiet !== true }), options);
+      printServices(ctx, await client.services.list(options.filter, { status: options.quiet !== true }), options);
     });
 }

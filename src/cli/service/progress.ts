@@ -133,10 +133,10 @@ async function read(
   ref: string,
   paused: boolean,
 ): Promise<{ service: ApiService; progress: Progress }> {
-  const service = await client.service(ref);
+  const service = await client.services.inspect(ref);
   const [tasks, nodes] = await Promise.all([
-    client.tasks({ service: [service.ID], ...(paused ? {} : { '_up-to-date': ['true'] }) }),
-    client.nodes(),
+    client.tasks.list({ service: [service.ID], ...(paused ? {} : { '_up-to-date': ['true'] }) }),
+    client.nodes.list(),
   ]);
   return { service, progress: progressOf(service, tasks, nodes) };
 }

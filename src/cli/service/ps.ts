@@ -27,7 +27,7 @@ async function listTasks(ctx: Context, names: readonly string[], options: Option
   if (services.length > 0) {
     const filters = await taskFilters(client, options.filter ?? {});
     const service = services.map(({ ID }) => ID);
-    const [tasks, nodes] = await Promise.all([client.tasks({ ...filters, service }), client.nodes()]);
+    const [tasks, nodes] = await Promise.all([client.tasks.list({ ...filters, service }), client.nodes.list()]);
     await printTasks(ctx, tasks, { ...options, fullIds: true }, { services, nodes });
     if (options.quiet !== true && options.format === undefined) printProblems(ctx, services, nodes);
   }
@@ -60,8 +60,8 @@ async function findServices(
   names: readonly string[],
 ): Promise<{ services: ApiService[]; missing: string[] }> {
   const [byId, byName] = await Promise.all([
-    client.services({ id: [...names] }),
-    client.services({ name: [...names] }),
+    client.services.list({ id: [...names] }),
+    client.services.list({ name: [...names] }),
   ]);
   const services: ApiService[] = [];
   const missing: string[] = [];

@@ -6,13 +6,13 @@ import type { FileReference } from './parse-values.ts';
 
 export async function resolveSecrets(client: Client, references: readonly FileReference[]): Promise<SecretReference[]> {
   checkTargets('secret', references);
-  const ids = await idsByName('secret', references, (name) => client.secrets({ name }));
+  const ids = await idsByName('secret', references, (name) => client.secrets.list({ name }));
   return references.map(({ source, file }) => ({ File: file, SecretID: ids.get(source) ?? '', SecretName: source }));
 }
 
 export async function resolveConfigs(client: Client, references: readonly FileReference[]): Promise<ConfigReference[]> {
   checkTargets('config', references);
-  const ids = await idsByName('config', references, (name) => client.configs({ name }));
+  const ids = await idsByName('config', references, (name) => client.configs.list({ name }));
   return references.map(({ source, file }) => ({ File: file, ConfigID: ids.get(source) ?? '', ConfigName: source }));
 }
 
@@ -48,7 +48,7 @@ export async function resolveNetworks(
   networks: readonly NetworkAttachmentConfig[],
 ): Promise<NetworkAttachmentConfig[]> {
   const resolved = await Promise.all(
-    networks.map(async (network) => ({ ...network, Target: (await client.network(network.Target)).Id })),
+    networks.map(async (network) => ({ ...network, Target: (await client.networks.find(network.Target)).Id })),
   );
   return resolved.sort((a, b) => (a.Target < b.Target ? -1 : 1));
 }

@@ -9,7 +9,7 @@ export function define(command: Command, ctx: Context): void {
     .action(async (services: string[]) => {
       const client = await ctx.client();
       await forEach(ctx, services, async (name) => {
-        await client.removeService(name);
+        await client.services.remove(name);
         ctx.stdout.write(`${name}\n`);
       });
     });

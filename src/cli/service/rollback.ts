@@ -35,13 +35,13 @@ const attemptsMax = 5;
 async function ask(ctx: Context, name: string, to: number | undefined): Promise<readonly string[]> {
   const client = await ctx.client();
   for (let attempt = 1; ; attempt++) {
-    const service = await client.service(name);
+    const service = await client.services.inspect(name);
     const version = service.Version.Index;
     try {
       const { Warnings } =
         to === undefined
-          ? await client.updateService(service.ID, service.Spec, { version, rollback: true })
-          : await client.rollbackService(service.ID, { version, to });
+          ? await client.services.update(service.ID, service.Spec, { version, rollback: true })
+          : await client.services.rollback(service.ID, { version, to });
       return Warnings ?? [];
     } catch (error) {
       if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;

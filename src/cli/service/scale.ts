@@ -66,10 +66,10 @@ interface Scaled {
 /** Tries again after a conflict. */
 async function scaleOne(client: Client, target: Target): Promise<Scaled> {
   for (let attempt = 1; ; attempt++) {
-    const service = await client.service(target.name);
+    const service = await client.services.inspect(target.name);
     const spec = { ...service.Spec, Mode: scaledMode(service.Spec.Mode, target.count) };
     try {
-      const { Warnings } = await client.updateService(service.ID, spec, { version: service.Version.Index });
+      const { Warnings } = await client.services.update(service.ID, spec, { version: service.Version.Index });
       return { warnings: Warnings ?? [], status: service.UpdateStatus };
     } catch (error) {
       if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;

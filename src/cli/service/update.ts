@@ -92,12 +92,15 @@ async function update(
   }
   const client = await ctx.client();
   if (flags.dryRun === true) {
-    const service = await client.service(name);
-    return showForecast(ctx, await client.dryRunService(await changed(ctx, service, flags), service.ID));
+    const service = await client.services.inspect(name);
+    return showForecast(ctx, await client.services.dryRun(await changed(ctx, service, flags), service.ID));
   }
   const auth =
     flags.withRegistryAuth === true
-      ? await registryAuth(ctx, flags.image ?? (await client.service(name)).Spec.TaskTemplate.ContainerSpec.Image)
+      ? await registryAuth(
+          ctx,
+          flags.image ?? (await client.services.inspect(name)).Spec.TaskTemplate.ContainerSpec.Image,
+        )
       : undefined;
   const warnings = await write(ctx, client, { name, flags, auth });
   for (const warning of warnings) ctx.stderr.write(`${warning}\n`);
@@ -116,10 +119,10 @@ async function write(
   { name, flags, auth }: { name: string; flags: UpdateFlags; auth: string | undefined },
 ): Promise<readonly string[]> {
   for (let attempt = 1; ; attempt++) {
-    const service = await client.service(name);
+    const service = await client.services.inspect(name);
     const spec = await changed(ctx, service, flags, auth);
     try {
-      const { Warnings } = await client.updateService(service.ID, spec, {
+      const { Warnings } = await client.services.update(service.ID, spec, {
         version: service.Version.Index,
         ...defined({ registryAuth: auth }),
       });
@@ -179,7 +182,7 @@ async function changedNetworks(
   flags: UpdateFlags,
 ): Promise<{ Networks?: readonly NetworkAttachmentConfig[] }> {
   if (flags.networkAdd === undefined && flags.networkRm === undefined) return {};
-  const idOf = async (name: string) => (await client.network(name)).Id;
+  const idOf = async (name: string) => (await client.networks.find(name)).Id;
   const removed = await Promise.all((flags.networkRm ?? []).map(idOf));
   const networks = current.filter((network) => !removed.includes(network.Target));
   for (const network of flags.networkAdd ?? []) {

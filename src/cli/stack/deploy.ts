@@ -52,7 +52,7 @@ async function deploy(ctx: Context, stack: string, options: Options): Promise<vo
   const client = await ctx.client();
   await checkManager(client);
   const existing = new Map(
-    (await client.services({ label: [`${stackLabel}=${stack}`] })).map((service) => [service.Spec.Name, service]),
+    (await client.services.list({ label: [`${stackLabel}=${stack}`] })).map((service) => [service.Spec.Name, service]),
   );
   await checkExternalNetworks(client, plan);
   const networks = await missingNetworks(client, { stack, networks: plan.networks });
@@ -105,7 +105,7 @@ async function prune(
   for (const service of existing.values()) {
     if (wanted.has(service.Spec.Name)) continue;
     ctx.stdout.write(`Removing service ${service.Spec.Name}\n`);
-    await client.removeService(service.ID);
+    await client.services.remove(service.ID);
   }
 }
 
@@ -113,7 +113,7 @@ async function checkExternalNetworks(client: Client, plan: StackPlan): Promise<v
   for (const name of plan.externalNetworks) {
     if (['host', 'bridge', 'none'].includes(name)) continue;
     try {
-      const network = await client.network(name);
+      const network = await client.networks.find(name);
       if (network.Scope !== 'swarm') {
         throw invalid(
           `network "${name}" is declared as external, but it is not in the right scope: "${network.Scope}" instead of "swarm"`,
@@ -138,7 +138,7 @@ async function missingNetworks(
 ): Promise<readonly NewNetwork[]> {
   if (networks.length === 0) return [];
   const existing = new Set(
-    (await client.networks({ label: [`${stackLabel}=${stack}`] })).map((network) => network.Name),
+    (await client.networks.list({ label: [`${stackLabel}=${stack}`] })).map((network) => network.Name),
   );
   return networks
     .filter((network) => !existing.has(network.Name))
@@ -154,7 +154,7 @@ async function missingNetworks(
 async function createNetworks(ctx: Context, client: Client, networks: readonly NewNetwork[]): Promise<void> {
   for (const network of networks) {
     ctx.stdout.write(`Creating network ${network.Name}\n`);
-    await during(`failed to create network ${network.Name}`, () => client.createNetwork({ ...network }));
+    await during(`failed to create network ${network.Name}`, () => client.networks.create({ ...network }));
   }
 }
 
@@ -170,17 +170,17 @@ interface FileApi {
 
 function secretApi(client: Client): FileApi {
   return {
-    get: (name) => client.secret(name),
-    create: (plan) => client.createSecret(plan),
-    update: (id, version, plan) => client.updateSecret(id, version, plan),
+    get: (name) => client.secrets.inspect(name),
+    create: (plan) => client.secrets.create(plan),
+    update: (id, version, plan) => client.secrets.update(id, version, plan),
   };
 }
 
 function configApi(client: Client): FileApi {
   return {
-    get: (name) => client.config(name),
-    create: (plan) => client.createConfig(withData(plan)),
-    update: (id, version, plan) => client.updateConfig(id, version, withData(plan)),
+    get: (name) => client.configs.inspect(name),
+    create: (plan) => client.configs.create(withData(plan)),
+    update: (id, version, plan) => client.configs.update(id, version, withData(plan)),
   };
 }
 
@@ -226,7 +226,9 @@ async function applyService(ctx: Context, client: Client, apply: ServiceApply): 
   const spec = await withIds(client, apply.spec);
   if (existing === undefined) {
     ctx.stdout.write(`Creating service ${spec.Name}\n`);
-    const { Warnings } = await during(`failed to create service ${spec.Name}`, () => client.createService(spec, auth));
+    const { Warnings } = await during(`failed to create service ${spec.Name}`, () =>
+      client.services.create(spec, auth),
+    );
     for (const warning of Warnings ?? []) ctx.stderr.write(`${warning}\n`);
     return;
   }
@@ -245,13 +247,13 @@ async function updateService(
   { spec, id, auth }: { spec: ServiceSpec; id: string; auth: string | undefined },
 ) {
   for (let attempt = 1; ; attempt++) {
-    const current = await client.service(id);
+    const current = await client.services.inspect(id);
     const forced = {
       ...spec,
       TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: current.Spec.TaskTemplate.ForceUpdate ?? 0 },
     };
     try {
-      return await client.updateService(id, forced, {
+      return await client.services.update(id, forced, {
         version: current.Version.Index,
         ...defined({ registryAuth: auth }),
       });
@@ -297,8 +299,8 @@ async function withIds(client: Client, spec: ServiceSpec): Promise<ServiceSpec> 
   const { Secrets: secrets = [], Configs: configs = [] } = task.ContainerSpec;
   const secretNames = [...new Set(secrets.map((secret) => secret.SecretName))];
   const configNames = [...new Set(configs.map((config) => config.ConfigName))];
-  const secretIds = idsOf(secretNames.length === 0 ? [] : await client.secrets({ name: secretNames }));
-  const configIds = idsOf(configNames.length === 0 ? [] : await client.configs({ name: configNames }));
+  const secretIds = idsOf(secretNames.length === 0 ? [] : await client.secrets.list({ name: secretNames }));
+  const configIds = idsOf(configNames.length === 0 ? [] : await client.configs.list({ name: configNames }));
   const container = {
     ...task.ContainerSpec,
     ...(secrets.length > 0

@@ -20,7 +20,7 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS]')
     .option('--format <format>', formatHelp)
     .action(async (options: { format?: string }) => {
-      const services = await (await ctx.client()).services({ label: [stackLabel] });
+      const services = await (await ctx.client()).services.list({ label: [stackLabel] });
       const counts = new Map<string, number>();
       for (const { Spec } of services) {
         const stack = Spec.Labels[stackLabel] ?? '';

@@ -29,7 +29,7 @@ async function listTasks(ctx: Context, stack: string, options: Options): Promise
   const nodes = filters['node'];
   const resolved =
     nodes === undefined ? {} : { node: await Promise.all(nodes.map((name) => resolveNode(client, name))) };
-  const tasks = await client.tasks({ ...filters, ...resolved });
+  const tasks = await client.tasks.list({ ...filters, ...resolved });
   if (tasks.length === 0) throw new CliError(`nothing found in stack: ${stack}`);
   await printTasks(ctx, tasks, options);
 }

@@ -68,32 +68,32 @@ async function onceUnused(ctx: Context, remove: () => Promise<void>): Promise<vo
 async function find(client: Client, stack: string): Promise<Removal[]> {
   const filters = { label: [`${stackLabel}=${stack}`] };
   const [services, networks, secrets, configs] = await Promise.all([
-    client.services(filters),
-    client.networks(filters),
-    client.secrets(filters),
-    client.configs(filters),
+    client.services.list(filters),
+    client.networks.list(filters),
+    client.secrets.list(filters),
+    client.configs.list(filters),
   ]);
   const byName = (a: Removal, b: Removal) => (a.name < b.name ? -1 : 1);
   return [
     ...services
-      .map(({ ID, Spec }): Removal => ({ kind: 'service', name: Spec.Name, remove: () => client.removeService(ID) }))
+      .map(({ ID, Spec }): Removal => ({ kind: 'service', name: Spec.Name, remove: () => client.services.remove(ID) }))
       .sort(byName),
     ...secrets
-      .map(({ ID, Spec }): Removal => ({ kind: 'secret', name: Spec.Name, remove: () => client.removeSecret(ID) }))
+      .map(({ ID, Spec }): Removal => ({ kind: 'secret', name: Spec.Name, remove: () => client.secrets.remove(ID) }))
       .sort(byName),
     ...configs
-      .map(({ ID, Spec }): Removal => ({ kind: 'config', name: Spec.Name, remove: () => client.removeConfig(ID) }))
+      .map(({ ID, Spec }): Removal => ({ kind: 'config', name: Spec.Name, remove: () => client.configs.remove(ID) }))
       .sort(byName),
     ...networks
-      .map(({ Id, Name }): Removal => ({ kind: 'network', name: Name, remove: () => client.removeNetwork(Id) }))
+      .map(({ Id, Name }): Removal => ({ kind: 'network', name: Name, remove: () => client.networks.remove(Id) }))
       .sort(byName),
   ];
 }
 
 async function findVolumes(client: Client, stack: string): Promise<Removal[]> {
-  const { Volumes } = await client.volumes({ label: [`${stackLabel}=${stack}`] });
+  const { Volumes } = await client.volumes.list({ label: [`${stackLabel}=${stack}`] });
   return (Volumes ?? []).map(({ Name: name }) => ({
-    ...{ kind: 'volume', name, remove: () => client.removeVolume(name, {}) },
+    ...{ kind: 'volume', name, remove: () => client.volumes.remove(name, {}) },
   }));
 }
 
@@ -113,6 +113,6 @@ async function untilGone(ctx: Context, client: Client, stack: string): Promise<v
 }
 
 async function runs(client: Client, stack: string): Promise<boolean> {
-  const tasks = await client.tasks({ label: [`${stackLabel}=${stack}`] });
+  const tasks = await client.tasks.list({ label: [`${stackLabel}=${stack}`] });
   return tasks.some((task) => !isTerminal(readTask(task).status.state));
 }

@@ -14,7 +14,9 @@ export function define(command: Command, ctx: Context): void {
     .option('-q, --quiet', 'Only display IDs')
     .action(async (stack: string, options: ServiceListOptions & { filter?: Filters }) => {
       const client = await ctx.client();
-      const services = await client.services(stackFilters(stack, options.filter), { status: options.quiet !== true });
+      const services = await client.services.list(stackFilters(stack, options.filter), {
+        status: options.quiet !== true,
+      });
       if (services.length === 0) ctx.stderr.write(`Nothing found in stack: ${stack}\n`);
       else printServices(ctx, services, options);
     });

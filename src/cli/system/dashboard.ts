@@ -19,7 +19,7 @@ export function define(command: Command, ctx: Context): void {
 async function serve(ctx: Context, port: number): Promise<void> {
   if (port > 65_535) throw new CliError('Error: --port must be between 0 and 65535');
   const client = await ctx.client();
-  await client.nodes({ role: ['manager'] }); // fails at once where no manager answers
+  await client.nodes.list({ role: ['manager'] }); // fails at once where no manager answers
   const { Dashboard } = await import('../../dashboard/server.ts');
   const connect = () => new Client(client.address);
   const dashboard = new Dashboard({ connect, clock: ctx.clock, random: realRandom, assets: await readAssets() });

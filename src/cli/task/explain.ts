@@ -9,7 +9,7 @@ export function define(command: Command, ctx: Context): void {
     .argument('<task>')
     .option('--format <format>', 'Output format: "text" or "json"')
     .action(async (id: string, options: ExplainOptions) => {
-      const explanation = await (await ctx.client()).explainTask(id);
+      const explanation = await (await ctx.client()).tasks.explain(id);
       ctx.stdout.write(formatted(explanation, options, () => taskText(explanation, ctx.clock.now())));
     });
 }

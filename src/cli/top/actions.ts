@@ -37,8 +37,8 @@ async function explain(ctx: Context, row: Row, input: AsyncIterable<Uint8Array>)
   const [client, now] = [await ctx.client(), ctx.clock.now()];
   const text =
     row.kind === 'task'
-      ? taskText(await client.explainTask(row.id), now)
-      : serviceText(await client.explainService(row.id), now);
+      ? taskText(await client.tasks.explain(row.id), now)
+      : serviceText(await client.services.explain(row.id), now);
   stdout.write(printableLines(text));
   await untilLeft(input);
 }
@@ -56,7 +56,9 @@ async function shell(ctx: Context, row: Row, input: AsyncIterable<Uint8Array>): 
   );
 }
 
-/** Writes a title. Returns an output for lines: a raw terminal needs a carriage return with each. */
+/**
+ * Writes a title. Returns an output for lines: a raw terminal needs a carriage return with each.
+ */
 function begin({ stdout }: Context, title: string): Output {
   stdout.write(`\r\n── ${printable(title)}\r\n`);
   return { write: (text) => stdout.write(Buffer.from(text).toString().replaceAll('\n', '\r\n')) };

@@ -21,7 +21,7 @@ export async function showTop(ctx: Context): Promise<void> {
       'Error: top without a container needs a terminal. In scripts, use: tscluster stats --service --no-stream',
     );
   const client = await ctx.client();
-  await client.nodes({ role: ['manager'] });
+  await client.nodes.list({ role: ['manager'] });
   await new Session(ctx, client).run();
 }
 

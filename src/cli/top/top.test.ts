@@ -30,7 +30,12 @@ function cluster() {
         : [],
   });
   const createExec = () => Promise.reject(new Error('No such container'));
-  const client = Object.assign(source, { usage, createExec, address: { kind: 'unix' }, close: () => {} });
+  const client = Object.assign(source, {
+    usage,
+    containers: { createExec },
+    address: { kind: 'unix' },
+    close: () => {},
+  });
   return { source, createClient: async () => client as unknown as Client };
 }
 

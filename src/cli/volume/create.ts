@@ -17,7 +17,7 @@ export function define(command: Command, ctx: Context): void {
     .option('-o, --opt <option>', 'Driver options, e.g. type=nfs, device=:/srv, o=addr=nas,nfsvers=4', collectLabel)
     .action(async (name: string | undefined, { driver, label, opt }: Options) => {
       const body = { Name: name ?? '', Driver: driver, DriverOpts: labelMap(opt), Labels: labelMap(label) };
-      const { Name } = await (await ctx.client()).createVolume(body);
+      const { Name } = await (await ctx.client()).volumes.create(body);
       ctx.stdout.write(`${Name}\n`);
     });
 }

@@ -5,6 +5,6 @@ import { defineInspect } from '../inspect.ts';
 export function define(command: Command, ctx: Context): void {
   defineInspect(command, ctx, {
     argument: 'VOLUME',
-    fetch: async (context, name) => (await context.client()).volume(name),
+    fetch: async (context, name) => (await context.client()).volumes.inspect(name),
   });
 }

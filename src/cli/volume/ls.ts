@@ -27,7 +27,7 @@ export function define(command: Command, ctx: Context): void {
     .option('-q, --quiet', 'Only display volume names')
     .action(async (options: Options) => {
       const isQuiet = options.quiet === true && options.format === undefined;
-      const { Volumes, Warnings } = await (await ctx.client()).volumes(options.filter, !isQuiet);
+      const { Volumes, Warnings } = await (await ctx.client()).volumes.list(options.filter, !isQuiet);
       for (const warning of Warnings ?? []) ctx.stderr.write(`WARNING: ${warning}\n`);
       const volumes = [...(Volumes ?? [])].sort((a, b) => naturally(a.Name, b.Name));
       if (isQuiet) {

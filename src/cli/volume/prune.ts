@@ -29,7 +29,7 @@ async function prune(ctx: Context, { all = false, filter, force = false }: Optio
     );
   }
   const filters = { ...filter, ...(all ? { all: ['true'] } : {}) };
-  const { VolumesDeleted: names, SpaceReclaimed: bytes = 0 } = await (await ctx.client()).pruneVolumes(filters);
+  const { VolumesDeleted: names, SpaceReclaimed: bytes = 0 } = await (await ctx.client()).volumes.prune(filters);
   if ((names ?? []).length > 0) ctx.stdout.write(`Deleted Volumes:\n${(names ?? []).join('\n')}\n\n`);
   ctx.stdout.write(`Total reclaimed space: ${humanSize(bytes)}\n`);
 }

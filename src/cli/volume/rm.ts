@@ -12,7 +12,7 @@ export function define(command: Command, ctx: Context): void {
     .action(async (names: string[], { force = false, node }: { readonly force?: boolean; readonly node?: string }) => {
       const client = await ctx.client();
       await forEach(ctx, names, async (name) => {
-        await client.removeVolume(name, { force, ...defined({ node }) });
+        await client.volumes.remove(name, { force, ...defined({ node }) });
         ctx.stdout.write(`${name}\n`);
       });
     });

@@ -66,9 +66,9 @@ export class MemorySource implements ClusterSource {
     }
   }
 
-  nodes = (filters?: Filters) => this.#list('node', filters);
-  services = (filters?: Filters) => this.#list('service', filters);
-  tasks = (filters?: Filters) => this.#list('task', filters);
+  nodes = { list: (filters?: Filters) => this.#list('node', filters) };
+  services = { list: (filters?: Filters) => this.#list('service', filters) };
+  tasks = { list: (filters?: Filters) => this.#list('task', filters) };
 
   async #list<K extends keyof Objects>(type: K, { id, role }: Filters = {}): Promise<Objects[K][]> {
     if (this.failure !== undefined) throw this.failure;

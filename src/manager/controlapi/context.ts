@@ -28,7 +28,9 @@ export interface ControlApiOptions {
   readonly members?: () => readonly RaftMemberInfo[];
   /** False when the node has no session. Absent in tests without agents. */
   readonly sendTo?: (nodeId: string, message: ManagerMessage) => boolean;
-  /** Asks a node about its volumes or images. Undefined: it is not connected, or does not answer. */
+  /**
+   * Asks a node about its volumes or images. Undefined: it is not connected, or does not answer.
+   */
   readonly ask?: (nodeId: string, request: NodeRequest) => Promise<NodeReply | undefined>;
 }
 

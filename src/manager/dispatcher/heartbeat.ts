@@ -41,3 +41,17 @@ export function recoveryWindowMs(view: ClusterView, now: number): number {
   const windowMs = recoveryWindowMinMs + recoveryWindowPerNodeMs * view.count('node');
   return Math.max(0, windowMs - Math.max(0, now - recoveredAt));
 }
+
+/** Sessions end with their leader. This is how long each node has to register with a new one. */
+export function* registrationWindows(
+  view: ClusterView,
+  now: number,
+  limits: DispatcherLimits,
+): Iterable<readonly [nodeId: string, ms: number]> {
+  const windowMs = Math.max(limits.registerWindowMs, heartbeatGraceMs(view, heartbeatPeriodMs(view, limits), limits));
+  const workerWindowMs = Math.max(windowMs, recoveryWindowMs(view, now));
+  for (const { id, role, status } of view.list('node')) {
+    if (status.state === 'ready') yield [id, role === 'worker' ? workerWindowMs : windowMs];
+    else if (status.state === 'disconnected') yield [id, limits.leaveGraceMs];
+  }
+}

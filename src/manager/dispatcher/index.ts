@@ -35,7 +35,7 @@ import type { LeaderLoop, Store } from '../store/port.ts';
 import { Admission } from './admission.ts';
 import { Assignments } from './assignments.ts';
 import { Certificates } from './certificates.ts';
-import { heartbeatGraceMs, heartbeatPeriodMs, recoveryWindowMs } from './heartbeat.ts';
+import { heartbeatGraceMs, heartbeatPeriodMs, registrationWindows } from './heartbeat.ts';
 import { StatusIntake } from './intake.ts';
 import { type DispatcherLimits, defaultDispatcherLimits } from './limits.ts';
 import { Liveness } from './liveness.ts';
@@ -129,14 +129,8 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#running = true;
     this.#updates.start();
     this.#networks.start();
-    // The sessions ended with the last leader: nodes have one short window to register here.
-    const windowMs = Math.max(this.#limits.registerWindowMs, this.#graceMs(this.#periodMs()));
     const { store, clock } = this.#options;
-    const workerWindowMs = Math.max(windowMs, recoveryWindowMs(store.view, clock.now()));
-    for (const { id, role, status } of store.view.list('node')) {
-      if (status.state === 'ready') this.#liveness.watch(id, role === 'worker' ? workerWindowMs : windowMs);
-      else if (status.state === 'disconnected') this.#liveness.watch(id, this.#limits.leaveGraceMs);
-    }
+    for (const [id, ms] of registrationWindows(store.view, clock.now(), this.#limits)) this.#liveness.watch(id, ms);
   }
 
   async stop(): Promise<void> {
@@ -241,14 +235,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
 
   status(session: Session, reports: readonly TaskReport[]): void {
     if (this.#alive(session) === undefined) return;
-    const stored: { taskId: string; state: number }[] = [];
-    this.#intake.add(session.nodeId, reports, ({ taskId, status }) => {
-      // The acknowledgements of one commit travel together.
-      if (stored.length === 0) {
-        this.#options.clock.defer(() => session.send({ kind: 'statusAck', reports: stored.splice(0) }));
-      }
-      stored.push({ taskId, state: status.state });
-    });
+    this.#intake.add(session.nodeId, reports, batchedAcks(session, this.#options.clock));
   }
 
   networkAck(session: Session, { version, problems }: NetworkAck): void {
@@ -354,4 +341,13 @@ function hostOf(address: string): string {
   const bracketed = /^\[(.+)\](?::\d+)?$/.exec(address)?.[1];
   if (bracketed !== undefined) return bracketed;
   return address.split(':').length === 2 ? address.slice(0, address.indexOf(':')) : address;
+}
+
+/** Acknowledges the reports of one commit in one message. */
+function batchedAcks(session: Session, clock: Clock): (report: TaskReport) => void {
+  const stored: { taskId: string; state: number }[] = [];
+  return ({ taskId, status }) => {
+    if (stored.length === 0) clock.defer(() => session.send({ kind: 'statusAck', reports: stored.splice(0) }));
+    stored.push({ taskId, state: status.state });
+  };
 }

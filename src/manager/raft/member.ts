@@ -92,8 +92,6 @@ export class RaftMember implements Proposer, Consensus {
   readonly onLeadership = this.#leadershipHandlers.add;
   /** Subscribes to the failure that stops this member for good. */
   readonly onFault = this.#faultHandlers.add;
-  /** When an impossible message of a member was last reported, in monotonic ms. */
-  readonly #reportedMs = new BoundedCache<number, number>(1_000);
   #node: RaftNode<ApplyResult> | undefined;
   #state: NodeState = { role: 'follower', term: 0, leader: 0 };
   /** What the handlers of `onLeadership` got last. */
@@ -141,7 +139,7 @@ export class RaftMember implements Proposer, Consensus {
       ...defined({ forceNewCluster, tickMs, electionTicks }),
       snapshotEveryEntries,
       keepEntries,
-      onImpossible: (message, why) => this.#reportImpossible(message.from, why),
+      onImpossible: impossibleMessageLogger(this.#options, this.#members),
     });
     this.#node = node;
     if (bootstrap && this.#members.conf.voters.length === 0) this.#members.restored(first, this.#members.list());
@@ -317,15 +315,6 @@ export class RaftMember implements Proposer, Consensus {
     this.#leadershipHandlers.emit(isLeader, leader);
   }
 
-  #reportImpossible(raftId: number, why: string): void {
-    const { clock, log } = this.#options;
-    const now = clock.monotonic();
-    if (now - (this.#reportedMs.get(raftId) ?? Number.NEGATIVE_INFINITY) < reportEveryMs) return;
-    this.#reportedMs.set(raftId, now);
-    const manager = this.#members.get(raftId)?.nodeId ?? 'unknown';
-    log.error('dropped a message that no correct manager sends', { raftId, manager, reason: why });
-  }
-
   #failed(fault: Error): void {
     this.#options.log.error('raft member stopped', { reason: fault });
     this.#applied.close(new ClusterError('unavailable', 'this manager has stopped', { cause: fault }));
@@ -333,4 +322,15 @@ export class RaftMember implements Proposer, Consensus {
     this.#notify();
     this.#faultHandlers.emit(fault);
   }
+}
+
+function impossibleMessageLogger({ clock, log }: RaftMemberOptions, members: Members) {
+  const reportedMs = new BoundedCache<number, number>(1_000);
+  return ({ from: raftId }: { readonly from: number }, reason: string): void => {
+    const now = clock.monotonic();
+    if (now - (reportedMs.get(raftId) ?? Number.NEGATIVE_INFINITY) < reportEveryMs) return;
+    reportedMs.set(raftId, now);
+    const manager = members.get(raftId)?.nodeId ?? 'unknown';
+    log.error('dropped a message that no correct manager sends', { raftId, manager, reason });
+  };
 }

@@ -1,7 +1,7 @@
 /**
  * Volumes of plugins. A plugin counts its mounts by the ids that it is given, and keeps a volume
- * mounted until each id is unmounted. So an id is on disk before the plugin sees it, and stays there
- * until the plugin has answered the unmount.
+ * mounted until each id is unmounted. So an id is on disk before the plugin sees it, and stays
+ * there until the plugin has answered the unmount.
  */
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';

@@ -1,0 +1,32 @@
+import type { ConfigSpec } from '../model/spec.ts';
+import { enc, type Filters, list } from './request.ts';
+import type { Transport } from './transport.ts';
+import type { ApiConfig } from './types.ts';
+
+export class ConfigsClient {
+  readonly #http: Transport;
+
+  constructor(http: Transport) {
+    this.#http = http;
+  }
+
+  list(filters?: Filters): Promise<ApiConfig[]> {
+    return list(this.#http, '/configs', filters);
+  }
+
+  inspect(id: string): Promise<ApiConfig> {
+    return this.#http.json('GET', `/configs/${enc(id)}`);
+  }
+
+  create(body: ConfigSpec): Promise<{ ID: string }> {
+    return this.#http.json('POST', '/configs/create', { body });
+  }
+
+  async update(id: string, version: number, body: ConfigSpec): Promise<void> {
+    await this.#http.json('POST', `/configs/${enc(id)}/update`, { query: { version }, body });
+  }
+
+  async remove(id: string): Promise<void> {
+    await this.#http.json('DELETE', `/configs/${enc(id)}`);
+  }
+}

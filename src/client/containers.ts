@@ -1,0 +1,94 @@
+import type { Socket } from 'node:net';
+import { posix } from 'node:path';
+import { Readable } from 'node:stream';
+import { ClusterError } from '../lib/errors.ts';
+import type { TerminalSize } from '../model/node-stream.ts';
+import { enc, type Filters, list } from './request.ts';
+import { jsonLines } from './streams.ts';
+import { apiVersion, type Transport } from './transport.ts';
+import type { ApiContainer, ApiContainerDetails, ApiStats, CreateExecBody } from './types.ts';
+
+/** Go's `fs.ModeDir`. */
+const goDirectory = 2 ** 31;
+
+/** The containers of all nodes, and commands in them. */
+export class ContainersClient {
+  readonly #http: Transport;
+
+  constructor(http: Transport) {
+    this.#http = http;
+  }
+
+  list(filters?: Filters, query: { readonly all?: true; readonly limit?: number } = {}): Promise<ApiContainer[]> {
+    return list(this.#http, '/containers/json', filters, query);
+  }
+
+  inspect(id: string): Promise<ApiContainerDetails> {
+    return this.#http.json('GET', `/containers/${enc(id)}/json`);
+  }
+
+  /** Creates an exec instance without starting it. Returns its id. */
+  async createExec(container: string, body: CreateExecBody): Promise<string> {
+    return (await this.#http.json<{ Id: string }>('POST', `/containers/${enc(container)}/exec`, { body })).Id;
+  }
+
+  /** Starts an exec instance and returns its stdio connection. */
+  attachExec(id: string, body: { readonly Tty: boolean; readonly ConsoleSize?: readonly number[] }): Promise<Socket> {
+    return this.#http.hijack(`/exec/${enc(id)}/start`, { ...body, Detach: false });
+  }
+
+  async startExec(id: string): Promise<void> {
+    await this.#http.json('POST', `/exec/${enc(id)}/start`, { body: { Detach: true } });
+  }
+
+  async resizeExec(id: string, { width, height }: TerminalSize): Promise<void> {
+    await this.#http.json('POST', `/exec/${enc(id)}/resize`, { query: { w: width, h: height } });
+  }
+
+  inspectExec(id: string): Promise<{ readonly ExitCode: number | null }> {
+    return this.#http.json('GET', `/exec/${enc(id)}/json`);
+  }
+
+  top(container: string, format: string): Promise<{ readonly Titles: string[]; readonly Processes: string[][] }> {
+    return this.#http.json('GET', `/containers/${enc(container)}/top`, { query: { ps_args: format } });
+  }
+
+  /** Yields one sample per second, or a single one without `stream`. */
+  async *stats(container: string, query: { readonly stream: boolean }, signal?: AbortSignal): AsyncGenerator<ApiStats> {
+    const path = `/v${apiVersion}/containers/${enc(container)}/stats`;
+    for await (const stats of jsonLines(this.#http.stream('GET', path, { query, signal }))) {
+      const { message } = stats as { readonly message?: string };
+      if (message !== undefined) throw new ClusterError('unavailable', message);
+      yield stats as ApiStats;
+    }
+  }
+
+  /** A file or folder of a container, as a tar archive. */
+  archive(container: string, path: string): AsyncGenerator<Buffer> {
+    return this.#http.stream('GET', `/v${apiVersion}/containers/${enc(container)}/archive`, { query: { path } });
+  }
+
+  /** Unpacks an archive into a folder of a container. */
+  async putArchive(container: string, path: string, upload: Readable): Promise<void> {
+    await this.#http.json('PUT', `/containers/${enc(container)}/archive`, { query: { path }, upload });
+  }
+
+  /** Errors: `not_found`. */
+  async isDirectory(container: string, path: string): Promise<boolean> {
+    const { mode, linkTarget } = await this.#pathStat(container, path);
+    if (linkTarget === '') return mode >= goDirectory;
+    const target = await this.#pathStat(container, posix.resolve(posix.dirname(path), linkTarget));
+    return target.mode >= goDirectory;
+  }
+
+  async #pathStat(container: string, path: string): Promise<{ readonly mode: number; readonly linkTarget: string }> {
+    const headers = await this.#http.head(`/containers/${enc(container)}/archive`, { query: { path } });
+    const text = Buffer.from(String(headers['x-docker-container-path-stat']), 'base64').toString();
+    return JSON.parse(text) as { readonly mode: number; readonly linkTarget: string };
+  }
+
+  /** A connection to a port of a container. */
+  forward(container: string, port: number): Promise<Socket> {
+    return this.#http.hijack(`/tscluster/containers/${enc(container)}/forward?port=${port}`, {});
+  }
+}

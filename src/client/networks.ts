@@ -1,0 +1,37 @@
+import { enc, type Filters, filterText, list } from './request.ts';
+import type { Transport } from './transport.ts';
+import type { ApiNetwork, CreateNetworkBody } from './types.ts';
+
+export class NetworksClient {
+  readonly #http: Transport;
+
+  constructor(http: Transport) {
+    this.#http = http;
+  }
+
+  list(filters?: Filters): Promise<ApiNetwork[]> {
+    return list(this.#http, '/networks', filters);
+  }
+
+  /** Includes the networks `host` and `none`, which services can use. */
+  find(id: string): Promise<ApiNetwork> {
+    return this.#http.json('GET', `/networks/${enc(id)}`, { query: { scope: 'swarm' } });
+  }
+
+  /** With `verbose` the services and nodes that are on it. */
+  inspect(id: string, options: { readonly verbose: boolean }): Promise<ApiNetwork> {
+    return this.#http.json('GET', `/networks/${enc(id)}`, { query: { verbose: options.verbose ? true : undefined } });
+  }
+
+  prune(filters?: Filters): Promise<{ NetworksDeleted?: readonly string[] | null }> {
+    return this.#http.json('POST', '/networks/prune', { query: { filters: filterText(filters) } });
+  }
+
+  create(body: CreateNetworkBody): Promise<{ Id: string; Warning?: string }> {
+    return this.#http.json('POST', '/networks/create', { body });
+  }
+
+  async remove(id: string): Promise<void> {
+    await this.#http.json('DELETE', `/networks/${enc(id)}`);
+  }
+}

@@ -1,0 +1,32 @@
+import type { NodeSpec } from '../model/spec.ts';
+import { enc, type Filters, list } from './request.ts';
+import type { Transport } from './transport.ts';
+import type { ApiNode } from './types.ts';
+
+export class NodesClient {
+  readonly #http: Transport;
+
+  constructor(http: Transport) {
+    this.#http = http;
+  }
+
+  list(filters?: Filters): Promise<ApiNode[]> {
+    return list(this.#http, '/nodes', filters);
+  }
+
+  inspect(id: string): Promise<ApiNode> {
+    return this.#http.json('GET', `/nodes/${enc(id)}`);
+  }
+
+  async update(id: string, version: number, spec: NodeSpec): Promise<void> {
+    await this.#http.json('POST', `/nodes/${enc(id)}/update`, { query: { version }, body: spec });
+  }
+
+  async readmit(id: string): Promise<void> {
+    await this.#http.json('POST', `/tscluster/nodes/${enc(id)}/readmit`, {});
+  }
+
+  async remove(id: string, force: boolean): Promise<void> {
+    await this.#http.json('DELETE', `/nodes/${enc(id)}`, { query: { force: force ? 1 : undefined } });
+  }
+}

@@ -1,0 +1,31 @@
+import { enc, type Filters, list } from './request.ts';
+import type { Transport } from './transport.ts';
+import type { ApiSecret, NewSecret } from './types.ts';
+
+export class SecretsClient {
+  readonly #http: Transport;
+
+  constructor(http: Transport) {
+    this.#http = http;
+  }
+
+  list(filters?: Filters): Promise<ApiSecret[]> {
+    return list(this.#http, '/secrets', filters);
+  }
+
+  inspect(id: string): Promise<ApiSecret> {
+    return this.#http.json('GET', `/secrets/${enc(id)}`);
+  }
+
+  create(body: NewSecret): Promise<{ ID: string }> {
+    return this.#http.json('POST', '/secrets/create', { body });
+  }
+
+  async update(id: string, version: number, body: NewSecret): Promise<void> {
+    await this.#http.json('POST', `/secrets/${enc(id)}/update`, { query: { version }, body });
+  }
+
+  async remove(id: string): Promise<void> {
+    await this.#http.json('DELETE', `/secrets/${enc(id)}`);
+  }
+}

@@ -1,0 +1,71 @@
+import type { Forecast, ServiceExplanation } from '../model/explain.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import { authHeader, enc, type Filters, list } from './request.ts';
+import type { Transport } from './transport.ts';
+import type { ApiRevision, ApiService } from './types.ts';
+
+export interface ServiceUpdateOptions {
+  readonly version: number;
+  readonly rollback?: boolean;
+  readonly registryAuth?: string;
+}
+
+export class ServicesClient {
+  readonly #http: Transport;
+
+  constructor(http: Transport) {
+    this.#http = http;
+  }
+
+  list(filters?: Filters, options: { readonly status?: boolean } = {}): Promise<ApiService[]> {
+    return list(this.#http, '/services', filters, { status: options.status === true ? true : undefined });
+  }
+
+  inspect(id: string, options: { readonly insertDefaults?: boolean } = {}): Promise<ApiService> {
+    return this.#http.json('GET', `/services/${enc(id)}`, {
+      query: { insertDefaults: options.insertDefaults ?? false },
+    });
+  }
+
+  create(spec: ServiceSpec, registryAuth?: string): Promise<{ ID: string; Warnings?: string[] | null }> {
+    return this.#http.json('POST', '/services/create', { body: spec, ...authHeader(registryAuth) });
+  }
+
+  update(id: string, spec: ServiceSpec, options: ServiceUpdateOptions): Promise<{ Warnings?: string[] | null }> {
+    const query = {
+      version: options.version,
+      registryAuthFrom: 'spec',
+      rollback: options.rollback === true ? 'previous' : undefined,
+    };
+    return this.#http.json('POST', `/services/${enc(id)}/update`, {
+      query,
+      body: spec,
+      ...authHeader(options.registryAuth),
+    });
+  }
+
+  /** Forecasts the placement of a create, or with `id` of an update. Writes nothing. */
+  dryRun(spec: ServiceSpec, id?: string): Promise<{ Warnings?: string[] | null; Forecast: Forecast }> {
+    const path = '/tscluster/services/dry-run';
+    return this.#http.json('POST', path, { query: { service: id }, body: spec });
+  }
+
+  explain(id: string): Promise<ServiceExplanation> {
+    return this.#http.json('GET', `/tscluster/services/${enc(id)}/explain`);
+  }
+
+  history(id: string): Promise<ApiRevision[]> {
+    return this.#http.json('GET', `/tscluster/services/${enc(id)}/history`);
+  }
+
+  rollback(
+    id: string,
+    options: { readonly version: number; readonly to: number },
+  ): Promise<{ Warnings?: string[] | null }> {
+    return this.#http.json('POST', `/tscluster/services/${enc(id)}/rollback`, { query: { ...options } });
+  }
+
+  async remove(id: string): Promise<void> {
+    await this.#http.json('DELETE', `/services/${enc(id)}`);
+  }
+}

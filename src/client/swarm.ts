@@ -1,0 +1,84 @@
+import { Readable } from 'node:stream';
+import type { ClusterSpec } from '../model/spec.ts';
+import { enc } from './request.ts';
+import { apiVersion, type Query, type Transport } from './transport.ts';
+import type { ApiRecovery, ApiSwarm, InitBody, JoinBody } from './types.ts';
+
+export interface SwarmUpdateOptions {
+  readonly version: number;
+  readonly rotateWorkerToken?: boolean;
+  readonly rotateManagerToken?: boolean;
+  readonly rotateUnlockKey?: boolean;
+}
+
+/** The cluster as a whole: membership of this node, settings, backup and recovery. */
+export class SwarmClient {
+  readonly #http: Transport;
+
+  constructor(http: Transport) {
+    this.#http = http;
+  }
+
+  inspect(): Promise<ApiSwarm> {
+    return this.#http.json('GET', '/swarm');
+  }
+
+  init(body: InitBody): Promise<string> {
+    return this.#http.json('POST', '/swarm/init', { body });
+  }
+
+  async join(body: JoinBody): Promise<void> {
+    await this.#http.json('POST', '/swarm/join', { body });
+  }
+
+  /** `Backup`: this manager may have had the last copy of the state, and saved it. */
+  leave(force: boolean): Promise<{ readonly Backup?: { readonly File: string; readonly Token: string } }> {
+    return this.#http.json('POST', '/swarm/leave', { query: { force: force ? 1 : undefined } });
+  }
+
+  async update(spec: ClusterSpec, options: SwarmUpdateOptions): Promise<void> {
+    await this.#http.json('POST', '/swarm/update', { query: rotationQuery(options), body: spec });
+  }
+
+  /** An encrypted copy of the whole state. Throws when it is not complete. */
+  backup(): AsyncGenerator<Buffer> {
+    return this.#http.stream('GET', `/v${apiVersion}/tscluster/backup`);
+  }
+
+  /** Makes this manager the only one, after quorum loss. */
+  async forceNewCluster(): Promise<void> {
+    await this.#http.json('POST', '/swarm/init', { body: { ForceNewCluster: true } });
+  }
+
+  recovery(): Promise<ApiRecovery> {
+    return this.#http.json('GET', '/tscluster/recovery');
+  }
+
+  /**
+   * `secret` opens the file: a join token of managers, or an unlock key. Returns the id of this
+   * node.
+   */
+  async restore(
+    file: Buffer,
+    secret: string,
+    addresses: Pick<InitBody, 'ListenAddr' | 'AdvertiseAddr'>,
+  ): Promise<string> {
+    const query = { listenAddr: addresses.ListenAddr, advertiseAddr: addresses.AdvertiseAddr };
+    const headers = { 'Content-Type': 'application/octet-stream', 'X-Backup-Secret': enc(secret) };
+    return this.#http.json('POST', '/tscluster/restore', { query, headers, upload: Readable.from([file]) });
+  }
+
+  /** Empty without autolock. */
+  async unlockKey(): Promise<string> {
+    return (await this.#http.json<{ UnlockKey: string }>('GET', '/swarm/unlockkey')).UnlockKey;
+  }
+
+  async unlock(key: string): Promise<void> {
+    await this.#http.json('POST', '/swarm/unlock', { body: { UnlockKey: key } });
+  }
+}
+
+function rotationQuery({ version, ...rotate }: SwarmUpdateOptions): Query {
+  const { rotateWorkerToken = false, rotateManagerToken = false, rotateUnlockKey = false } = rotate;
+  return { version, rotateWorkerToken, rotateManagerToken, rotateManagerUnlockKey: rotateUnlockKey };
+}

@@ -1,0 +1,35 @@
+import { enc, type Filters, filterText } from './request.ts';
+import type { Transport } from './transport.ts';
+import type { ApiVolume, ApiVolumes, NewVolume } from './types.ts';
+
+export class VolumesClient {
+  readonly #http: Transport;
+
+  constructor(http: Transport) {
+    this.#http = http;
+  }
+
+  /** `size` makes the nodes measure their volumes, which is slow. */
+  list(filters?: Filters, size = false): Promise<ApiVolumes> {
+    return this.#http.json('GET', '/volumes', { query: { filters: filterText(filters), size: size ? 1 : undefined } });
+  }
+
+  inspect(name: string): Promise<ApiVolume> {
+    return this.#http.json('GET', `/volumes/${enc(name)}`);
+  }
+
+  create(body: NewVolume): Promise<ApiVolume> {
+    return this.#http.json('POST', '/volumes/create', { body });
+  }
+
+  /** Deletes the volume and its data, on all nodes or on one. */
+  async remove(name: string, { node, force }: { readonly node?: string; readonly force?: boolean }): Promise<void> {
+    await this.#http.json('DELETE', `/volumes/${enc(name)}`, {
+      query: { node, force: force === true ? 1 : undefined },
+    });
+  }
+
+  prune(filters?: Filters): Promise<{ VolumesDeleted?: readonly string[] | null; SpaceReclaimed?: number }> {
+    return this.#http.json('POST', '/volumes/prune', { query: { filters: filterText(filters) } });
+  }
+}
