@@ -146,6 +146,7 @@ async function remove(): Promise<void> {
   await root.ok('test -e /var/lib/tscluster/identity.json; ! systemctl is-active tscluster');
   const journal = await root.ok('journalctl -qt tscluster -ocat');
   assert.match(journal, /daemon: ready/);
+  assert.doesNotMatch(await root.ok('journalctl -qu containerd -ocat'), /^panic: /m);
   assert.doesNotMatch(journal, /\(node:\d+\)|unrecognized flag|hides the daemon/);
   console.log(['warnings in the journal:', ...(journal.match(/^\S+ (warn|error) .*/gm) ?? ['none'])].join('\n  '));
 }

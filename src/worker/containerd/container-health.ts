@@ -1,6 +1,6 @@
 /** The health of one container. An unhealthy one is stopped: the managers replace its task. */
 import { join } from 'node:path';
-import { messageOf } from '../../lib/errors.ts';
+import { isKind, messageOf } from '../../lib/errors.ts';
 import type { ExecutorContext } from './context.ts';
 import { type HealthPlan, watchHealth } from './health.ts';
 import { captureOutput } from './probe-output.ts';
@@ -54,7 +54,11 @@ export class ContainerHealth {
       ...(finish && { outputPipe }),
     }).then(
       (exitCode) => ({ code: exitCode, result: `exit code ${exitCode}` }),
-      (error: unknown) => ({ code: -1, result: messageOf(error) }),
+      async (error: unknown) => {
+        if (!isKind(error, 'unavailable')) return { code: -1, result: messageOf(error) };
+        await finish?.();
+        throw error;
+      },
     );
     this.#lastProbe = `${(await finish?.())?.trimEnd() ?? ''}\n(${result})`.trimStart();
     return code;

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { ClusterError } from '../../lib/errors.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { type HealthPlan, healthPlan, watchHealth } from './health.ts';
 import type { ImageConfig } from './registry/manifest.ts';
@@ -42,6 +43,14 @@ describe('watching health', () => {
     startIntervalMs: 5_000,
     retries: 3,
   };
+
+  test('probes do not count while containerd is away', async () => {
+    const codeAt = (ms: number) => {
+      if (ms > 1_000) throw new ClusterError('unavailable', 'Cannot connect to containerd');
+      return 0;
+    };
+    expect(await story(codeAt)).toEqual(['healthy at 200']);
+  });
 
   /** Probes give `codeAt(time)`; the story is what was reported when. */
   async function story(

@@ -4,6 +4,7 @@
  */
 import { Backoff } from '../../lib/backoff.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
+import { isKind } from '../../lib/errors.ts';
 import { nanosToMs } from '../../model/defaults.ts';
 import type { Healthcheck } from '../../model/spec.ts';
 import type { ImageConfig } from './registry/manifest.ts';
@@ -96,8 +97,11 @@ export async function watchHealth(options: HealthOptions, signal: AbortSignal): 
     await sleep(clock, starting ? early.nextMs() : plan.intervalMs, signal);
     const counts = health !== undefined || clock.monotonic() - startedMs >= graceMs;
     const isDecisive = counts && failures + 1 >= plan.retries;
-    const code = await options.probe(plan.timeoutMs, signal, isDecisive).catch(() => -1);
+    const code = await options
+      .probe(plan.timeoutMs, signal, isDecisive)
+      .catch((error: unknown) => (isKind(error, 'unavailable') ? undefined : -1));
     if (signal.aborted) return;
+    if (code === undefined) continue; // containerd is away, which says nothing about the container
     if (code === 0) {
       failures = 0;
       if (health !== 'healthy') options.report('healthy');

@@ -53,7 +53,9 @@ export class StoredImages implements NodeImages {
 
   async markUsed(name: string): Promise<void> {
     const { containerd, clock } = this.#context;
-    const image = { name, labels: { [usedAtLabel]: String(clock.now()) } };
+    // containerd 1.7 crashes on an image without a target, even though the mask leaves it out.
+    const target = { mediaType: '', digest: '', size: 0, annotations: {} };
+    const image = { name, target, labels: { [usedAtLabel]: String(clock.now()) } };
     await containerd.call(ImagesService.update, { image, updateMask: [`labels.${usedAtLabel}`] });
   }
 
