@@ -48,3 +48,8 @@ describe('log servers', () => {
     expect(() => read(name, options)).toThrow(message);
   });
 });
+
+test('a gelf server may have an IPv6 address', () => {
+  const target = logTarget({ Name: 'gelf', Options: { 'gelf-address': 'udp://[fd00::1]:12201' } });
+  expect(target).toMatchObject({ address: { host: 'fd00::1', port: 12_201 } });
+});

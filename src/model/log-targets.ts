@@ -148,7 +148,7 @@ const readers: { readonly [D in LogTarget['driver']]: (options: Labels) => Own<D
   journald: () => ({ driver: 'journald' }),
   gelf(options) {
     const address = options['gelf-address'] ?? '';
-    if (!/^(udp|tcp):\/\/[^:]+:\d+$/.test(address)) {
+    if (!/^(udp|tcp):\/\/([^:]+|\[[^\]]+\]):\d+$/.test(address)) {
       throw invalid('gelf: please provide gelf-address as proto://host:port');
     }
     const compression = options['gelf-compression-type'] ?? 'gzip';

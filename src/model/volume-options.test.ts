@@ -1,5 +1,12 @@
 import { expect, test } from 'vitest';
-import { describeFileSystem, serverOf, serverPort, withAddress } from './volume-options.ts';
+import {
+  describeFileSystem,
+  serverOf,
+  serverPort,
+  volumeFileSystem,
+  withAddress,
+  withoutPasswords,
+} from './volume-options.ts';
 
 test.each([
   ['nfs', ':/srv', 'addr=nas,rw', 'nas', 2049, 'addr=192.0.2.9,rw'],
@@ -23,4 +30,17 @@ test('no message has a password', () => {
   expect(describeFileSystem({ type: 'cifs', device: '//nas/x', options })).toBe(
     'type=cifs, device=//nas/x, o=username=me,password=********,vers=3.0,pass=********,secret=********,sec=ntlm',
   );
+});
+
+test.each([
+  ['password=two words,,more,vers=3', 'password=********,vers=3'],
+  ['password="a,b",vers=3', 'password=********,vers=3'],
+  [':s3,secret_access_key=abc,region=x:bucket', ':s3,secret_access_key=********,region=x:bucket'],
+])('the whole secret of %s is masked', (options, shown) => {
+  expect(withoutPasswords(options)).toBe(shown);
+});
+
+test('a port out of range is refused', () => {
+  const Options = { type: 'nfs', device: 'nas:/x', o: 'port=99999' };
+  expect(() => volumeFileSystem({ DriverConfig: { Options } })).toThrow('invalid port');
 });

@@ -65,6 +65,7 @@ function checkServer(fileSystem: VolumeFileSystem): void {
   if (isSmb(type) && /^\/\/[^/]*:\d+(\/|$)/.test(device)) {
     throw invalid("port not allowed in CIFS device URL, include 'port' in 'o='");
   }
+  if (serverPort(fileSystem) > 65_535) throw invalid('invalid port in o: use a number up to 65535');
   if (!isNfs(type) || device.includes('{{')) return;
   if (!device.includes(':/')) throw invalid(`the device of a volume of type ${type} is SERVER:/PATH, not "${device}"`);
   if (serverOf(fileSystem) === undefined) {
@@ -96,9 +97,12 @@ export function serverPort({ type, options }: VolumeFileSystem): number {
   return Number(given ?? (isNfs(type) ? 2049 : 445));
 }
 
-/** Redacts passwords for display. */
+/**
+ * Redacts passwords and keys for display. A value may be quoted or contain spaces, and CIFS writes
+ * a comma in it as two.
+ */
 export function withoutPasswords(options: string): string {
-  return options.replace(/(^|[\s,])(pass|password2?|secret)=[^,\s]*/g, '$1$2=********');
+  return options.replace(/((?:pass|secret|token|key)\w{0,32})=(?:"[^"]*"|'[^']*')?(?:,,|[^,])*/gi, '$1=********');
 }
 
 /** Formats the file system in terms of `driver_opts`. */

@@ -100,6 +100,23 @@ describe('a service of one replica with a plain volume', () => {
     expect(nodesOf(world)).toEqual(['n2']);
   });
 
+  test('keeps its data when a start-first update has no room beside the old task', async () => {
+    const world = await worldOf(2);
+    const Ports = [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] as const;
+    const deploy = async (image: string, Order: 'start-first' | 'stop-first', ForceUpdate = 0) => {
+      const TaskTemplate = { ...db(volume('data'), image), ForceUpdate };
+      await world.spec('db', { TaskTemplate, EndpointSpec: { Ports }, UpdateConfig: { Parallelism: 1, Order } });
+      await world.advance(60_000);
+      return world.running('db').map(({ nodeId, spec }) => [nodeId, spec.ContainerSpec.Image]);
+    };
+    await deploy('db:1', 'start-first');
+    const [home] = nodesOf(world);
+    expect(await deploy('db:2', 'start-first')).toEqual([[home, 'db:1']]);
+    const errors = [...world.store.view.list('task')].map(({ status }) => status.err);
+    expect(errors.join()).toContain('--force --update-order stop-first');
+    expect(await deploy('db:2', 'stop-first', 1)).toEqual([[home, 'db:2']]);
+  });
+
   test('leaves a node that is drained, and does not wait for it', async () => {
     const world = await worldOf(2);
     await world.spec('db', { TaskTemplate: db(), Labels: patient });

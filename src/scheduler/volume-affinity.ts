@@ -11,6 +11,7 @@ import { displayName, hostnameOf } from '../tasks/name.ts';
 import { definitionOf, isDefined, volumesOf } from '../tasks/volumes.ts';
 import type { ClusterIndex } from './cluster-index.ts';
 import type { FilterName } from './filters.ts';
+import type { NodeInfo } from './node-info.ts';
 import { reason } from './refusal-text.ts';
 import { type Placement, placeAt, refusalAt } from './schedule.ts';
 
@@ -23,7 +24,7 @@ export interface Home {
 export interface Waiting {
   readonly task: Task;
   readonly err: string;
-  /** End of the wait, in ms since the epoch. Infinity while the node is neither ready nor down. */
+  /** End of the wait, in ms since the epoch. Infinity if no failover delay is running. */
   readonly until: number;
 }
 
@@ -57,12 +58,19 @@ export function sendHome(tasks: readonly Task[], context: HomeContext): Returned
       continue;
     }
     const refusal = placeAt(info, task);
-    const until = refusal && waitsUntil(task, home.node, refusal);
+    const until = refusal && waitsUntil(task, info, refusal);
     if (refusal === undefined) placed.push({ task, nodeId: home.node.id, generic: info.assignedTo(task.id) });
     else if (until === undefined || until <= context.now) free.push(task);
-    else waiting.push({ task, until, err: waitText(home, refusal) });
+    else waiting.push({ task, until, err: waitText(home, refusal) + (isBlockedByOldTask(task, info) ? advice : '') });
   }
   return { placed, waiting, free };
+}
+
+const advice = ': the old task must stop first, so update with --force --update-order stop-first';
+
+/** For a task that does not fit: whether only the task that it replaces is in its way. */
+function isBlockedByOldTask(task: Task, info: NodeInfo): boolean {
+  return task.handover === 'start-first' && refusalAt(info, { ...task, handover: 'stop-first' }) === undefined;
 }
 
 function waitText({ node, volume }: Home, refusal: FilterName): string {
@@ -120,7 +128,10 @@ function keeperOf(task: Task, name: string, { view, spec }: Pick<HomeContext, 'v
 const passing: readonly FilterName[] = ['ready', 'resources', 'hostPort'];
 
 /** Undefined: the task does not wait for this node. */
-function waitsUntil(task: Task, { spec, status }: Node, refusal: FilterName): number | undefined {
+function waitsUntil(task: Task, info: NodeInfo, refusal: FilterName): number | undefined {
+  const { spec, status } = info.node;
+  // An update must not replace a healthy task by one with an empty volume.
+  if (isBlockedByOldTask(task, info)) return Number.POSITIVE_INFINITY;
   // Draining or pausing a node overrides volume affinity.
   if (spec.Availability !== 'active' || !passing.includes(refusal)) return undefined;
   if (refusal === 'ready' && status.state !== 'down') return Number.POSITIVE_INFINITY;
@@ -133,6 +144,6 @@ export function waitsForHome(task: Task, context: HomeContext): number | undefin
   const home = homeOf(task, context);
   const info = home && context.index.get(home.node.id);
   const refusal = info && refusalAt(info, task);
-  const until = home && refusal && waitsUntil(task, home.node, refusal);
+  const until = info && refusal && waitsUntil(task, info, refusal);
   return until !== undefined && until > context.now ? until : undefined;
 }

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { deferred } from '../lib/deferred.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { seededRandom } from '../lib/random.ts';
 import { Semaphore } from '../lib/semaphore.ts';
@@ -36,5 +37,33 @@ test('a task has not failed as long as what is left of it cannot be stopped', as
   isBroken = false;
   await clock.advance(60_000);
   expect(states.at(-1)).toBe(TaskState.failed);
+  await manager.stop();
+});
+
+test('a task that waits for its storage lets other tasks prepare', async () => {
+  const clock = new VirtualClock();
+  const task = assignedTask('t');
+  const [preparing, storage] = [new Semaphore(1), deferred<void>()];
+  const states: number[] = [];
+  const done = async () => undefined;
+  const manager = new TaskManager({
+    ...{ task, status: task.status, lost: false, clock, random: seededRandom(1), preparing },
+    controller: {
+      prepare(_, onStalled) {
+        onStalled?.();
+        return storage.promise;
+      },
+      ...{ start: done, wait: async () => ({ exitCode: 0, at: 0 }), shutdown: done, remove: done, status: done },
+      ports: () => [],
+    },
+    ...{ lastOutput: done, dependencies: done, removed: () => {} },
+    observed: (_, { state }) => states.push(state),
+  });
+  manager.start();
+  await clock.advance(1_000);
+  expect(await preparing.run(async () => states.at(-1))).toBe(TaskState.preparing);
+  storage.reject(new ClusterError('failed_precondition', 'no such export'));
+  await clock.advance(1_000);
+  expect(states.at(-1)).toBe(TaskState.rejected);
   await manager.stop();
 });

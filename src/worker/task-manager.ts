@@ -7,6 +7,7 @@
 import { assert } from '../lib/assert.ts';
 import { Backoff } from '../lib/backoff.ts';
 import { type Clock, sleep } from '../lib/clock.ts';
+import { deferred } from '../lib/deferred.ts';
 import { messageOf, toClusterError } from '../lib/errors.ts';
 import type { Random } from '../lib/random.ts';
 import type { Semaphore } from '../lib/semaphore.ts';
@@ -178,10 +179,15 @@ export class TaskManager {
   async #prepare(signal: AbortSignal): Promise<void> {
     const { controller, preparing, dependencies, task } = this.#options;
     await dependencies(task, signal);
+    let prepared: Promise<void> | undefined;
     await preparing.run(async () => {
       if (this.#status.state < TaskState.preparing) this.#status.reach(TaskState.preparing, 'preparing');
-      await controller.prepare(signal);
+      // A stalled task returns its permit, or one dead file server would block the whole node.
+      const stalled = deferred<void>();
+      prepared = controller.prepare(signal, stalled.resolve);
+      await Promise.race([prepared, stalled.promise]);
     }, signal);
+    await prepared;
     if (!this.#lost) {
       this.#status.reach(TaskState.ready, 'prepared');
       return;

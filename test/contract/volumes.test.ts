@@ -4,7 +4,16 @@
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -94,6 +103,13 @@ describe('a volume with options', () => {
     await volumes.release('two');
   });
 
+  test('is refused once it is defined without them', async () => {
+    await volumes.use(request('data', 'one', { fileSystem: memory }), noImage);
+    await volumes.release('one');
+    const attempt = volumes.use(request('data', 'two', { isDeclared: true }), noImage);
+    await expect(attempt).rejects.toThrow(/exists with type=tmpfs.* now defined without options/);
+  });
+
   test('can be a disk: ext4 on a loop device', async () => {
     const disk = join(directory, 'disk');
     execFileSync('sh', ['-c', `truncate -s 8M ${disk} && mkfs.ext4 -q ${disk}`]);
@@ -140,6 +156,54 @@ describe('an empty volume is filled from the image', () => {
   });
 });
 
+describe('copy-up', () => {
+  const copying = request('data', 'two', { copy: true });
+
+  test('leaves files alone that were restored by hand', async () => {
+    const data = join(directory, `${number}/data/_data`);
+    mkdirSync(data, { recursive: true });
+    writeFileSync(join(data, 'seed'), 'restored');
+    expect(await volumes.use(copying, imageWith('seed'))).toBe(data);
+    expect(readFileSync(join(data, 'seed'), 'utf8')).toBe('restored');
+  });
+
+  test('starts again after it was interrupted', async () => {
+    const interrupted = volumes.use(copying, async (work) => {
+      await imageWith('half')(work);
+      throw new Error('interrupted');
+    });
+    await expect(interrupted).rejects.toThrow('interrupted');
+    expect(readdirSync(await volumes.use(copying, imageWith('seed')))).toEqual(['seed']);
+  });
+
+  test('does not follow a link that a running container puts in the volume', async () => {
+    const victim = join(directory, 'victim');
+    writeFileSync(victim, 'of the host');
+    const data = await volumes.use(request('data', 'one'), noImage);
+    const attempt = volumes.use(copying, (work) => {
+      symlinkSync(victim, join(data, 'seed'));
+      return imageWith('seed')(work);
+    });
+    await Promise.allSettled([attempt]); // versions of cp differ in whether this is an error
+    expect(readFileSync(victim, 'utf8')).toBe('of the host');
+  });
+
+  test('does not write to a read-only file system', async () => {
+    const fileSystem = { type: 'none', device: mkdtempSync(join(directory, 'ro-')), options: 'bind,ro' };
+    await expect(volumes.use({ ...copying, fileSystem }, imageWith('seed'))).rejects.toThrow('nocopy');
+    await volumes.release('two');
+  });
+});
+
+test('a bind source that would be created may be an existing file', async () => {
+  expect(await volumes.hasBindSource('/etc/passwd', true)).toBe(true);
+});
+
+test('a task that was stopped while it waited for a volume does not use it', async () => {
+  await expect(volumes.use(request('data', 'one'), noImage, AbortSignal.abort())).rejects.toThrow('aborted');
+  expect(await volumes.list(false)).toEqual([]);
+});
+
 describe('a part of a volume', () => {
   test('is what the task gets, and a link does not lead out of the volume', async () => {
     const root = await volumes.use(request('tree', 'one'), noImage);
@@ -153,14 +217,22 @@ describe('a part of a volume', () => {
       await volumes.release('two');
       expect(existsSync(part)).toBe(false);
     }
+    for (const _ of ['first', 'again']) {
+      const file = await volumes.use(request('tree', 'two', { subpath: 'link/x' }), noImage);
+      expect(readFileSync(file, 'utf8')).toBe('inside');
+      await volumes.release('two');
+    }
     const use = (subpath: string) => volumes.use(request('tree', 'three', { subpath }), noImage);
     await expect(use('out')).rejects.toThrow('cannot access path out in the volume: path concatenation escapes');
-    await expect(use('none')).rejects.toThrow('cannot access path none in the volume: no such directory');
+    await expect(use('out/passwd')).rejects.toThrow('path concatenation escapes');
+    await volumes.release('three');
+    await expect(use('none')).rejects.toThrow('cannot access path none in the volume: no such file or directory');
     await volumes.release('three');
   });
 });
 
 test('removing a volume deletes nothing that somebody has mounted in it', async () => {
+  symlinkSync(mkdtempSync(join(directory, 'other-disk-')), join(directory, `${number}`));
   const server = mkdtempSync(join(directory, 'server-'));
   writeFileSync(join(server, 'precious'), '');
   const path = await volumes.use(request('task-0', 'task', { isAnonymous: true }), noImage);

@@ -117,6 +117,15 @@ describe('a volume that was created', () => {
     await api.service(web({ Name: 'two', TaskTemplate: mounting('share') }));
   });
 
+  test('has one definition within a service', async () => {
+    const Mounts = ['/a', '/b'].map((Target) => ({
+      ...{ Type: 'volume', Source: 'share', Target },
+      VolumeOptions: { DriverConfig: { Options: { ...nfs, device: `nas:${Target}` } } },
+    }));
+    const spec = web({ TaskTemplate: { ContainerSpec: { Image: 'nginx', Mounts } } });
+    expect((await api.post('/services/create', spec)).body['message']).toContain('for the mount at /a, not type=nfs');
+  });
+
   test('hides no files of a plain volume', async () => {
     const { status, body } = await api.post('/volumes/create', { Name: 'old', DriverOpts: nfs });
     expect([status, body['message']]).toEqual([

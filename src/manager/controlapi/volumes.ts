@@ -99,11 +99,13 @@ export function checkVolumes(view: ClusterView, spec: ServiceSpec, serviceId: st
     get: (table, id) => view.get(table, id),
     servicesUsingVolume: (name) => [...view.servicesUsingVolume(name)].filter(isOther),
   };
+  const earlier = new Map<string, VolumeDefinition>();
   for (const mount of spec.TaskTemplate.ContainerSpec.Mounts ?? []) {
     const { Type: type, Source: name = '' } = mount;
     if (type !== 'volume' || name === '' || name.includes('{{') || !isDefined(mount)) continue;
     const own = definedBy(mount);
-    const known = definitionOf(others, name);
+    const known = earlier.get(name) ?? definitionOf(others, name);
+    earlier.set(name, { ...own, by: `the mount at ${mount.Target}` });
     if (known !== undefined && describe(known) !== describe(own)) throw differs(name, known, describe(own));
   }
 }

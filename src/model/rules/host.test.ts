@@ -47,3 +47,8 @@ describe('what a service asks of its hosts', () => {
     expect(sameHostAccess({}, { 'tscluster.pid': 'host' })).toBe(false);
   });
 });
+
+test('an allowed folder of devices may end with a slash', () => {
+  const access = hostAccess({ 'tscluster.devices': '/dev/dri,/dev/dri/card0,/dev/drift' });
+  expect(missingGrants(access, ['device=/dev/dri/'])).toEqual(['device=/dev/drift']);
+});

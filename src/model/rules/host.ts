@@ -141,10 +141,7 @@ export const allowPattern = /^(device(=\/dev\/[^\s,]+)?|gpu|privileged|pid|ipc)$
 export function missingGrants(access: HostAccess, allowed: readonly string[] = []): readonly string[] {
   const has = (word: string) => allowed.includes(word);
   const hasDevice = (path: string) =>
-    has('device') ||
-    allowed.some(
-      (word) => word === `device=${path}` || (word.startsWith('device=') && path.startsWith(`${word.slice(7)}/`)),
-    );
+    has('device') || allowed.some((word) => `device=${path}/`.startsWith(word.endsWith('/') ? word : `${word}/`));
   const isGpu = (name: string) => /\/gpu=/.test(name) && has('gpu');
   return [
     ...(access.isPrivileged && !has('privileged') ? ['privileged'] : []),

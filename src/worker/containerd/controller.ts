@@ -57,7 +57,7 @@ export class ContainerController implements Controller {
 
   readonly #onAgentStop = (): void => this.#stop.abort(this.#context.stopped.reason);
 
-  async prepare(signal: AbortSignal): Promise<void> {
+  async prepare(signal: AbortSignal, onStalled = () => {}): Promise<void> {
     if ((await this.#exited()) !== undefined) return;
     const { runtime, states, network } = this.#context;
     const { id } = this.#task;
@@ -70,7 +70,7 @@ export class ContainerController implements Controller {
     taskRules.check(this.#task.spec);
     try {
       const preparation = new Preparation(this.#context, this.#task, this.#dependencies);
-      await this.#create(await preparation.run(this.#log, signal));
+      await this.#create(await preparation.run(this.#log, signal, onStalled));
     } catch (error) {
       await release(this.#context, this.#task.id);
       throw error;

@@ -38,12 +38,13 @@ export async function hostPartsOf(
 }
 
 async function hostDevices(access: HostAccess): Promise<HostParts> {
+  const found = (await Promise.all(access.devices.map(deviceOrFolder))).flat();
   if (access.isPrivileged) {
     const all = await devicesBelow({ host: '/dev', path: '/dev', access: 'rwm' });
     const everything = { allow: true, type: 'a', access: 'rwm' };
-    return { ...noParts, devices: all.map(({ device }) => device), rules: [everything] };
+    const byPath = new Map([...all, ...found].map(({ device }) => [device.path, device]));
+    return { ...noParts, devices: [...byPath.values()], rules: [everything] };
   }
-  const found = (await Promise.all(access.devices.map(deviceOrFolder))).flat();
   return {
     ...noParts,
     devices: found.map(({ device }) => device),

@@ -6,6 +6,7 @@ import { posix } from 'node:path';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import type { AssignedTask } from '../../model/assignment.ts';
 import { mountError } from '../../model/rules/mount.ts';
+import { stackLabel } from '../../model/service-labels.ts';
 import type { ConfigSpec, FileTarget, Mount, SecretSpec } from '../../model/spec.ts';
 import { expandMount, expandTemplate, type TemplateContext } from '../../model/template.ts';
 import { volumeFileSystem, volumePlugin } from '../../model/volume-options.ts';
@@ -25,6 +26,7 @@ export interface MountContext {
   readonly taskFiles: Pick<TaskFiles, 'write'>;
   readonly dependencies: Dependencies;
   readonly sandbox: Sandbox;
+  readonly signal?: AbortSignal;
   /** Whether this node supports recursive read-only mounts. */
   canProtectSubmounts(): Promise<boolean>;
   withImage(work: (root: string) => Promise<void>): Promise<void>;
@@ -107,8 +109,9 @@ async function volumeMount(context: MountContext, mount: Mount, at: number): Pro
     target: mount.Target,
     copy: options?.NoCopy !== true,
     subpath: options?.Subpath ?? '',
+    isDeclared: Boolean(options?.DriverConfig?.Name || options?.Labels?.[stackLabel]),
   };
-  const source = await context.volumes.use(request, context.withImage);
+  const source = await context.volumes.use(request, context.withImage, context.signal);
   const bind = ['rbind', 'rprivate', await access(context, mount)];
   return { destination: mount.Target, type: 'bind', source, options: bind };
 }
@@ -120,7 +123,7 @@ function tmpfsMount(mount: Mount): OciMount {
     'noexec',
     'nosuid',
     'nodev',
-    ...flags.flatMap((flag) => (flag === 'exec' ? ['exec'] : [flag])),
+    ...flags,
     ...(SizeBytes === undefined || SizeBytes === 0 ? [] : [`size=${SizeBytes}`]),
     ...(Mode === undefined || Mode === 0 ? [] : [`mode=${Mode.toString(8)}`]),
     ...(mount.ReadOnly === true ? ['ro'] : []),

@@ -32,6 +32,9 @@ export interface Prepared {
   readonly container: Omit<NewContainer, 'stdin' | 'stdout' | 'stderr'>;
 }
 
+/** Mounts that take longer probably wait for a file server or a plugin. */
+const stalledMs = 2_000;
+
 export class Preparation {
   readonly #context: ExecutorContext;
   readonly #task: AssignedTask;
@@ -44,12 +47,14 @@ export class Preparation {
   }
 
   /** The caller frees the network and the files when this throws. */
-  async run(log: TaskLog, signal: AbortSignal): Promise<Prepared> {
+  async run(log: TaskLog, signal: AbortSignal, onStalled: () => void): Promise<Prepared> {
     const { image, sandbox } = await this.#obtain(signal);
     signal.throwIfAborted();
     await log.open();
     this.#context.forwardLog(this.#task);
-    const mounts = await this.#mounts(image, sandbox);
+    const mayStall = (this.#task.spec.ContainerSpec.Mounts ?? []).length > 0;
+    const cancel = mayStall ? this.#context.clock.timer(stalledMs, onStalled) : undefined;
+    const mounts = await this.#mounts(image, sandbox, signal).finally(cancel);
     signal.throwIfAborted();
     return this.#describe(image, sandbox, mounts);
   }
@@ -128,7 +133,7 @@ export class Preparation {
     };
   }
 
-  #mounts(image: LocalImage, sandbox: Sandbox): Promise<readonly OciMount[]> {
+  #mounts(image: LocalImage, sandbox: Sandbox, signal: AbortSignal): Promise<readonly OciMount[]> {
     const { volumes, taskFiles } = this.#context;
     return taskMounts({
       task: this.#task,
@@ -138,6 +143,7 @@ export class Preparation {
       taskFiles,
       dependencies: this.#dependencies,
       sandbox,
+      signal,
       canProtectSubmounts: () => this.#context.canProtectSubmounts(),
       withImage: (work) => this.#withImage(image, work),
     });

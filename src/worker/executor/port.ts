@@ -41,9 +41,9 @@ export interface Exit {
 export interface Controller {
   /**
    * Image present and unpacked, files and network ready, container created but not started.
-   * Idempotent.
+   * Idempotent. Calls `onStalled` if it waits for storage that does not answer.
    */
-  prepare(signal: AbortSignal): Promise<void>;
+  prepare(signal: AbortSignal, onStalled?: () => void): Promise<void>;
   /**
    * Process running; with a health check: resolves when first healthy. Idempotent: already running
    * = fine, and a process that has ended since it was started (in this boot) is not started again:

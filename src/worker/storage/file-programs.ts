@@ -26,12 +26,12 @@ export class FilePrograms {
   async isThere(path: string, create: boolean): Promise<boolean> {
     // A symlink may point anywhere, so any remote mount could block the call.
     if ((await mountTable()).some(isRemote)) return this.#isThereApart(path, create);
-    if (create) await mkdir(path, { recursive: true });
     return stat(path).then(
       () => true,
-      (error: unknown) => {
-        if (isMissing(error)) return false;
-        throw error;
+      async (error: unknown) => {
+        if (!isMissing(error)) throw error;
+        if (create) await mkdir(path, { recursive: true });
+        return create;
       },
     );
   }

@@ -1,6 +1,6 @@
 /** File helpers for the worker's state: atomic writes, tolerant reads and removals. */
 import { close, open as openFd, writeFile } from 'node:fs';
-import { mkdir, open, readFile, rename, rm } from 'node:fs/promises';
+import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
 
@@ -45,6 +45,16 @@ export async function readJson<T>(path: string): Promise<T | undefined> {
     return text === undefined ? undefined : (JSON.parse(text) as T);
   } catch {
     return undefined;
+  }
+}
+
+/** Empty when there is no such folder. */
+export async function namesIn(folder: string): Promise<readonly string[]> {
+  try {
+    return await readdir(folder);
+  } catch (error) {
+    if (isMissing(error)) return [];
+    throw error;
   }
 }
 

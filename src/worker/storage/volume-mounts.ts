@@ -4,7 +4,7 @@
  * their data.
  */
 import { createHash } from 'node:crypto';
-import { mkdir, readdir, rm, rmdir, writeFile } from 'node:fs/promises';
+import { mkdir, rm, rmdir, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import type { Clock } from '../../lib/clock.ts';
@@ -19,7 +19,7 @@ import {
   withoutPasswords,
 } from '../../model/volume-options.ts';
 import type { FilePrograms } from './file-programs.ts';
-import { isMissing } from './files.ts';
+import { isMissing, namesIn } from './files.ts';
 import { mountsIn, mountTable } from './mount-table.ts';
 
 /** Limits how long an unreachable server delays the node's other tasks. */
@@ -53,13 +53,15 @@ export class VolumeMounts {
   }
 
   /**
-   * Bind-mounts `subpath` of `root`. The script enters the directory before checking its real path,
-   * so a container cannot escape the volume by swapping a symlink.
+   * Bind-mounts `subpath` of `root`. The script opens it before checking its real path, so a
+   * container cannot escape the volume by swapping a symlink.
    */
-  useFolder(taskId: string, at: number, { root, subpath }: { readonly root: string; readonly subpath: string }) {
+  useSubpath(taskId: string, at: number, { root, subpath }: { readonly root: string; readonly subpath: string }) {
     const script = [
-      'cd -P -- "$1" && root=$(pwd -P) && cd -P -- "./$2" || exit',
-      'case "$(pwd -P)/" in "$root"/*) exec mount -c --bind . "$3";; esac',
+      'cd -P -- "$1" && { test -d "./$2" || test -f "./$2"; } && exec 3<"./$2" || exit',
+      'open=/proc/self/fd/3',
+      'test -d $open || { rmdir -- "$3" && : >"$3"; } || exit',
+      'case "$(readlink $open)/" in "$(pwd -P)"/*) exec mount -c --bind $open "$3";; esac',
       'echo outside >&2; exit 1',
     ].join('; ');
     return this.#use(taskId, `${taskId}-${at}`, async (path) => {
@@ -67,7 +69,8 @@ export class VolumeMounts {
         await this.#options.programs.run('sh', ['-c', script, 'sh', root, subpath, path]);
       } catch (error) {
         if (!isKind(error, 'internal')) throw error;
-        const why = error.message === 'outside' ? 'path concatenation escapes the base directory' : 'no such directory';
+        const why =
+          error.message === 'outside' ? 'path concatenation escapes the base directory' : 'no such file or directory';
         throw new ClusterError('failed_precondition', `cannot access path ${subpath} in the volume: ${why}`);
       }
     });
@@ -177,6 +180,7 @@ export class VolumeMounts {
     // Never recursive, so that it fails if the path is still mounted.
     await rmdir(path).catch((error: unknown) => {
       if (!isMissing(error)) throw error;
+      return rm(path, { force: true }); // the mount point of a file
     });
   }
 }
@@ -224,13 +228,4 @@ function asWord(text: string): string {
 
 async function isMounted(path: string): Promise<boolean> {
   return mountsIn(path, await mountTable()).includes(path);
-}
-
-async function namesIn(folder: string): Promise<readonly string[]> {
-  try {
-    return await readdir(folder);
-  } catch (error) {
-    if (isMissing(error)) return [];
-    throw error;
-  }
 }

@@ -1,5 +1,5 @@
 /** What a node remembers about its volumes: a folder for each, with two small files. */
-import { readdir, stat } from 'node:fs/promises';
+import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
@@ -13,7 +13,7 @@ import {
   type VolumeFileSystem,
   type VolumePlugin,
 } from '../../model/volume-options.ts';
-import { isMissing, readJson, writeAtomically } from './files.ts';
+import { namesIn, readJson, writeAtomically } from './files.ts';
 
 /** At most one of the two. Neither: a plain folder. */
 export interface VolumeKind {
@@ -40,12 +40,7 @@ export class VolumeRecords {
   }
 
   async names(): Promise<readonly string[]> {
-    try {
-      return (await readdir(this.#directory)).toSorted();
-    } catch (error) {
-      if (isMissing(error)) return [];
-      throw error;
-    }
+    return (await namesIn(this.#directory)).toSorted();
   }
 
   read(name: string): Promise<VolumeRecord | undefined> {
@@ -89,10 +84,22 @@ export function checkSamePlugin({ name, plugin }: VolumeRecord, wanted: VolumeKi
   throw volumeDiffers(name, `exists with ${describePlugin(plugin)}`, wanted);
 }
 
-export function volumeDiffers(name: string, present: string, { fileSystem, plugin }: VolumeKind): ClusterError {
-  const wanted = plugin ? describePlugin(plugin) : fileSystem && describeFileSystem(fileSystem);
+/** Otherwise this node would keep the old file system, while other nodes make an empty folder. */
+export function checkPlain(record: VolumeRecord): void {
+  if (isPlain(record)) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `volume "${record.name}" exists with ${describeKind(record)} on this node, and is now defined without options: use another name, or remove it with "tscluster volume rm --node"`,
+  );
+}
+
+function describeKind({ fileSystem, plugin }: VolumeKind): string | undefined {
+  return plugin ? describePlugin(plugin) : fileSystem && describeFileSystem(fileSystem);
+}
+
+export function volumeDiffers(name: string, present: string, wanted: VolumeKind): ClusterError {
   return new ClusterError(
     'failed_precondition',
-    `volume "${name}" ${present} on this node, and the service asks for another file system (${wanted}): use another name, or remove the volume, which deletes these files`,
+    `volume "${name}" ${present} on this node, and the service asks for another file system (${describeKind(wanted)}): use another name, or remove the volume, which deletes these files`,
   );
 }

@@ -4,24 +4,25 @@
  * and mode included.
  */
 
-import { mkdir, readdir, stat } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, readdir, realpath, rename } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
-import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
+import { ClusterError } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
 import { isPlainVolume, type VolumeFacts } from '../../model/volume.ts';
 import { checkVolumeName } from '../../model/volume-options.ts';
 import type { NodeVolumes } from '../executor/port.ts';
+import { copyUp } from './copy-up.ts';
 import { FilePrograms } from './file-programs.ts';
-import { removeTree } from './files.ts';
+import { namesIn, removeTree } from './files.ts';
 import { isRemote, mountsIn, mountTable } from './mount-table.ts';
 import { PluginVolumes } from './plugin-volumes.ts';
 import { Plugins } from './plugins.ts';
-import { resolveInRoot } from './rootfs.ts';
 import { memoryFolderName } from './task-files.ts';
 import { VolumeMounts } from './volume-mounts.ts';
 import {
+  checkPlain,
   checkSamePlugin,
   isPlain,
   type VolumeKind,
@@ -44,22 +45,14 @@ export interface VolumeRequest extends VolumeKind {
   /** Where it will be mounted, and the path in the image to copy from. */
   readonly target: string;
   readonly copy: boolean;
-  /** The folder of the volume that the task gets; empty: all of it. */
+  /** The folder or file of the volume that the task gets; empty: all of it. */
   readonly subpath: string;
-}
-
-interface Filling {
-  readonly image: string;
-  readonly target: string;
-  readonly volume: string;
-  /** Options of `cp`. */
-  readonly how: '-a' | '-an';
+  /** A stack file or `volume create` defines the volume, so no options mean a plain folder. */
+  readonly isDeclared?: boolean;
 }
 
 type WithImage = (work: (root: string) => Promise<void>) => Promise<void>;
 
-/** Images may have gigabytes to copy. */
-const copyLimitMs = 10 * 60_000;
 /** Volumes that are not measured by then have no size. */
 const measureLimitS = 10;
 
@@ -107,14 +100,15 @@ export class Volumes implements NodeVolumes {
    * Creates, mounts and populates the volume as needed, and returns its directory. `withImage`
    * provides the image's files.
    */
-  async use(request: VolumeRequest, withImage: WithImage): Promise<string> {
+  async use(request: VolumeRequest, withImage: WithImage, signal?: AbortSignal): Promise<string> {
     checkVolumeName(request.name);
     return this.#queues.run(request.name, async () => {
+      signal?.throwIfAborted();
       this.#used.set(request.taskId, (this.#used.get(request.taskId) ?? new Set()).add(request.name));
       const root = await this.#root(request, withImage);
       await this.#noteUse(request);
       if (request.subpath === '') return root;
-      return this.#mounts.useFolder(request.taskId, request.at, { root, subpath: request.subpath });
+      return this.#mounts.useSubpath(request.taskId, request.at, { root, subpath: request.subpath });
     });
   }
 
@@ -199,6 +193,7 @@ export class Volumes implements NodeVolumes {
     const record = await this.#records.read(request.name);
     const { name, copy, target } = request;
     if (record !== undefined) checkSamePlugin(record, request);
+    if (record !== undefined && request.isDeclared === true && isPlain(request)) checkPlain(record);
     if (record !== undefined && isPlain(record) && !isPlain(request) && !(await this.#isEmpty(this.#dataOf(name)))) {
       throw volumeDiffers(name, 'has files of its own', request);
     }
@@ -207,8 +202,7 @@ export class Volumes implements NodeVolumes {
     // Checked even without copy-up, so that a container is not the first to hang on a silent
     // server.
     const isEmpty = await this.#isEmptyApart(root);
-    // Other nodes may populate it concurrently, so never overwrite files.
-    if (copy && isEmpty) await withImage((image) => this.#fill({ image, target, volume: root, how: '-an' }));
+    if (copy && isEmpty) await withImage((image) => copyUp(this.#programs, { image, target, volume: root }));
     return root;
   }
 
@@ -231,11 +225,16 @@ export class Volumes implements NodeVolumes {
 
   async #folder(request: VolumeRequest, withImage: WithImage, isNew: boolean): Promise<string> {
     const volume = this.#dataOf(request.name);
-    if (isNew) await mkdir(volume, { recursive: true });
-    if (request.copy && (isNew || (await this.#isEmpty(volume)))) {
-      await withImage((image) => this.#fill({ image, target: request.target, volume, how: '-a' }));
-    }
-    // The record is written last: without it the volume was not finished and is filled again.
+    const fill = (folder: string) =>
+      withImage((image) => copyUp(this.#programs, { image, target: request.target, volume: folder }));
+    // Files without a record were restored by hand, or their record was lost. They must stay.
+    if (isNew && !(await namesIn(dirname(volume))).includes('_data')) {
+      const unfinished = `${volume}.new`;
+      await removeTree(unfinished);
+      await mkdir(unfinished, { recursive: true });
+      if (request.copy) await fill(unfinished);
+      await rename(unfinished, volume);
+    } else if (request.copy && (await this.#isEmpty(volume))) await fill(volume);
     if (isNew) await this.#write(request);
     return volume;
   }
@@ -265,32 +264,16 @@ export class Volumes implements NodeVolumes {
     await this.#records.write(record);
   }
 
-  /**
-   * Copies the image's directory into the volume, with owners and modes. The volume stays empty if
-   * the image has none.
-   */
-  async #fill({ image, target, volume, how }: Filling): Promise<void> {
-    const source = await resolveInRoot(image, target);
-    const stats = source === undefined ? undefined : await stat(source);
-    if (source === undefined || stats?.isDirectory() !== true) return;
-    const script = 'cp "$1" -- "$2/." "$3" && chown "$4" -- "$3" && chmod "$5" -- "$3"';
-    const owner = [`${stats.uid}:${stats.gid}`, (stats.mode & 0o7777).toString(8)];
-    try {
-      await this.#programs.run('sh', ['-c', script, 'sh', how, source, volume, ...owner], copyLimitMs);
-    } catch (error) {
-      const advice = /not permitted/.test(messageOf(error)) ? ' (the option nocopy leaves this out)' : '';
-      const kind = isKind(error, 'deadline') ? 'unavailable' : 'failed_precondition';
-      throw new ClusterError(kind, `failed to populate volume: ${messageOf(error)}${advice}`, { cause: error });
-    }
-  }
-
   /** Unmounts first, so that remote data is never deleted. */
   async #removeFolder(name: string): Promise<void> {
-    const folder = join(this.#directory, name);
+    // The mount table has real paths, and the data directory may be a symlink.
+    const folder = join(await realpath(this.#directory), name);
     for (const path of mountsIn(folder, await mountTable()))
       await this.#programs.run('umount', ['-i', '-c', '--', path]);
     const [left] = mountsIn(folder, await mountTable());
     if (left !== undefined) throw new ClusterError('failed_precondition', `${left} is still mounted: unmount it first`);
+    // The record goes last, so that a volume whose removal fails is still listed.
+    await removeTree(join(folder, '_data'));
     await removeTree(folder);
   }
 }

@@ -158,7 +158,7 @@ describe('what arrives at a log server', () => {
     const seen: unknown[] = [];
     const server = createHttpServer((request, response) => {
       request.on('data', (data) => seen.push(request.headers.authorization, String(data)));
-      request.on('end', () => response.writeHead(401).end('no'));
+      request.on('end', () => response.writeHead(401).write('no')); // an answer without end
     }).listen(0, '127.0.0.1');
     await once(server, 'listening');
     onTestFinished(() => void server.close());

@@ -210,13 +210,19 @@ function lokiSender(target: TargetOf<'loki'>, { facts }: SenderOptions, extras: 
         // `fetch` puts the real reason in `cause`.
         throw new ClusterError('unavailable', messageOf((error as Error).cause ?? error));
       });
-      const text = (await answer.text()).trim().slice(0, 200);
+      const text = await startOf(answer);
       if (answer.ok) return;
       // Only these are about the lines. After a 401 or a proxy's 404, the lines can still arrive.
       const isRetryable = ![400, 413, 422].includes(answer.status);
       throw new ClusterError(isRetryable ? 'unavailable' : 'invalid', `${answer.status} ${text}`);
     },
   };
+}
+
+/** Reads only the first chunk, because a server could answer without end. */
+async function startOf({ body }: Response): Promise<string> {
+  for await (const chunk of body ?? []) return Buffer.from(chunk).toString('utf8', 0, 200).trim();
+  return '';
 }
 
 /** Since the epoch, from RFC 3339 with nine digits. */

@@ -1,0 +1,43 @@
+/** Fills an empty volume with what the image has at the mount's target. */
+import { stat } from 'node:fs/promises';
+import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
+import type { FilePrograms } from './file-programs.ts';
+import { resolveInRoot } from './rootfs.ts';
+
+interface Copy {
+  /** The root of the image's files. */
+  readonly image: string;
+  readonly target: string;
+  readonly volume: string;
+}
+
+/** Images may have gigabytes to copy. */
+const copyLimitMs = 10 * 60_000;
+
+/**
+ * Other containers and nodes may write to the volume meanwhile. So `cp` overwrites nothing, and
+ * works on a private mount where their symlinks (since Linux 5.10) and devices cannot lead it to
+ * the host.
+ */
+const script = [
+  'mount -i --bind -- "$2" "$2"',
+  'mount -i -o remount,bind,nosymfollow,nodev -- "$2"',
+  'cp -an -- "$1/." "$2"',
+  'chown "$3" -- "$2"',
+  'chmod "$4" -- "$2"',
+].join(' && ');
+
+/** Keeps owners and modes. The volume stays empty if the image has no directory at `target`. */
+export async function copyUp(programs: FilePrograms, { image, target, volume }: Copy): Promise<void> {
+  const source = await resolveInRoot(image, target);
+  const stats = source === undefined ? undefined : await stat(source);
+  if (source === undefined || stats?.isDirectory() !== true) return;
+  const owner = [`${stats.uid}:${stats.gid}`, (stats.mode & 0o7777).toString(8)];
+  try {
+    await programs.run('unshare', ['--mount', 'sh', '-c', script, 'sh', source, volume, ...owner], copyLimitMs);
+  } catch (error) {
+    const advice = /not permitted|Read-only/.test(messageOf(error)) ? ' (the option nocopy leaves this out)' : '';
+    const kind = isKind(error, 'deadline') ? 'unavailable' : 'failed_precondition';
+    throw new ClusterError(kind, `failed to populate volume: ${messageOf(error)}${advice}`, { cause: error });
+  }
+}
