@@ -15,7 +15,7 @@ test('a task that needs an image whose pull nothing waits for any more begins an
   one.abort(new Error('removed'));
   await expect(given).rejects.toThrow('removed');
   const next = store.ensure('nginx', undefined, other.signal);
-  expect(calls).toBe(2);
+  await expect.poll(() => calls).toBe(2);
   other.abort(new Error('over'));
   await expect(next).rejects.toThrow('over');
 });

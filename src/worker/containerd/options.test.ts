@@ -94,7 +94,6 @@ const elsewhere: Readonly<Record<string, string>> = {
   'ContainerSpec.Isolation': 'there is one value',
   'ContainerSpec.Mounts.Consistency': 'Docker on macOS alone knows it',
   'ContainerSpec.Mounts.BindOptions.ReadOnlyForceRecursive': 'the default, where the node can do it',
-  'ContainerSpec.Mounts.VolumeOptions.DriverConfig.Name': 'nodes have one driver',
   'ContainerSpec.Privileges.SELinuxContext.Disable': 'no container has an SELinux label',
   'Resources.Reservations.NanoCPUs': 'the scheduler',
   'Resources.Reservations.GenericResources': 'the scheduler',
