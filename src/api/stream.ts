@@ -1,5 +1,6 @@
 import type { FastifyReply } from 'fastify';
 import { ClusterError, messageOf } from '../lib/errors.ts';
+import { writeTo } from '../lib/write-to.ts';
 import type { Headers } from './respond.ts';
 
 /**
@@ -23,12 +24,13 @@ export async function streamReply(
   const { raw } = reply;
   const onClose = () => leaving.abort(new ClusterError('cancelled', 'the client has left'));
   raw.once('close', onClose);
+  if (raw.destroyed) queueMicrotask(onClose); // the client left while the route waited for a node
   raw.writeHead(200, headers);
   raw.flushHeaders();
   try {
     for await (const chunk of options.make(leaving.signal)) {
       if (leaving.signal.aborted) break;
-      if (!raw.write(chunk)) await drained(raw, leaving.signal);
+      await writeTo(raw, chunk);
     }
   } catch (error) {
     if (options.failure === 'disconnect') raw.destroy();
@@ -37,17 +39,4 @@ export async function streamReply(
   raw.removeListener('close', onClose);
   leaving.abort();
   raw.end();
-}
-
-function drained(raw: FastifyReply['raw'], signal: AbortSignal): Promise<void> {
-  if (signal.aborted) return Promise.resolve();
-  return new Promise((resolve) => {
-    const done = () => {
-      raw.removeListener('drain', done);
-      signal.removeEventListener('abort', done);
-      resolve();
-    };
-    raw.once('drain', done);
-    signal.addEventListener('abort', done, { once: true });
-  });
 }

@@ -79,18 +79,6 @@ export function hijack(reply: FastifyReply, headers: Headers): Hijacked {
   return { output: socket, input: socket };
 }
 
-/** Resolves when the client has room for more, or has left. */
-export function writeTo(output: Writable, bytes: Uint8Array): Promise<void> {
-  return new Promise((resolve) => {
-    if (output.destroyed || output.write(bytes)) return resolve();
-    const done = () => {
-      output.off('drain', done).off('close', done);
-      resolve();
-    };
-    output.on('drain', done).on('close', done);
-  });
-}
-
 /** Copies the client's input to `write`, signalling EOF with an empty buffer. */
 export async function pass(input: Readable, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
   try {

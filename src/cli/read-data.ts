@@ -19,6 +19,7 @@ export function fileError(file: string, error: unknown): ClusterError {
     ENOENT: 'no such file or directory',
     EEXIST: 'it exists already',
     EACCES: 'permission denied',
+    ENOTDIR: 'not a directory',
     EISDIR: 'is a directory',
   };
   const reason = reasons[String(code)] ?? (error instanceof Error ? error.message : String(error));

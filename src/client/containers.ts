@@ -4,7 +4,6 @@ import { Readable } from 'node:stream';
 import { ClusterError } from '../lib/errors.ts';
 import type { TerminalSize } from '../model/node-stream.ts';
 import { enc, type Filters, list } from './request.ts';
-import { jsonLines } from './streams.ts';
 import { apiVersion, type Transport } from './transport.ts';
 import type { ApiContainer, ApiContainerDetails, ApiStats, CreateExecBody } from './types.ts';
 
@@ -53,14 +52,17 @@ export class ContainersClient {
     return this.#http.json('GET', `/containers/${enc(container)}/top`, { query: { ps_args: format } });
   }
 
-  /** Yields one sample per second, or a single one without `stream`. */
-  async *stats(container: string, query: { readonly stream: boolean }, signal?: AbortSignal): AsyncGenerator<ApiStats> {
-    const path = `/v${apiVersion}/containers/${enc(container)}/stats`;
-    for await (const stats of jsonLines(this.#http.stream('GET', path, { query, signal }))) {
-      const { message } = stats as { readonly message?: string };
-      if (message !== undefined) throw new ClusterError('unavailable', message);
-      yield stats as ApiStats;
-    }
+  /** One sample, without `precpu_stats`. Undefined: the container has just ended. */
+  async stats(container: string): Promise<ApiStats | undefined> {
+    const query = { stream: false, 'one-shot': true };
+    const stats = await this.#http.json<ApiStats | { readonly message?: string }>(
+      'GET',
+      `/containers/${enc(container)}/stats`,
+      { query },
+    );
+    if ('id' in stats) return stats;
+    if (stats.message !== undefined) throw new ClusterError('unavailable', stats.message);
+    return undefined;
   }
 
   /** A file or folder of a container, as a tar archive. */

@@ -105,7 +105,7 @@ export interface ApiContainerPort {
 export interface ApiContainerDetails {
   readonly Id: string;
   readonly Config: { readonly Tty: boolean };
-  readonly State: { readonly ExitCode: number };
+  readonly State: { readonly Running: boolean; readonly ExitCode: number };
   readonly NetworkSettings: {
     readonly Ports: Readonly<Record<string, readonly { readonly HostIp: string; readonly HostPort: string }[] | null>>;
   };

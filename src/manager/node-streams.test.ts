@@ -134,3 +134,15 @@ describe('a stream to a node', () => {
     await open();
   });
 });
+
+test('a container that joins a running stats stream has two samples well within the 2 s that Docker waits', async () => {
+  const { clock, manager } = await setUp();
+  const stream = await clock.settle(manager.open('n1'));
+  const messages = stream.messages();
+  stream.send({ kind: 'stats', taskIds: ['other'] });
+  await clock.settle(messages.next());
+  const at = clock.now();
+  stream.send({ kind: 'stats', taskIds: ['t1'] });
+  for (const delayMs of [0, 1_000])
+    expect((await clock.settle(messages.next())).value).toMatchObject({ usages: { t1: { at: at + delayMs } } });
+});

@@ -23,6 +23,8 @@ export interface ManagerStreamsOptions {
 
 /** Between two samples of a container's usage, as in Docker. */
 const sampleMs = 1_000;
+/** Samples closer than this give no useful CPU rate. */
+const sampleGapMs = 250;
 /** Delay per discarded chunk of a detached command's output. */
 const discardMs = 10;
 /**
@@ -147,14 +149,24 @@ export class ManagerStreams {
 
   async #stats(stream: ManagerStream, request: Extract<ToNode, { kind: 'stats' }>): Promise<void> {
     const { executor, clock } = this.#options;
-    let { taskIds } = request;
+    let taskIds = new Set(request.taskIds);
+    const addedAt = new Map<string, number>();
+    const report = async (ids: readonly string[]) => {
+      const usages: Record<string, Usage | null> = {};
+      for (const id of ids) usages[id] = await executor.usage(id).catch(() => null);
+      if (ids.length > 0) stream.send({ kind: 'usage', usages });
+    };
+    // Docker's client waits 2 s for two samples, so an added container cannot wait for the next round.
     stream.onMessage((message) => {
-      if (message.kind === 'stats') taskIds = message.taskIds;
+      if (message.kind !== 'stats') return;
+      const added = message.taskIds.filter((id) => !taskIds.has(id));
+      taskIds = new Set(message.taskIds);
+      for (const id of added) addedAt.set(id, clock.monotonic());
+      void report(added);
     });
     while (!stream.ended.aborted) {
-      const usages: Record<string, Usage | null> = {};
-      for (const taskId of taskIds) usages[taskId] = await executor.usage(taskId).catch(() => null);
-      stream.send({ kind: 'usage', usages });
+      for (const [id, at] of addedAt) if (clock.monotonic() - at >= sampleGapMs) addedAt.delete(id);
+      await report([...taskIds].filter((id) => !addedAt.has(id)));
       await sleep(clock, sampleMs, stream.ended).catch(() => {});
     }
   }

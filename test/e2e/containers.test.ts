@@ -155,6 +155,8 @@ describe('our client', () => {
     expect(await host.ok(['exec', 'web.1', 'cat', '/tmp/new-file', '/tmp/new-folder/file'])).toBe('contentcontent');
     await host.ok(['cp', 'web.1:/tmp/new-folder', `${folder}-back`]);
     expect(await readFile(join(`${folder}-back`, 'file'), 'utf8')).toBe('content');
+    expect((await host.cli(['cp', join(folder, 'file'), 'web.1:/none/'])).stderr).toContain('no such directory');
+    expect((await host.cli(['cp', 'web.1:/tmp/new-file', `${folder}/none/`])).stderr).toContain('no such directory');
   });
 
   test('copies the contents of `folder/.`, and no setuid bit out of a container', async () => {

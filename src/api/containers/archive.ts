@@ -24,25 +24,28 @@ const statChunksMax = 16;
 export function archiveRoutes(app: FastifyInstance, context: ApiContext): void {
   const { respond } = context;
 
-  const target = (request: FastifyRequest) => {
+  const target = (request: FastifyRequest, { raw }: FastifyReply): Target => {
     const given = param(request, 'path');
     if (given === '') throw invalid('bad parameter: path cannot be empty');
     const path = given.startsWith('/') ? given : `/${given}`;
-    return { task: findContainer(freshView(context), pathId(request)), name: pathId(request), path };
+    const gone = new AbortController();
+    raw.once('close', () => gone.abort());
+    return { gone: gone.signal, task: findContainer(freshView(context), pathId(request)), name: pathId(request), path };
   };
 
   const head = async (request: FastifyRequest, reply: FastifyReply) => {
-    const stat = await statOf(context, target(request));
+    const stat = await statOf(context, target(request, reply));
     return reply.headers({ ...respond.common, ...statHeader(stat) }).send();
   };
   app.head('/containers/:id/archive', head);
 
   app.get('/containers/:id/archive', async (request, reply) => {
-    const { task, path, name } = target(request);
-    const stat = await statOf(context, { task, path, name });
+    const file = target(request, reply);
+    const { task, path } = file;
+    const stat = await statOf(context, file);
     auditor(context, request, task)('archive-path', { path: shortened(path) });
     const args = ['tar', '-C', posix.dirname(path), '-cf', '-', '--', posix.basename(path) || '.'];
-    const archive = await begun(checkedArchive(await run(context, task, args), posix.basename(path) || '.'));
+    const archive = await begun(checkedArchive(await run(context, file, args), posix.basename(path) || '.'));
     const headers = { ...respond.common, ...statHeader(stat), 'content-type': 'application/x-tar' };
     return streamReply(reply, headers, { make: () => archive, failure: 'disconnect' });
   });
@@ -52,12 +55,13 @@ export function archiveRoutes(app: FastifyInstance, context: ApiContext): void {
     scope.removeAllContentTypeParsers();
     scope.addContentTypeParser('*', (_request, body, done) => done(null, body));
     scope.put('/containers/:id/archive', async (request, reply) => {
-      const { task, path, name } = target(request);
-      const { mode } = await statOf(context, { task, path, name }, ['-L']);
+      const file = target(request, reply);
+      const { task, path } = file;
+      const { mode } = await statOf(context, file, ['-L']);
       if ((mode & typeMask) !== directoryType) throw invalid('extraction point is not a directory');
       auditor(context, request, task)('extract-to-dir', { path: shortened(path) });
       const owner = flag(request, 'copyUIDGID') ? [] : ['-o'];
-      const output = await run(context, task, ['tar', '-C', path, ...owner, '-xf', '-'], request.body as Readable);
+      const output = await run(context, file, ['tar', '-C', path, ...owner, '-xf', '-'], request.body as Readable);
       for await (const _ of output);
       return respond.empty(reply);
     });
@@ -79,11 +83,14 @@ interface Target {
   /** As the client names the container. */
   readonly name: string;
   readonly path: string;
+  /** Aborts when the client has left. */
+  readonly gone: AbortSignal;
 }
 
 /** `-L` follows a link. */
-async function statOf(context: ApiContext, { task, path, name }: Target, flags: readonly '-L'[] = []): Promise<Stat> {
-  const output = await run(context, task, ['stat', ...flags, '-c', '%f %s %Y %N', '--', path]);
+async function statOf(context: ApiContext, file: Target, flags: readonly '-L'[] = []): Promise<Stat> {
+  const { path, name } = file;
+  const output = await run(context, file, ['stat', ...flags, '-c', '%f %s %Y %N', '--', path]);
   const chunks: Uint8Array[] = [];
   try {
     // The container's own program answers, and may never stop.
@@ -92,8 +99,9 @@ async function statOf(context: ApiContext, { task, path, name }: Target, flags: 
     if (!(cause instanceof ClusterError) || !/No such file|Not a directory/.test(cause.message)) throw cause;
     throw new ClusterError('not_found', `Could not find the file ${path} in container ${name}`, { cause });
   }
-  const [, mode = '0', size, seconds, link = ''] =
-    /^(\w+) (\d+) (\d+) .*?(?: -> '?(.*?)'?)?$/s.exec(Buffer.concat(chunks).toString().trimEnd()) ?? [];
+  const [, mode, size, seconds, link = ''] =
+    /^(\w+) (\d+) (-?\d{1,12}) .*?(?: -> '?(.*?)'?)?$/s.exec(Buffer.concat(chunks).toString().trimEnd()) ?? [];
+  if (mode === undefined) throw invalid(`cannot read the output of stat in container ${name}`);
   return {
     name: posix.basename(path),
     mode: Number.parseInt(mode, 16),
@@ -134,8 +142,11 @@ async function begun(archive: AsyncGenerator<Buffer>): Promise<AsyncIterable<Buf
  * Runs a command as root and streams its output. If it fails, the stream throws `invalid` with its
  * stderr.
  */
-async function run(context: ApiContext, task: Task, args: readonly string[], input?: Readable) {
+async function run(context: ApiContext, { task, gone }: Target, args: readonly string[], input?: Readable) {
   const stream = await openStream(context, task);
+  // A command that hangs, as on a dead NFS mount, must not use up the streams of its node.
+  if (gone.aborted) stream.close();
+  gone.addEventListener('abort', () => stream.close());
   const request: ExecRequest = {
     ...{ kind: 'exec', taskId: task.id, args, env: [], user: '0:0', directory: '/', privileged: false },
     ...{ terminal: false, input: input !== undefined, output: true },

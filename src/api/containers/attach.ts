@@ -5,6 +5,7 @@
  */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { writeTo } from '../../lib/write-to.ts';
 import type { ManagerBackend } from '../../model/control.ts';
 import type { Task } from '../../model/objects.ts';
 import { isTerminal } from '../../model/task-state.ts';
@@ -12,7 +13,7 @@ import { type ApiContext, freshView, manager } from '../context.ts';
 import { frame, streamType } from '../logs/frame.ts';
 import { flag, param, pathId } from '../query.ts';
 import { streamReply } from '../stream.ts';
-import { hijack, writeTo } from '../upgrade.ts';
+import { hijack } from '../upgrade.ts';
 import { findContainer } from './find.ts';
 
 const leavingSignals = /^(SIG)?(INT|TERM|HUP|QUIT)$|^(2|15|1|3)$/;

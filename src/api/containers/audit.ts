@@ -1,6 +1,7 @@
 /** Records of what users do in containers. Input and environment may be secret, and stay out. */
 import type { FastifyRequest } from 'fastify';
 import { messageOf } from '../../lib/errors.ts';
+import { printable } from '../../lib/text.ts';
 import type { Task } from '../../model/objects.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { displayName, ownerAttributes } from '../../tasks/name.ts';
@@ -29,8 +30,9 @@ export function auditor(context: ApiContext, request: FastifyRequest, task: Task
   };
 }
 
+/** Also escapes the text: Docker's client prints events raw, so a newline would forge a record. */
 export function shortened(text: string): string {
-  return text.length > textCharsMax ? `${text.slice(0, textCharsMax)}…` : text;
+  return printable(text.length > textCharsMax ? `${text.slice(0, textCharsMax)}…` : text);
 }
 
 const forwardPeriodMs = 60_000;

@@ -6,6 +6,8 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { deferred } from '../../lib/deferred.ts';
+import type { NodeStream } from '../../model/node-stream.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { listen } from '../index.ts';
 import { runContainer, taskId } from '../testing/container.ts';
@@ -81,7 +83,7 @@ describe('stats', () => {
   });
 });
 
-describe('attach', () => {
+describe('attach and other streams', () => {
   let folder: string;
   let socketPath: string;
   beforeEach(async () => {
@@ -114,6 +116,24 @@ describe('attach', () => {
     await endTask(4);
     expect(await waiting).toBe('{"StatusCode":4}\n');
   });
+
+  test.each(['stats', 'archive?path=/a'])(
+    '%s closes its stream to a slow node when the client has left',
+    async (path) => {
+      const stream = await api.node.openStream('');
+      stream.send = () => {}; // the node never answers
+      const opened = deferred<NodeStream>();
+      api.app.server.once('connection', (socket) => socket.on('close', () => setImmediate(opened.resolve, stream)));
+      const asked = request({ socketPath, path: `/containers/web/${path}` })
+        .on('error', () => {})
+        .end();
+      api.node.openStream = () => {
+        asked.destroy();
+        return opened.promise;
+      };
+      await expect(once(stream.ended, 'abort')).resolves.toBeDefined();
+    },
+  );
 
   test('is left by a signal of the keyboard: the task goes on', async () => {
     api.node.followsForEver = true;

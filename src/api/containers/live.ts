@@ -2,11 +2,12 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { channels } from '../../lib/byte-stream.ts';
 import { invalid } from '../../lib/errors.ts';
+import { writeTo } from '../../lib/write-to.ts';
 import type { Task } from '../../model/objects.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { flag, param, pathId } from '../query.ts';
 import { streamReply } from '../stream.ts';
-import { hijack, pass, writeTo } from '../upgrade.ts';
+import { hijack, pass } from '../upgrade.ts';
 import { forwardRecorder } from './audit.ts';
 import { stateOf } from './convert.ts';
 import { findContainer } from './find.ts';

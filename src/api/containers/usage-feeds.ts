@@ -93,7 +93,7 @@ class Feed {
   async #read(): Promise<void> {
     try {
       for await (const message of this.#stream.messages()) if (message.kind === 'usage') this.#take(message.usages);
-      throw new ClusterError('unavailable', 'the node has gone');
+      throw new ClusterError('unavailable', 'the connection to the node broke');
     } catch (error) {
       this.#error = error;
     }

@@ -121,7 +121,7 @@ describe('a command in a container', () => {
   });
 
   test('is recorded: who and what, neither input nor environment', async () => {
-    const id = await create(['sh', '-c', 'exit 0'], { Env: ['PASSWORD=secret'] });
+    const id = await create(['sh', '-c', 'exit 0\n'], { Env: ['PASSWORD=secret'] });
     await (await start(id)).text();
     const { payload } = await app.inject(`/events?until=${api.node.clock.now() / 1000}`);
     expect(
@@ -131,7 +131,10 @@ describe('a command in a container', () => {
         .slice(-2)
         .map((line) => JSON.parse(line)),
     ).toMatchObject([
-      { Action: 'exec_start: sh -c exit 0', Actor: { Attributes: { by: 'socket@host-1', name: 'web.1', execID: id } } },
+      {
+        Action: 'exec_start: sh -c exit 0\\u000a',
+        Actor: { Attributes: { by: 'socket@host-1', name: 'web.1', execID: id } },
+      },
       { Action: 'exec_die', Actor: { Attributes: { exitCode: '0' } } },
     ]);
     expect(records).toHaveLength(2);

@@ -6,6 +6,7 @@ import { channels } from '../../lib/byte-stream.ts';
 import type { Cancel } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
+import { writeTo } from '../../lib/write-to.ts';
 import type { ExecRequest, TerminalSize } from '../../model/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import { boolean, list, object, string, unsigned } from '../../model/rules/types.ts';
@@ -17,7 +18,7 @@ import { openStream } from '../containers/node.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { frame, streamType } from '../logs/frame.ts';
 import { param, pathId } from '../query.ts';
-import { hijack, pass, writeTo } from '../upgrade.ts';
+import { hijack, pass } from '../upgrade.ts';
 import { Exec } from './exec.ts';
 
 interface CreateBody {

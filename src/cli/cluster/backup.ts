@@ -2,6 +2,7 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 import { isKind } from '../../lib/errors.ts';
+import { writeTo } from '../../lib/write-to.ts';
 import { checkBackupFormat } from '../../pki/backup.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
@@ -35,7 +36,7 @@ async function backup(ctx: Context, file: string): Promise<void> {
   if (file === '-') {
     if (ctx.stdout.isTTY === true)
       throw new CliError('Error: a backup is no text: give a file, or pipe it to a program');
-    for await (const chunk of client.swarm.backup()) ctx.stdout.write(chunk);
+    for await (const chunk of client.swarm.backup()) await writeTo(ctx.stdout, chunk);
     return;
   }
   const { writeWhole } = await import('../../node/whole-file.ts');

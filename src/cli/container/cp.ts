@@ -1,14 +1,16 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, rename, rm, stat, symlink } from 'node:fs/promises';
+import { lstat, mkdtemp, rename, rm, stat, symlink } from 'node:fs/promises';
 import { basename, dirname, join, posix, resolve } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 import { isKind } from '../../lib/errors.ts';
+import { writeTo } from '../../lib/write-to.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { fileError } from '../read-data.ts';
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -51,16 +53,18 @@ async function download(
   { path, to }: { readonly path: string; readonly to: string },
 ): Promise<void> {
   if (to === '-') {
-    for await (const chunk of archive) ctx.stdout.write(chunk);
+    for await (const chunk of archive) await writeTo(ctx.stdout, chunk);
     return;
   }
   const target = resolve(ctx.cwd, to);
   if (await isDirectory(target)) return unpack(target, archive);
   // Beside its destination, so that it can be renamed.
-  const scratch = await mkdtemp(join(dirname(target), '.tscluster-cp-'));
+  const scratch = await mkdtemp(join(dirname(target), '.tscluster-cp-')).catch(failedAt(to));
   try {
     await unpack(scratch, archive);
-    await rename(join(scratch, posix.basename(path)), target);
+    const copied = join(scratch, posix.basename(path));
+    if (!(await isDirectory(copied))) checkFileName(to);
+    await rename(copied, target).catch(failedAt(to));
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }
@@ -74,6 +78,7 @@ async function upload(
   const put = (directory: string, archive: Readable) => client.containers.putArchive(container, directory, archive);
   if (from === '-') return put(path, Readable.from(ctx.terminal.read(new AbortController().signal)));
   const source = resolve(ctx.cwd, from);
+  await lstat(source).catch(failedAt(from));
   const [parent, name] = meansContents(from) ? [source, '.'] : [dirname(source), basename(source)];
   if (await client.containers.isDirectory(container, path).catch(orMissing))
     return pack(['-C', parent, '-cf', '-', '--', name], (archive) => put(path, archive));
@@ -84,6 +89,7 @@ async function upload(
     await once((await client.containers.attachExec(id, { Tty: false })).resume(), 'end');
     return pack(['-C', source, '-cf', '-', '.'], (archive) => put(path, archive));
   }
+  checkFileName(path);
   const scratch = await mkdtemp(join(ctx.env['TMPDIR'] ?? '/tmp', 'tscluster-cp-'));
   try {
     await symlink(source, join(scratch, posix.basename(path))); // its new name
@@ -92,6 +98,17 @@ async function upload(
   } finally {
     await rm(scratch, { recursive: true, force: true });
   }
+}
+
+/** A file must not take the name of the missing directory that it was meant to go into. */
+function checkFileName(destination: string): void {
+  if (/\/\.?$/.test(destination)) throw new CliError(`Error: no such directory: ${destination}`);
+}
+
+function failedAt(file: string): (error: unknown) => never {
+  return (error) => {
+    throw fileError(file, error);
+  };
 }
 
 function orMissing(error: unknown): false {
@@ -107,7 +124,9 @@ async function isDirectory(path: string): Promise<boolean> {
 }
 
 /** Root's tar would otherwise create the container's setuid files on this machine. */
-async function unpack(directory: string, input: AsyncIterable<Buffer>): Promise<void> {
+async function unpack(directory: string, archive: AsyncIterable<Buffer>): Promise<void> {
+  const input = Readable.from(archive);
+  await once(input, 'readable'); // after a refusal, tar would complain about an empty archive
   const args = ['-C', directory, '--no-same-owner', '--no-same-permissions', '-xf', '-'];
   const child = spawn('tar', args, { stdio: ['pipe', 'ignore', 'inherit'] });
   const ended = once(child, 'close') as Promise<[number]>;

@@ -2,6 +2,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Writable } from 'node:stream';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { listen } from '../../api/index.ts';
 import { runContainer } from '../../api/testing/container.ts';
@@ -80,4 +81,19 @@ test.each([
   let got = '';
   for await (const bytes of untilDetached(keys(), parseDetachKeys('ctrl-p,ctrl-q'), detach)) got += String(bytes);
   expect([got, left]).toEqual([passed, isDetached]);
+});
+
+test('exec waits for a slow reader instead of buffering the output', async () => {
+  const waiting: number[] = [];
+  const stdout = new Writable({
+    highWaterMark: 1,
+    write(chunk: Buffer, _encoding, done) {
+      setImmediate(() => {
+        waiting.push(stdout.writableLength - chunk.length);
+        done();
+      });
+    },
+  });
+  await run(['exec', 'web', 'sh', '-c', 'echo a; echo b; echo c'], { stdout });
+  expect(waiting).toEqual([0, 0, 0]);
 });

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import { defined } from '../../lib/defined.ts';
+import { writeTo } from '../../lib/write-to.ts';
 import type { Context } from '../context.ts';
 import { secondsOf } from '../moment.ts';
 import { checkTail } from '../service/logs.ts';
@@ -34,10 +35,10 @@ export async function showContainerLogs(ctx: Context, name: string, options: Opt
   const query = { ...defined({ follow, tail, timestamps }), ...from };
   try {
     if (Config.Tty) {
-      for await (const chunk of client.rawLogs('containers', Id, query, leave.signal)) ctx.stdout.write(chunk);
+      for await (const chunk of client.rawLogs('containers', Id, query, leave.signal)) await writeTo(ctx.stdout, chunk);
     } else {
       for await (const { stream, payload } of client.logs('containers', Id, query, leave.signal))
-        (stream === 'stdout' ? ctx.stdout : ctx.stderr).write(payload);
+        await writeTo(stream === 'stdout' ? ctx.stdout : ctx.stderr, payload);
     }
   } catch (error) {
     if (!leave.signal.aborted) throw error;

@@ -33,7 +33,8 @@ function parsePorts(text: string): Ports {
 /** Until Ctrl-C. */
 async function forward(ctx: Context, container: string, wanted: readonly Ports[]): Promise<void> {
   const client = await ctx.client();
-  await client.containers.inspect(container); // says at once when there is none
+  const { State } = await client.containers.inspect(container);
+  if (!State.Running) throw new CliError(`Error: container ${container} is not running`);
   const sockets = new Set<Socket>();
   const servers = wanted.map(({ remote }) =>
     createServer({ allowHalfOpen: true }, (near) => {

@@ -1,6 +1,7 @@
 /** Connects standard input and output with a program that runs on another machine. */
 import type { Socket } from 'node:net';
 import { demultiplex } from '../../client/index.ts';
+import { writeTo } from '../../lib/write-to.ts';
 import type { TerminalSize } from '../../model/node-stream.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
@@ -49,9 +50,7 @@ export async function relay(ctx: Context, socket: Socket, options: RelayOptions)
 
 async function send(socket: Socket, input: AsyncIterable<Uint8Array>): Promise<void> {
   try {
-    for await (const bytes of input) {
-      if (!socket.write(bytes)) await new Promise((resolve) => socket.once('drain', resolve).once('close', resolve));
-    }
+    for await (const bytes of input) await writeTo(socket, bytes);
   } catch {
     // The remote program has exited. The output stream reports that.
   }
@@ -60,10 +59,10 @@ async function send(socket: Socket, input: AsyncIterable<Uint8Array>): Promise<v
 
 async function receive(ctx: Context, socket: Socket, tty: boolean): Promise<void> {
   if (tty) {
-    for await (const chunk of socket) ctx.stdout.write(chunk as Buffer);
+    for await (const chunk of socket) await writeTo(ctx.stdout, chunk as Buffer);
     return;
   }
   for await (const { stream, payload } of demultiplex(socket)) {
-    (stream === 'stdout' ? ctx.stdout : ctx.stderr).write(payload);
+    await writeTo(stream === 'stdout' ? ctx.stdout : ctx.stderr, payload);
   }
 }

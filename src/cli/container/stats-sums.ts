@@ -5,7 +5,7 @@ import { printable } from '../../lib/text.ts';
 import { sortedByName } from '../../live/select.ts';
 import { type UsageRates, usageStepMs } from '../../model/usage.ts';
 import type { Context } from '../context.ts';
-import { Display } from '../output/display.ts';
+import { refresher } from '../output/refresh.ts';
 import { type Column, type ListOptions, printList } from '../output/table.ts';
 import { nodeName } from '../output/tasks.ts';
 import { humanSize, shortId } from '../output/text.ts';
@@ -27,21 +27,16 @@ interface Row {
 /** Without names it shows all. With `stream` it ends at Ctrl-C, with the process. */
 export async function showSums(ctx: Context, names: readonly string[], options: Options): Promise<void> {
   const client = await ctx.client();
-  const display = new Display({ ...ctx, stderr: ctx.stdout }, false);
+  const refresh = refresher(ctx, options.stream);
   for (;;) {
     const found = await (options.kind === 'nodes' ? nodes(client, names) : services(client, names));
     const usage = await client.usage();
     const rows = sortedByName(found).map((row) => ({ ...row, rates: usage[options.kind][row.id] }));
     const warnings = Object.values(usage.unreported).map((why) => `Warning: usage is missing: ${printable(why)}\n`);
-    if (options.stream && ctx.stdout.isTTY === true) {
-      let text = '';
-      printList({ ...ctx, stdout: { write: (part) => (text += String(part)) } }, columnsOf(options), rows, options);
-      const lines = (text + warnings.join('')).trimEnd().split('\n');
-      display.show(lines.map((line, at) => [String(at), line]));
-    } else {
-      printList(ctx, columnsOf(options), rows, options);
-      ctx.stderr.write(warnings.join(''));
-    }
+    refresh((to) => {
+      printList(to, columnsOf(options), rows, options);
+      to.stderr.write(warnings.join(''));
+    });
     if (!options.stream) return;
     await sleep(ctx.clock, usageStepMs);
   }

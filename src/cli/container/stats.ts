@@ -1,10 +1,11 @@
 import { type Command, Option } from 'commander';
 import type { ApiStats, Client } from '../../client/index.ts';
+import { sleep } from '../../lib/clock.ts';
 import type { Context } from '../context.ts';
-import { forEach } from '../each.ts';
+import { describeError } from '../describe-error.ts';
 import { formatHelp } from '../options.ts';
-import { Display } from '../output/display.ts';
-import { type Column, printList, renderTable } from '../output/table.ts';
+import { refresher } from '../output/refresh.ts';
+import { type Column, printList } from '../output/table.ts';
 import { humanSize, naturally, shortId } from '../output/text.ts';
 import { binarySize, percent } from '../output/usage.ts';
 import { showSums } from './stats-sums.ts';
@@ -19,7 +20,8 @@ interface Options {
   readonly trunc: boolean;
 }
 
-/** The list of containers is read once, so new ones do not appear. */
+const roundMs = 1_000;
+
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS] [CONTAINER...|SERVICE...|NODE...]')
@@ -38,46 +40,34 @@ async function showStats(ctx: Context, names: readonly string[], options: Option
     return showSums(ctx, names, { ...options, kind: options.node ? 'nodes' : 'services' });
   const client = await ctx.client();
   const all = options.all === true ? { all: true as const } : {};
-  const wanted = names.length > 0 ? names : (await client.containers.list({}, all)).map(({ Id }) => Id);
-  if (options.stream) return follow(ctx, client, { wanted, trunc: options.trunc });
-  const found: ApiStats[] = [];
-  const ask = async (name: string) => {
-    for await (const stats of client.containers.stats(name, { stream: false })) found.push(stats);
-  };
-  await Promise.all(wanted.map((name) => forEach(ctx, [name], ask)));
-  printList(ctx, columnsOf(options.trunc), sorted(found), { format: options.format });
+  const wanted = async () => (names.length > 0 ? names : (await client.containers.list({}, all)).map(({ Id }) => Id));
+  const refresh = refresher(ctx, options.stream);
+  let round = await sample(client, await wanted(), new Map());
+  do {
+    await sleep(ctx.clock, roundMs);
+    round = await sample(client, await wanted(), round.found);
+    const { found, errors } = round;
+    refresh((to) => {
+      printList(to, columnsOf(options.trunc), sorted([...found.values()]), { format: options.format });
+      for (const error of errors) to.stderr.write(`${error}\n`);
+    });
+  } while (options.stream && (names.length === 0 || round.found.size > 0));
+  if (round.errors.size > 0) ctx.fail(1);
 }
 
-/** Redraws the table as samples arrive. */
-async function follow(
-  ctx: Context,
-  client: Client,
-  { wanted, trunc }: { readonly wanted: readonly string[]; readonly trunc: boolean },
-): Promise<void> {
-  const leave = new AbortController();
-  const cancelInterrupt = ctx.onInterrupt(() => leave.abort());
-  const display = new Display({ ...ctx, stderr: ctx.stdout }, false);
-  const known = new Map<string, ApiStats>();
-  const columns = columnsOf(trunc);
-  const draw = () => {
-    const rows = sorted([...known.values()]).map((stats) => columns.map((column) => String(column.value(stats))));
-    const lines = renderTable([columns.map(({ header }) => header), ...rows])
-      .trimEnd()
-      .split('\n');
-    display.show(lines.map((line, at) => [String(at), line]));
+/** Asks in rounds, because a stream per container needs more connections than a client has. */
+async function sample(client: Client, names: readonly string[], before: ReadonlyMap<string, ApiStats>) {
+  const found = new Map<string, ApiStats>();
+  const errors = new Set<string>();
+  const ask = async (name: string) => {
+    const stats = await client.containers.stats(name);
+    if (stats === undefined) return;
+    const last = before.get(stats.id) ?? { ...stats, precpu_stats: stats.cpu_stats };
+    const isNewer = stats.cpu_stats.system_cpu_usage !== last.cpu_stats.system_cpu_usage;
+    found.set(stats.id, isNewer ? { ...stats, precpu_stats: last.cpu_stats } : last);
   };
-  await Promise.all(
-    wanted.map((name) =>
-      forEach(ctx, [name], async () => {
-        for await (const stats of client.containers.stats(name, { stream: true }, leave.signal)) {
-          known.set(stats.id, stats);
-          draw();
-        }
-        known.delete(name);
-      }),
-    ),
-  );
-  cancelInterrupt();
+  await Promise.all(names.map((name) => ask(name).catch((error: unknown) => errors.add(describeError(error)))));
+  return { found, errors };
 }
 
 function sorted(all: readonly ApiStats[]): readonly ApiStats[] {

@@ -3,6 +3,7 @@ import type { Client, LogFrame } from '../../client/index.ts';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
+import { writeTo } from '../../lib/write-to.ts';
 import { displayName } from '../../tasks/name.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
@@ -58,13 +59,14 @@ export async function showLogs(ctx: Context, name: string, options: Options): Pr
   };
   try {
     if (target.tty) {
-      for await (const chunk of client.rawLogs(target.kind, target.id, query, abort.signal)) ctx.stdout.write(chunk);
+      for await (const chunk of client.rawLogs(target.kind, target.id, query, abort.signal))
+        await writeTo(ctx.stdout, chunk);
       return;
     }
     const names = new TaskNames(client, options);
     for await (const frame of client.logs(target.kind, target.id, query, abort.signal)) {
       const out = frame.stream === 'stdout' ? ctx.stdout : ctx.stderr;
-      out.write(options.raw === true ? frame.payload : await formatFrame(frame, names, options));
+      await writeTo(out, options.raw === true ? frame.payload : await formatFrame(frame, names, options));
     }
   } catch (error) {
     if (!abort.signal.aborted) throw error;
