@@ -1,6 +1,5 @@
-import { stripVTControlCharacters } from 'node:util';
 import type { Client, LogFrame } from '../client/index.ts';
-import { printable } from '../lib/text.ts';
+import { printable, withoutColours } from '../lib/text.ts';
 import type { LogLine, Selection } from './protocol.ts';
 
 const lineCharsMax = 16 * 1024;
@@ -24,7 +23,7 @@ export async function* followLogs(
     // Only the rest of a line that was too long has no prefix.
     const [prefix = '', time, taskId = ''] = /^(\S+) \S*swarm\.task\.id=(\w+)\S* /.exec(line) ?? [];
     if (time !== undefined) head = { at: Date.parse(time), taskId };
-    const text = stripVTControlCharacters(line.slice(prefix.length)).trimEnd();
+    const text = withoutColours(line.slice(prefix.length)).trimEnd();
     yield { ...head, text: text.split('\t').map(printable).join('\t') };
   }
 }

@@ -16,3 +16,12 @@ export function printableLines(text: string): string {
 export function quote(text: string, charsMax = 60): string {
   return printable(JSON.stringify(text.length <= charsMax ? text : `${text.slice(0, charsMax)}…`));
 }
+
+/**
+ * Removes colours and cursor movements. The result still needs `printable`. Node's
+ * `stripVTControlCharacters` takes quadratic time on hostile text.
+ */
+export function withoutColours(text: string): string {
+  const [first, ...sequences] = text.split('\u001b[');
+  return first + sequences.map((rest) => rest.replace(/^[\d;:?]*[a-z]/i, '')).join('');
+}

@@ -1,7 +1,7 @@
-import { stripVTControlCharacters } from 'node:util';
 import { type Clock, deadline } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
 import { ClusterError } from '../lib/errors.ts';
+import { withoutColours } from '../lib/text.ts';
 import type { TaskOutput } from '../model/task.ts';
 import { boundedOutput, logBytesMax, outputLinesMax } from '../tasks/output.ts';
 import type { Executor } from './executor/port.ts';
@@ -24,6 +24,6 @@ export async function lastOutput(
   // A container that never started has no log.
   await deadline(clock, readLimitMs, read(), () => new ClusterError('deadline', 'reading the log')).catch(() => {});
   done.abort();
-  log = stripVTControlCharacters(log); // readers escape the text, so colours would show as codes
+  log = withoutColours(log); // readers escape the text, so colours would show as codes
   return log === '' && healthCheck === undefined ? undefined : boundedOutput({ log, ...defined({ healthCheck }) });
 }
