@@ -4,9 +4,10 @@
  * the median of its rounds, after one round to warm up.
  */
 import { parseArgs } from 'node:util';
-import { median } from '../report.ts';
-import { type Case, cases } from './cases.ts';
+import { markdown, median } from '../report.ts';
+import { type Case, cases, scaled } from './cases.ts';
 import { measure } from './run.ts';
+import { yardstickMs } from './yardstick.ts';
 
 const { values } = parseArgs({
   options: { rounds: { type: 'string', default: '3' }, only: { type: 'string' } },
@@ -17,15 +18,21 @@ if (!Number.isSafeInteger(rounds) || rounds < 1) throw new Error(`--rounds: not 
 const chosen = cases.filter(({ name }) => values.only === undefined || name === values.only);
 if (chosen.length === 0) throw new Error(`--only: no such case: ${values.only}`);
 
-const results: { readonly one: Case; readonly ms: number }[] = [];
+const measured: { readonly one: Case; readonly ms: number }[] = [];
 await measure({ name: 'warm-up', nodes: 300, tasks: 3_000, constrained: true, path: 'group' });
+const yardsticks: number[] = [];
 for (const one of chosen) {
   const figures: number[] = [];
-  for (let round = 0; round < rounds; round++) figures.push(await measure(one));
-  results.push({ one, ms: median(figures) ?? 0 });
+  for (let round = 0; round < rounds; round++) {
+    yardsticks.push(yardstickMs());
+    figures.push(await measure(one));
+  }
+  measured.push({ one, ms: median(figures) ?? 0 });
   process.stderr.write(`${one.name}: ${figures.map((ms) => ms.toFixed(0)).join(', ')} ms\n`);
 }
 
+const yardstick = median(yardsticks) ?? 0;
+const results = measured.map(({ one, ms }) => ({ one: scaled(one, yardstick), ms }));
 const head = ['nodes/tasks', 'SwarmKit', 'tscluster', 'ratio', 'per second', 'verdict'];
 const body = results.map(({ one, ms }) => [
   one.name,
@@ -35,10 +42,8 @@ const body = results.map(({ one, ms }) => [
   String(Math.round(one.tasks / (ms / 1000))),
   verdict(one, ms),
 ]);
-const widths = head.map((_, at) => Math.max(...[head, ...body].map((cells) => (cells[at] ?? '').length)));
-const line = (cells: readonly string[]) => `| ${cells.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join(' | ')} |`;
-console.log([line(head), `|${widths.map((width) => '-'.repeat(width + 2)).join('|')}|`, ...body.map(line)].join('\n'));
-console.log('\n* recorded in an earlier sitting, not measured now\n');
+console.log(markdown(head, body));
+console.log(`\n* recorded earlier, and scaled to this machine: the yardstick took ${yardstick.toFixed(0)} ms\n`);
 for (const { one, ms } of results) console.log(jsonLine(one, ms));
 
 function verdict({ peer, must, should }: Case, ms: number): string {
