@@ -9,7 +9,7 @@ export interface Engine {
 
 const periodMs = 10_000;
 /** A period with more work than this is a load. */
-const busyMsMax = periodMs / 20;
+const busyMsMax = periodMs / 40;
 /** V8 decides every 8 s whether to shrink its heap. */
 const savingPeriods = 2;
 
