@@ -62,8 +62,8 @@ describe.skipIf(findProgram('docker') === undefined)("Docker's client", () => {
   });
 
   test.each([
-    [['nope'], 126, /exec: "nope": executable file not found in \$PATH/],
-    [['/etc/passwd'], 126, /permission denied/],
+    [['nope'], 126, /(exec: "nope": executable file|executable file `nope`) not found in \$PATH/],
+    [['/etc/passwd'], 126, /permission denied/i],
   ])('learns why %j does not start', async (command, code, text) => {
     const run = await docker(['exec', 'web.1', ...command]);
     expect([run.code, run.stdout]).toEqual([code, expect.stringMatching(text)]);

@@ -96,7 +96,9 @@ async function statOf(context: ApiContext, file: Target, flags: readonly '-L'[] 
     // The container's own program answers, and may never stop.
     for await (const bytes of output) if (chunks.push(bytes) >= statChunksMax) break;
   } catch (cause) {
-    if (!(cause instanceof ClusterError) || !/No such file|Not a directory/.test(cause.message)) throw cause;
+    // Only what `stat` says counts: crun uses the same words when the image has no `stat`.
+    const complaint = cause instanceof ClusterError && cause.kind === 'invalid' ? cause.message : '';
+    if (!/No such file|Not a directory/.test(complaint)) throw cause;
     throw new ClusterError('not_found', `Could not find the file ${path} in container ${name}`, { cause });
   }
   const [, mode, size, seconds, link = ''] =

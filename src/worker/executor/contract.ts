@@ -279,7 +279,7 @@ function execTests(subject: Subject): void {
   test('a program that is not there is named, and a container that does not run has no commands', async () => {
     await expect(start({ args: ['nope'] })).rejects.toMatchObject({
       kind: 'failed_precondition',
-      message: expect.stringMatching(/exec: "nope": executable file not found in \$PATH/),
+      message: expect.stringMatching(/(exec: "nope": executable file|executable file `nope`) not found in \$PATH/),
     });
     const { harness } = subject;
     const exec = harness.executor.exec(harness.longTask().id, { ...command, args: ['true'] });
