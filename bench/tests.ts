@@ -173,10 +173,15 @@ async function loseLeader({ leader, follower }: Ground): Promise<Figures> {
   const start = performance.now();
   try {
     await leader.cut();
-    await until('a write taken', () =>
-      call<object>(follower, 'POST', '/configs/create', { Name: `leader${Date.now()}`, Data: 'eA==' }, 1_000),
-    );
-    return { leader: performance.now() - start };
+    // A write that went to the old leader hangs, so the next one does not wait for it.
+    let takenAt: number | undefined;
+    const write = () => call(follower, 'POST', '/configs/create', { Name: `leader${Date.now()}`, Data: 'eA==' }, 1_000);
+    const end = await until('a write taken', async () => {
+      write().then(() => (takenAt ??= performance.now()), () => {});
+      await pause(50);
+      return takenAt;
+    });
+    return { leader: end - start };
   } finally {
     await leader.heal();
   }

@@ -68,9 +68,9 @@ export interface RaftMemberOptions {
 
 /**
  * Each tick wakes every manager and brings a heartbeat, which is most of what a cluster costs at
- * rest. A follower starts an election after 1.05 to 2.45 s of silence.
+ * rest. A follower starts an election after 1.05 to 2.1 s of silence.
  */
-const timing = { tickMs: 350, electionTicks: 4 };
+const timing = { tickMs: 350, electionTicks: 3 };
 const proposalLimitMs = 5_000;
 /** The most proposals in flight. Further ones fail with `exhausted`. */
 const proposalsMax = 8_192;

@@ -86,6 +86,8 @@ export function onVote(s: CoreState, m: Vote): void {
   const free = s.vote === m.from || (s.vote === 0 && s.lead === 0) || (m.pre && m.term > s.term);
   const granted = free && s.log.isUpToDate(m.last);
   answerVote(s, m, granted);
+  // Two nodes that win their pre-votes at once would split the vote, so the higher id gives way.
+  if (granted && m.pre && s.role === 'precandidate' && m.from < s.id) becomeFollower(s, s.term, 0);
   if (!granted || m.pre) return;
   must(s.vote === 0 || s.vote === m.from, `second vote in term ${s.term}: ${s.vote}, then ${m.from}`);
   s.electionElapsed = 0;

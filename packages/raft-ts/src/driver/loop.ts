@@ -164,6 +164,7 @@ export class CoreLoop<R> {
     const { inbox, contacts, writes, applier } = this.parts;
     for (const { from } of messages) contacts.heardFrom(from);
     inbox.push(messages);
+    if (messages[0]?.type === 'heartbeat') this.#ticker.catchUp();
     // Larger batches pay off when the disk is busy or many callers wait.
     if (writes.size === 0 || applier.proposals.size <= 1) this.#turns.soon();
     else this.#turns.later();

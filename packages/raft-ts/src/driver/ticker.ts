@@ -31,16 +31,25 @@ export class Ticker {
     this.#cancel = undefined;
   }
 
-  #arm(): void {
-    const delayMs = Math.max(0, this.#lastMs + this.#tickMs - this.#runtime.now());
+  /**
+   * Runs the ticks that are due, and lets the timer wait a little longer than a tick. If each
+   * heartbeat calls this, an idle follower wakes once per tick instead of twice.
+   */
+  catchUp(): void {
+    this.stop();
+    this.#wake(this.#tickMs * 1.25);
+  }
+
+  #arm(delayMinMs = 0): void {
+    const delayMs = Math.max(delayMinMs, this.#lastMs + this.#tickMs - this.#runtime.now());
     this.#cancel = this.#runtime.setTimer(delayMs, () => this.#wake());
   }
 
-  #wake(): void {
+  #wake(delayMinMs = 0): void {
     const passed = Math.floor((this.#runtime.now() - this.#lastMs + slackMs) / this.#tickMs);
     this.#lastMs += passed * this.#tickMs;
     // Before the callback, which may call `stop`.
-    this.#arm();
+    this.#arm(delayMinMs);
     const ticks = Math.min(passed, lateTicksMax);
     if (ticks > 0) this.#onTicks(ticks, passed - ticks);
   }

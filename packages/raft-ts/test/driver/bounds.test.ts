@@ -92,6 +92,19 @@ describe('applying', () => {
 });
 
 describe('ticks', () => {
+  test('come with the heartbeats while those arrive, and none is lost when they stop', async () => {
+    const runtime = new VirtualRuntime({ seed: 1, settle });
+    const seen: string[] = [];
+    const ticker = new Ticker(runtime, 100, (ticks) => seen.push(`${runtime.now()}: ${ticks}`));
+    ticker.start();
+    for (const ms of [90, 100, 100]) {
+      await runtime.advance(ms);
+      ticker.catchUp();
+    }
+    await runtime.advance(210);
+    expect(seen).toEqual(['190: 1', '290: 1', '415: 2', '500: 1']);
+  });
+
   test('after a pause at most two come at once, and the pace is kept', async () => {
     const runtime = new VirtualRuntime({ seed: 1, settle });
     const process = new Process(runtime);
