@@ -1,19 +1,36 @@
 /**
- * Loaded into the daemons by delay.ts: makes them as large as a manager with a large store, and
- * notes how long their event loops stand still. SIGUSR2 writes that to a file, and begins anew.
+ * delay.ts loads this into the daemons. It makes them as large as a manager with a large store, and
+ * records how late a timer fires: in all, and without the time in which the thread waited for a
+ * processor. SIGUSR2 writes both to a file and starts anew.
  */
-import { renameSync, writeFileSync } from 'node:fs';
-import { monitorEventLoopDelay } from 'node:perf_hooks';
+import { openSync, readSync, renameSync, writeFileSync } from 'node:fs';
 
-const megabytes = Number(process.env.BALLAST_MB);
-globalThis.ballast = Array.from({ length: megabytes }, () => Buffer.alloc(1e6, 1));
-const resolution = 5;
-const delay = monitorEventLoopDelay({ resolution });
-delay.enable();
+globalThis.ballast = Array.from({ length: Number(process.env.BALLAST_MB) }, () => Buffer.alloc(1e6, 1));
+const periodMs = 10;
+const schedstat = openSync('/proc/thread-self/schedstat');
+const text = Buffer.alloc(80);
+
+/** Reads again if the thread lost its processor between the two values. */
+function sample() {
+  const atMs = performance.now();
+  const [, waitedNs] = text.toString('latin1', 0, readSync(schedstat, text, 0, text.length, 0)).split(' ');
+  return performance.now() - atMs > 1 ? sample() : { atMs, waitedMs: waitedNs / 1e6 };
+}
+
+const late = [];
+const own = [];
+let last = sample();
+setInterval(() => {
+  const now = sample();
+  late.push(Math.max(0, now.atMs - last.atMs - periodMs));
+  own.push(Math.max(0, late.at(-1) - (now.waitedMs - last.waitedMs)));
+  last = now;
+}, periodMs).unref();
+
 process.on('SIGUSR2', () => {
   const path = `${process.env.PROBE_DIR}/${process.pid}`;
-  const ms = [delay.percentile(50), delay.percentile(99), delay.max].map((ns) => ns / 1e6 - resolution);
+  const sorted = [late, own].map((values) => values.splice(0).sort((a, b) => a - b));
+  const ms = sorted.flatMap((values) => [values[Math.floor(values.length * 0.99)], values.at(-1)]);
   writeFileSync(`${path}.new`, JSON.stringify(ms));
   renameSync(`${path}.new`, path);
-  delay.reset();
 });

@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { askProbe, probeFlags } from './probe.ts';
 import { markdown } from './report.ts';
 import { clearHosts, Subject } from './subject.ts';
-import { tests } from './tests.ts';
+import { createService, serviceSpec, tests } from './tests.ts';
 
 process.env['BALLAST_MB'] = process.argv[2] ?? '400';
 
@@ -19,9 +19,14 @@ try {
   await delays();
   await pause(10_000);
   const rows = [['at rest', ...(await delays())]];
+  // It pulls the image and starts the DNS process, which is the daemon's only fork.
+  await createService(ground, serviceSpec(ground, 'first', 3));
+  rows.push(['the first container', ...(await delays())]);
   await tests['create 100']?.(ground);
   rows.push(['creating and removing 100', ...(await delays())]);
-  console.log(markdown([`ms late, at ${subject.memory().daemon.toFixed(0)} MB`, 'p50', 'p99', 'max'], rows));
+  console.log(
+    markdown([`ms late, at ${subject.memory().daemon.toFixed(0)} MB`, 'p99', 'max', 'own p99', 'own max'], rows),
+  );
 } finally {
   await clearHosts();
 }

@@ -177,7 +177,10 @@ async function loseLeader({ leader, follower }: Ground): Promise<Figures> {
     let takenAt: number | undefined;
     const write = () => call(follower, 'POST', '/configs/create', { Name: `leader${Date.now()}`, Data: 'eA==' }, 1_000);
     const end = await until('a write taken', async () => {
-      write().then(() => (takenAt ??= performance.now()), () => {});
+      write().then(
+        () => (takenAt ??= performance.now()),
+        () => {},
+      );
       await pause(50);
       return takenAt;
     });

@@ -189,7 +189,9 @@ describe('running containers', () => {
 
   test('a command that is not in the image fails with the reason of the runtime', async () => {
     const controller = executor.controller(makeTask({ Command: ['/no/such'] }), nothing);
-    await expect(controller.prepare(never())).rejects.toThrow(/starting container failed: .*no such file or directory/i);
+    await expect(controller.prepare(never())).rejects.toThrow(
+      /starting container failed: .*no such file or directory/i,
+    );
     await controller.remove();
   });
 

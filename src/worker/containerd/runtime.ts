@@ -1,7 +1,9 @@
 /** Container operations on containerd. Each is safe to retry after a crash. */
 
+import { availableParallelism } from 'node:os';
 import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
+import { Semaphore } from '../../lib/semaphore.ts';
 import type { Containerd } from './client.ts';
 import { ContainersService } from './gen/containerd/containers.ts';
 import { SnapshotsService } from './gen/containerd/snapshots.ts';
@@ -34,6 +36,8 @@ const shimEndDelaysMs = [10, 30, 100, 300, 1_000, 2_000] as const;
 export class Runtime {
   readonly #containerd: Containerd;
   readonly #clock: Clock;
+  /** More shims and runtimes at a time would be no faster, and would starve the daemon. */
+  readonly #creating = new Semaphore(Math.max(4, 2 * availableParallelism()));
 
   constructor(containerd: Containerd, clock: Clock) {
     this.#containerd = containerd;
@@ -55,7 +59,9 @@ export class Runtime {
     const { id, stdin, stdout, terminal } = wanted;
     const io = { stdin, stdout, stderr: terminal ? '' : wanted.stderr, terminal };
     try {
-      const created = await this.#containerd.call(TasksService.create, { containerId: id, rootfs: mounts, ...io });
+      const created = await this.#creating.run(() =>
+        this.#containerd.call(TasksService.create, { containerId: id, rootfs: mounts, ...io }),
+      );
       return created.pid;
     } catch (error) {
       throw startError(error);

@@ -80,3 +80,11 @@ describe('trace', () => {
     expect(events.every(({ node, term }) => three.includes(node) && term >= 1)).toBe(true);
   });
 });
+
+test('two nodes that campaign at the same moment do not split the vote', () => {
+  const cluster = Cluster.of(three);
+  cluster.isolate(1);
+  for (const id of [3, 2]) cluster.core(id).campaign();
+  cluster.settle();
+  expect(cluster.leader()?.id).toBe(2);
+});
