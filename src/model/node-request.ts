@@ -21,3 +21,6 @@ export interface NodeReply {
   /** Why it was not done. */
   readonly error?: string;
 }
+
+/** How long the leader waits for a reply. A node needs this time to measure its volumes. */
+export const replyLimitMs = 20_000;

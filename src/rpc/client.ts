@@ -9,6 +9,7 @@ import { ClusterError } from '../lib/errors.ts';
 import type { Duplex } from '../lib/stream.ts';
 import type { AgentMessage, ManagerMessage } from '../model/assignment.ts';
 import type { ControlMethod, ControlRequest, ControlResponse } from '../model/control.ts';
+import { replyLimitMs } from '../model/node-request.ts';
 import type { FromNode, ToNode } from '../model/node-stream.ts';
 import type { NodeRole } from '../model/spec.ts';
 import { roleUnit } from '../pki/certificate.ts';
@@ -39,6 +40,13 @@ import { managerMethods, messageBytesMax } from './services.ts';
 import { fromServiceError } from './status.ts';
 
 const callLimitMs = 10_000;
+/** The extra time of calls for which the leader asks nodes, so that a silent node fails none. */
+const nodeWaitMs: Partial<Record<ControlMethod, number>> = {
+  'volume.list': replyLimitMs,
+  'volume.remove': replyLimitMs,
+  'image.list': replyLimitMs,
+  'image.prune': 2 * replyLimitMs, // it lists, then removes
+};
 /** Joining waits until the new member has caught up. */
 const joinLimitMs = 30_000;
 /** Short, because most of the managers may be offline. */
@@ -82,7 +90,7 @@ export class GrpcPeer implements Peer {
     method: M,
     request: ControlRequest<M>,
   ): Promise<{ response: ControlResponse<M>; version: number }> {
-    return (await this.#unary('call', { method, request }, callLimitMs)) as {
+    return (await this.#unary('call', { method, request }, callLimitMs + (nodeWaitMs[method] ?? 0))) as {
       response: ControlResponse<M>;
       version: number;
     };

@@ -12,6 +12,7 @@ import { ClusterError } from '../lib/errors.ts';
 import { realClock, realRandom } from '../lib/real.ts';
 import type { AgentMessage } from '../model/assignment.ts';
 import { networkProblemsMax } from '../model/assignment.ts';
+import { replyLimitMs } from '../model/node-request.ts';
 import type { ManagerStream, NodeStream } from '../model/node-stream.ts';
 import { issueAccessCertificate } from '../pki/api-certificate.ts';
 import { createRequest, generateKey, issueNodeCertificate } from '../pki/certificate.ts';
@@ -127,6 +128,20 @@ describe('calls between nodes', () => {
       message: 'service nope not found',
     });
     peer.close();
+  });
+
+  test("a forwarded call outlasts the leader's wait for a silent node", async () => {
+    // A clock that is behind has the same effect on the deadline as a late answer.
+    let waitedMs = replyLimitMs;
+    const clock = { ...realClock, now: () => Date.now() - waitedMs };
+    const peer = new GrpcDialer(identity('m2', 'manager'), clock).dial(addr);
+    onTestFinished(() => peer.close());
+    await peer.call('volume.list', { withSizes: false });
+    await peer.call('volume.remove', { name: 'data', force: false });
+    await peer.call('image.list', {});
+    await expect(peer.call('node.remove', { id: 'x', force: false })).rejects.toBeInstanceOf(ClusterError);
+    waitedMs *= 2;
+    await peer.call('image.prune', { all: false });
   });
 
   test('D3: a worker may not call control methods', async () => {

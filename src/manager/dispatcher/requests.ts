@@ -3,7 +3,7 @@ import { ClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import type { Random } from '../../lib/random.ts';
 import type { ManagerMessage } from '../../model/assignment.ts';
-import type { NodeReply, NodeRequest } from '../../model/node-request.ts';
+import { type NodeReply, type NodeRequest, replyLimitMs } from '../../model/node-request.ts';
 
 export interface NodeRequestsOptions {
   readonly clock: Clock;
@@ -17,8 +17,6 @@ interface Waiting {
   settle(reply: NodeReply | undefined): void;
 }
 
-/** Long enough for a node to measure its volumes. */
-const limitMs = 20_000;
 const waitingMax = 1_000;
 
 /** Requests to nodes that wait for a reply. */
@@ -36,7 +34,7 @@ export class NodeRequests {
     if (this.#waiting.size >= waitingMax) throw new ClusterError('exhausted', 'too many requests to nodes at a time');
     const id = newId(random);
     return new Promise((resolve) => {
-      const cancel = clock.timer(limitMs, () => this.#waiting.get(id)?.settle(undefined));
+      const cancel = clock.timer(replyLimitMs, () => this.#waiting.get(id)?.settle(undefined));
       const settle = (reply: NodeReply | undefined) => {
         cancel();
         this.#waiting.delete(id);
