@@ -78,6 +78,8 @@ export interface Task extends StoreObject {
   readonly encrypted?: true;
   /** Plugins of volumes that its spec only names: `volume create` or another service chose them. */
   readonly volumeDrivers?: readonly string[];
+  /** For users: the scheduler assigned it to another node than the one with its local volume. */
+  readonly dataWarning?: string;
   /** The cluster's default when the task was created. Absent: its spec has one. */
   readonly logDriver?: NonNullable<TaskSpec['LogDriver']>;
   /** Only failed tasks have it, and older ones lose it (`manager/orchestrator/outputs.ts`). */

@@ -122,7 +122,8 @@ function explain(task: Task, context: Context): TaskExplanation {
   const { text, until } = waitsFor(task, node, context);
   const spec = view.get('service', task.serviceId)?.spec;
   const home = isOnNode(task) ? homeOf(task, { view, spec }) : undefined;
-  const data = home !== undefined && home.node === node ? `its volume "${home.volume}" is here; ` : '';
+  const here = home !== undefined && home.node === node ? `its volume "${home.volume}" is here; ` : '';
+  const data = task.dataWarning === undefined ? here : `${task.dataWarning}; `;
   return {
     ID: task.id,
     Name: displayName(task, node),
@@ -244,6 +245,8 @@ function findings(view: ClusterView, service: Service, { current, troubled, desi
   }
   const lost = current.filter((task) => isWanted(task) && view.get('node', task.nodeId)?.status.state === 'down');
   if (lost.length > 0) found.push(`${plural(lost.length, 'task')} on nodes that are down`);
+  const moved = current.filter((task) => task.dataWarning !== undefined).slice(0, tasksMax);
+  found.push(...moved.map((task) => `${displayName(task, undefined)} ${task.dataWarning}`));
   if (service.endpointError !== undefined) found.push(`some addresses or ports are missing: ${service.endpointError}`);
   if (current.length === 0 && desired > 0) found.push('no task has been created yet: is there a leader?');
   if (current.length === 0 && isGlobal(service)) {

@@ -18,4 +18,4 @@ export type { Placement } from './schedule.ts';
 export { confirmGroup, scheduleGroup } from './schedule.ts';
 export { comesFirst } from './start-order.ts';
 
-export { sendHome } from './volume-affinity.ts';
+export { dataWarningAt, sendHome } from './volume-affinity.ts';

@@ -80,6 +80,25 @@ describe('a service of one replica with a plain volume', () => {
     expect(nodesOf(world)).toEqual([]);
     await world.advance(2_000);
     expect(nodesOf(world)).toEqual(['n1']);
+    expect(why(world)?.Placement).toContain('moved without its data: volume "data" was last used on node n2');
+  });
+
+  test.each([
+    ['returns when there is room', 0, 'n2', []],
+    ['then moves and says so', 1, 'n1', ['db.1 moved without its data: volume "data" was last used on node n2']],
+  ])('waits five minutes for a full node, and %s', async (_, Replicas, node, Findings) => {
+    const world = await worldOf(2);
+    await keeps(world, 'n2', { name: 'data', usedBy: 'db.1', usedAt: 7 });
+    const EndpointSpec = { Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] } as const;
+    const other = { TaskTemplate: nginx({ Placement: { Constraints: ['node.hostname==n2'] } }), EndpointSpec };
+    await world.spec('other', other);
+    await world.spec('db', { TaskTemplate: db(), EndpointSpec });
+    await world.advance(290_000);
+    expect(nodesOf(world)).toEqual([]);
+    await world.spec('other', { ...other, Mode: { Replicated: { Replicas } } });
+    await world.advance(20_000);
+    expect(nodesOf(world)).toEqual([node]);
+    expect(explainService(world.store.view, world.get('db') as Service, world.clock.time)).toMatchObject({ Findings });
   });
 
   test('goes home as soon as its node is back', async () => {
@@ -124,6 +143,7 @@ describe('a service of one replica with a plain volume', () => {
     await world.node(home, { Availability: 'drain' });
     await world.advance(60_000);
     expect(nodesOf(world)).toEqual([home === 'n1' ? 'n2' : 'n1']);
+    expect(why(world)?.Placement).toContain('moved without its data');
   });
 
   test.each<[string, Mount, Labels]>([

@@ -84,13 +84,33 @@ function mayHaveData(task: Task): boolean {
 
 /** The node of the task's first existing local volume. Undefined: the task has no data yet. */
 export function homeOf(task: Task, context: Pick<HomeContext, 'view' | 'spec'>): Home | undefined {
-  if (!mayHaveData(task)) return undefined;
-  for (const { name, mount } of volumesOf(task, undefined)) {
-    if (isDefined(mount) || isRemote(context.view, name)) continue;
-    const node = lastNodeOfSlot(task, name, context.view) ?? keeperOf(task, name, context);
-    if (node !== undefined) return { node, volume: name };
+  for (const volume of localVolumes(task, context.view)) {
+    const last = lastNodeOfSlot(task, volume, context.view);
+    const node = context.view.get('node', last ?? '') ?? keeperOf(task, volume, context);
+    if (node !== undefined) return { node, volume };
   }
   return undefined;
+}
+
+/** The warning for a task that is assigned to `nodeId` although its data is on another node. */
+export function dataWarningAt(nodeId: string, task: Task, view: ClusterView): string | undefined {
+  for (const volume of localVolumes(task, view)) {
+    const spec = view.get('service', task.serviceId)?.spec;
+    const last = lastNodeOfSlot(task, volume, view) ?? keeperOf(task, volume, { view, spec })?.id;
+    if (last === undefined || last === nodeId) continue;
+    const node = view.get('node', last);
+    const where = node === undefined ? 'a removed node' : `node ${hostnameOf(node)}`;
+    return `moved without its data: volume "${volume}" was last used on ${where}`;
+  }
+  return undefined;
+}
+
+/** The names of the volumes that tie the task to a node. */
+function localVolumes(task: Task, view: ClusterView): readonly string[] {
+  if (!mayHaveData(task)) return [];
+  return volumesOf(task, undefined)
+    .filter(({ name, mount }) => !isDefined(mount) && !isRemote(view, name))
+    .map(({ name }) => name);
 }
 
 /** Whether the volume has a driver or mount options, and so is not tied to a node. */
@@ -100,12 +120,12 @@ function isRemote(view: ClusterView, name: string): boolean {
 }
 
 /** Takes precedence over the nodes' volume reports, which may lag behind the slot's history. */
-function lastNodeOfSlot({ id, serviceId, slot }: Task, name: string, view: ClusterView): Node | undefined {
+function lastNodeOfSlot({ id, serviceId, slot }: Task, name: string, view: ClusterView): string | undefined {
   const earlier = view
     .tasksOfSlot(serviceId, slot)
     .filter((other) => other.id !== id && other.runningSince !== undefined);
   const last = earlier.findLast((other) => volumesOf(other, undefined).some((volume) => volume.name === name));
-  return last && view.get('node', last.nodeId);
+  return last?.nodeId;
 }
 
 /**
@@ -127,6 +147,9 @@ function keeperOf(task: Task, name: string, { view, spec }: Pick<HomeContext, 'v
 /** Filters whose refusal is usually temporary. */
 const passing: readonly FilterName[] = ['ready', 'resources', 'hostPort'];
 
+/** The shortest wait for a node that is up but full. Tasks that stop often make room soon. */
+const roomWaitMs = 5 * 60_000;
+
 /** Undefined: the task does not wait for this node. */
 function waitsUntil(task: Task, info: NodeInfo, refusal: FilterName): number | undefined {
   const { spec, status } = info.node;
@@ -135,8 +158,8 @@ function waitsUntil(task: Task, info: NodeInfo, refusal: FilterName): number | u
   // Draining or pausing a node overrides volume affinity.
   if (spec.Availability !== 'active' || !passing.includes(refusal)) return undefined;
   if (refusal === 'ready' && status.state !== 'down') return Number.POSITIVE_INFINITY;
-  const since = refusal === 'ready' ? status.since : task.meta.createdAt;
-  return since + failoverDelayMs(task.serviceLabels);
+  const delayMs = failoverDelayMs(task.serviceLabels);
+  return refusal === 'ready' ? status.since + delayMs : task.meta.createdAt + Math.max(delayMs, roomWaitMs);
 }
 
 /** The end of a pending task's wait for its volume's node. Undefined if it is not waiting. */

@@ -70,10 +70,10 @@ function unknownText({ id, spec, description, status }: Node): string {
   return `node ${name} is down: state unknown since ${time(status.since)}`;
 }
 
-function convertStatus({ id, status }: Task, unknown: string) {
+function convertStatus({ id, status, dataWarning = '' }: Task, unknown: string) {
   const container = status.container;
   const ports = status.ports ?? [];
-  const err = [unknown, status.err].filter((text) => text !== '').join('; ');
+  const err = [unknown, status.err, dataWarning].filter((text) => text !== '').join('; ');
   return {
     Timestamp: time(status.timestamp),
     State: stateName(status.state),

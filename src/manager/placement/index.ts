@@ -7,6 +7,7 @@
  * debounce delay.
  */
 import { type Clock, timerAt } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Node, Task } from '../../model/objects.ts';
@@ -17,6 +18,7 @@ import {
   ClusterIndex,
   comesFirst,
   confirmGroup,
+  dataWarningAt,
   explanation,
   failureWindowMs,
   filtersFor,
@@ -279,7 +281,8 @@ function write(tx: Transaction, item: Placement | Refused): void {
   const generic = item.generic.length === 0 ? {} : { genericResources: item.generic };
   const message = task.pinned === true ? confirmedMessage : assignedMessage;
   const status = { ...task.status, state: TaskState.assigned, timestamp: tx.now, message, err: '' };
-  tx.update('task', { ...draft, ...generic, nodeId: item.nodeId, status });
+  const warning = defined({ dataWarning: dataWarningAt(item.nodeId, task, tx) });
+  tx.update('task', { ...draft, ...generic, ...warning, nodeId: item.nodeId, status });
 }
 
 function writeRefusal(tx: Transaction, task: Task, err: string): void {
