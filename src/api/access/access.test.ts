@@ -100,20 +100,42 @@ async function fill({ api }: World): Promise<Readonly<Record<string, string>>> {
   await api.post('/configs/create', { Name: 'thing', Data: 'YQ==' });
   const File = { Name: 'pw', UID: '0', GID: '0', Mode: 292 };
   const Secrets = [{ File, SecretID: secret.body['ID'], SecretName: 'thing' }];
+  const DriverConfig = { Options: { type: 'cifs', device: '//nas/a', o: `username=me,password=${secretText}` } };
+  const Mounts = [{ Type: 'volume', Source: 'share', Target: '/d', VolumeOptions: { DriverConfig } }];
+  const LogDriver = { Name: 'loki', Options: { 'loki-url': `http://me:${secretText}@loki/push` } };
   const { status } = await api.send({
     ...{ method: 'POST', url: '/services/create', headers: { 'x-registry-auth': registryAuth } },
-    payload: { Name: 'thing', TaskTemplate: { ContainerSpec: { Image: 'nginx', Secrets } } },
+    payload: { Name: 'thing', TaskTemplate: { ContainerSpec: { Image: 'nginx', Secrets, Mounts }, LogDriver } },
   });
   expect(status).toBe(201);
   const service = api.node.store.view.serviceByName('thing')?.id ?? '';
-  await api.node.addTask('task1', service);
+  const spec = api.node.store.view.get('service', service)?.spec.TaskTemplate ?? expect.fail();
+  await api.node.addTask('task1', service, { spec });
   const ended = { state: TaskState.complete, timestamp: 0, message: '', err: '' };
-  await api.node.addTask('task2', service, { status: ended });
+  await api.node.addTask('task2', service, { spec, status: ended });
   await api.node.addNetwork('thing');
   return { nodes: selfId, tasks: 'task1', containers: 'task2', volumes: 'none' };
 }
 
 describe('rights', () => {
+  test('passwords of drivers show only in the spec that a client with full access posts back', async () => {
+    world = await World.make();
+    await fill(world);
+    const [reader, writer] = [await world.give('reader', true), await world.give('writer', false)];
+    const { Spec, Version } = JSON.parse((await world.ask(writer, 'GET /services/thing')).text);
+    const update = `POST /services/thing/update?version=${Version.Index}`;
+    expect((await world.ask(writer, update, { ...Spec, Labels: { a: 'b' } })).status).toBe(200);
+    const passwords = async (who: TlsIdentity, path: string) =>
+      new Set((await world.ask(who, `GET ${path}`)).text.match(/(?<=password=|\/me:)[^"@]+/g));
+    for (const path of ['/services', '/services/thing', '/services/thing?insertDefaults=true']) {
+      expect(await passwords(writer, path)).toEqual(new Set([secretText]));
+      expect(await passwords(reader, path)).toEqual(new Set(['********']));
+    }
+    for (const path of ['/tasks', '/tasks/task1', '/containers/task2/json', '/tscluster/services/thing/history']) {
+      expect(await passwords(writer, path)).toEqual(new Set(['********']));
+    }
+  });
+
   test('read-only access changes nothing and sees no secret on any route; full access sees the join tokens', async () => {
     world = await World.make();
     const ids = await fill(world);

@@ -10,6 +10,7 @@ import type { ClusterView } from '../../model/view.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { containerLabels, hostnameOf, taskName, templateContext } from '../../tasks/name.ts';
 import { time } from '../common.ts';
+import { maskTaskSpec } from '../passwords.ts';
 import { isUnknown } from '../tasks/convert.ts';
 
 /** Go's zero time, which Docker uses for "not yet". */
@@ -58,7 +59,7 @@ export function inspectedContainer(view: ClusterView, task: Task) {
     Config: convertConfig(view, task),
     HostConfig: {
       NetworkMode: networkMode(task),
-      LogConfig: { Type: spec.LogDriver?.Name || 'json-file', Config: spec.LogDriver?.Options ?? {} },
+      LogConfig: { Type: spec.LogDriver?.Name || 'json-file', Config: maskTaskSpec(spec).LogDriver?.Options ?? {} },
       RestartPolicy: { Name: 'no', MaximumRetryCount: 0 },
       Memory: spec.Resources?.Limits?.MemoryBytes ?? 0,
       NanoCpus: spec.Resources?.Limits?.NanoCPUs ?? 0,

@@ -10,6 +10,7 @@ import type { ClusterView } from '../../model/view.ts';
 import { controlOf } from '../access/rights.ts';
 import { time } from '../common.ts';
 import { type ApiContext, freshView } from '../context.ts';
+import { maskServiceSpec } from '../passwords.ts';
 import { param, pathId, versionParam } from '../query.ts';
 import { convertServiceSpec } from './convert.ts';
 
@@ -39,7 +40,7 @@ function history(view: ClusterView, service: Service) {
 }
 
 function revision({ number, since, spec }: { number: number; since: number; spec: ServiceSpec }) {
-  return { Revision: number, Since: time(since), Spec: convertServiceSpec(spec) };
+  return { Revision: number, Since: time(since), Spec: convertServiceSpec(maskServiceSpec(spec)) };
 }
 
 function target(request: FastifyRequest): number {

@@ -5,33 +5,37 @@ import { lookup } from '../../model/lookup.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { explainService } from '../../scheduler/index.ts';
-import { controlOf } from '../access/rights.ts';
+import { controlOf, isReadOnly } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { jsonArray, memoJson, withMember } from '../cache.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { type Filters, parseFilters } from '../filters.ts';
+import { maskService } from '../passwords.ts';
 import { flag, param, pathId, versionParam } from '../query.ts';
 import { serviceSpec } from '../schemas.ts';
 import { convertService, convertServiceWithDefaults, modeName, serviceStatus } from './convert.ts';
 
 const filterKeys = new Set(['id', 'name', 'label', 'mode', 'runtime']);
 const serviceJson = memoJson(convertService);
+const maskedJson = memoJson((service: Service, pool: string) => convertService(maskService(service), pool));
 
 export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
   const { respond, cache } = context;
 
   app.get('/services', (request, reply) => {
     const view = freshView(context);
-    const key = `services ${String(flag(request, 'status'))} ${param(request, 'filters')}`;
+    const isMasked = isReadOnly(context, request);
+    const key = `services ${String(isMasked)} ${String(flag(request, 'status'))} ${param(request, 'filters')}`;
     return respond.buffer(
       reply,
-      cache.get(view, key, () => listServices(view, request)),
+      cache.get(view, key, () => listServices(view, request, isMasked)),
     );
   });
 
   app.get('/services/:id', (request, reply) => {
     const view = freshView(context);
-    const service = lookup(view, 'service', pathId(request));
+    const stored = lookup(view, 'service', pathId(request));
+    const service = isReadOnly(context, request) ? maskService(stored) : stored;
     const { ingressPool } = clusterNetworkOf(view.cluster());
     if (flag(request, 'insertDefaults')) return respond.json(reply, convertServiceWithDefaults(service, ingressPool));
     return respond.buffer(reply, Buffer.from(serviceJson(service, ingressPool)));
@@ -83,14 +87,14 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 }
 
-function listServices(view: ClusterView, request: FastifyRequest): string {
+function listServices(view: ClusterView, request: FastifyRequest, isMasked: boolean): string {
   const filters = parseFilters(param(request, 'filters'), filterKeys);
   const withStatus = flag(request, 'status');
   const { ingressPool } = clusterNetworkOf(view.cluster());
   const items: string[] = [];
   for (const service of view.list('service')) {
     if (!matches(service, filters)) continue;
-    const json = serviceJson(service, ingressPool);
+    const json = (isMasked ? maskedJson : serviceJson)(service, ingressPool);
     items.push(withStatus ? withMember(json, 'ServiceStatus', serviceStatus(view, service)) : json);
   }
   return jsonArray(items);

@@ -9,6 +9,7 @@ import { isLost, isOnNode } from '../../tasks/task.ts';
 import { memoJson } from '../cache.ts';
 import { head, time } from '../common.ts';
 import { convertAttachedNetwork } from '../networks/convert.ts';
+import { maskTaskSpec } from '../passwords.ts';
 import { convertPort, convertTaskSpec } from '../services/convert.ts';
 
 /**
@@ -19,7 +20,7 @@ export function convertTask(task: Task, node?: Node) {
   return {
     ...head(task),
     Labels: {},
-    Spec: convertTaskSpec(task.spec),
+    Spec: convertTaskSpec(maskTaskSpec(task.spec)),
     ServiceID: task.serviceId,
     // Docker leaves out slot 0 of a job. We send it, so that clients can distinguish it from a task
     // of a global service.

@@ -1,0 +1,34 @@
+/** Masks the passwords in the options of volume and log drivers. Pure. */
+import { defined } from '../lib/defined.ts';
+import type { Service } from '../model/objects.ts';
+import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
+import { shownOptions } from '../model/volume-options.ts';
+
+/** Only for clients that cannot update: the others post the spec back as they read it. */
+export function maskService(service: Service): Service {
+  const { spec, previousSpec } = service;
+  return { ...service, spec: maskServiceSpec(spec), ...(previousSpec && { previousSpec: maskServiceSpec(previousSpec) }) };
+}
+
+export function maskServiceSpec(spec: ServiceSpec): ServiceSpec {
+  return { ...spec, TaskTemplate: maskTaskSpec(spec.TaskTemplate) };
+}
+
+export function maskTaskSpec(spec: TaskSpec): TaskSpec {
+  const { ContainerSpec: container, LogDriver: log } = spec;
+  return {
+    ...spec,
+    ContainerSpec: { ...container, ...defined({ Mounts: container.Mounts?.map(maskMount) }) },
+    ...(log && { LogDriver: maskDriver(log) }),
+  };
+}
+
+function maskMount(mount: Mount): Mount {
+  const { VolumeOptions: volume } = mount;
+  if (volume?.DriverConfig === undefined) return mount;
+  return { ...mount, VolumeOptions: { ...volume, DriverConfig: maskDriver(volume.DriverConfig) } };
+}
+
+function maskDriver<D extends { readonly Options?: Labels }>(driver: D): D {
+  return driver.Options === undefined ? driver : { ...driver, Options: shownOptions(driver.Options) };
+}
