@@ -20,6 +20,29 @@ export const builtins: Readonly<Record<string, (...args: unknown[]) => unknown>>
   not: (value) => !truthy(value),
 };
 
+/** The functions of Docker's `--format` and log tags. */
+export const dockerFunctions: typeof builtins = {
+  ...builtins,
+  json: (value) => JSON.stringify(value === undefined ? null : value),
+  join: (list, separator) => (Array.isArray(list) ? list.map(goText).join(goText(separator)) : goText(list)),
+  split: (text, separator) => goText(text).split(goText(separator)),
+  upper: (text) => goText(text).toUpperCase(),
+  lower: (text) => goText(text).toLowerCase(),
+  title: (text) => goText(text).replace(/(^|\s)\S/g, (first) => first.toUpperCase()),
+  pad: (text, left, right) => {
+    const body = goText(text);
+    return body === '' ? '' : `${' '.repeat(count(left))}${body}${' '.repeat(count(right))}`;
+  },
+  truncate: (text, size) => goText(text).slice(0, count(size)),
+};
+
+/** A width written in a template; bounded, so that no template can ask for gigabytes. */
+function count(value: unknown): number {
+  const size = Number(value);
+  if (!Number.isInteger(size) || size < 0 || size > 10_000) throw invalid(`invalid width ${goText(value)}`);
+  return size;
+}
+
 function indexInto(value: unknown, key: unknown): unknown {
   if (value === undefined || value === null) return undefined;
   if (Array.isArray(value) || typeof value === 'string') {

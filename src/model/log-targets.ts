@@ -3,6 +3,7 @@
  * `syslog`, `journald`, `gelf`, `fluentd` and Grafana's `loki`. Pure.
  */
 import { invalid, unsupported } from '../lib/errors.ts';
+import { dockerFunctions } from '../lib/go-functions.ts';
 import { quote } from '../lib/text.ts';
 import type { Labels, TaskSpec } from './spec.ts';
 import { expandTemplate, type TemplateContext } from './template.ts';
@@ -70,8 +71,20 @@ export interface LogFacts extends TemplateContext {
   readonly ContainerLabels: Labels;
 }
 
+/** Without this bound, a short chain of `json` or `join` would produce gigabytes. */
+const argumentCharsMax = 1024;
+const shortened = (value: unknown) => (typeof value === 'string' ? value.slice(0, argumentCharsMax) : value);
+
+const library: typeof dockerFunctions = {
+  ...Object.fromEntries(
+    Object.entries(dockerFunctions).map(([name, run]) => [name, (...args: unknown[]) => shortened(run(...args.map(shortened)))]),
+  ),
+  // A missing part of a `split` is empty, because the manager checks a tag without the real values.
+  index: (value, ...keys) => (Array.isArray(value) ? (value[Number(keys[0])] ?? '') : dockerFunctions['index']?.(value, ...keys)),
+};
+
 export function expandTag(tag: string, facts: LogFacts): string {
-  return expandTemplate(tag, facts, 'tag');
+  return expandTemplate(tag, { library, ...facts }, 'tag');
 }
 
 const common = ['tag', 'labels', 'env'];

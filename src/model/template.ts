@@ -23,6 +23,8 @@ export interface TemplateContext {
    * content of secrets and configs.
    */
   readonly functions?: Readonly<Record<TemplateFunction, (name: string) => string>>;
+  /** Replaces the functions of Swarm's templates. */
+  readonly library?: typeof builtins;
   /** Expands all branches, to check a template: only the node knows which one a task takes. */
   readonly takesEveryBranch?: true;
 }
@@ -133,10 +135,10 @@ function call(
   if (name === 'index' && args.length === 2 && isLabels(first, context) && typeof key === 'string') {
     return fieldOf(first, key, context);
   }
-  const { functions: ofContent } = context;
+  const { functions: ofContent, library = functions } = context;
   const isOfContent = ofContent !== undefined && Object.hasOwn(ofContent, name);
   if (isOfContent && args.length === 1 && typeof first === 'string') return ofContent[name as TemplateFunction](first);
-  const run = Object.hasOwn(functions, name) ? functions[name] : undefined;
+  const run = Object.hasOwn(library, name) ? library[name] : undefined;
   if (run === undefined) throw refused(`unsupported template function "${name}"`);
   return run(...args);
 }

@@ -1,6 +1,6 @@
 /** Evaluates `--format` templates over plain data. */
 import { messageOf } from '../../lib/errors.ts';
-import { builtins, goText, truthy } from '../../lib/go-functions.ts';
+import { dockerFunctions, goText, truthy } from '../../lib/go-functions.ts';
 import { type Expr, type Node, parseTemplate } from '../../lib/go-template.ts';
 import { isRecord } from '../../lib/record.ts';
 import { CliError, exitCodes } from '../failure.ts';
@@ -140,35 +140,13 @@ function fieldOf(base: unknown, expr: Extract<Expr, { kind: 'field' }>, scope: S
 }
 
 function callFunction(name: string, args: unknown[]): unknown {
-  const run = Object.hasOwn(functions, name) ? functions[name] : undefined;
+  const run = Object.hasOwn(dockerFunctions, name) ? dockerFunctions[name] : undefined;
   if (run === undefined) throw parseError(`function "${name}" not defined`);
   try {
     return run(...args);
   } catch (error) {
     throw error instanceof CliError ? error : failure(`error calling ${name}: ${messageOf(error)}`);
   }
-}
-
-const functions: Readonly<Record<string, (...args: unknown[]) => unknown>> = {
-  ...builtins,
-  json: (value) => JSON.stringify(value === undefined ? null : value),
-  join: (list, separator) => (Array.isArray(list) ? list.map(goText).join(goText(separator)) : goText(list)),
-  split: (text, separator) => goText(text).split(goText(separator)),
-  upper: (text) => goText(text).toUpperCase(),
-  lower: (text) => goText(text).toLowerCase(),
-  title: (text) => goText(text).replace(/(^|\s)\S/g, (first) => first.toUpperCase()),
-  pad: (text, left, right) => {
-    const body = goText(text);
-    return body === '' ? '' : `${' '.repeat(count(left))}${body}${' '.repeat(count(right))}`;
-  },
-  truncate: (text, size) => goText(text).slice(0, count(size)),
-};
-
-/** A width written in a template; bounded, so that no template can ask for gigabytes. */
-function count(value: unknown): number {
-  const size = Number(value);
-  if (!Number.isInteger(size) || size < 0 || size > 10_000) throw failure(`invalid width ${goText(value)}`);
-  return size;
 }
 
 function parseError(detail: string): CliError {

@@ -11,7 +11,7 @@ import type { Clock } from '../../../../lib/clock.ts';
 import { ClusterError } from '../../../../lib/errors.ts';
 import { silentLog } from '../../../../lib/log.ts';
 import { realClock, realRandom } from '../../../../lib/real.ts';
-import { type LogFacts, logTarget } from '../../../../model/log-targets.ts';
+import { expandTag, type LogFacts, logTarget } from '../../../../model/log-targets.ts';
 import type { StoredLine } from '../line.ts';
 import { TaskLog } from '../task-log.ts';
 import { Addresses } from './connection.ts';
@@ -74,6 +74,17 @@ async function tcpServer(answer: (data: Buffer) => Buffer | undefined = () => un
   });
   return { port: (server.address() as AddressInfo).port, received };
 }
+
+test.each([
+  ['{{upper .Name | lower | title}}', 'Web.1.t1'],
+  ['{{index (split .ImageName ":") 1}}/{{index (split .ImageName ":") 2}}', '1/'],
+  ['{{join (split .Name ".") "-"}}{{pad (truncate .ID 2) 1 0}}', 'web-1-t1 c0'],
+  ['{{json .ContainerLabels}}', '{"tier":"front"}'],
+  [`{{.ID${' | json'.repeat(40)} | len}}`, '1024'],
+])("a tag may use Docker's functions: %s", (tag, expected) => {
+  expect(logTarget({ Name: 'fluentd', Options: { tag } })).toMatchObject({ tag });
+  expect(expandTag(tag, facts)).toBe(expected);
+});
 
 describe('what arrives at a log server', () => {
   test('syslog: a datagram for each line, errors as such, nothing for empty lines', async () => {
