@@ -90,6 +90,11 @@ export class TaskLog {
     return this.#generation;
   }
 
+  /** Bytes of output that were stored so far, including those that were rotated away. */
+  get totalBytes(): number {
+    return this.#sources.reduce((sum, { offset }) => sum + offset, 0);
+  }
+
   get filesMax(): number {
     return this.#options.filesMax;
   }

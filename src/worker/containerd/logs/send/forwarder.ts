@@ -63,6 +63,11 @@ export class Forwarder {
     this.#options.onProblem('');
   }
 
+  /** Bytes of output after the position that the server has reached. */
+  get unsentBytes(): number {
+    return this.#options.log.totalBytes - this.#sent.stdout - this.#sent.stderr;
+  }
+
   async #run(): Promise<void> {
     const { log, path, sender } = this.#options;
     const { signal } = this.#stopping;

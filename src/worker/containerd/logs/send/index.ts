@@ -1,5 +1,5 @@
 /** The logs that this node sends to servers, one forwarder for each task. */
-import type { Clock } from '../../../../lib/clock.ts';
+import type { Cancel, Clock } from '../../../../lib/clock.ts';
 import type { Log } from '../../../../lib/log.ts';
 import type { Random } from '../../../../lib/random.ts';
 import type { AssignedTask } from '../../../../model/assignment.ts';
@@ -21,11 +21,16 @@ export interface LogForwardingOptions {
 
 /** Time allowed for flushing a removed task's last lines. */
 const finalFlushMs = 3_000;
+/** How long, and for how many services, the node reports the unsent logs of removed tasks. */
+const lossShownMs = 60 * 60_000;
+const lossesMax = 20;
 
 export class LogForwarding {
   readonly #options: LogForwardingOptions;
   readonly #addresses: Addresses;
-  readonly #forwarders = new Map<string, Forwarder>();
+  readonly #forwarders = new Map<string, { readonly task: AssignedTask; readonly forwarder: Forwarder }>();
+  /** By service id. */
+  readonly #losses = new Map<string, { readonly bytes: number; readonly cancel: Cancel }>();
   readonly #problems = new Map<string, NetworkProblem>();
   #changed = () => {};
 
@@ -48,17 +53,22 @@ export class LogForwarding {
       warn: (text, facts) => this.#options.log.warn(text, { task: task.id, ...facts }),
       onProblem: (message) => this.#note(task, message),
     });
-    this.#forwarders.set(task.id, forwarder);
+    this.#forwarders.set(task.id, { task, forwarder });
   }
 
   /** Flushes and stops the forwarder before the task's files are deleted. */
   async forget(taskId: string): Promise<void> {
-    await this.#forwarders.get(taskId)?.stop(finalFlushMs);
-    this.#forwarders.delete(taskId);
+    const entry = this.#forwarders.get(taskId);
+    if (entry === undefined) return;
+    const { task, forwarder } = entry;
+    await forwarder.stop(finalFlushMs);
+    if (this.#forwarders.delete(taskId) && forwarder.unsentBytes > 0) this.#countLoss(task, forwarder.unsentBytes);
   }
 
   async stop(): Promise<void> {
-    await Promise.all([...this.#forwarders.values()].map((forwarder) => forwarder.stop()));
+    await Promise.all([...this.#forwarders.values()].map(({ forwarder }) => forwarder.stop()));
+    this.#forwarders.clear();
+    for (const { cancel } of this.#losses.values()) cancel();
   }
 
   problems(): readonly NetworkProblem[] {
@@ -69,7 +79,23 @@ export class LogForwarding {
     this.#changed = handle;
   }
 
-  #note(task: AssignedTask, message: string): void {
+  #countLoss({ id, serviceId, serviceName }: AssignedTask, unsent: number): void {
+    const { clock, log } = this.#options;
+    log.warn('a task was removed before the server took its log', { task: id, service: serviceName, bytes: unsent });
+    const before = this.#losses.get(serviceId);
+    if (before === undefined && this.#losses.size >= lossesMax) return;
+    before?.cancel();
+    const subject = { id: serviceId, serviceId, serviceName };
+    const bytes = (before?.bytes ?? 0) + unsent;
+    const cancel = clock.timer(lossShownMs, () => {
+      this.#losses.delete(serviceId);
+      this.#note(subject, '');
+    });
+    this.#losses.set(serviceId, { bytes, cancel });
+    this.#note(subject, `${bytes} bytes of the logs of removed tasks never reached the log server`);
+  }
+
+  #note(task: Pick<AssignedTask, 'id' | 'serviceId' | 'serviceName'>, message: string): void {
     const before = this.#problems.get(task.id)?.message ?? '';
     const text = message && `${task.serviceName}: ${message}`;
     if (text === before) return;

@@ -12,10 +12,12 @@ import { ClusterError } from '../../../../lib/errors.ts';
 import { silentLog } from '../../../../lib/log.ts';
 import { realClock, realRandom } from '../../../../lib/real.ts';
 import { expandTag, type LogFacts, logTarget } from '../../../../model/log-targets.ts';
+import { assignedTask } from '../../../testing/tasks.ts';
 import type { StoredLine } from '../line.ts';
 import { TaskLog } from '../task-log.ts';
 import { Addresses } from './connection.ts';
 import { Forwarder } from './forwarder.ts';
+import { LogForwarding } from './index.ts';
 import type { LogSender } from './sender.ts';
 import { createSender, datagrams } from './senders.ts';
 
@@ -260,6 +262,7 @@ describe('a log on its way', () => {
     await second.complete;
     await next.stop(1_000);
     expect(second.got).toEqual(['three']);
+    expect(next.unsentBytes).toBe(0);
   });
 
   test('lines that the server never accepts are passed over; a removed task does not wait for a dead server', async () => {
@@ -275,6 +278,28 @@ describe('a log on its way', () => {
     appendFileSync(log.stdoutPath, 'more\n');
     const silent = forward({ close() {}, send: () => new Promise(() => {}) });
     await silent.stop(1);
+  });
+
+  test('the unsent lines of removed tasks are added up and reported for an hour', async () => {
+    let expire = () => {};
+    const timer: Clock['timer'] = (delayMs, run) => {
+      if (delayMs === 3600_000) expire = run;
+      return realClock.timer(delayMs <= 3_000 ? 5 : delayMs, run);
+    };
+    const node = { hostname: 'n1', platform: facts.Node.Platform };
+    const forwarding = new LogForwarding({ clock: { ...clock, timer }, random: realRandom, log: silentLog, node });
+    onTestFinished(() => forwarding.stop());
+    appendFileSync(log.stdoutPath, 'one\n');
+    await log.finish();
+    const LogDriver = { Name: 'fluentd', Options: { 'fluentd-address': '127.0.0.1:2' } };
+    for (const id of ['t1', 't2']) {
+      const task = assignedTask(id, { serviceId: 's1', spec: { ContainerSpec: { Image: 'web' }, LogDriver } });
+      forwarding.start(task, log, join(directory, id));
+      await forwarding.forget(id);
+    }
+    expect(forwarding.problems()).toEqual([{ serviceId: 's1', message: expect.stringContaining(': 8 bytes of') }]);
+    expire();
+    expect(forwarding.problems()).toEqual([]);
   });
 
   test('says how much was rotated away before the server took it', async () => {
