@@ -31,7 +31,7 @@ import { type ConvertInput, imageLabel, scopedName, stackLabels } from './names.
 import { checkHostIp } from './ports.ts';
 import { hasConditions, runsOnce, startOrder } from './start-order.ts';
 import { effectiveCapabilities, parseBytes, parseCpus } from './values.ts';
-import { gpuCount, isHostEntry, isSecurityOption } from './warnings.ts';
+import { gpuCount, isHostEntry, isSecurityOption, sharedGpus } from './warnings.ts';
 
 export function convertService(key: string, input: ConvertInput): ServiceSpec {
   const entry = input.file.services[key] ?? {};
@@ -67,7 +67,7 @@ function ownLabels(entry: ServiceEntry): Labels {
   const text = (value: boolean | undefined) => (value === undefined ? undefined : String(value));
   return defined({
     [stickyLabel]: text(entry['x-sticky']),
-    [hostLabels.devices]: entry.devices?.join(','),
+    [hostLabels.devices]: [...(entry.devices ?? []), ...sharedGpus(entry)].join(',') || undefined,
     [hostLabels.deviceRules]: entry.device_cgroup_rules?.join(','),
     [hostLabels.privileged]: text(entry.privileged || undefined),
     [hostLabels.pid]: entry.pid,

@@ -238,7 +238,6 @@ describe('what people write beyond that', () => {
 
   test.each([
     ['gpus: 2', 2, []],
-    ['gpus: all', 1, ['services.a: a cluster counts GPUs: "all" is taken for one, so say how many']],
     [
       'deploy: { resources: { reservations: { devices: [{ driver: nvidia, count: 3, capabilities: [gpu] }] } } }',
       3,
@@ -249,6 +248,17 @@ describe('what people write beyond that', () => {
     const { task, warnings } = await plan(`services:\n  a:\n    image: busybox\n    ${line}`);
     expect(task?.Resources?.Reservations?.GenericResources).toEqual([{ DiscreteResourceSpec: { Kind: 'GPU', Value } }]);
     expect(warnings).toEqual(expected);
+  });
+
+  test.each([
+    'gpus: all',
+    'gpus: [{ count: -1 }]',
+    'deploy: { resources: { reservations: { devices: [{ count: all, capabilities: [gpu] }] } } }',
+    'deploy: { resources: { reservations: { devices: [{ capabilities: [gpu] }] } } }',
+  ])('all GPUs of the node are shared: %s', async (line) => {
+    const { a, task } = await plan(`services:\n  a:\n    image: busybox\n    devices: [/dev/dri]\n    ${line}`);
+    expect(a?.Labels['tscluster.devices']).toBe('/dev/dri,nvidia.com/gpu=all');
+    expect(task?.Resources?.Reservations?.GenericResources ?? []).toEqual([]);
   });
 
   test('limits beside deploy, numbers without quotes and in quotes, sections without content', async () => {

@@ -1,6 +1,6 @@
 /** Warnings about settings that a cluster ignores or treats differently. */
 
-import { securityOption } from '../model/rules/host.ts';
+import { allGpus, securityOption } from '../model/rules/host.ts';
 import { hostNetwork, publishedPorts } from './attachments.ts';
 import type { GpuUse, NetworkEntry, ServiceEntry, StackFile } from './document.ts';
 import { hasConditions } from './start-order.ts';
@@ -94,7 +94,17 @@ function runtimeWarnings({ runtime = '' }: ServiceEntry): string[] {
 
 /** GPUs that each task reserves. */
 export function gpuCount(entry: ServiceEntry): number {
-  return gpuUses(entry).reduce((sum, { count, device_ids: ids }) => sum + (ids?.length ?? (Number(count) || 1)), 0);
+  return gpuUses(entry).filter((use) => !isAll(use)).reduce((sum, { count, device_ids: ids }) => sum + (ids?.length ?? (Number(count) || 1)), 0);
+}
+
+/** The CDI devices of a service that shares all GPUs of its node. */
+export function sharedGpus(entry: ServiceEntry): readonly string[] {
+  return gpuUses(entry).some(isAll) ? [allGpus] : [];
+}
+
+/** Compose also takes -1 and a missing count for "all". */
+function isAll({ count = 'all', device_ids: ids }: GpuUse): boolean {
+  return ids === undefined && (count === 'all' || Number(count) === -1);
 }
 
 function gpuUses({ gpus = [], deploy }: ServiceEntry): readonly GpuUse[] {
@@ -105,9 +115,8 @@ function gpuUses({ gpus = [], deploy }: ServiceEntry): readonly GpuUse[] {
 
 function gpuWarnings(entry: ServiceEntry): string[] {
   const uses = gpuUses(entry);
-  const isVague = uses.some(({ count = 'all', device_ids: ids }) => ids === undefined && count === 'all');
   return [
-    ...(isVague ? ['a cluster counts GPUs: "all" is taken for one, so say how many'] : []),
+    ...(uses.some(isAll) ? [`it runs only on nodes with --allow gpu and the CDI device ${allGpus}`] : []),
     ...(uses.some(({ device_ids: ids }) => ids !== undefined) ? ['device_ids: any GPUs of that number are given'] : []),
   ];
 }

@@ -27,6 +27,12 @@ async function posted(line: string[], env: Record<string, string> = {}): Promise
 }
 
 describe('service create', () => {
+  test('--gpus all adds a device and reserves nothing', async () => {
+    const spec = await posted(['--gpus', 'all', '--device', '/dev/dri', 'nginx']);
+    expect(spec).toHaveProperty('Labels', { 'tscluster.devices': '/dev/dri,nvidia.com/gpu=all' });
+    expect(spec).toHaveProperty('TaskTemplate.Resources.Reservations', {});
+  });
+
   test('posts what Docker posts for the plainest service', async () => {
     expect(
       await posted(['--name', 'web', '--replicas', '3', '-p', 'mode=host,target=80,published=8080', 'nginx']),

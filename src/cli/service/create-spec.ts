@@ -27,6 +27,7 @@ import {
   restartPolicy,
   sharedMemory,
   updateConfig,
+  withGpuDevice,
 } from './policies.ts';
 
 export interface CreateFlags extends CommonFlags {
@@ -74,7 +75,7 @@ export function createSpec(input: CreateInput): ServiceSpec {
   const ports = (flags.publish ?? []).flat();
   return {
     Name: flags.name ?? '',
-    Labels: { ...labelMap(flags.label), ...flagLabels(flags) },
+    Labels: withGpuDevice({ ...labelMap(flags.label), ...flagLabels(flags) }, flags),
     TaskTemplate: taskSpec(input),
     Mode: mode,
     ...defined({ UpdateConfig: update, RollbackConfig: rollback }),

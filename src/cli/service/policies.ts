@@ -6,7 +6,7 @@ import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import { defaultRestartPolicy, defaultUpdateConfig } from '../../model/defaults.ts';
 import { formatDuration } from '../../model/duration.ts';
-import { hostLabels } from '../../model/rules/host.ts';
+import { allGpus, hostLabels } from '../../model/rules/host.ts';
 import { drainDelayLabel, failoverDelayLabel, progressDeadlineLabel } from '../../model/service-labels.ts';
 import type {
   GenericResource,
@@ -90,9 +90,18 @@ export function sharedMemory({ shmSize }: CommonFlags): readonly Mount[] {
   return shmSize === undefined ? [] : [{ Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: shmSize } }];
 }
 
+/** `--gpus all` adds a device to the service's labels, and a count takes it away again. */
+export function withGpuDevice(labels: Labels, { gpus: count }: CommonFlags): Labels {
+  if (count === undefined) return labels;
+  const { [hostLabels.devices]: text = '', ...others } = labels;
+  const devices = text.split(',').filter((device) => !['', allGpus].includes(device.trim()));
+  if (count === 'all') devices.push(allGpus);
+  return devices.length === 0 ? others : { ...others, [hostLabels.devices]: devices.join(',') };
+}
+
 /** Nodes report their GPUs as generic resources. */
 export function gpus({ gpus: count }: CommonFlags): readonly GenericResource[] {
-  return count === undefined ? [] : [{ DiscreteResourceSpec: { Kind: 'GPU', Value: count } }];
+  return count === undefined || count === 'all' ? [] : [{ DiscreteResourceSpec: { Kind: 'GPU', Value: count } }];
 }
 
 export function healthcheck(flags: CommonFlags, current: Healthcheck | undefined): Healthcheck | undefined {

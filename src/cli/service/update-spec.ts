@@ -38,6 +38,7 @@ import {
   restartPolicy,
   sharedMemory,
   updateConfig,
+  withGpuDevice,
 } from './policies.ts';
 
 export interface UpdateFlags extends CommonFlags {
@@ -92,7 +93,7 @@ export function updateSpec(spec: ServiceSpec, flags: UpdateFlags, environment: V
     throw invalid('update and rollback configuration is not supported for jobs');
   return {
     ...spec,
-    Labels: { ...labels(spec.Labels, flags.labelAdd, flags.labelRm), ...flagLabels(flags) },
+    Labels: withGpuDevice({ ...labels(spec.Labels, flags.labelAdd, flags.labelRm), ...flagLabels(flags) }, flags),
     TaskTemplate: task(spec, flags, environment),
     Mode: mode(spec.Mode, flags),
     ...defined({ UpdateConfig: update, RollbackConfig: rollback }),
@@ -136,11 +137,12 @@ function taskResources(
   const base = plain.some((value) => value !== undefined) ? resources(flags, current) : current;
   const { genericResourceRm: remove = [] } = flags;
   const add = [...(flags.genericResourceAdd ?? []), ...gpus(flags)];
-  if (add.length === 0 && remove.length === 0) return defined({ Resources: base });
+  if (add.length === 0 && remove.length === 0 && flags.gpus === undefined) return defined({ Resources: base });
   const kinds = new Map((base?.Reservations?.GenericResources ?? []).map((resource) => [kindOf(resource), resource]));
   for (const kind of remove) {
     if (!kinds.delete(kind)) throw invalid(`could not find generic-resource \`${kind}\` to remove it`);
   }
+  if (flags.gpus === 'all') kinds.delete('GPU');
   for (const resource of add) kinds.set(kindOf(resource), resource);
   return { Resources: { ...base, Reservations: { ...base?.Reservations, GenericResources: [...kinds.values()] } } };
 }

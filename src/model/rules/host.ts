@@ -37,6 +37,9 @@ export interface DeviceRule {
   readonly access: string;
 }
 
+/** The CDI device that `--gpus all` means. As in Docker, tasks share it and reserve nothing. */
+export const allGpus = 'nvidia.com/gpu=all';
+
 export interface HostAccess {
   readonly devices: readonly DeviceUse[];
   /** CDI device names, e.g. `nvidia.com/gpu=0`. */
