@@ -1,13 +1,17 @@
 /** Masks the passwords in the options of volume and log drivers. Pure. */
 import { defined } from '../lib/defined.ts';
-import type { Service } from '../model/objects.ts';
+import type { Cluster, Service } from '../model/objects.ts';
 import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { shownOptions } from '../model/volume-options.ts';
 
 /** Only for clients that cannot update: the others post the spec back as they read it. */
 export function maskService(service: Service): Service {
   const { spec, previousSpec } = service;
-  return { ...service, spec: maskServiceSpec(spec), ...(previousSpec && { previousSpec: maskServiceSpec(previousSpec) }) };
+  return {
+    ...service,
+    spec: maskServiceSpec(spec),
+    ...(previousSpec && { previousSpec: maskServiceSpec(previousSpec) }),
+  };
 }
 
 export function maskServiceSpec(spec: ServiceSpec): ServiceSpec {
@@ -21,6 +25,13 @@ export function maskTaskSpec(spec: TaskSpec): TaskSpec {
     ContainerSpec: { ...container, ...defined({ Mounts: container.Mounts?.map(maskMount) }) },
     ...(log && { LogDriver: maskDriver(log) }),
   };
+}
+
+export function maskCluster(cluster: Cluster): Cluster {
+  const { spec } = cluster;
+  const log = spec.TaskDefaults.LogDriver;
+  if (log === undefined) return cluster;
+  return { ...cluster, spec: { ...spec, TaskDefaults: { ...spec.TaskDefaults, LogDriver: maskDriver(log) } } };
 }
 
 function maskMount(mount: Mount): Mount {

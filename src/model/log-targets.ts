@@ -77,10 +77,14 @@ const shortened = (value: unknown) => (typeof value === 'string' ? value.slice(0
 
 const library: typeof dockerFunctions = {
   ...Object.fromEntries(
-    Object.entries(dockerFunctions).map(([name, run]) => [name, (...args: unknown[]) => shortened(run(...args.map(shortened)))]),
+    Object.entries(dockerFunctions).map(([name, run]) => [
+      name,
+      (...args: unknown[]) => shortened(run(...args.map(shortened))),
+    ]),
   ),
   // A missing part of a `split` is empty, because the manager checks a tag without the real values.
-  index: (value, ...keys) => (Array.isArray(value) ? (value[Number(keys[0])] ?? '') : dockerFunctions['index']?.(value, ...keys)),
+  index: (value, ...keys) =>
+    Array.isArray(value) ? (value[Number(keys[0])] ?? '') : dockerFunctions['index']?.(value, ...keys),
 };
 
 export function expandTag(tag: string, facts: LogFacts): string {

@@ -89,7 +89,9 @@ describe('a service of one replica with a plain volume', () => {
   ])('waits five minutes for a full node, and %s', async (_, Replicas, node, Findings) => {
     const world = await worldOf(2);
     await keeps(world, 'n2', { name: 'data', usedBy: 'db.1', usedAt: 7 });
-    const EndpointSpec = { Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] } as const;
+    const EndpointSpec = {
+      Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }],
+    } as const;
     const other = { TaskTemplate: nginx({ Placement: { Constraints: ['node.hostname==n2'] } }), EndpointSpec };
     await world.spec('other', other);
     await world.spec('db', { TaskTemplate: db(), EndpointSpec });

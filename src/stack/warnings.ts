@@ -94,7 +94,9 @@ function runtimeWarnings({ runtime = '' }: ServiceEntry): string[] {
 
 /** GPUs that each task reserves. */
 export function gpuCount(entry: ServiceEntry): number {
-  return gpuUses(entry).filter((use) => !isAll(use)).reduce((sum, { count, device_ids: ids }) => sum + (ids?.length ?? (Number(count) || 1)), 0);
+  return gpuUses(entry)
+    .filter((use) => !isAll(use))
+    .reduce((sum, { count, device_ids: ids }) => sum + (ids?.length ?? (Number(count) || 1)), 0);
 }
 
 /** The CDI devices of a service that shares all GPUs of its node. */

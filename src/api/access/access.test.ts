@@ -103,6 +103,10 @@ async function fill({ api }: World): Promise<Readonly<Record<string, string>>> {
   const DriverConfig = { Options: { type: 'cifs', device: '//nas/a', o: `username=me,password=${secretText}` } };
   const Mounts = [{ Type: 'volume', Source: 'share', Target: '/d', VolumeOptions: { DriverConfig } }];
   const LogDriver = { Name: 'loki', Options: { 'loki-url': `http://me:${secretText}@loki/push` } };
+  await api.node.store.transact((tx) => {
+    const cluster = tx.cluster() ?? expect.fail();
+    tx.update('cluster', { ...cluster, spec: { ...cluster.spec, TaskDefaults: { LogDriver } } });
+  });
   const { status } = await api.send({
     ...{ method: 'POST', url: '/services/create', headers: { 'x-registry-auth': registryAuth } },
     payload: { Name: 'thing', TaskTemplate: { ContainerSpec: { Image: 'nginx', Secrets, Mounts }, LogDriver } },

@@ -2,6 +2,7 @@ import type { ManagerBackend, NodeInfo } from '../../model/control.ts';
 import { logDrivers } from '../../model/log-targets.ts';
 import { time } from '../common.ts';
 import type { ApiContext } from '../context.ts';
+import { maskCluster } from '../passwords.ts';
 import { apiVersionMax, apiVersionMin } from '../respond.ts';
 import { convertCluster } from '../swarm/convert.ts';
 import { certificateWarnings, natWarnings, problemWarnings } from './warnings.ts';
@@ -137,7 +138,12 @@ function convertSwarmInfo(info: NodeInfo, backend: ManagerBackend | undefined) {
   const cluster = backend?.view.cluster();
   if (backend === undefined || cluster === undefined) return head;
   const managers = [...backend.view.list('node')].filter((node) => node.spec.Role === 'manager').length;
-  return { ...head, Nodes: backend.view.count('node'), Managers: managers, Cluster: convertCluster(cluster) };
+  return {
+    ...head,
+    Nodes: backend.view.count('node'),
+    Managers: managers,
+    Cluster: convertCluster(maskCluster(cluster)),
+  };
 }
 
 function goArchitecture(architecture: string): string {

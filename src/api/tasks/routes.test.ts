@@ -166,3 +166,9 @@ describe('GET /tasks/{id}', () => {
     expect((await api.get('/tasks/t4')).body).toEqual({ message: 'task t4 not found' });
   });
 });
+
+test('a task that moved without its data says so in the field that "service ps" prints', async () => {
+  const { api, id } = await someTasks();
+  await api.node.addTask('t4', id, { dataWarning: 'moved without its data' });
+  expect((await api.get('/tasks/t4')).body).toMatchObject({ Status: { Err: 'moved without its data' } });
+});

@@ -139,7 +139,9 @@ function addHostFlags(command: Command): void {
   command
     .option('--device <device>', 'Devices of the node (/dev/NAME[:PATH][:rwm], or VENDOR/CLASS=NAME)', collect)
     .option('--device-cgroup-rule <rule>', 'Access to devices that appear later ("c 188:* rwm")', collect)
-    .option('--gpus <count>', 'GPUs for each task alone, or "all" to share those of its node', (text) => (text === 'all' ? text : uint(text)))
+    .option('--gpus <count>', 'GPUs for each task alone, or "all" to share those of its node', (text) =>
+      text === 'all' ? text : uint(text),
+    )
     .option('--runtime <name>', 'OCI runtime, by the name that "daemon --runtime" gives it')
     .option('--ipc <mode>', 'IPC namespace ("host")')
     .option('--pid <mode>', 'PID namespace ("host")')

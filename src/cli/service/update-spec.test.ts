@@ -163,3 +163,10 @@ describe('service update', () => {
     expect(() => updateJob(flags)).toThrow(message);
   });
 });
+
+test('--gpus all and a count replace each other', () => {
+  const all = updateSpec(update({ gpus: 2 }), { healthcheck: true, resolveImage: true, gpus: 'all' }, {});
+  expect(all.Labels['tscluster.devices']).toBe('nvidia.com/gpu=all');
+  expect(all.TaskTemplate.Resources?.Reservations?.GenericResources).toEqual([]);
+  expect(updateSpec(all, { healthcheck: true, resolveImage: true, gpus: 2 }, {})).toEqual(update({ gpus: 2 }));
+});

@@ -286,7 +286,7 @@ describe('a log on its way', () => {
       if (delayMs === 3600_000) expire = run;
       return realClock.timer(delayMs <= 3_000 ? 5 : delayMs, run);
     };
-    const node = { hostname: 'n1', platform: facts.Node.Platform };
+    const node = { hostname: 'n1', platform: { architecture: 'x86_64', os: 'linux' } };
     const forwarding = new LogForwarding({ clock: { ...clock, timer }, random: realRandom, log: silentLog, node });
     onTestFinished(() => forwarding.stop());
     appendFileSync(log.stdoutPath, 'one\n');
