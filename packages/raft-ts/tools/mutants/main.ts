@@ -2,7 +2,6 @@
  * `npm run sim:mutants -w raft-ts`: puts known bugs into the sources, one at a time, and demands
  * that each is noticed.
  */
-import { performance } from 'node:perf_hooks';
 import { RaftCore } from '../../src/core/index.ts';
 import type { simulate as simulateReal } from '../../src/sim/simulate.ts';
 import { explore, roots } from '../explore/explore.ts';
@@ -13,7 +12,6 @@ import { type Mutant, mutants } from './mutants.ts';
 import { firstBroken } from './scenarios.ts';
 
 const seedsMax = 2000;
-const budgetMs = 300_000;
 const explorationSeconds = 120;
 
 interface Verdict {
@@ -47,11 +45,9 @@ async function byScenario(build: TestBuild): Promise<Verdict> {
 
 async function bySimulation(build: TestBuild): Promise<Verdict> {
   const { simulate } = (await build.load('sim/simulate.ts')) as { readonly simulate: typeof simulateReal };
-  const begin = performance.now();
   for (let seed = 1; seed <= seedsMax; seed++) {
     const { violation } = await simulate({ seed, settle });
     if (violation !== undefined) return { caught: short(violation.message), by: `${seed} seeds` };
-    if (performance.now() - begin > budgetMs) return { caught: undefined, by: `${seed} seeds` };
   }
   return { caught: undefined, by: `${seedsMax} seeds` };
 }
