@@ -156,7 +156,8 @@ export class ManagerStreams {
       for (const id of ids) usages[id] = await executor.usage(id).catch(() => null);
       if (ids.length > 0) stream.send({ kind: 'usage', usages });
     };
-    // Docker's client waits 2 s for two samples, so an added container cannot wait for the next round.
+    // Docker's client waits 2 s for two samples, so an added container cannot wait for the next
+    // round.
     stream.onMessage((message) => {
       if (message.kind !== 'stats') return;
       const added = message.taskIds.filter((id) => !taskIds.has(id));
