@@ -45,3 +45,11 @@ test('scale and drain do not claim the work of an unfinished update', () => {
     warnings: [],
   });
 });
+
+test('a drain promises no move to a service that never restarts', () => {
+  const TaskTemplate = { ...web(1).TaskTemplate, RestartPolicy: { Condition: 'none' } } as const;
+  expect(describeMove(nothing, { ...web(1), TaskTemplate }, [{ slot: 1 }])).toEqual({
+    effects: [],
+    warnings: ['web will lose 1 task, because its restart condition is "none".'],
+  });
+});

@@ -56,6 +56,12 @@ export function describeMove(
     const what = Mode.ReplicatedJob === undefined ? 'its task here stops' : 'its tasks here start again elsewhere';
     return { effects: [`${Name}: ${what}.`], warnings: [] };
   }
+  if (TaskTemplate.RestartPolicy?.Condition === 'none') {
+    return {
+      effects: [],
+      warnings: [`${Name} will lose ${count(tasks.length, 'task')}, because its restart condition is "none".`],
+    };
+  }
   // During an update, the forecast also lists tasks of other nodes.
   const here = new Set(tasks.map(({ slot }) => `${Name}.${slot}`));
   const pending = forecast.Created.filter((task) => here.has(task.Name) && task.NodeID === '');

@@ -1,4 +1,4 @@
-/** Serves the page's WebSockets. A slow page slows the source down: nothing queues here. */
+/** Serves the page's WebSockets. */
 import type { WebSocket } from 'ws';
 import type { ApiEvent, Client } from '../client/index.ts';
 import type { Clock } from '../lib/clock.ts';
@@ -8,7 +8,7 @@ import { isBookkeeping } from '../live/event-text.ts';
 import { diff, emptyState, type Patch } from '../live/state.ts';
 import { watchCluster } from '../live/watch.ts';
 import type { Params } from './calls.ts';
-import { followLogs } from './logs.ts';
+import { followLogs, newestLines } from './logs.ts';
 import type { StreamMessage } from './protocol.ts';
 import { runShell } from './shell.ts';
 
@@ -39,7 +39,7 @@ export async function serveStream(socket: WebSocket, { name, params, clock, conn
   try {
     if (name === 'state') await sendAll(patches(client, clock, signal));
     else if (name === 'events') await sendAll(events(client, params, signal));
-    else if (name === 'logs') await sendAll(followLogs(client, params, signal));
+    else if (name === 'logs') await sendAll(newestLines(followLogs(client, params, signal), clock));
     else if (name === 'shell') await send({ item: await runShell(client, socket, { params, signal }) });
     else throw invalid(`There is no stream ${quote(name)}`);
   } catch (error) {

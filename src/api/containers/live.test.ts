@@ -6,8 +6,11 @@ import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { ByteStream, type Frame } from '../../lib/byte-stream.ts';
 import { deferred } from '../../lib/deferred.ts';
-import type { NodeStream } from '../../model/node-stream.ts';
+import { realClock } from '../../lib/real.ts';
+import { memoryDuplex } from '../../lib/testing/memory-duplex.ts';
+import type { FromNode, NodeStream, ToNode } from '../../model/node-stream.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { listen } from '../index.ts';
 import { runContainer, taskId } from '../testing/container.ts';
@@ -134,6 +137,17 @@ describe('attach and other streams', () => {
       await expect(once(stream.ended, 'abort')).resolves.toBeDefined();
     },
   );
+
+  test('a forwarded connection ends when its node stops', async () => {
+    const { left, right } = memoryDuplex<Frame<FromNode>, Frame<ToNode>>(realClock);
+    const node = new ByteStream(left);
+    api.node.openStream = async () => new ByteStream(right);
+    node.onMessage(() => node.send({ kind: 'connected' }));
+    const asked = post('/tscluster/containers/web/forward?port=80', { connection: 'Upgrade', upgrade: 'tcp' });
+    const [, socket] = (await once(asked, 'upgrade')) as [unknown, Socket];
+    node.close(new Error('the node stops'));
+    expect(await socket.toArray()).toEqual([]);
+  });
 
   test('is left by a signal of the keyboard: the task goes on', async () => {
     api.node.followsForEver = true;

@@ -58,8 +58,11 @@ export function liveRoutes(app: FastifyInstance, context: ApiContext): void {
       const { input, output } = hijack(reply, { 'Content-Type': 'application/octet-stream' });
       output.once('close', () => stream.close());
       if (input !== undefined) void pass(input, (bytes) => stream.write(channels.input, bytes));
-      for await (const { bytes } of stream.chunks()) await writeTo(output, bytes);
-      output.end();
+      try {
+        for await (const { bytes } of stream.chunks()) await writeTo(output, bytes);
+      } finally {
+        output.end(); // after a failure, too: no error handler answers on a hijacked connection
+      }
     } finally {
       stream.close();
     }
