@@ -9,7 +9,7 @@ interface Sink {
 const events = ['drain', 'close'] as const;
 
 /**
- * Resolves when the reader has room for more, or has left. A plain `write` buffers without limit.
+ * Resolves when the reader has room for more, or has left. A plain `write` never waits.
  */
 export function writeTo(sink: Sink, chunk: string | Uint8Array): Promise<void> {
   return new Promise((resolve) => {

@@ -2,7 +2,7 @@ import type { Context } from '../context.ts';
 import { Display } from './display.ts';
 
 /**
- * Returns a function that prints a table: over the previous one in a terminal, otherwise below it.
+ * Returns a function that prints a table: in a terminal, over the previous one.
  */
 export function refresher(ctx: Context, repeats: boolean): (print: (ctx: Context) => void) => void {
   if (!repeats || ctx.stdout.isTTY !== true) return (print) => print(ctx);
