@@ -34,6 +34,9 @@ export function groupStateOf(options: GroupOptions): GroupState {
 /** Shorter than the shortest election timeout. */
 const callEveryMs = 900;
 const workersPerRound = 10;
+/** Removed managers rarely return later than this after a recovery, so the calls then slow down. */
+const recentMs = 24 * 3600_000;
+const slowRounds = 30;
 
 export interface RecallOptions extends GroupOptions {
   readonly dialer: Dialer;
@@ -54,6 +57,7 @@ export class Recall implements LeaderLoop {
   #cancel: Cancel = () => {};
   /** The round-robin position in the list of workers without a session. */
   #turns = 0;
+  #rounds = 0;
 
   constructor(options: RecallOptions) {
     this.#options = options;
@@ -61,8 +65,10 @@ export class Recall implements LeaderLoop {
 
   /** The first calls come before anything else that this leader does. */
   start(): void {
-    for (const addr of this.#managers()) void this.#call(addr, 'manager');
-    for (const addr of this.#workers()) void this.#call(addr, 'worker');
+    const { consensus, recoveredAt } = this.#options;
+    for (const { addr, reachability } of consensus.members())
+      if (reachability === 'unreachable') void this.#call(addr, 'manager');
+    if (recoveredAt > 0) this.#announce();
     this.#cancel = this.#options.clock.timer(callEveryMs, () => this.start());
   }
 
@@ -70,12 +76,22 @@ export class Recall implements LeaderLoop {
     this.#cancel();
   }
 
+  /** A node's role may have changed since the backup, and a call reaches only one role. */
+  #announce(): void {
+    for (const addr of new Set([...this.#managers(), ...this.#workers()])) {
+      void this.#call(addr, 'manager');
+      void this.#call(addr, 'worker');
+    }
+    this.#rounds++;
+  }
+
   async #call(addr: string, role: NodeRole): Promise<void> {
     const { dialer, recoveredAt, onLaterGroup } = this.#options;
     const peer = dialer.dial(addr, role);
     try {
       const theirs = await peer.compareGroups(groupOf(this.#options));
-      if (theirs.recoveredAt > recoveredAt) onLaterGroup(theirs);
+      // A worker must not be able to make managers abandon their state.
+      if (role === 'manager' && theirs.recoveredAt > recoveredAt) onLaterGroup(theirs);
     } catch {
       // The peer is offline, or has just abandoned its group.
     } finally {
@@ -83,16 +99,17 @@ export class Recall implements LeaderLoop {
     }
   }
 
+  /** The managers of earlier groups that have not joined this one, including removed ones. */
   #managers(): readonly string[] {
-    const { view, consensus, recoveredAt } = this.#options;
+    const { view, consensus, recoveredAt, clock } = this.#options;
     const members = consensus.members();
-    const unreached = members.flatMap(({ addr, reachability }) => (reachability === 'unreachable' ? [addr] : []));
-    if (recoveredAt === 0) return unreached;
     const ids = new Set(members.map(({ nodeId }) => nodeId));
     const strangers = [...view.list('node')].flatMap(({ id, role, manager }) =>
       role === 'manager' && manager !== undefined && !ids.has(id) ? [manager.addr] : [],
     );
-    return [...unreached, ...strangers];
+    const isDue = clock.now() < recoveredAt + recentMs || this.#rounds % slowRounds === 0;
+    const earlier = isDue ? (view.cluster()?.earlierManagers ?? []) : [];
+    return [...strangers, ...earlier].filter((addr) => !members.some((member) => member.addr === addr));
   }
 
   /**
@@ -100,8 +117,7 @@ export class Recall implements LeaderLoop {
    * come before a worker counts as down, or its running tasks would be replaced.
    */
   #workers(): readonly string[] {
-    const { view, consensus, recoveredAt, hasSession } = this.#options;
-    if (recoveredAt === 0) return [];
+    const { view, consensus, hasSession } = this.#options;
     const lost = [...view.list('node')].flatMap(({ id, role, status: { addr } }) =>
       role === 'worker' && !hasSession(id) && addr !== '' ? [addr] : [],
     );

@@ -27,6 +27,11 @@ export interface Cluster extends StoreObject {
    * a new Raft group, which supersedes the earlier ones.
    */
   readonly recoveredAt?: number;
+  /**
+   * The addresses (`host:port`) of the managers of superseded groups, oldest first. They outlive
+   * `node rm`, because a removed manager that starts again must still learn of the recovery.
+   */
+  readonly earlierManagers?: readonly string[];
   /** Chosen at `init`; absent: the defaults (`defaultClusterNetwork`). */
   readonly network?: ClusterNetwork;
   /**

@@ -4,8 +4,13 @@
  */
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { silentLog } from '../lib/log.ts';
+import { realClock } from '../lib/real.ts';
+import type { NodeRole } from '../model/spec.ts';
+import { IdentityStore } from '../pki/identity-store.ts';
 import type { ClusterNode } from './cluster-node.ts';
+import { Rediscovery } from './rediscovery.ts';
 import { addresses, freePort, host, until } from './testing/host.ts';
 import { verifyBackup } from './verify-backup.ts';
 
@@ -105,6 +110,69 @@ test('a worker that finds no manager is found by one at an address that it never
   machine.node.manager()?.onCommit(() => states.add(stateOf(machine)));
   await until(() => worker.node.info().managers.some(({ addr }) => addr === machine.addr));
   expect([...states]).toEqual(['ready']); // the tasks of a node that is down are replaced
+});
+
+async function setRole({ node }: Host, id: string, Role: NodeRole): Promise<void> {
+  const current = () => node.manager()?.view.get('node', id) ?? expect.fail('no such node');
+  await vi.waitFor(() => {
+    const { spec, meta } = current();
+    return node.manager()?.call('node.update', { id, version: meta.version, spec: { ...spec, Role } });
+  }, 30_000);
+  await until(() => current().role === Role);
+}
+
+test('an old manager that was removed after a restore elsewhere stops leading when it returns', async () => {
+  const [old, machine] = [await host(), await host()];
+  await old.init();
+  const id = old.node.info().nodeId;
+  const [file, secret] = [await backupOf(old.node), tokenOf(old)];
+  await old.node.stop();
+  await machine.node.restore({ ...addresses, file, secret });
+  await setRole(machine, id, 'worker');
+  await machine.node.manager()?.call('node.remove', { id, force: true });
+  await old.restart();
+  await until(() => old.node.info().error.includes('was removed') && old.node.manager() === undefined);
+});
+
+test('a node that was promoted after the backup follows the restored manager', async () => {
+  const port = await freePort();
+  const [old, promoted, machine] = [await host(), await host('127.0.0.2', port), await host('127.0.0.3', port)];
+  await old.init();
+  const { nodeId } = await promoted.join(old, 'worker');
+  await until(() => old.node.manager()?.view.get('node', nodeId)?.status.state === 'ready');
+  const [file, secret] = [await backupOf(old.node), tokenOf(old)];
+  await setRole(old, nodeId, 'manager');
+  await until(() => promoted.node.manager()?.members().length === 2);
+  await Promise.all([old.node.stop(), promoted.node.stop()]);
+  await machine.node.restore({ ...addresses, file, secret });
+  await promoted.restart();
+  await until(() => promoted.node.info().role === 'worker' && promoted.node.manager() === undefined);
+  expect(promoted.node.info().managers).toMatchObject([{ addr: machine.addr }]);
+});
+
+test('a worker that claims a later recovery does not make the leader abandon its state', async () => {
+  const port = await freePort();
+  const [worker, manager] = [await host('127.0.0.2', port), await host('127.0.0.3', port)];
+  await manager.init();
+  const { nodeId } = await worker.join(manager, 'worker');
+  await until(() => manager.node.manager()?.view.get('node', nodeId)?.status.state === 'ready');
+  await worker.node.stop();
+  await manager.node.recover(addresses);
+  const stored = (await new IdentityStore(join(worker.dataDir, 'identity.json')).load()) ?? expect.fail('no identity');
+  let calls = 0;
+  const liar = new Rediscovery({
+    identity: () => ({ ...stored, recoveredAt: Date.now() + 1 }),
+    clusterId: manager.node.info().clusterId,
+    isConnected: () => false,
+    onGroup: () => calls++,
+    clock: realClock,
+    log: silentLog,
+  });
+  liar.start();
+  onTestFinished(() => liar.stop());
+  await until(() => calls >= 2 || manager.node.manager() === undefined);
+  await write(manager, 'after');
+  expect(has(manager, 'after')).toBe(true);
 });
 
 test('the last manager leaves only once it has saved the state', async () => {

@@ -35,6 +35,12 @@ export function aloneIdentity({ raft, ...identity }: StoredIdentity, now: number
   };
 }
 
+const earlierManagersMax = 16;
+
+function managerAddrs(nodes: readonly Node[]): readonly string[] {
+  return [...new Set(nodes.flatMap(({ manager }) => manager?.addr ?? []))];
+}
+
 /**
  * The recovered manager's first write as leader. Idempotent. Other managers keep their node objects
  * and rejoin automatically.
@@ -44,7 +50,11 @@ export function recordRecovery({ nodeId, raftId, addr }: Member, recoveredAt: nu
     await store.transact((tx) => {
       const cluster = tx.cluster();
       if (cluster === undefined || cluster.recoveredAt === recoveredAt) return;
-      tx.update('cluster', { ...cluster, recoveredAt, nextRaftId: Math.max(cluster.nextRaftId, raftId + 1) });
+      const others = managerAddrs([...tx.list('node')].filter(({ id }) => id !== nodeId));
+      const older = (cluster.earlierManagers ?? []).filter((one) => !others.includes(one));
+      const earlierManagers = [...older, ...others].slice(-earlierManagersMax);
+      const nextRaftId = Math.max(cluster.nextRaftId, raftId + 1);
+      tx.update('cluster', { ...cluster, recoveredAt, earlierManagers, nextRaftId });
       if (tx.get('node', nodeId) === undefined) tx.create('node', newNode(nodeId, 'manager', 'active', tx.now));
       const node = tx.get('node', nodeId);
       if (node !== undefined) tx.update('node', { ...node, manager: { raftId, addr } });
@@ -96,7 +106,7 @@ export async function restoredManager(
  * among `nodes` answers.
  */
 export async function refuseLiveCluster(nodes: readonly Node[], dialer: Dialer): Promise<void> {
-  const addrs = [...new Set(nodes.flatMap(({ manager }) => manager?.addr ?? []))];
+  const addrs = managerAddrs(nodes);
   const answers = await Promise.all(addrs.map((addr) => isAnswering(dialer, addr)));
   const alive = addrs.filter((_, at) => answers[at]);
   if (alive.length === 0) return;
