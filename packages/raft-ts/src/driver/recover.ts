@@ -16,8 +16,19 @@ export interface RecoveredNode {
   readonly applied: EntryId;
 }
 
+/** Closes the log when it fails, because the caller gets no node that it could close. */
 export async function recover<R>(settings: Settings<R>): Promise<RecoveredNode> {
-  let opened = await settings.log.open();
+  const opened = await settings.log.open();
+  try {
+    return await resume(settings, opened);
+  } catch (error) {
+    await settings.log.close().catch(() => {});
+    throw error;
+  }
+}
+
+async function resume<R>(settings: Settings<R>, found: OpenedLog): Promise<RecoveredNode> {
+  let opened = found;
   const { bootstrap, keepEntries } = settings;
   if (settings.forceNewCluster) opened = await continueAlone(settings, opened);
   if (isEmpty(opened) && bootstrap !== undefined) opened = await startCluster(settings, bootstrap);

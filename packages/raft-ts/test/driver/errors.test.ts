@@ -231,3 +231,9 @@ describe('a fault', () => {
     await cluster.untilLeader();
   });
 });
+
+test('a node that fails to open releases its log', async () => {
+  const cluster = new Cluster({ forceNewCluster: true });
+  await expect(cluster.start(1)).rejects.toThrow('the log is empty');
+  await expect(cluster.members.get(1)?.log.open()).resolves.toMatchObject({ entries: [] });
+});
