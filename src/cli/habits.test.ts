@@ -10,6 +10,7 @@ test.each([
   [['swarm', 'init', '-h'], 'Usage: tscluster init'],
   [['help', 'service', 'ls'], 'Usage: tscluster service ls'],
   [['-H', 'unix:///x', 'swarm', 'leave', '--help'], 'Usage: tscluster leave'],
+  [['help', 'swarm', 'init'], 'Usage: tscluster init'],
   [['help'], 'Usage: tscluster [OPTIONS] COMMAND'],
   [['swarm'], 'Usage: tscluster [OPTIONS] COMMAND'],
   [['container', 'ls', '-h'], 'Usage: tscluster ps'],

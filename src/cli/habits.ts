@@ -23,7 +23,7 @@ export function translate(argv: readonly string[], isKnown: (word: string) => bo
   const [word = ''] = words;
   const [before, after] = [argv.slice(0, at), argv.slice(at + 1)];
   if (isKnown(word)) return argv;
-  if (word === 'help') return [...before, ...after, '--help'];
+  if (word === 'help') return translate([...before, ...after, '--help'], isKnown);
   if (word === 'container' && ['ls', 'list'].includes(after[0] ?? '')) return [...before, 'ps', ...after.slice(1)];
   return omittedNouns.includes(word) ? [...before, ...after] : argv;
 }

@@ -2,6 +2,7 @@
  * What a user should know before a cluster that lost the majority of its managers continues with
  * one of them: which managers answer, which of them has the newest data, and what may be lost.
  */
+import { ClusterError } from '../lib/errors.ts';
 import type { RecoveryReport, SurveyedManager } from '../model/control.ts';
 import type { Dialer, GroupState } from '../rpc/port.ts';
 import { type GroupOptions, groupOf, groupStateOf } from './group.ts';
@@ -13,10 +14,18 @@ export interface SurveyOptions extends GroupOptions {
 
 type Found = SurveyedManager & { readonly state?: GroupState };
 
-/** Queries all other managers. The caller adds the report's locally known fields. */
+const emptyLogMessage =
+  'this manager has no copy of the cluster\'s state: run "tscluster recover" on another manager. ' +
+  'If none is left, run "tscluster restore" with a backup on a machine that is in no cluster';
+
+/**
+ * Queries all other managers. The caller adds the report's locally known fields. Errors:
+ * `failed_precondition` when this manager's log is empty.
+ */
 export async function survey(options: SurveyOptions): Promise<Pick<RecoveryReport, 'refusal' | 'managers'>> {
   const { nodeId, consensus } = options;
   const own = groupStateOf(options);
+  if (own.lastIndex === 0) throw new ClusterError('failed_precondition', emptyLogMessage);
   const found = await Promise.all(
     consensus
       .members()

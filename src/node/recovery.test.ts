@@ -195,3 +195,13 @@ test('a recovery with an address that is taken leaves the manager as it was', as
   await manager.restart();
   await until(() => has(manager, 'after'));
 });
+
+test('a manager that lost its log refuses to recover, and still starts afterwards', async () => {
+  const manager = await host();
+  await manager.init();
+  await manager.node.stop();
+  await rm(join(manager.dataDir, 'raft'), { recursive: true });
+  await manager.restart();
+  await expect(manager.node.recover(addresses)).rejects.toThrow('tscluster restore');
+  await manager.restart();
+});

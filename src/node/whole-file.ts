@@ -1,12 +1,15 @@
 import { open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { newId } from '../lib/ids.ts';
+import { realRandom } from '../lib/real.ts';
 
 /** Atomically writes a file that only its owner can read. Returns the number of bytes. */
 export async function writeWhole(path: string, chunks: AsyncIterable<Uint8Array>): Promise<number> {
-  const aside = `${path}.new`;
+  // A new file with an unpredictable name: root may write into a directory shared with other users.
+  const aside = `${path}.${newId(realRandom)}.new`;
   let bytes = 0;
   try {
-    const file = await open(aside, 'w', 0o600);
+    const file = await open(aside, 'wx', 0o600);
     try {
       for await (const chunk of chunks) {
         await file.writeFile(chunk);

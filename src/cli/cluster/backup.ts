@@ -1,3 +1,4 @@
+import { lstat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
@@ -39,8 +40,12 @@ async function backup(ctx: Context, file: string): Promise<void> {
     for await (const chunk of client.swarm.backup()) await writeTo(ctx.stdout, chunk);
     return;
   }
+  const path = resolve(ctx.cwd, file);
+  // The backup replaces whatever has that name, which must not be /dev/null or /dev/stdout.
+  if ((await lstat(path).catch(() => undefined))?.isFile() === false)
+    throw new CliError(`Error: ${file} is not a regular file: give a file name, or - for standard output`);
   const { writeWhole } = await import('../../node/whole-file.ts');
-  const bytes = await writeWhole(resolve(ctx.cwd, file), client.swarm.backup()).catch((error) => {
+  const bytes = await writeWhole(path, client.swarm.backup()).catch((error) => {
     throw error instanceof Error && 'syscall' in error ? fileError(file, error) : error;
   });
   ctx.stdout.write(`Backup written to ${file} (${Math.ceil(bytes / 1024)} KiB).

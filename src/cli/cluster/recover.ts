@@ -32,17 +32,18 @@ Managers that come back join by themselves. Remove the others with "node demote"
 `);
 }
 
-function describe({ Managers, LedUntil, OtherNodes, SearchingNodes }: ApiRecovery, now: number): string {
+function describe({ Refusal, Managers, LedUntil, OtherNodes, SearchingNodes }: ApiRecovery, now: number): string {
   const own = Managers.find(({ Self }) => Self);
   const lines = Managers.map(({ Hostname, Addr, Self, ChangedAt }) => {
     const state = ChangedAt === undefined ? 'no answer' : `newest data ${ago(ChangedAt, now)}`;
     return `  ${Hostname} (${Addr}${Self ? ', this node' : ''}): ${state}\n`;
   });
+  const managers = `Managers:\n${lines.join('')}`;
+  if (Refusal !== '') return managers;
   const silent = Managers.filter(({ ChangedAt }) => ChangedAt === undefined);
   const since = LedUntil ?? own?.ChangedAt ?? '';
   const event = LedUntil === undefined ? 'made its newest change' : 'last had a leader';
-  return `Managers:
-${lines.join('')}
+  return `${managers}
 This node would become the only manager. Containers go on. Changes after ${since}, when
 this node ${event}, are lost if only the other managers have them. Managers that come back
 join again by themselves.

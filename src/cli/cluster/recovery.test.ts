@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { defaultClusterSpec } from '../../model/defaults.ts';
@@ -31,10 +31,22 @@ test('a backup that fails leaves the last one as it was', async () => {
   daemon.on('GET', '/tscluster/backup', () => fail(503, 'The swarm does not have a leader.'));
   expect(await daemon.run(['backup', 'a.backup'])).toMatchObject({ code: 1 });
   expect(readFileSync(join(daemon.dir, 'a.backup'), 'utf8')).toBe('yesterday');
-  expect(existsSync(join(daemon.dir, 'a.backup.new'))).toBe(false);
+  expect(readdirSync(daemon.dir).filter((name) => name.endsWith('.new'))).toEqual([]);
   expect((await daemon.run(['backup', 'no/a.backup'])).stderr).toBe(
     'Error: open no/a.backup: no such file or directory\n',
   );
+});
+
+test('backup neither replaces a special file nor writes through a planted link', async () => {
+  daemon
+    .on('GET', '/tscluster/backup', () => ({ raw: Buffer.from('sealed') }))
+    .on('GET', '/swarm/unlockkey', () => ({ UnlockKey: '' }));
+  writeFileSync(join(daemon.dir, 'victim'), 'kept');
+  symlinkSync('victim', join(daemon.dir, 'a.backup.new'));
+  symlinkSync('/proc/self/fd/1', join(daemon.dir, 'stdout'));
+  expect(await daemon.run(['backup', 'a.backup'])).toMatchObject({ code: 0 });
+  expect(readFileSync(join(daemon.dir, 'victim'), 'utf8')).toBe('kept');
+  expect((await daemon.run(['backup', 'stdout'])).stderr).toContain('is not a regular file');
 });
 
 const managers = [
@@ -76,6 +88,7 @@ test('recover warns when the other nodes may have a leader, and does nothing whe
     'WARNING: 1 of the 4 other nodes ask this manager for a leader.',
   );
   daemon.on('GET', '/tscluster/recovery', () => ({ ...report, Refusal: 'h2 has newer data' }));
+  expect((await daemon.run(['recover'])).stdout).toMatch(/no answer\n$/);
   expect(await daemon.run(['recover', '--force'])).toMatchObject({ code: 1, stderr: 'Error: h2 has newer data\n' });
   expect(daemon.posts()).toEqual([]);
 });
