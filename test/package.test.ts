@@ -71,6 +71,14 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     expect(readFileSync(`${dir}/usr/share/doc/tscluster/copyright`, 'utf8')).toMatch(/==== fastify .*\n\nMIT License/);
   });
 
+  test('refuse to install the .deb where the archive would hide it', async () => {
+    await ok('dpkg-deb', '--control', packages[0], `${dir}/control`);
+    const preinst = () => execute(`${dir}/control/preinst`, ['install'], { env: { DPKG_ROOT: dir } });
+    expect(await preinst()).toMatchObject({ code: 0 });
+    writeFiles(dir, { 'usr/local/lib/tscluster/manifest': '' });
+    expect(await preinst()).toMatchObject({ code: 1, stderr: expect.stringContaining('--uninstall') });
+  });
+
   test('keep the daemon out of the small bundles, and find their files in one module', async () => {
     for (const { name, inputs } of await bundles()) {
       expect(

@@ -22,7 +22,7 @@ export async function writeDeb(content: Content, { folder, fast }: Output): Prom
   const sums = Object.entries(files).map(
     ([name, data]) => `${createHash('md5').update(data).digest('hex')}  usr/${name}\n`,
   );
-  const scripts = ['postinst', 'prerm', 'postrm'].map((name) => [name, template(`debian/${name}`)]);
+  const scripts = ['preinst', 'postinst', 'prerm', 'postrm'].map((name) => [name, template(`debian/${name}`)]);
   const compression = fast ? ['-Zgzip', '-z1'] : ['-Zxz', '-z6'];
   pack(content, ['dpkg-deb', '--root-owner-group', ...compression, '--build', '.', file], (stage) => {
     writeTree(join(stage, 'usr'), files);
