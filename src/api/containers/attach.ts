@@ -15,6 +15,7 @@ import { flag, param, pathId } from '../query.ts';
 import { streamReply } from '../stream.ts';
 import { hijack } from '../upgrade.ts';
 import { findContainer } from './find.ts';
+import { checkNodeAnswers } from './node.ts';
 
 const leavingSignals = /^(SIG)?(INT|TERM|HUP|QUIT)$|^(2|15|1|3)$/;
 /** The exit code of a program that Ctrl-C has ended. */
@@ -40,6 +41,8 @@ export function attachRoutes(app: FastifyInstance, context: ApiContext): void {
     const task = findContainer(freshView(context), pathId(request));
     const terminal = task.spec.ContainerSpec.TTY === true;
     await asClient(task, async (leave) => {
+      await checkNodeAnswers(context, task);
+      if (request.raw.socket.destroyed) return;
       const { input, output } = hijack(reply, { 'Content-Type': streamType(request, terminal) });
       input?.resume(); // nobody can write to the input of a task
       output.once('close', () => leave.abort());

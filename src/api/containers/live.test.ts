@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { ByteStream, type Frame } from '../../lib/byte-stream.ts';
 import { deferred } from '../../lib/deferred.ts';
+import { ClusterError } from '../../lib/errors.ts';
 import { realClock } from '../../lib/real.ts';
 import { memoryDuplex } from '../../lib/testing/memory-duplex.ts';
 import type { FromNode, NodeStream, ToNode } from '../../model/node-stream.ts';
@@ -174,4 +175,19 @@ test('a port where nothing listens, and none at all', async () => {
   const { status, body } = await api.post('/tscluster/containers/web/forward?port=80');
   expect([status, body['message']]).toEqual([400, 'nothing accepts connections on port 80 of the container']);
   expect((await api.post('/tscluster/containers/web/forward?port=http')).status).toBe(400);
+});
+
+test.each([
+  ['GET', 'logs?stdout=1'],
+  ['GET', 'logs?stdout=1&follow=1'],
+  ['POST', 'attach?stdout=1&stream=1'],
+] as const)('%s %s names a node that does not answer', async (method, path) => {
+  api.node.openStream = new TestApi().node.openStream;
+  const reply = await api.app.inject({ method, url: `/containers/web/${path}` });
+  expect([reply.statusCode, reply.json().message]).toEqual([504, 'node host-1 does not answer']);
+});
+
+test('logs need no free stream', async () => {
+  api.node.openStream = () => Promise.reject(new ClusterError('exhausted', 'too many streams'));
+  expect((await api.get('/containers/web/logs?stdout=1')).status).toBe(200);
 });

@@ -1,5 +1,5 @@
 /** Requests to a container's node. */
-import { ClusterError } from '../../lib/errors.ts';
+import { ClusterError, isKind } from '../../lib/errors.ts';
 import type { FromNode, NodeStream } from '../../model/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import { containerId } from '../../tasks/container-id.ts';
@@ -14,6 +14,19 @@ export async function openStream(context: ApiContext, task: Task): Promise<NodeS
   if (stateOf(task) !== 'running')
     throw new ClusterError('conflict', `Container ${containerId(task.id)} is not running`);
   return manager(context).openStream(task.nodeId);
+}
+
+/**
+ * Checks that the container's node answers. A log request would wait for it instead, and could
+ * report that only after the status code. Errors: `deadline`.
+ */
+export async function checkNodeAnswers(context: ApiContext, task: Task): Promise<void> {
+  try {
+    (await manager(context).openStream(task.nodeId)).close();
+  } catch (error) {
+    // Logs travel in the node's session, so they need no free stream.
+    if (!isKind(error, 'exhausted')) throw error;
+  }
 }
 
 /** The next message of the node, which must be of this kind. Errors: the node's. */

@@ -6,6 +6,7 @@ import { lookup } from '../../model/lookup.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { findContainer } from '../containers/find.ts';
+import { checkNodeAnswers } from '../containers/node.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { flag, param, pathId, timeParam } from '../query.ts';
 import { streamReply } from '../stream.ts';
@@ -27,9 +28,11 @@ export function logRoutes(app: FastifyInstance, context: ApiContext): void {
     sendTaskLogs(lookup(freshView(context), 'task', pathId(request)), request, reply),
   );
 
-  app.get('/containers/:id/logs', (request, reply) =>
-    sendTaskLogs(findContainer(freshView(context), pathId(request)), request, reply),
-  );
+  app.get('/containers/:id/logs', async (request, reply) => {
+    const task = findContainer(freshView(context), pathId(request));
+    await checkNodeAnswers(context, task);
+    return sendTaskLogs(task, request, reply);
+  });
 }
 
 interface LogsCall {
