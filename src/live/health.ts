@@ -22,9 +22,11 @@ export function serviceStatus({ mode, running, desired, completed, update }: Ser
     if (completed >= desired) return { level: 'idle', text: 'Complete' };
     return running > 0 ? { level: 'busy', text: 'Running' } : { level: 'warning', text: 'Incomplete' };
   }
+  if (running === 0 && completed > 0 && completed >= desired) return { level: 'idle', text: 'Complete' };
   if (desired === 0) return { level: 'idle', text: 'No tasks' };
-  if (running === 0) return { level: 'critical', text: 'Down' };
-  const steady: Status = running < desired ? { level: 'warning', text: 'Degraded' } : { level: 'ok', text: 'Running' };
+  if (running + completed === 0) return { level: 'critical', text: 'Down' };
+  const steady: Status =
+    running + completed < desired ? { level: 'warning', text: 'Degraded' } : { level: 'ok', text: 'Running' };
   return updateStatuses[update?.state ?? ''] ?? steady;
 }
 

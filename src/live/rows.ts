@@ -4,7 +4,8 @@ import { defined } from '../lib/defined.ts';
 import { jobSizeOf } from '../model/defaults.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import type { Resources } from '../model/spec.ts';
-import type { Amount, NodeRow, ServiceRow, TaskRow } from './state.ts';
+import { completedSlots } from './select.ts';
+import type { Amount, ClusterState, NodeRow, ServiceRow, TaskRow } from './state.ts';
 
 export function nodeRow({ ID, Spec, Description, Status, ManagerStatus }: ApiNode): NodeRow {
   return {
@@ -23,7 +24,7 @@ export function nodeRow({ ID, Spec, Description, Status, ManagerStatus }: ApiNod
 }
 
 /** `service` must come from a list with `status`. */
-export function serviceRow(service: ApiService): ServiceRow {
+export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): ServiceRow {
   const { Spec, ServiceStatus, UpdateStatus } = service;
   const update = UpdateStatus && {
     state: UpdateStatus.State ?? '',
@@ -39,13 +40,19 @@ export function serviceRow(service: ApiService): ServiceRow {
     image: withoutDigest(Spec.TaskTemplate.ContainerSpec.Image),
     running: ServiceStatus?.RunningTasks ?? 0,
     desired: desiredOf(service),
-    completed: ServiceStatus?.CompletedTasks ?? 0,
+    completed: isOneShot(service) ? completedSlots(tasks, service.ID) : (ServiceStatus?.CompletedTasks ?? 0),
     ports: (service.Endpoint?.Ports ?? []).map(
       (port) => `${port.PublishedPort ?? '*'}:${port.TargetPort}/${port.Protocol}`,
     ),
     canRollBack: service.PreviousSpec !== undefined,
     ...defined({ update: update ?? undefined }),
   };
+}
+
+/** It is no job, so the API counts no completions, but a task that succeeds is not replaced. */
+function isOneShot({ Spec: { Mode, TaskTemplate } }: ApiService): boolean {
+  const condition = TaskTemplate.RestartPolicy?.Condition;
+  return (Mode.Replicated ?? Mode.Global) !== undefined && (condition === 'none' || condition === 'on-failure');
 }
 
 function desiredOf({ Spec, ServiceStatus }: ApiService): number {

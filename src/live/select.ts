@@ -53,14 +53,23 @@ function slotKey({ serviceId, slot, nodeId }: TaskRow): string {
   return `${serviceId}.${slot ?? nodeId}`;
 }
 
+function newestPerSlot(tasks: readonly TaskRow[]): TaskRow[] {
+  return [...groupBy(tasks, slotKey).values()].map((slot) =>
+    slot.reduce((a, b) => (b.createdAt > a.createdAt ? b : a)),
+  );
+}
+
+/** Counts the slots of a service whose newest task has exited with 0. */
+export function completedSlots(tasks: ClusterState['tasks'], serviceId: string): number {
+  const own = [...tasks.values()].filter((task) => task.serviceId === serviceId);
+  return newestPerSlot(own).filter(({ state, desired }) => state === 'complete' && desired !== 'remove').length;
+}
+
 /** The tasks that have not ended, and the last failure of each slot that has not run since. */
 export function currentTasks(tasks: readonly TaskRow[]): TaskRow[] {
   const failing = new Set(tasks.filter(hasFailed).map(({ serviceId }) => serviceId));
   const started = tasks.filter((task) => failing.has(task.serviceId) && (task.state === 'running' || hasEnded(task)));
-  const newest = [...groupBy(started, slotKey).values()].map((slot) =>
-    slot.reduce((a, b) => (b.createdAt > a.createdAt ? b : a)),
-  );
-  return [...tasks.filter((task) => !hasEnded(task)), ...newest.filter(hasFailed)];
+  return [...tasks.filter((task) => !hasEnded(task)), ...newestPerSlot(started).filter(hasFailed)];
 }
 
 /** Why a task is still on a node that drains. */

@@ -39,6 +39,7 @@ export interface ServiceRow {
   readonly running: number;
   /** For a job: the completions that it needs in all. */
   readonly desired: number;
+  /** Tasks that have succeeded and are not restarted. */
   readonly completed: number;
   /** Such as `8080:80/tcp`. */
   readonly ports: readonly string[];

@@ -65,3 +65,18 @@ test('an outage keeps the rows and says why, and what changed during it appears 
   source.failure = undefined;
   expect(health(await after(5_000))).toEqual({ level: 'critical', text: 'Service web is down and 2 nodes are down.' });
 });
+
+test.each([
+  ['none', ['complete', 'complete'], 'ok'],
+  ['on-failure', ['complete', 'running'], 'ok'],
+  ['none', ['complete', 'failed'], 'warning'],
+  ['none', ['failed', 'failed'], 'critical'],
+  ['any', ['complete', 'complete'], 'critical'],
+] as const)('with restart condition %s and tasks %j, health is %s', async (Condition, states, level) => {
+  const { source, after } = await watched();
+  const { Spec, ...service } = apiService('once', states.filter((state) => state === 'running').length, 2);
+  const TaskTemplate = { ...Spec.TaskTemplate, RestartPolicy: { Condition } };
+  source.put('service', { ...service, Spec: { ...Spec, TaskTemplate } });
+  for (const [at, state] of states.entries()) source.put('task', apiTask(`once.${at + 1}`, 'n1', state));
+  expect(health(await after(250)).level).toBe(level);
+});

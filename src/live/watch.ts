@@ -144,12 +144,16 @@ async function readAll(source: ClusterSource, state: ClusterState): Promise<Clus
     source.services.list({}, { status: true }),
     source.tasks.list(),
   ]);
+  const taskRows = replaceRows(state.tasks, tasks.map(taskRow));
   return {
     loaded: true,
     error: '',
     nodes: replaceRows(state.nodes, nodes.map(nodeRow)),
-    services: replaceRows(state.services, services.map(serviceRow)),
-    tasks: replaceRows(state.tasks, tasks.map(taskRow)),
+    services: replaceRows(
+      state.services,
+      services.map((service) => serviceRow(service, taskRows)),
+    ),
+    tasks: taskRows,
   };
 }
 
@@ -159,11 +163,16 @@ async function readStale(source: ClusterSource, state: ClusterState, stale: Stal
     stale.services.size > 0 ? source.services.list({ id: [...stale.services] }, { status: true }) : [],
     stale.tasks.size > 0 ? source.tasks.list({ id: [...stale.tasks] }) : [],
   ]);
+  const taskRows = replaceRows(state.tasks, tasks.map(taskRow), stale.tasks);
   return {
     ...state,
     nodes: replaceRows(state.nodes, nodes.map(nodeRow), []),
-    services: replaceRows(state.services, services.map(serviceRow), stale.services),
-    tasks: replaceRows(state.tasks, tasks.map(taskRow), stale.tasks),
+    services: replaceRows(
+      state.services,
+      services.map((service) => serviceRow(service, taskRows)),
+      stale.services,
+    ),
+    tasks: taskRows,
   };
 }
 
