@@ -44,6 +44,8 @@ const retryMs = { firstMs: 100, maxMs: 2_000 };
 const welcomeLimitMs = 3_000;
 /** Redirects followed in a row without a pause. */
 const redirectsMax = 3;
+/** After a start, the managers have this long to elect a leader before the agent warns. */
+const electionGraceMs = 5_000;
 const missedHeartbeatsMax = 3;
 const managersMax = 100;
 
@@ -117,6 +119,7 @@ export class ManagerSession {
     const backoff = new Backoff({ ...retryMs, random });
     let target: ManagerPeer | undefined;
     let redirects = 0;
+    const quietUntil = clock.monotonic() + electionGraceMs;
     while (!signal.aborted) {
       const manager = target ?? this.#pick();
       const { end, welcomed } = await this.#attempt(manager);
@@ -133,7 +136,8 @@ export class ManagerSession {
       }
       redirects = 0;
       if (manager !== undefined) this.#failures.set(manager.addr, ++this.#tries);
-      this.#explain(manager, { end, welcomed });
+      const isFirstElection = !welcomed && leader !== undefined && clock.monotonic() < quietUntil;
+      if (!isFirstElection) this.#explain(manager, { end, welcomed });
       await sleep(clock, backoff.nextMs(), signal).catch(() => {});
     }
   }
