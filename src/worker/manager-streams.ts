@@ -32,6 +32,8 @@ const discardMs = 10;
  * so that they never use up the streams of this node.
  */
 const detachedMax = 16;
+/** Commands without a stream. Each costs up to three pipes and a call to the runtime. */
+const abandonedMax = 64;
 /**
  * A new connection stays this long even without streams: `cp` and scripts open several in a row.
  */
@@ -52,6 +54,8 @@ export class ManagerStreams {
   readonly #connections = new Map<string, SharedConnection>();
   /** Oldest first. */
   readonly #detached = new Set<ManagerStream>();
+  /** Running commands whose stream has ended, oldest first. */
+  readonly #abandoned = new Set<Execution>();
 
   constructor(options: ManagerStreamsOptions) {
     this.#options = options;
@@ -212,8 +216,24 @@ export class ManagerStreams {
     void feed(stream, execution, request);
     const { stdout, stderr } = execution;
     const outputs = [forward(channels.output, stdout), forward(channels.errors, stderr)];
-    const [exitCode] = await Promise.all([execution.exitCode, ...outputs]);
-    stream.send({ kind: 'exit', exitCode });
+    const abandon = () => this.#abandon(execution);
+    if (stream.ended.aborted) abandon();
+    stream.ended.addEventListener('abort', abandon);
+    try {
+      const [exitCode] = await Promise.all([execution.exitCode, ...outputs]);
+      stream.send({ kind: 'exit', exitCode });
+    } finally {
+      stream.ended.removeEventListener('abort', abandon);
+      this.#abandoned.delete(execution);
+    }
+  }
+
+  #abandon(execution: Execution): void {
+    const [oldest] = this.#abandoned.add(execution);
+    if (oldest === undefined || this.#abandoned.size <= abandonedMax) return;
+    this.#options.log.warn('too many commands have no client: releasing the oldest', { pid: oldest.pid });
+    this.#abandoned.delete(oldest);
+    oldest.release();
   }
 
   #detach(stream: ManagerStream): void {

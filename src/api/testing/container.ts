@@ -13,7 +13,7 @@ import type { TestApi } from './fake-node.ts';
 export const taskId = 'ik2gw0gkkjfg3zbo7s6jqr9wt';
 
 /** The only container of a new service `web`. */
-export async function runContainer(api: TestApi): Promise<void> {
+export async function runContainer(api: TestApi): Promise<MemoryExecutor> {
   const serviceId = await api.service({ Name: 'web', TaskTemplate: { ContainerSpec: { Image: 'busybox' } } });
   await api.node.addTask(taskId, serviceId);
   const executor = new MemoryExecutor({ clock: realClock, random: realRandom });
@@ -33,4 +33,5 @@ export async function runContainer(api: TestApi): Promise<void> {
     if (hello?.kind === 'hello' && hello.refusal !== undefined) throw new Error(hello.refusal);
     return stream;
   };
+  return executor;
 }

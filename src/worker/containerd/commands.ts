@@ -62,7 +62,8 @@ export class Commands {
     { pid, pipes }: { readonly pid: number; readonly pipes: OpenPipes | undefined },
   ): Execution {
     const { containerd } = this.#context;
-    const exitCode = containerd.call(TasksService.wait, request, { timeoutMs: 0 }).then(
+    const released = new AbortController();
+    const exitCode = containerd.call(TasksService.wait, request, { timeoutMs: 0, signal: released.signal }).then(
       ({ exitStatus }) => exitStatus,
       (error: unknown) => {
         // The container has ended, and its shim with it.
@@ -82,6 +83,12 @@ export class Commands {
         if (pipes?.stdin !== undefined) await containerd.call(TasksService.closeIo, { ...request, stdin: true });
       },
       resize: async (size) => void (await containerd.call(TasksService.resizePty, { ...request, ...size })),
+      release: () => {
+        if (pipes === undefined) return released.abort();
+        containerd.call(TasksService.kill, { ...request, signal: sigkill, all: false }).catch(() => {}); // it may have ended
+        // Its children may keep the pipes open.
+        for (const socket of [pipes.stdin, pipes.stdout, pipes.stderr]) socket?.destroy();
+      },
     };
   }
 

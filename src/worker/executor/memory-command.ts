@@ -50,6 +50,9 @@ export function startCommand(options: ExecOptions, { clock, pid, ended }: Comman
     write: async (bytes) => stdin.write(bytes),
     endInput: async () => stdin.end(),
     resize: async () => {},
+    release: () => {
+      if (output || terminal) kill();
+    },
   };
 }
 

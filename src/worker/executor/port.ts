@@ -84,6 +84,11 @@ export interface Execution {
   write(bytes: Uint8Array): Promise<void>;
   endInput(): Promise<void>;
   resize(size: TerminalSize): Promise<void>;
+  /**
+   * Frees what the command costs this process. It kills a command with output or a terminal, which
+   * would block without a reader. Others keep running. The outputs and `exitCode` may then reject.
+   */
+  release(): void;
 }
 
 /** A connection to a port of a container. */
