@@ -87,7 +87,7 @@ export class Manager {
     const { store, clock, random } = options;
     const ask = (nodeId: string, streamId: string) => this.#askForStream(nodeId, streamId);
     this.#streams = new NodeStreams({ view: store.view, clock, random, ask });
-    this.service = new PeerApi({ ...options, streams: this.#streams, leadership });
+    this.service = new PeerApi({ ...options, store: attributed(store, 'roles'), streams: this.#streams, leadership });
     const searchingNodes = () => this.service.searchingNodes();
     this.backend = new Backend({ ...options, streams: this.#streams, leadership, searchingNodes });
   }

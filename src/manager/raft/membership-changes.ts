@@ -7,6 +7,7 @@ import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
+import { attributed } from '../store/attributed.ts';
 import type { MemoryStore } from '../store/store.ts';
 import { fromRaft, isConfPending, noLeaderMessage, quorumLossMessage } from './errors.ts';
 import type { Member, Members } from './members.ts';
@@ -130,7 +131,7 @@ export class MembershipChanges {
   async #newRaftId(): Promise<number> {
     const { members, store } = this.#options;
     const known = Math.max(...members.list().map((member) => member.raftId));
-    return store.transact((tx) => {
+    return attributed(store, 'roles').transact((tx) => {
       const cluster = tx.cluster();
       if (cluster === undefined) throw new ClusterError('unavailable', 'the cluster is not set up yet');
       const raftId = Math.max(cluster.nextRaftId, known + 1);
