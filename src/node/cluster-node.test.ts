@@ -113,6 +113,20 @@ describe('a node', () => {
     expect(one.node.manager()?.members()).toHaveLength(3);
   });
 
+  test('catches up with a leader that joined after the end of its log', async () => {
+    const [one, behind, three] = [await host(), await host(), await host()];
+    await one.init();
+    const { nodeId } = await three.join(one, 'manager');
+    await behind.join(one, 'manager');
+    await behind.restart(realClock, async () => {
+      for (const late of [await host(), await host()]) await late.join(one, 'manager');
+      await desireRole(one, nodeId, 'worker');
+      await one.restart(); // hands the leadership to one of the late managers
+    });
+    await until(() => behind.node.manager()?.view.get('node', nodeId)?.role === 'worker');
+    expect(behind.node.manager()?.members()).toHaveLength(4);
+  });
+
   test('F14: that nobody reaches where it says it is does not join, and its error names the address', async () => {
     const [one, two] = [await host(), await host()];
     await one.init();

@@ -2,7 +2,8 @@
  * Finds out that the group has removed this member while it was offline. A node that was demoted
  * and promoted again while its daemon was down comes back under an id that is no longer in use. A
  * member that knows no leader for a while asks the other managers whether it is still a member.
- * Only the leader's own answer counts; silence, errors and refusals change nothing.
+ * Only the leader's own answer counts; silence, errors and refusals change nothing. The answer also
+ * has the address of a leader that joined after the end of this member's log.
  */
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
@@ -12,7 +13,7 @@ import type { RaftMember } from './member.ts';
 import type { Member } from './members.ts';
 
 export interface MembershipGuardOptions {
-  readonly raft: Pick<RaftMember, 'leader' | 'isMember' | 'members' | 'onLeadership' | 'onRemoved'>;
+  readonly raft: Pick<RaftMember, 'leader' | 'isMember' | 'members' | 'learnAddresses' | 'onLeadership' | 'onRemoved'>;
   readonly self: Member;
   /** The managers that are known before the log names them. */
   readonly members: readonly Member[];
@@ -117,15 +118,18 @@ export class MembershipGuard {
   }
 
   async #askOne(first: string): Promise<Answer> {
-    const { dialer, self, recoveredAt } = this.#options;
+    const { raft, dialer, self, recoveredAt } = this.#options;
     let addr = first;
     for (let redirects = 0; redirects <= redirectsMax; redirects++) {
       const peer = dialer.dial(addr);
       const answer = await peer.joinRaft({ addr: self.addr, raftId: self.raftId }).finally(() => peer.close());
       const { redirect, raftId, recoveredAt: theirs = 0 } = answer;
       if (theirs < recoveredAt) return 'unknown';
-      if (redirect === undefined)
-        return raftId === self.raftId && theirs === recoveredAt ? 'member' : { recoveredAt: theirs };
+      if (redirect === undefined) {
+        if (raftId !== self.raftId || theirs !== recoveredAt) return { recoveredAt: theirs };
+        if (this.#running) raft.learnAddresses(answer.members);
+        return 'member';
+      }
       addr = redirect;
       if (addr === self.addr) break;
     }

@@ -215,6 +215,12 @@ export class RaftMember implements Proposer, Consensus {
     }));
   }
 
+  /** Takes the leader's list: a member can only catch up with a leader whose address it knows. */
+  learnAddresses(members: readonly Member[]): void {
+    this.#members.announce(members);
+    this.#node?.setPeers(this.#members.peers(this.#options.self.raftId));
+  }
+
   logEnd(): { readonly term: number; readonly index: number } {
     const { lastTerm: term, lastIndex: index } = this.#running().status();
     return { term, index };

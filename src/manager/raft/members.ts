@@ -15,6 +15,8 @@ export interface Member {
 export class Members {
   #conf: ConfState = emptyConf;
   #byRaftId = new Map<NodeId, Member>();
+  /** Members that the leader has named and the local log has not reached yet. */
+  #announced: readonly Member[] = [];
 
   constructor(initial: readonly Member[]) {
     this.#set(initial);
@@ -38,7 +40,13 @@ export class Members {
 
   /** The addresses of all others, for the transport. */
   peers(self: NodeId): ReadonlyMap<NodeId, string> {
-    return new Map(this.list().flatMap(({ raftId, addr }) => (raftId === self ? [] : [[raftId, addr] as const])));
+    const all = [...this.#announced, ...this.list()];
+    return new Map(all.flatMap(({ raftId, addr }) => (raftId === self ? [] : [[raftId, addr] as const])));
+  }
+
+  /** Adds the addresses of unknown members to `peers`, until the log names them. */
+  announce(members: readonly Member[]): void {
+    this.#announced = members.filter(({ raftId }) => !this.#byRaftId.has(raftId));
   }
 
   /** A membership entry was applied. */
@@ -59,6 +67,7 @@ export class Members {
   #set(members: readonly Member[]): void {
     const sorted = [...members].sort((a, b) => a.raftId - b.raftId);
     this.#byRaftId = new Map(sorted.map((member) => [member.raftId, member]));
+    this.announce(this.#announced);
   }
 }
 
