@@ -87,15 +87,13 @@ export class Recall implements LeaderLoop {
 
   async #call(addr: string, role: NodeRole): Promise<void> {
     const { dialer, recoveredAt, onLaterGroup } = this.#options;
-    const peer = dialer.dial(addr, role);
     try {
-      const theirs = await peer.compareGroups(groupOf(this.#options));
+      const peer = dialer.dial(addr, role);
+      const theirs = await peer.compareGroups(groupOf(this.#options)).finally(() => peer.close());
       // A worker must not be able to make managers abandon their state.
       if (role === 'manager' && theirs.recoveredAt > recoveredAt) onLaterGroup(theirs);
     } catch {
       // The peer is offline, or has just abandoned its group.
-    } finally {
-      peer.close();
     }
   }
 

@@ -70,6 +70,7 @@ type WithAuth = Pick<Service, 'spec' | 'previousSpec' | 'registryAuth' | 'previo
  * the image that they came with, and are sent to no other registry.
  */
 export function registryAuthFor(service: WithAuth, image: string): string | undefined {
+  if (image === service.spec.TaskTemplate.ContainerSpec.Image) return service.registryAuth;
   const registry = registryOf(image);
   if (registry === registryOf(service.spec.TaskTemplate.ContainerSpec.Image)) return service.registryAuth;
   const previous = service.previousSpec?.TaskTemplate.ContainerSpec.Image;

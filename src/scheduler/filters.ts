@@ -7,7 +7,7 @@ import { matcherOf } from '../model/constraint.ts';
 import { encryptionPlugin } from '../model/network-options.ts';
 import type { Node, Task } from '../model/objects.ts';
 import { platformMatches } from '../model/platform.ts';
-import { type HostAccess, hostAccess, missingGrants } from '../model/rules/host.ts';
+import { type HostAccess, hostAccess, hostLabels, missingGrants } from '../model/rules/host.ts';
 import { ownDrivers } from '../tasks/volumes.ts';
 import type { NodeInfo } from './node-info.ts';
 import { genericCounts, hostPortNames } from './node-info.ts';
@@ -37,15 +37,12 @@ export interface Filter {
  * property also needs `NodeDescription`, `describeHost` and `rpc/codec.ts`.
  */
 export function filtersFor(task: Task): readonly Filter[] {
-  const access = hostAccess(task.serviceLabels);
   return [
     readyFilter,
     ...resourceFilter(task),
     ...pluginFilter(task),
     ...encryptionFilter(task),
-    ...accessFilter(access),
-    ...runtimeFilter(access),
-    ...deviceFilter(access),
+    ...hostFilters(task),
     ...constraintFilter(task),
     ...platformFilter(task),
     ...portFilter(task),
@@ -118,6 +115,15 @@ function encryptionFilter({ encrypted }: Task): readonly Filter[] {
 /** The `--allow` grants that the task needs and the node lacks. */
 export function grantsMissing({ serviceLabels }: Task, { description }: Node): readonly string[] {
   return missingGrants(hostAccess(serviceLabels), description?.allows);
+}
+
+const hostLabelNames = Object.values(hostLabels);
+
+function hostFilters({ serviceLabels }: Task): readonly Filter[] {
+  // Few services have these labels, and this runs for every task.
+  if (!hostLabelNames.some((name) => Object.hasOwn(serviceLabels, name))) return [];
+  const access = hostAccess(serviceLabels);
+  return [...accessFilter(access), ...runtimeFilter(access), ...deviceFilter(access)];
 }
 
 function accessFilter(access: HostAccess): readonly Filter[] {

@@ -76,8 +76,8 @@ function create(
   const logDriver = template.spec.LogDriver === undefined ? tx.cluster()?.spec.TaskDefaults.LogDriver : undefined;
   const waits =
     startsAtOnce(action) && isOccupied(tx, service, slot) ? { desired: TaskState.ready, notBefore: tx.now } : {};
-  const options = { ...rest, ...waits, ...iteration, ...defined({ logDriver }) };
-  const task = newTask({ ...options, id, serviceId: service.id, slot, now: tx.now, template });
+  const options = { id, ...rest, ...waits, ...iteration, ...defined({ logDriver }) };
+  const task = newTask({ serviceId: service.id, slot, now: tx.now, template, ...options });
   const volumeDrivers = inheritedDrivers(tx, task);
   tx.create('task', volumeDrivers.length === 0 ? task : { ...task, volumeDrivers });
 }
