@@ -160,7 +160,7 @@ export const topVerbs: readonly TopVerb[] = [
   {
     name: 'recover',
     group: 'Cluster',
-    summary: 'Go on with this manager alone when most of the others are lost',
+    summary: 'Continue with this manager alone when most of the others are lost',
     load: () => import('./cluster/recover.ts'),
   },
   {

@@ -7,7 +7,7 @@ import { ago } from '../output/time.ts';
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS]')
-    .option('-f, --force', 'Do it, after a look at what is said without this flag')
+    .option('-f, --force', 'Recover now; without this flag, only show what would be lost')
     .addHelpText(
       'after',
       `
