@@ -114,6 +114,7 @@ async function wrongFlags(): Promise<void> {
     const { code, stderr } = await root.run(`tscluster init ${flag}`);
     console.log(`init ${flag}: ${stderr.trim().split('\n').at(-1)?.trim()}`);
     assert.deepEqual([code, await settings()], [1, before]);
+    assert.doesNotMatch(stderr, / info +daemon/);
     await root.ok('tscluster info');
   }
 }

@@ -26,9 +26,12 @@ export function restartUnit(trial: Variables): void {
   rmSync(trialPath, { force: true });
   process.off('SIGINT', ignore);
   if (status === 0) return void systemctl('enable');
-  const log = spawnSync('journalctl', ['-qt', 'tscluster', '-n3', '-ocat', since], { encoding: 'utf8' }).stdout;
+  const log = spawnSync('journalctl', ['-qt', 'tscluster', '-n50', '-ocat', since], { encoding: 'utf8' }).stdout;
   if (Object.keys(trial).length > 0) systemctl('restart');
-  const reason = `${log || stderr}`.trim().replaceAll('\n', '\n  ');
+  // systemd may already have restarted the daemon with its old settings, which logs after the
+  // error.
+  const problems = `${log ?? ''}`.split('\n').filter((line) => line !== '' && !/^\S+ (info|debug) /.test(line));
+  const reason = problems.slice(-5).join('\n  ') || `${stderr}`.trim();
   throw new ClusterError(
     'failed_precondition',
     `the daemon did not start, and no setting was saved. From journalctl -u tscluster:\n  ${reason}`,
