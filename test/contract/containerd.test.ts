@@ -90,6 +90,21 @@ async function output(task: AssignedTask, dependencies = nothing, by = executor)
 const shell = (script: string, container: Partial<ContainerSpec> = {}, spec: Partial<TaskSpec> = {}) =>
   makeTask({ Command: ['sh', '-c', script], ...container }, spec);
 
+test('a discarded task stays removed, although its exit is awaited and its log is asked for', async () => {
+  const task = makeTask({ Command: ['sleep', '1000'] });
+  const controller = executor.controller(task, nothing);
+  await controller.prepare(never());
+  await controller.start(never());
+  const exit = controller.wait(never()).catch((error: unknown) => error);
+  const discarded = new AbortController();
+  const read = async () => {
+    while (!discarded.signal.aborted) await collect(executor.logs(task.id, everything, never())).catch(() => {});
+  };
+  await Promise.all([executor.discard(task.id).finally(() => discarded.abort()), read(), read()]);
+  expect(await exit).toMatchObject({ kind: 'cancelled' });
+  expect(await executor.existing()).not.toContain(task.id);
+});
+
 describe('commands in containers', () => {
   test('have the privileges, user, variables and folder that are asked for', async () => {
     const task = makeTask({ Command: ['sleep', '1000'], Init: true, Env: ['A=1', 'B=1'] });

@@ -140,6 +140,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
   readonly #context: ExecutorContext;
   readonly #commands: Commands;
   readonly #connections: Connections;
+  readonly #controllers = new Map<string, Controller>();
   readonly #logs = new Map<string, TaskLog>();
   readonly #accounts = new BoundedCache<string, Accounts>(accountsMax);
   readonly #stopped = new AbortController();
@@ -255,7 +256,9 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
 
   controller(task: AssignedTask, dependencies: Dependencies): Controller {
     if (isTerminal(task.status.state)) void this.#forwardRest(task);
-    return new ContainerController(this.#context, task, dependencies);
+    const controller = new ContainerController(this.#context, task, dependencies);
+    this.#controllers.set(task.id, controller);
+    return controller;
   }
 
   async existing(): Promise<readonly string[]> {
@@ -264,8 +267,9 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     return [...new Set(found.flat())].sort();
   }
 
+  /** A controller stops watching first, or it would record the exit in the removed directory. */
   discard(taskId: string): Promise<void> {
-    return this.#remove(taskId);
+    return this.#controllers.get(taskId)?.remove() ?? this.#remove(taskId);
   }
 
   async *logs(taskId: string, query: LogQuery, signal: AbortSignal): AsyncIterable<LogLine> {
@@ -349,9 +353,10 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     await taskFiles.remove(taskId);
     await volumes.removeOf(taskId);
     await this.forwarding.forget(taskId);
-    await this.#logs.get(taskId)?.close();
-    this.#logs.delete(taskId);
-    await states.remove(taskId);
+    // Readers get the closed log until the files are gone. A new one would create them again.
+    await this.#logOf(taskId).close();
+    await states.remove(taskId).finally(() => this.#logs.delete(taskId));
+    this.#controllers.delete(taskId);
   }
 
   #chooseSnapshotter(): Promise<string> {

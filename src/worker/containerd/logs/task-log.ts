@@ -120,6 +120,7 @@ export class TaskLog {
   /** Stops reading; the files stay and another object can continue. */
   async close(): Promise<void> {
     this.#closed = true;
+    await this.#opened?.catch(() => {});
     this.#unwatch();
     await this.#loop.stop();
     await this.#pumping.idle();
@@ -145,6 +146,7 @@ export class TaskLog {
   }
 
   async #open(): Promise<void> {
+    if (this.#closed) return;
     const { directory } = this.#options;
     const isNew = (await mkdir(directory, { recursive: true, mode: 0o700 })) !== undefined;
     await Promise.all(this.#sources.map(({ path }) => touch(path)));
