@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { GrpcTransport } from 'raft-ts/grpc';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { realClock, realRandom } from '../lib/real.ts';
+import { freePort } from '../lib/testing/free-port.ts';
 import { raftRuntime } from '../manager/raft/runtime.ts';
 import { newUnlockKey, unlockIdentity } from '../pki/autolock.ts';
 import { createRequest, generateKey, issueNodeCertificate, subjectOf } from '../pki/certificate.ts';
@@ -18,7 +19,7 @@ import { dialWithToken, GrpcDialer } from '../rpc/client.ts';
 import { clientCredentials, managerServerName } from '../rpc/credentials.ts';
 import type { ClusterNode } from './cluster-node.ts';
 import { hostAddresses } from './system.ts';
-import { freePort, host, hurried, initRequest, until } from './testing/host.ts';
+import { host, hurried, initRequest, until } from './testing/host.ts';
 
 // Many hosts have one for the Internet; the nodes are not there.
 beforeEach(() => vi.stubEnv('https_proxy', 'http://127.0.0.1:1'));

@@ -7,11 +7,12 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { silentLog } from '../lib/log.ts';
 import { realClock } from '../lib/real.ts';
+import { freePort } from '../lib/testing/free-port.ts';
 import type { NodeRole } from '../model/spec.ts';
 import { IdentityStore } from '../pki/identity-store.ts';
 import type { ClusterNode } from './cluster-node.ts';
 import { Rediscovery } from './rediscovery.ts';
-import { addresses, freePort, host, until } from './testing/host.ts';
+import { addresses, host, until } from './testing/host.ts';
 import { verifyBackup } from './verify-backup.ts';
 
 // Many hosts have one for the Internet; the nodes are not there.

@@ -5,7 +5,6 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, mkdtemp, open, readFile, rm, writeFile } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -13,6 +12,7 @@ import { sleep } from '../../src/lib/clock.ts';
 import { newId } from '../../src/lib/ids.ts';
 import { silentLog } from '../../src/lib/log.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
+import { freePort } from '../../src/lib/testing/free-port.ts';
 import type { AssignedTask } from '../../src/model/assignment.ts';
 import type { NetworkState } from '../../src/model/network.ts';
 import type { NetworkProblem } from '../../src/model/objects.ts';
@@ -256,17 +256,6 @@ export function makeTask(container: Partial<ContainerSpec>, spec: Partial<TaskSp
     desired: TaskState.running,
     status: { state: TaskState.assigned, timestamp: 0, message: '', err: '' },
   };
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer();
-  server.listen(0, '127.0.0.1');
-  await once(server, 'listening');
-  const address = server.address();
-  server.close();
-  await once(server, 'close');
-  if (address === null || typeof address === 'string') throw new Error('no port');
-  return address.port;
 }
 
 function containerdConfig(directory: string, address: string): string {

@@ -1,6 +1,5 @@
 /** Real nodes on the loopback interface, on simulated containers. For tests. */
 import { mkdtemp, rm } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
@@ -8,18 +7,10 @@ import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { silentLog } from '../../lib/log.ts';
 import { realClock, realRandom } from '../../lib/real.ts';
+import { freePort } from '../../lib/testing/free-port.ts';
 import { MemoryExecutor } from '../../worker/executor/memory.ts';
 import { MemoryTaskDisk } from '../../worker/task-db.ts';
 import { ClusterNode } from '../cluster-node.ts';
-
-export async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const address = server.address();
-  await new Promise((resolve) => server.close(resolve));
-  if (typeof address !== 'object' || address === null) throw new Error('no port');
-  return address.port;
-}
 
 /**
  * A node with its own directory and port on the loopback interface; `restart` is the daemon started

@@ -6,6 +6,7 @@ import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { silentLog } from '../../../lib/log.ts';
 import { seededRandom } from '../../../lib/random.ts';
+import { freePort } from '../../../lib/testing/free-port.ts';
 import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
 import { Forwarder, forwardLimits, upstreamLimitMs } from './forward.ts';
 import { udpBytesMax } from './message.ts';
@@ -73,16 +74,6 @@ afterEach(async () => {
 });
 
 const from = (address: string): Asking => ({ server: '127.0.5.1', port: server.port, from: address });
-
-async function freePort(): Promise<number> {
-  const socket = createSocket('udp4');
-  socket.bind(0, first);
-  await once(socket, 'listening');
-  const { port } = socket.address();
-  socket.close();
-  await once(socket, 'close');
-  return port;
-}
 
 /** A resolver that treats each query as the test wants. */
 async function upstream(

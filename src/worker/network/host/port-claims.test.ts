@@ -1,5 +1,6 @@
 import { createServer } from 'node:net';
 import { describe, expect, test } from 'vitest';
+import { freePort } from '../../../lib/testing/free-port.ts';
 import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
 import type { ServiceRecord } from '../../../model/network.ts';
 import type { HostPort, IngressPort } from '../../../model/ports.ts';
@@ -12,15 +13,14 @@ describe('a reserved port', () => {
   const open = (clock = new VirtualClock()) => new Reservations(clock, async (_, error) => error);
   const free = async () => {
     const server = createServer();
-    await new Promise<void>((done) => server.listen(0, '127.0.0.1', done));
-    const address = server.address();
-    return { server, port: typeof address === 'object' && address !== null ? address.port : 0 };
+    const port = await freePort();
+    await new Promise<void>((done) => server.listen(port, '127.0.0.1', done));
+    return { server, port };
   };
   const end = (server: ReturnType<typeof createServer>) => new Promise((done) => server.close(done));
 
   test('belongs to its owner, on every address that overlaps', async () => {
-    const { server, port } = await free();
-    await end(server);
+    const port = await freePort();
     const ports = open();
     const key = { protocol: 'tcp', port, hostIp: '127.0.0.1' };
     expect(await ports.take({ ...key, owner: 'task a' })).toBeUndefined();
