@@ -85,12 +85,12 @@ module.exports = {
       name: 'one-home-for-programs',
       comment:
         'a program is started with src/worker/run.ts: starting one stops the event loop for as long as this process is large; ' +
-        'the names process outlives the daemon, and is started once; the client is no daemon',
+        'the client is no daemon',
       severity: 'error',
       from: {
         path: '^src/',
         pathNot:
-          '^src/(worker/shell|worker/network/dns/spawn|cli/daemon/start|cli/daemon/systemd|cli/world|cli/container/cp)\\.ts$|\\.test\\.ts$',
+          '^src/(worker/shell|cli/daemon/start|cli/daemon/systemd|cli/world|cli/container/cp)\\.ts$|\\.test\\.ts$',
       },
       to: { dependencyTypes: ['core'], path: '^(node:)?child_process$' },
     },

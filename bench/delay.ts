@@ -19,7 +19,7 @@ try {
   await delays();
   await pause(10_000);
   const rows = [['at rest', ...(await delays())]];
-  // It pulls the image and starts the DNS process, which is the daemon's only fork.
+  // It pulls the image and starts the DNS process.
   await createService(ground, serviceSpec(ground, 'first', 3));
   rows.push(['the first container', ...(await delays())]);
   await tests['create 100']?.(ground);

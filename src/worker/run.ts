@@ -12,8 +12,8 @@ import { type Result, Shell } from './shell.ts';
 /** Most programs take milliseconds. More of them at a time would only share the processors. */
 const atATime = 4;
 const turns = new Semaphore(atATime);
-/** Two extra shells monitor the host's network, and one serves slow programs. */
-const preparedShells = atATime + 3;
+/** The others monitor the host's network (two), run the names process, and serve slow programs. */
+const preparedShells = atATime + 4;
 const idle: Shell[] = [];
 
 /** A program in uninterruptible sleep cannot be killed. This bounds their number. */
@@ -34,6 +34,8 @@ export interface Running {
   readonly ended: Promise<void>;
   /** Sends the program an empty line, which asks it to exit. */
   end(): void;
+  /** For a program that does not react. */
+  kill(): void;
 }
 
 /** Starts the shells while this process is small. Later ones are started when they are needed. */
@@ -67,8 +69,8 @@ export async function runApart(program: string, args: readonly string[], options
 }
 
 /**
- * Starts a program that runs until `end` is called. It must also exit at the end of its standard
- * input, which means that the daemon is gone.
+ * Starts a program that runs until `end` is called. It outlives the daemon, unless it also exits at
+ * the end of its standard input.
  */
 export function start(program: string, args: readonly string[], onLine: (line: string) => void): Running {
   const shell = takeShell();
@@ -86,7 +88,10 @@ export function start(program: string, args: readonly string[], onLine: (line: s
     state = 'ending';
     shell.say('');
   };
-  return { ended: follow(), end };
+  const kill = () => {
+    if (state !== 'ended') shell.kill(new ClusterError('cancelled', 'its program was killed'));
+  };
+  return { ended: follow(), end, kill };
 }
 
 async function finish(words: readonly string[], options: RunOptions): Promise<string> {

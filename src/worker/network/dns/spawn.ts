@@ -1,10 +1,13 @@
 /** Starts the names process, and ends one that no longer answers on its socket. */
-import { spawn } from 'node:child_process';
-import { closeSync, mkdirSync, openSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
+import { mkdir } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
 import { type Clock, deadline } from '../../../lib/clock.ts';
-import { ClusterError } from '../../../lib/errors.ts';
+import { deferred } from '../../../lib/deferred.ts';
+import { ClusterError, messageOf } from '../../../lib/errors.ts';
 import { installedPath, mainArgs } from '../../../lib/installation.ts';
+import { start } from '../../run.ts';
+import { touch } from '../../storage/files.ts';
 
 /** Long, since a busy machine is slow, and would be for the next attempt, too. */
 const startLimitMs = 60_000;
@@ -36,43 +39,40 @@ export function defaultCommand(): readonly string[] {
   return [process.execPath, ...flags, ...mainArgs, 'names'];
 }
 
+/** Arguments: working directory, log file, then variables and the command as `env` takes them. */
+const script = `cd "$1" && log=$2 && shift 2 && exec env -i "$@" ${readyFd}>&1 </dev/null >>"$log" 2>&1`;
+
 /**
- * Starts the process detached, so that it outlives the daemon, and resolves when it is ready. It
- * inherits only `PATH` and `TSCLUSTER_TRACE`.
+ * Resolves when the process is ready. It outlives the daemon, and inherits only `PATH` and
+ * `TSCLUSTER_TRACE`.
  */
 export async function startProcess(command: readonly string[], paths: NamesPaths, clock: Clock): Promise<void> {
-  mkdirSync(paths.dir, { recursive: true, mode: 0o700 });
-  const [program = '', ...args] = command;
-  const { PATH, TSCLUSTER_TRACE } = process.env;
-  const log = openSync(paths.log, 'a', 0o600);
-  const child = spawn(program, [...args, '--socket', paths.socket, '--pid-file', paths.pid], {
-    cwd: installedPath(''),
-    detached: true,
-    stdio: ['ignore', log, log, 'pipe'],
-    env: { PATH, TSCLUSTER_TRACE, TSCLUSTER_READY_FD: String(readyFd) },
+  await mkdir(paths.dir, { recursive: true, mode: 0o700 });
+  await touch(paths.log);
+  const inherited = ['PATH', 'TSCLUSTER_TRACE'].map((name) => `${name}=${process.env[name] ?? ''}`);
+  const words = [
+    ...inherited,
+    `TSCLUSTER_READY_FD=${readyFd}`,
+    ...command,
+    '--socket',
+    paths.socket,
+    '--pid-file',
+    paths.pid,
+  ];
+  const ready = deferred<void>();
+  const running = start('sh', ['-c', script, 'sh', installedPath(''), resolve(paths.log), ...words], () =>
+    ready.resolve(),
+  );
+  const fail = (why: string) =>
+    ready.reject(new ClusterError('unavailable', `the names process does not start: ${why}; its log: ${paths.log}`));
+  running.ended.then(
+    () => fail('exit code 0'),
+    (error: unknown) => fail(messageOf(error)),
+  );
+  await deadline(clock, startLimitMs, ready.promise, () => {
+    running.kill();
+    return new ClusterError('unavailable', `the names process does not start within ${startLimitMs / 1000} s`);
   });
-  closeSync(log);
-  const ready = child.stdio[readyFd];
-  const started = new Promise<void>((resolve, reject) => {
-    const fail = (why: string) =>
-      reject(new ClusterError('unavailable', `the names process does not start: ${why}; its log: ${paths.log}`));
-    child.once('error', (error) => fail(error.message));
-    child.once('exit', (code, signal) => fail(`it ended with ${signal ?? `exit code ${code}`}`));
-    ready?.once('error', (error) => fail(error.message));
-    ready?.once('data', () => resolve());
-  });
-  try {
-    await deadline(clock, startLimitMs, started, () => {
-      child.kill('SIGKILL');
-      return new ClusterError('unavailable', `the names process does not start within ${startLimitMs / 1000} s`);
-    });
-  } finally {
-    child.removeAllListeners();
-    // A failed kill emits `error`, which must not crash the daemon.
-    child.on('error', () => {});
-    child.unref();
-    ready?.destroy();
-  }
 }
 
 /** Kills the process of the pid file, if it is still a names process of this socket. */
