@@ -29,11 +29,8 @@ const parts: Readonly<Record<string, RegExp>> = {
 };
 
 /** Row → ms per container. The profiler costs time, so it runs in a round of its own. */
-async function profile(ground: Ground): Promise<ReadonlyMap<string, number>> {
+async function profile(ground: Ground, times: readonly CpuTime[]): Promise<ReadonlyMap<string, number>> {
   const { hosts } = ground.hosts;
-  await createOnce(ground, 3); // pulls the image
-  const times: CpuTime[] = [];
-  for (let round = 0; round < rounds; round++) times.push(await createOnce(ground, replicas));
   await Promise.all(hosts.map((host) => askProbe(host)));
   await createService(ground, serviceSpec(ground, 'profiled', replicas));
   const samples = (await Promise.all(hosts.map((host) => askProbe<Profiler.Profile>(host)))).flatMap(busySamples);
@@ -74,13 +71,19 @@ function busySamples({ nodes, samples = [] }: Profiler.Profile): readonly string
 
 const others = process.argv.slice(2).map((path) => resolve(path));
 const columns: ReadonlyMap<string, number>[] = [];
-for (const checkout of [...others, projectDir]) {
-  try {
+try {
+  const sides: { readonly ground: Ground; readonly times: CpuTime[] }[] = [];
+  for (const checkout of [...others, projectDir]) {
     const subject = await Subject.up('tscluster', { checkout, nodeFlags: probeFlags('profiler.mjs') });
-    columns.push(await profile(await subject.settled()));
-  } finally {
-    await clearHosts();
+    sides.push({ ground: await subject.settled(), times: [] });
   }
+  for (const { ground } of sides) await createOnce(ground, 3); // pulls the image
+  // The sides take turns, because the speed of a shared machine changes from minute to minute.
+  for (let round = 0; round < rounds; round++)
+    for (const { ground, times } of sides) times.push(await createOnce(ground, replicas));
+  for (const { ground, times } of sides) columns.push(await profile(ground, times));
+} finally {
+  await clearHosts();
 }
 const rows = [...(columns[0]?.keys() ?? [])].map((row) => [row, ...columns.map((ms) => ms.get(row)?.toFixed(1) ?? '')]);
 console.log(markdown(['ms per container', ...others.map((path) => basename(path)), 'this checkout'], rows));

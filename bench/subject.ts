@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import type { ApiNode, ApiSwarm, ApiTask, ApiVersion } from '../src/client/index.ts';
 import { Transport } from '../src/client/transport.ts';
 import { findProgram, notInstalled } from '../src/worker/programs.ts';
-import { execute, type Host, Hosts, projectDir, until } from '../test/e2e/hosts.ts';
+import { execute, type Host, Hosts, type HostsOptions, projectDir, until } from '../test/e2e/hosts.ts';
 import { call, get } from '../test/e2e/truth.ts';
 import { busyboxImage, pushImage } from '../test/fixtures/images.ts';
 import { residentMb } from './processes.ts';
@@ -36,7 +36,8 @@ export interface Setting {
   readonly hasSlowDisks?: boolean;
 }
 
-const hostsOptions = { prefix: 'ph', network: '10.77.0', count: 3 };
+/** The clusters that were started. Several can run side by side, each on its own network. */
+const clusters: HostsOptions[] = [];
 
 /** Why Docker Swarm cannot be measured on this machine, or undefined when it can. */
 export function swarmObstacle(): string | undefined {
@@ -49,7 +50,8 @@ const strays = ['/run/docker/plugins', '/run/docker', '/etc/docker/key.json'].fi
 
 /** Ends whatever stands on the bench's hosts, and the hosts. */
 export async function clearHosts(): Promise<void> {
-  await new Hosts(hostsOptions).down();
+  for (const options of clusters) await new Hosts(options).down();
+  clusters.length = 0;
   await execute('rm', ['-fd', ...strays]); // no folder that somebody else uses by now
 }
 
@@ -68,7 +70,10 @@ export class Subject {
     orchestrator: Orchestrator,
     { checkout = projectDir, nodeFlags = [], hasSlowDisks = false }: Setting = {},
   ): Promise<Subject> {
-    const hosts = await Hosts.up(hostsOptions);
+    const at = clusters.length;
+    const options = { prefix: `p${String.fromCharCode('h'.charCodeAt(0) + at)}`, network: `10.77.${at}`, count: 3 };
+    clusters.push(options);
+    const hosts = await Hosts.up(options);
     try {
       if (hasSlowDisks) for (const host of hosts.hosts) await mountSlowDisk(host);
       const registry = await hosts.startRegistry();
