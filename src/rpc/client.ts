@@ -75,6 +75,7 @@ export class GrpcPeer implements Peer {
       'grpc.keepalive_timeout_ms': 3_000,
       'grpc.use_local_subchannel_pool': 1,
       'grpc.enable_channelz': 0,
+      'grpc.enable_retries': 0, // callers repeat what fails, so gRPC need not keep their messages
     });
   }
 

@@ -67,10 +67,10 @@ export interface RaftMemberOptions {
 }
 
 /**
- * Each tick wakes every manager and brings a heartbeat, which is most of what a cluster costs at
- * rest. A follower starts an election after 1.05 to 2.1 s of silence.
+ * Each heartbeat wakes every manager, which is most of what a cluster costs at rest. A follower
+ * starts an election after 1.3 to 2.6 s of silence, so a heartbeat may be 700 ms late.
  */
-const timing = { tickMs: 350, electionTicks: 3 };
+const timing = { tickMs: 100, heartbeatTicks: 6, electionTicks: 13 };
 const proposalLimitMs = 5_000;
 /** The most proposals in flight. Further ones fail with `exhausted`. */
 const proposalsMax = 8_192;

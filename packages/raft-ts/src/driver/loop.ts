@@ -29,10 +29,10 @@ export class CoreLoop<R> {
   #stopped = false;
 
   constructor(settings: Settings<R>, recovered: RecoveredNode) {
-    const { runtime, tickMs } = settings;
+    const isLeader = () => this.parts.observers.state.role === 'leader';
     this.#settings = settings;
-    this.#turns = new Turns(runtime, () => this.#turn());
-    this.#ticker = new Ticker(runtime, tickMs, (ticks, skipped) => this.#tick(ticks, skipped));
+    this.#turns = new Turns(settings.runtime, () => this.#turn());
+    this.#ticker = new Ticker({ ...settings, isLeader, onTicks: (ticks, skipped) => this.#tick(ticks, skipped) });
     this.parts = partsOf(settings, recovered, {
       run: (event) => this.run(event),
       wake: () => this.#turns.soon(),
@@ -164,7 +164,7 @@ export class CoreLoop<R> {
     const { inbox, contacts, writes, applier } = this.parts;
     for (const { from } of messages) contacts.heardFrom(from);
     inbox.push(messages);
-    if (messages[0]?.type === 'heartbeat') this.#ticker.catchUp();
+    if (messages[0]?.type === 'heartbeat') this.#ticker.heardHeartbeat();
     // Larger batches pay off when the disk is busy or many callers wait.
     if (writes.size === 0 || applier.proposals.size <= 1) this.#turns.soon();
     else this.#turns.later();
@@ -178,7 +178,7 @@ export class CoreLoop<R> {
       metrics.ticksSkipped += skipped;
       for (let i = 0; i < ticks; i++) core.tick();
       applier.expire(nowMs);
-      reads.tick(nowMs, observers.state.leader);
+      reads.tick(ticks, nowMs, observers.state.leader);
       compaction.tick(nowMs);
       transfer.expire(nowMs);
       this.#turns.soon();

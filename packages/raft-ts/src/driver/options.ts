@@ -56,6 +56,7 @@ export interface RaftNodeOptions<R> {
   readonly peers: ReadonlyMap<NodeId, string>;
   readonly tickMs?: number;
   readonly electionTicks?: number;
+  /** An idle node wakes only this often, so its timeouts may fire that much later. */
   readonly heartbeatTicks?: number;
   /**
    * Before an election, the node asks whether it could win [thesis §9.6]. So a node that was cut

@@ -91,8 +91,8 @@ export class ReadBarriers {
   /**
    * Asks again where the answer was a refusal or got lost, and rejects callers whose time is over.
    */
-  tick(nowMs: number, leader: number): void {
-    this.#tick += 1;
+  tick(ticks: number, nowMs: number, leader: number): void {
+    this.#tick += ticks;
     this.#groups = this.#groups.filter((group) => {
       for (const waiter of group.waiters) if (waiter.deadlineMs <= nowMs) waiter.reject(new NotLeaderError(leader));
       const isOpen = group.waiters.some((waiter) => !waiter.settled);

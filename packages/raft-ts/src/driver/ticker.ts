@@ -1,29 +1,34 @@
 /**
- * Ticks at a steady rate. After a stall at most two come at once: a pause must not look like
- * silence.
+ * Ticks at a steady rate. An idle node sleeps from one heartbeat to the next, and gets those ticks
+ * together. A stall adds one tick at most: a pause must not look like silence.
  */
 import type { Runtime } from '../ports.ts';
 
-const lateTicksMax = 2;
 /** Timers may fire a little early. */
 const slackMs = 2;
 
+export interface TickerOptions {
+  readonly runtime: Runtime;
+  readonly tickMs: number;
+  readonly heartbeatTicks: number;
+  readonly isLeader: () => boolean;
+  readonly onTicks: (ticks: number, skipped: number) => void;
+}
+
 export class Ticker {
-  readonly #runtime: Runtime;
-  readonly #tickMs: number;
-  readonly #onTicks: (ticks: number, skipped: number) => void;
+  readonly #options: TickerOptions;
   #lastMs = 0;
+  /** The ticks that the timer was set for. */
+  #planned = 1;
   #cancel: (() => void) | undefined;
 
-  constructor(runtime: Runtime, tickMs: number, onTicks: (ticks: number, skipped: number) => void) {
-    this.#runtime = runtime;
-    this.#tickMs = tickMs;
-    this.#onTicks = onTicks;
+  constructor(options: TickerOptions) {
+    this.#options = options;
   }
 
   start(): void {
-    this.#lastMs = this.#runtime.now();
-    this.#arm();
+    this.#lastMs = this.#options.runtime.now();
+    this.#wake(false);
   }
 
   stop(): void {
@@ -31,26 +36,22 @@ export class Ticker {
     this.#cancel = undefined;
   }
 
-  /**
-   * Runs the ticks that are due, and lets the timer wait a little longer than a tick. If each
-   * heartbeat calls this, an idle follower wakes once per tick instead of twice.
-   */
-  catchUp(): void {
+  /** Runs the ticks that are due, and sleeps until the leader's next heartbeat is overdue. */
+  heardHeartbeat(): void {
     this.stop();
-    this.#wake(this.#tickMs * 1.25);
+    this.#wake(true);
   }
 
-  #arm(delayMinMs = 0): void {
-    const delayMs = Math.max(delayMinMs, this.#lastMs + this.#tickMs - this.#runtime.now());
-    this.#cancel = this.#runtime.setTimer(delayMs, () => this.#wake());
-  }
-
-  #wake(delayMinMs = 0): void {
-    const passed = Math.floor((this.#runtime.now() - this.#lastMs + slackMs) / this.#tickMs);
-    this.#lastMs += passed * this.#tickMs;
+  #wake(expectsHeartbeat: boolean): void {
+    const { runtime, tickMs, heartbeatTicks, isLeader, onTicks } = this.#options;
+    const nowMs = runtime.now();
+    const passed = Math.floor((nowMs - this.#lastMs + slackMs) / tickMs);
+    const ticks = Math.min(passed, this.#planned + 1);
+    this.#lastMs += passed * tickMs;
+    this.#planned = expectsHeartbeat || isLeader() ? heartbeatTicks : 1;
+    const fromMs = expectsHeartbeat ? nowMs + tickMs / 4 : this.#lastMs;
     // Before the callback, which may call `stop`.
-    this.#arm(delayMinMs);
-    const ticks = Math.min(passed, lateTicksMax);
-    if (ticks > 0) this.#onTicks(ticks, passed - ticks);
+    this.#cancel = runtime.setTimer(fromMs + this.#planned * tickMs - nowMs, () => this.#wake(false));
+    if (ticks > 0) onTicks(ticks, passed - ticks);
   }
 }

@@ -146,6 +146,7 @@ export class SimNode implements Observed {
       ...(this.founder ? { bootstrap: world.founding } : {}),
       tickMs: swarm.tickMs,
       electionTicks: swarm.electionTicks,
+      heartbeatTicks: swarm.electionTicks === 7 ? 3 : 1, // some runs sleep through ticks
       preVote,
       checkQuorum,
       snapshotEveryEntries: swarm.snapshotEveryEntries,

@@ -92,14 +92,32 @@ describe('applying', () => {
 });
 
 describe('ticks', () => {
+  const following = { tickMs: 100, heartbeatTicks: 1, isLeader: () => false };
+
+  test('a leader wakes once per heartbeat; a follower wakes for each tick only while one is overdue', async () => {
+    const runtime = new VirtualRuntime({ seed: 1, settle });
+    const seen: string[] = [];
+    let isLeader = true;
+    const onTicks = (ticks: number) => seen.push(`${runtime.now()}: ${ticks}`);
+    const ticker = new Ticker({ runtime, tickMs: 100, heartbeatTicks: 6, isLeader: () => isLeader, onTicks });
+    ticker.start();
+    await runtime.advance(1250);
+    isLeader = false;
+    ticker.heardHeartbeat();
+    await runtime.advance(600);
+    ticker.heardHeartbeat();
+    await runtime.advance(750);
+    expect(seen).toEqual(['600: 6', '1200: 6', '1850: 6', '2475: 6', '2500: 1', '2600: 1']);
+  });
+
   test('come with the heartbeats while those arrive, and none is lost when they stop', async () => {
     const runtime = new VirtualRuntime({ seed: 1, settle });
     const seen: string[] = [];
-    const ticker = new Ticker(runtime, 100, (ticks) => seen.push(`${runtime.now()}: ${ticks}`));
+    const ticker = new Ticker({ ...following, runtime, onTicks: (ticks) => seen.push(`${runtime.now()}: ${ticks}`) });
     ticker.start();
     for (const ms of [90, 100, 100]) {
       await runtime.advance(ms);
-      ticker.catchUp();
+      ticker.heardHeartbeat();
     }
     await runtime.advance(210);
     expect(seen).toEqual(['190: 1', '290: 1', '415: 2', '500: 1']);
@@ -109,7 +127,11 @@ describe('ticks', () => {
     const runtime = new VirtualRuntime({ seed: 1, settle });
     const process = new Process(runtime);
     const seen: [at: number, ticks: number, skipped: number][] = [];
-    const ticker = new Ticker(process, 100, (ticks, skipped) => seen.push([runtime.now(), ticks, skipped]));
+    const ticker = new Ticker({
+      ...following,
+      runtime: process,
+      onTicks: (ticks, skipped) => seen.push([runtime.now(), ticks, skipped]),
+    });
     ticker.start();
     await runtime.advance(250);
     process.freeze();

@@ -184,8 +184,8 @@ export class GrpcTransport implements Transport {
       'grpc.keepalive_timeout_ms': 2000,
       'grpc.max_receive_message_length': -1,
       'grpc.max_send_message_length': -1,
-      // A stream is never repeated, so gRPC need not keep its messages.
       'grpc.enable_http_proxy': 0, // an Internet proxy does not reach the other nodes
+      // A stream is never repeated, so gRPC need not keep its messages.
       'grpc.enable_retries': 0,
       'grpc.enable_channelz': 0,
       // Each client gets a connection of its own, so that a large append does not delay a
