@@ -100,7 +100,10 @@ export function createApi(options: ApiOptions): FastifyInstance {
   const hostname = () => (known ??= options.node.info().hostname);
   const context: ApiContext = { ...options, hostname, respond, cache: new AnswerCache() };
   app.addHook('onRoute', assertDecided);
-  app.addHook('onRequest', async (request) => authorize(context, request));
+  app.addHook('onRequest', (request, _reply, done) => {
+    authorize(context, request);
+    done();
+  });
   acceptAnyContentType(app);
   acceptUpgrades(app, options.clock);
   app.setErrorHandler((error, request, reply) => respond.error(reply, error, request.method, request.url));

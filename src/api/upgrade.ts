@@ -32,9 +32,9 @@ export function acceptUpgrades(app: FastifyInstance, clock: Clock): void {
     response.on('finish', () => socket.end());
     app.server.emit('request', request, response);
   });
-  app.addHook('preParsing', async ({ raw, headers }, _reply, payload) => {
+  app.addHook('preParsing', ({ raw, headers }, _reply, payload, done) => {
     const socket = upgraded.get(raw);
-    return socket === undefined ? payload : Readable.from(bodyOf(socket, Number(headers['content-length'] ?? 0)));
+    done(null, socket === undefined ? payload : Readable.from(bodyOf(socket, Number(headers['content-length'] ?? 0))));
   });
   // The server no longer tracks upgraded sockets, but closing would wait for them.
   app.addHook('preClose', async () => {

@@ -62,6 +62,21 @@ test('tasks that start together share a report, and a slow one delays the others
   expect(reported.slice(1)).toEqual(['slow:320 c:512', 'd:512']);
 });
 
+test('tasks that start together still share a report after their slow start was reported', async () => {
+  const { clock, reported, reporter } = opened();
+  const ids = ['a', 'b', 'stuck'];
+  for (const id of ids) reporter.put(id, status(TaskState.preparing));
+  await clock.advance(500);
+  reporter.acknowledged(ids.map((taskId) => ({ taskId, state: TaskState.preparing })));
+  for (const id of ['a', 'b', 'later']) {
+    for (const state of [TaskState.ready, TaskState.starting, TaskState.running]) reporter.put(id, status(state));
+    await clock.advance(100);
+  }
+  expect(reported.slice(1)).toEqual(['later:512']);
+  await clock.advance(200);
+  expect(reported.slice(2)).toEqual(['a:512 b:512']);
+});
+
 test('one report per task is on the way; what came meanwhile follows its acknowledgement', async () => {
   const { clock, reported, reporter } = opened();
   reporter.put('a', status(TaskState.ready));

@@ -5,12 +5,14 @@ import type { TaskStatus } from '../model/objects.ts';
 import { TaskState } from '../model/task-state.ts';
 
 interface Entry {
-  status: TaskStatus;
+  readonly status: TaskStatus;
   sent: boolean;
   /** Newer than what was sent. */
   changed: boolean;
   /** Deferred, because the next status will probably supersede it. */
   delayed: boolean;
+  /** The tasks that began to start with this one, and are still starting. */
+  readonly cohort: Set<string>;
 }
 
 /**
@@ -27,6 +29,10 @@ const transientMs = 500;
  */
 export class Reporter {
   readonly #entries = new Map<string, Entry>();
+  /** The cohort of each task that is starting. It outlasts the task's acknowledged reports. */
+  readonly #cohorts = new Map<string, Set<string>>();
+  /** Takes the tasks that begin before the next release. */
+  #newCohort = new Set<string>();
   readonly #clock: Clock;
   readonly #loop: Loop;
   #cancelRelease: Cancel | undefined;
@@ -49,19 +55,18 @@ export class Reporter {
   put(taskId: string, status: TaskStatus): void {
     const entry = this.#entries.get(taskId);
     const delayed = isTransient(status) || status.state === TaskState.running;
-    if (entry === undefined) {
-      this.#entries.set(taskId, { status, sent: false, changed: false, delayed });
-    } else {
-      entry.status = status;
-      entry.delayed = delayed;
-      entry.changed = entry.sent;
-    }
-    if (isTransient(status)) this.#releaseLater();
+    const cohort = this.#cohorts.get(taskId) ?? entry?.cohort ?? this.#newCohort;
+    const sent = entry?.sent ?? false;
+    this.#entries.set(taskId, { status, sent, changed: sent, delayed, cohort });
+    if (isTransient(status)) this.#cohorts.set(taskId, cohort.add(taskId));
+    else this.#leaveCohort(taskId);
+    if (delayed && cohort.size > 0) this.#releaseLater();
     else this.#loop.trigger();
   }
 
   forget(taskId: string): void {
     this.#entries.delete(taskId);
+    this.#leaveCohort(taskId);
   }
 
   acknowledged(reports: readonly { readonly taskId: string; readonly state: number }[]): void {
@@ -95,10 +100,16 @@ export class Reporter {
     return this.#loop.stop();
   }
 
+  #leaveCohort(taskId: string): void {
+    this.#cohorts.get(taskId)?.delete(taskId);
+    this.#cohorts.delete(taskId);
+  }
+
   /** All tasks share one timer, so later ones wait less. */
   #releaseLater(): void {
     this.#cancelRelease ??= this.#clock.timer(transientMs, () => {
       this.#cancelRelease = undefined;
+      this.#newCohort = new Set();
       for (const entry of this.#entries.values()) entry.delayed = false;
       this.#loop.trigger();
     });
@@ -108,9 +119,8 @@ export class Reporter {
     const send = this.#send;
     if (send === undefined) return;
     const reports: TaskReport[] = [];
-    const expectsMore = [...this.#entries.values()].some(({ delayed, status }) => delayed && isTransient(status));
     for (const [taskId, entry] of this.#entries) {
-      if (entry.sent || (entry.delayed && expectsMore)) continue;
+      if (entry.sent || (entry.delayed && entry.cohort.size > 0)) continue;
       entry.sent = true;
       const report = { taskId, status: entry.status };
       // Many outputs together would exceed the size limit of a message.
