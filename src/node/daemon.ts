@@ -13,6 +13,7 @@ import { defined } from '../lib/defined.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { version } from '../lib/installation.ts';
 import type { Log } from '../lib/log.ts';
+import { favourEventLoop } from '../lib/priority.ts';
 import { realClock, realRandom, terminalLog } from '../lib/real.ts';
 import { MetricsServer } from '../metrics/server.ts';
 import type { NodeInfo } from '../model/control.ts';
@@ -76,6 +77,7 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
   for (const line of checkPrograms({ hasContainerd: existsSync(options.containerd) })) log.warn(line);
   await warnOfPrivateMounts(log);
   prepareShells();
+  favourEventLoop();
   const stopShrinking = shrinkWhenIdle(realClock, v8Engine);
   parts.add(async () => stopShrinking());
   await mkdir(dirname(options.socket), { recursive: true });

@@ -14,6 +14,7 @@ import { join } from 'node:path';
 import { assert } from '../lib/assert.ts';
 import { type Deferred, deferred } from '../lib/deferred.ts';
 import { ClusterError, invalid } from '../lib/errors.ts';
+import { resetPriority } from '../lib/priority.ts';
 import { quote } from '../lib/text.ts';
 
 /**
@@ -70,7 +71,8 @@ export class Shell {
       env: { ...process.env, LC_ALL: 'C' }, // some errors are told by their text
     });
     this.gone = new Promise((resolve) => this.#process.once('close', resolve));
-    const { stdin, stdout } = this.#process;
+    const { pid, stdin, stdout } = this.#process;
+    if (pid !== undefined) resetPriority(pid);
     stdin?.on('error', () => {}); // the shell has ended, which `exit` tells
     stdout?.on('data', (chunk: Buffer) => this.#read(chunk));
     this.#process.once('error', ({ message }) => this.#close(new ClusterError('unavailable', message)));

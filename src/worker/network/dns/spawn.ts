@@ -64,7 +64,9 @@ export async function startProcess(command: readonly string[], paths: NamesPaths
     ready.resolve(),
   );
   const fail = (why: string) =>
-    ready.reject(new ClusterError('unavailable', `the names process does not start: ${why}; its log: ${paths.log}`));
+    ready.reject(
+      new ClusterError('unavailable', `the names process does not start: it ended with ${why}; its log: ${paths.log}`),
+    );
   running.ended.then(
     () => fail('exit code 0'),
     (error: unknown) => fail(messageOf(error)),
