@@ -33,6 +33,8 @@ export function groupStateOf(options: GroupOptions): GroupState {
 
 /** Shorter than the shortest election timeout. */
 const callEveryMs = 900;
+/** While Raft reaches all members. It takes about as long to miss one. */
+const checkEveryMs = 3_000;
 const workersPerRound = 10;
 /** Removed managers rarely return later than this after a recovery, so the calls then slow down. */
 const recentMs = 24 * 3600_000;
@@ -66,10 +68,11 @@ export class Recall implements LeaderLoop {
   /** The first calls come before anything else that this leader does. */
   start(): void {
     const { consensus, recoveredAt } = this.#options;
-    for (const { addr, reachability } of consensus.members())
-      if (reachability === 'unreachable') void this.#call(addr, 'manager');
+    const missing = consensus.members().filter(({ reachability }) => reachability === 'unreachable');
+    for (const { addr } of missing) void this.#call(addr, 'manager');
     if (recoveredAt > 0) this.#announce();
-    this.#cancel = this.#options.clock.timer(callEveryMs, () => this.start());
+    const delayMs = recoveredAt > 0 || missing.length > 0 ? callEveryMs : checkEveryMs;
+    this.#cancel = this.#options.clock.timer(delayMs, () => this.start());
   }
 
   async stop(): Promise<void> {

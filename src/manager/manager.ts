@@ -58,7 +58,7 @@ export interface ManagerOptions {
 
 const retryMs = 500;
 /** A clock that is set back by more than the limit is noticed within this time. */
-const clockCheckMs = 1_000;
+const clockCheckMs = 5_000;
 const setBackLimitMs = 1_000;
 
 export class Manager {
@@ -164,15 +164,25 @@ export class Manager {
    * Restarts the loops if the wall clock jumps back, because their deadlines would fire too late.
    */
   #watchClock(): void {
-    const { clock, log } = this.#options;
-    const before = clock.now() - clock.monotonic();
-    this.#cancelClockCheck = clock.timer(clockCheckMs, () => {
-      const backMs = before - (clock.now() - clock.monotonic());
+    const { store, clock, log } = this.#options;
+    const offsetMs = () => clock.now() - clock.monotonic();
+    let highestMs = offsetMs();
+    // A clock that is ahead only between two checks still leaves its time in the store.
+    const unsubscribe = store.subscribe(() => {
+      highestMs = Math.max(highestMs, offsetMs());
+    });
+    const cancel = clock.timer(clockCheckMs, () => {
+      unsubscribe();
+      const backMs = highestMs - offsetMs();
       if (backMs <= setBackLimitMs) return this.#watchClock();
       log.warn('the clock was set back: this leader begins anew', { seconds: Math.round(backMs / 1000) });
       this.#follow(false);
       this.#follow(true);
     });
+    this.#cancelClockCheck = () => {
+      cancel();
+      unsubscribe();
+    };
   }
 
   async #resign(): Promise<void> {

@@ -36,7 +36,7 @@ import type {
   RaftJoinResponse,
   Route,
 } from './port.ts';
-import { managerMethods, messageBytesMax } from './services.ts';
+import { type ManagerMethod, managerMethods, messageBytesMax } from './services.ts';
 import { fromServiceError } from './status.ts';
 
 const callLimitMs = 10_000;
@@ -53,7 +53,8 @@ const joinLimitMs = 30_000;
 const compareLimitMs = 1_000;
 
 export class GrpcPeer implements Peer {
-  readonly #client: Client;
+  readonly #connect: (keepaliveMs: number) => Client;
+  #client: Client | undefined;
   readonly #addr: string;
   readonly #clock: Clock;
   /** Byte streams whose end the manager has not confirmed. */
@@ -63,20 +64,21 @@ export class GrpcPeer implements Peer {
   constructor(addr: string, credentials: ChannelCredentials, clock: Clock, name = managerServerName) {
     this.#addr = addr;
     this.#clock = clock;
-    this.#client = new Client(addr, credentials, {
-      'grpc.ssl_target_name_override': name,
-      'grpc.default_authority': name,
-      'grpc.max_receive_message_length': messageBytesMax,
-      'grpc.max_send_message_length': messageBytesMax,
-      'grpc.enable_http_proxy': 0, // an Internet proxy does not reach other nodes
-      'grpc.initial_reconnect_backoff_ms': 100,
-      'grpc.max_reconnect_backoff_ms': 1_000,
-      'grpc.keepalive_time_ms': 5_000,
-      'grpc.keepalive_timeout_ms': 3_000,
-      'grpc.use_local_subchannel_pool': 1,
-      'grpc.enable_channelz': 0,
-      'grpc.enable_retries': 0, // callers repeat what fails, so gRPC need not keep their messages
-    });
+    this.#connect = (keepaliveMs) =>
+      new Client(addr, credentials, {
+        'grpc.ssl_target_name_override': name,
+        'grpc.default_authority': name,
+        'grpc.max_receive_message_length': messageBytesMax,
+        'grpc.max_send_message_length': messageBytesMax,
+        'grpc.enable_http_proxy': 0, // an Internet proxy does not reach other nodes
+        'grpc.initial_reconnect_backoff_ms': 100,
+        'grpc.max_reconnect_backoff_ms': 1_000,
+        'grpc.keepalive_time_ms': keepaliveMs,
+        'grpc.keepalive_timeout_ms': 3_000,
+        'grpc.use_local_subchannel_pool': 1,
+        'grpc.enable_channelz': 0,
+        'grpc.enable_retries': 0, // callers repeat what fails, so gRPC need not keep their messages
+      });
   }
 
   async rootCa(): Promise<{ caPem: string }> {
@@ -142,14 +144,20 @@ export class GrpcPeer implements Peer {
    * ping fails, and gRPC then drops the rest.
    */
   close(): void {
-    const isConnected = this.#client.getChannel().getConnectivityState(false) === connectivityState.READY;
+    const isConnected = this.#client?.getChannel().getConnectivityState(false) === connectivityState.READY;
     this.#isClosing = isConnected && this.#streams > 0;
-    if (!this.#isClosing) this.#client.close();
+    if (!this.#isClosing) this.#client?.close();
+  }
+
+  /** Pings wake both ends, and a session notices a dead connection by its own heartbeats. */
+  #clientFor(method: ManagerMethod): Client {
+    this.#client ??= this.#connect(method === 'session' ? 60_000 : 5_000);
+    return this.#client;
   }
 
   #open(name: 'session' | 'logs' | 'stream'): ClientDuplexStream<object, object> {
     const { path, requestSerialize, responseDeserialize } = managerMethods[name];
-    return this.#client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, new Metadata());
+    return this.#clientFor(name).makeBidiStreamRequest(path, requestSerialize, responseDeserialize, new Metadata());
   }
 
   #unary(
@@ -160,7 +168,7 @@ export class GrpcPeer implements Peer {
     const { path, requestSerialize, responseDeserialize } = managerMethods[name];
     const options = { deadline: new Date(this.#clock.now() + limitMs) };
     return new Promise((resolve, reject) => {
-      this.#client.makeUnaryRequest(
+      this.#clientFor(name).makeUnaryRequest(
         path,
         requestSerialize,
         responseDeserialize,

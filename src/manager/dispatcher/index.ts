@@ -219,8 +219,8 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   }
 
   heartbeat(session: Session): void {
-    const node = this.#alive(session);
-    if (node === undefined) return;
+    const node = this.#nodes.get(session.nodeId);
+    if (node?.session !== session) return;
     node.heartbeatMs = this.#periodMs();
     this.#liveness.touch(session.nodeId, this.#graceMs(node.heartbeatMs));
     session.send({ kind: 'beatAck', heartbeatMs: node.heartbeatMs });
