@@ -6,6 +6,9 @@ import type { Engine } from './idle-memory.ts';
 export function tuneV8(): void {
   // Less inlining saves a sixth of the compiler's time while containers are created.
   setFlagsFromString('--max-inlined-bytecode-size-cumulative=300');
+  // Optimising sooner makes the first thousands of writes a quarter faster. Later versions of V8
+  // warn of this flag.
+  if (process.versions.node.startsWith('20.')) setFlagsFromString('--ticks-before-optimization=1');
 }
 
 export const v8Engine: Engine = {
