@@ -12,13 +12,15 @@ import type { Connection } from '../executor/port.ts';
 import { start } from '../run.ts';
 
 /** The helper sends one byte once connected. It exits after an idle minute, or with the daemon. */
-const program = `
+export const program = `
 const { connect, createServer } = require('node:net');
 const { rmSync } = require('node:fs');
 const [path, port] = process.argv.slice(1);
 const end = () => { rmSync(path, { force: true }); process.exit(); };
+let count = 0;
 let idle = setTimeout(end, 60_000);
 const server = createServer({ allowHalfOpen: true }, (near) => {
+  count++;
   clearTimeout(idle);
   const reach = ([host, ...others]) => {
     const far = connect({ host, port, allowHalfOpen: true });
@@ -27,7 +29,7 @@ const server = createServer({ allowHalfOpen: true }, (near) => {
     near.on('close', () => far.destroy());
   };
   near.on('error', () => near.destroy());
-  near.on('close', () => server.getConnections((_, count) => { if (count === 0) idle = setTimeout(end, 60_000); }));
+  near.on('close', () => { if (--count === 0) idle = setTimeout(end, 60_000); });
   reach(['127.0.0.1', '::1']);
 });
 rmSync(path, { force: true });
