@@ -72,7 +72,7 @@ export class HostPart implements DriverPart {
     if (again === undefined) return;
     this.#changes = new Watch(clock, anything, again);
     this.#rules = new Watch(clock, ourRules, () => {
-      log.info('firewall rules were removed: comparing all of them');
+      log.info('firewall rules may have been removed: comparing all of them');
       again();
     });
   }

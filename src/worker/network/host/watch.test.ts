@@ -37,11 +37,16 @@ test('removals of our rules are reported once, until it is started again; those 
   watch.stop();
 });
 
-test('a program that ends is started again', async () => {
+test('the end of the program counts as a change, soon at first and then less often', async () => {
   const { clock, take } = handClock();
-  const watch = new Watch(clock, { ...ourRules, program: 'true' }, () => {});
-  watch.start();
-  (await take()).run();
-  await take();
+  let changes = 0;
+  const watch = new Watch(clock, { ...ourRules, program: 'true' }, () => (changes += 1));
+  for (const expectedMs of [500, 1_000]) {
+    watch.start();
+    const { delayMs, run } = await take();
+    expect(delayMs).toBe(expectedMs);
+    run();
+  }
+  expect(changes).toBe(2);
   watch.stop();
 });

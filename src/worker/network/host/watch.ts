@@ -2,6 +2,7 @@
  * Watches the host's network, so that changes trigger a sync without polling. Our own changes
  * trigger one too, which then finds nothing to do.
  */
+import { Backoff } from '../../../lib/backoff.ts';
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { type Running, start } from '../../run.ts';
 import { tableName } from '../kernel/names.ts';
@@ -31,12 +32,13 @@ export const anything: Watched = {
   settleMs: 60_000,
 };
 
-const restartMs = 60_000;
+const restartMs = { firstMs: 500, maxMs: 60_000 };
 
 export class Watch {
   readonly #clock: Clock;
   readonly #watched: Watched;
   readonly #changed: () => void;
+  readonly #backoff = new Backoff(restartMs);
   #running: Running | undefined;
   /** Between two runs of the program. */
   #cancelPause: Cancel | undefined;
@@ -54,11 +56,14 @@ export class Watch {
     // However this process ends, its end of the pipe closes, and that ends the program.
     const script = `exec 3<&0; (read -r end <&3; kill $$) >/dev/null 2>&1 & exec ${program} 3<&-`;
     const running = start('sh', ['-c', script], (line) => {
-      if (this.#running === running && matters.test(line)) this.#pause(settleMs, this.#changed);
+      if (this.#running === running && matters.test(line)) this.#pause(settleMs);
     });
     this.#running = running;
+    const startedMs = this.#clock.monotonic();
+    // A program that died may have missed a change, so its end counts as one.
     const ended = () => {
-      if (this.#running === running) this.#pause(restartMs, () => this.start());
+      if (this.#clock.monotonic() - startedMs > restartMs.maxMs) this.#backoff.reset();
+      if (this.#running === running) this.#pause(this.#backoff.nextMs());
     };
     running.ended.then(ended, ended);
   }
@@ -70,11 +75,11 @@ export class Watch {
     this.#cancelPause = undefined;
   }
 
-  #pause(delayMs: number, next: () => void): void {
+  #pause(delayMs: number): void {
     this.stop();
     this.#cancelPause = this.#clock.timer(delayMs, () => {
       this.#cancelPause = undefined;
-      next();
+      this.#changed();
     });
   }
 }
