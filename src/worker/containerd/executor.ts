@@ -13,6 +13,7 @@ import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
+import { SerialQueues } from '../../lib/serial-queue.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../../model/assignment.ts';
 import { type LogLimits, logLimits } from '../../model/log-options.ts';
 import { logTarget } from '../../model/log-targets.ts';
@@ -143,6 +144,8 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
   readonly #controllers = new Map<string, Controller>();
   readonly #logs = new Map<string, TaskLog>();
   readonly #accounts = new BoundedCache<string, Accounts>(accountsMax);
+  /** Tasks that start together mount their image once. */
+  readonly #perImage = new SerialQueues<string>();
   readonly #stopped = new AbortController();
   readonly #registry: Registry;
   #snapshotter: Promise<string> | undefined;
@@ -185,7 +188,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
       states,
       volumes: this.volumes,
       taskFiles: new TaskFiles(stateDir),
-      accounts: { of: (key, read) => this.#accountsOf(key, read) },
+      accounts: { of: (key, read) => this.#perImage.run(key, () => this.#accountsOf(key, read)) },
       platform,
       cgroupParent: options.cgroupParent ?? '/tscluster',
       devices: { allowed: options.allows ?? [], broken: (path, reason) => this.#noteBroken(path, reason) },
