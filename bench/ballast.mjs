@@ -5,7 +5,11 @@
  */
 import { openSync, readSync, renameSync, writeFileSync } from 'node:fs';
 
-globalThis.ballast = Array.from({ length: Number(process.env.BALLAST_MB) }, () => Buffer.alloc(1e6, 1));
+// Small objects, which the garbage collector has to visit like those of a store.
+const ballast = [];
+globalThis.ballast = ballast;
+while (process.memoryUsage().heapUsed < Number(process.env.BALLAST_MB) * 1e6)
+  ballast.push(Array.from({ length: 10_000 }, (_, at) => ({ id: `task-${at}`, status: { at }, ports: [at] })));
 const periodMs = 10;
 const schedstat = openSync('/proc/thread-self/schedstat');
 const text = Buffer.alloc(80);
