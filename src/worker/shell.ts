@@ -14,8 +14,8 @@ import { join } from 'node:path';
 import { assert } from '../lib/assert.ts';
 import { type Deferred, deferred } from '../lib/deferred.ts';
 import { ClusterError, invalid } from '../lib/errors.ts';
-import { resetPriority } from '../lib/priority.ts';
 import { quote } from '../lib/text.ts';
+import { resetPriority } from './priority.ts';
 
 /**
  * Request: the word count and stdin mode, then one word per line. Response: stdout, exit code and
