@@ -99,7 +99,8 @@ describe('a port that another program has', () => {
     other.kill('SIGKILL');
     await once(other, 'exit');
     await until('another try', async () => ((await world.ask(1, 'sync', wider)).again > 0 ? true : undefined));
-    expect(problemsOf(await world.sync(wider))).toEqual([]);
+    // A timer may fire just before the back-off ends. Then the following try takes the port.
+    await until('the port is taken', async () => problemsOf(await world.sync(wider)).length === 0 || undefined);
     expect(await get('ext', `${host(1)}:8085`)).toMatch(/^w/);
     await world.sync(cluster);
     expect(await get('ext', `${host(1)}:8085`)).toBe('refused');
