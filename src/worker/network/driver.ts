@@ -196,9 +196,9 @@ class Driver implements NetworkDriver {
   /** Attaches a batch. Calls fail independently, and a failed call is cleaned up. */
   async #attachAll(calls: readonly Call<Attach, Sandbox>[]): Promise<void> {
     const opened: { readonly call: Call<Attach, Sandbox>; readonly record: SandboxRecord }[] = [];
-    await Promise.all(
-      calls.map((call) => this.#open(call.input).then((record) => opened.push({ call, record }), call.reject)),
-    );
+    for (const call of calls) {
+      await this.#open(call.input).then((record) => opened.push({ call, record }), call.reject);
+    }
     if (opened.length === 0) return;
     const failed = new Map(await this.#wire(opened.map(({ record }) => record)));
     const { self } = this.#known.current;

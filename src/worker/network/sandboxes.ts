@@ -59,13 +59,8 @@ export class Sandboxes {
       wantedPorts: self === undefined ? [] : hostPorts,
       nameservers: dns.nameservers,
     };
-    // Before the write, so that a concurrent call gets another address.
-    this.#records.set(taskId, record);
+    await this.keep(record);
     this.#lastGateway = gateway ?? this.#lastGateway;
-    await this.#files.save(record).catch((error: unknown) => {
-      this.#records.delete(taskId);
-      throw error;
-    });
     return record;
   }
 
