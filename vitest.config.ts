@@ -41,7 +41,6 @@ const suites = {
    */
   unit: {
     include: ['src/**/*.test.ts', 'packages/*/{src,test}/**/*.test.ts', 'test/*.test.ts'],
-    pool: 'threads',
     isolate: false,
   },
   /** The seeded cluster. */

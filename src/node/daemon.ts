@@ -22,7 +22,7 @@ import { createNetworkDriver } from '../worker/network/driver.ts';
 import type { NetworkDriver } from '../worker/network/network-driver.ts';
 import { favourEventLoop } from '../worker/priority.ts';
 import { checkPrograms } from '../worker/programs.ts';
-import { prepareShells } from '../worker/run.ts';
+import { Shell } from '../worker/shell.ts';
 import { createFileTaskDb } from '../worker/task-db-file.ts';
 import { apiIdentity, apiNames, shownApiAddr } from './api-identity.ts';
 import { boundedLog } from './bounded-log.ts';
@@ -76,7 +76,7 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
   parts.add(await lockDataDir(options.dataDir));
   for (const line of checkPrograms({ hasContainerd: existsSync(options.containerd) })) log.warn(line);
   await warnOfPrivateMounts(log);
-  prepareShells();
+  Shell.prepare();
   favourEventLoop();
   const stopShrinking = shrinkWhenIdle(realClock, v8Engine);
   parts.add(async () => stopShrinking());

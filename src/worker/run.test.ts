@@ -1,7 +1,8 @@
+import { existsSync, readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { deferred } from '../lib/deferred.ts';
-import { run, start } from './run.ts';
+import { run, runApart, start } from './run.ts';
 
 const shellOf = async () => Number(await run('sh', ['-c', 'echo $PPID']));
 
@@ -60,7 +61,48 @@ describe('a program', () => {
   });
 });
 
+describe('more programs than there are shells', () => {
+  const parentOf = (pid: number) => Number(/^PPid:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
+
+  /** Programs that run at the same time, so that the last one has a new shell. */
+  async function occupy(count: number) {
+    const told = Array.from({ length: count }, () => deferred<string>());
+    const running = told.map(({ resolve }) => start('sh', ['-c', 'echo $PPID; read -r end'], resolve));
+    const shells = (await Promise.all(told.map(({ promise }) => promise))).map(Number);
+    const end = async () => {
+      for (const program of running) program.end();
+      await Promise.all(running.map(({ ended }) => ended));
+    };
+    return { shells, helper: parentOf(shells.at(-1) ?? 0), end };
+  }
+
+  test('get shells from one helper, and those beyond four end afterwards', async () => {
+    const { shells, helper, end } = await occupy(20);
+    expect(new Set(shells.map(parentOf))).toEqual(new Set([helper]));
+    expect(parentOf(helper)).toBe(process.pid);
+    await end();
+    await expect.poll(() => shells.filter((pid) => existsSync(`/proc/${pid}`)), { timeout: 60_000 }).toHaveLength(4);
+  });
+
+  test('all succeed although the helper is killed', async () => {
+    const { helper, end } = await occupy(5);
+    const texts = ['a', 'b', 'c'];
+    const answers = Promise.all(texts.map((input) => runApart('cat', [], { input })));
+    process.kill(helper, 'SIGKILL');
+    expect(await answers).toEqual(texts);
+    await end();
+  });
+});
+
 describe('a program that goes on', () => {
+  test.each(['end', 'kill'] as const)('never starts if `%s` comes before it has a shell', async (how) => {
+    const lines: string[] = [];
+    const program = start('echo', ['started'], (line) => void lines.push(line));
+    program[how]();
+    await program.ended;
+    expect(lines).toEqual([]);
+  });
+
   test('is heard line by line, and ends on request', async () => {
     const lines: string[] = [];
     const second = deferred<void>();

@@ -12,8 +12,6 @@ import { type Result, Shell } from './shell.ts';
 /** Most programs take milliseconds. More of them at a time would only share the processors. */
 const atATime = 4;
 const turns = new Semaphore(atATime);
-/** The others monitor the host's network (two), run the names process, and serve slow programs. */
-const preparedShells = atATime + 4;
 const idle: Shell[] = [];
 
 /** A program in uninterruptible sleep cannot be killed. This bounds their number. */
@@ -36,11 +34,6 @@ export interface Running {
   end(): void;
   /** For a program that does not react. */
   kill(): void;
-}
-
-/** Starts the shells while this process is small. Later ones are started when they are needed. */
-export function prepareShells(): void {
-  while (idle.length < preparedShells) idle.push(new Shell());
 }
 
 /**
@@ -73,30 +66,38 @@ export async function runApart(program: string, args: readonly string[], options
  * the end of its standard input.
  */
 export function start(program: string, args: readonly string[], onLine: (line: string) => void): Running {
-  const shell = takeShell();
+  let shell: Shell | undefined;
   let state: 'running' | 'ending' | 'ended' = 'running';
   const follow = async () => {
-    const result = await shell.talk([program, ...args], onLine);
-    if (state === 'ending') idle.push(shell);
-    // The program's children may still be reading the shell's stdin.
-    else shell.kill(new ClusterError('cancelled', 'its program ended by itself'));
-    state = 'ended';
+    const taken = await takeShell();
+    if (state !== 'running') return putBack(taken);
+    shell = taken;
+    let result: Result;
+    try {
+      result = await taken.talk([program, ...args], onLine);
+    } finally {
+      // The program's children may still be reading the shell's stdin.
+      if (state === 'running') taken.kill(new ClusterError('cancelled', 'its program ended by itself'));
+      state = 'ended';
+      putBack(taken);
+    }
     outputOf(result);
   };
   const end = () => {
     if (state !== 'running') return;
     state = 'ending';
-    shell.say('');
+    shell?.say('');
   };
   const kill = () => {
-    if (state !== 'ended') shell.kill(new ClusterError('cancelled', 'its program was killed'));
+    if (state !== 'ended') shell?.kill(new ClusterError('cancelled', 'its program was killed'));
+    state = 'ended';
   };
   return { ended: follow(), end, kill };
 }
 
 async function finish(words: readonly string[], options: RunOptions): Promise<string> {
   const { input = '', limitMs = 30_000, clock = realClock } = options;
-  const shell = takeShell();
+  const shell = await takeShell();
   const cancel = clock.timer(limitMs, () => {
     shell.kill(new ClusterError('deadline', `killed, no answer in ${limitMs / 1000} s`));
     stuck += 1;
@@ -112,13 +113,18 @@ async function finish(words: readonly string[], options: RunOptions): Promise<st
     throw new ClusterError('failed_precondition', notInstalled(program), { cause });
   } finally {
     cancel();
-    if (shell.isAlive) idle.push(shell);
+    putBack(shell);
   }
 }
 
-function takeShell(): Shell {
+async function takeShell(): Promise<Shell> {
   for (let shell = idle.pop(); shell !== undefined; shell = idle.pop()) if (shell.isAlive) return shell;
-  return new Shell();
+  return Shell.start();
+}
+
+function putBack(shell: Shell): void {
+  if (shell.isAlive && idle.length < atATime) idle.push(shell);
+  else shell.end();
 }
 
 function outputOf({ code, output, errors }: Result): string {

@@ -1,21 +1,14 @@
 /**
- * A long-lived `sh` that runs programs for the daemon, one at a time. When a process starts a
- * program, Linux first copies its page tables. The daemon would block meanwhile: 7 ms at 50 MB, 20
- * ms at 200 MB. The shell has 1 MB.
+ * A long-lived `sh` that runs programs for the daemon, one at a time.
  *
  * Each word of a command is a line that the shell puts into a variable. It interprets none of them.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { randomUUID } from 'node:crypto';
-import { closeSync, existsSync, ftruncateSync, openSync, unlinkSync, writeSync } from 'node:fs';
-import type { Socket } from 'node:net';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { closeSync, ftruncateSync, writeSync } from 'node:fs';
 import { assert } from '../lib/assert.ts';
 import { type Deferred, deferred } from '../lib/deferred.ts';
 import { ClusterError, invalid } from '../lib/errors.ts';
 import { quote } from '../lib/text.ts';
-import { resetPriority } from './priority.ts';
+import { type ShellProcess, Spawner } from './spawner.ts';
 
 /**
  * Request: the word count and stdin mode, then one word per line. Response: stdout, exit code and
@@ -32,6 +25,7 @@ while read -r count input; do
   esac
   printf '\0%d\0%s\0' $? "$errors"
 done`;
+const spawner = new Spawner(script);
 
 /**
  * Enough to list a network with tens of thousands of endpoints. Half a listing would be worse than
@@ -58,26 +52,25 @@ export class Shell {
    * Resolves once all its processes are gone. A killed process can stay in uninterruptible sleep.
    */
   readonly gone: Promise<unknown>;
-  readonly #process: ChildProcess;
-  readonly #input = openInput();
+  readonly #process: ShellProcess;
   #job: Job | undefined;
   #isAlive = true;
 
-  constructor() {
-    // In a session of its own: Ctrl-C is for the daemon, which needs programs to stop cleanly.
-    this.#process = spawn('sh', ['-c', script], {
-      stdio: ['pipe', 'pipe', 'ignore', this.#input],
-      detached: true,
-      env: { ...process.env, LC_ALL: 'C' }, // some errors are told by their text
-    });
-    this.gone = new Promise((resolve) => this.#process.once('close', resolve));
-    const { pid, stdin, stdout } = this.#process;
-    if (pid !== undefined) resetPriority(pid);
-    stdin?.on('error', () => {}); // the shell has ended, which `exit` tells
-    stdout?.on('data', (chunk: Buffer) => this.#read(chunk));
-    this.#process.once('error', ({ message }) => this.#close(new ClusterError('unavailable', message)));
-    this.#process.once('exit', () => this.#close(new ClusterError('unavailable', 'the shell that ran it has ended')));
-    for (const handle of [this.#process, stdin as Socket | null, stdout as Socket | null]) handle?.unref();
+  /** Call it while this process is small, since it forks. Starting a shell then does not. */
+  static prepare(): void {
+    spawner.prepare();
+  }
+
+  /** Errors: `unavailable`. */
+  static async start(): Promise<Shell> {
+    return new Shell(await spawner.spawn());
+  }
+
+  private constructor(started: ShellProcess) {
+    this.#process = started;
+    this.gone = new Promise((resolve) => started.stdout.once('close', resolve));
+    started.stdout.on('data', (chunk: Buffer) => this.#read(chunk));
+    void started.exited.then(() => this.#close(new ClusterError('unavailable', 'the shell that ran it has ended')));
   }
 
   get isAlive(): boolean {
@@ -92,11 +85,11 @@ export class Shell {
     if (input === '') return this.#start(words, 'file');
     const data = Buffer.from(input);
     try {
-      if (writeSync(this.#input, data, 0, data.length, 0) < data.length)
+      if (writeSync(this.#process.file, data, 0, data.length, 0) < data.length)
         throw new ClusterError('exhausted', 'no room in memory for what it should read');
       return await this.#start(words, 'file');
     } finally {
-      if (this.#isAlive) ftruncateSync(this.#input);
+      if (this.#isAlive) ftruncateSync(this.#process.file);
     }
   }
 
@@ -106,15 +99,23 @@ export class Shell {
   }
 
   say(line: string): void {
-    this.#process.stdin?.write(`${line}\n`);
+    this.#process.stdin.write(`${line}\n`);
   }
 
   /** Ends the shell and its program, which fails with `reason`. */
   kill(reason: ClusterError): void {
-    const { pid } = this.#process;
-    if (!this.#isAlive || pid === undefined) return;
-    process.kill(-pid, 'SIGKILL');
+    if (!this.#isAlive) return;
+    try {
+      process.kill(-this.#process.pid, 'SIGKILL');
+    } catch {
+      // It has just ended by itself.
+    }
     this.#close(reason);
+  }
+
+  /** Ends an idle shell. What its programs left in the background goes on, e.g. a FUSE server. */
+  end(): void {
+    this.#close(new ClusterError('cancelled', 'the shell is no longer needed'));
   }
 
   #start(words: readonly string[], input: 'file' | 'live', onLine?: Job['onLine']): Promise<Result> {
@@ -151,7 +152,8 @@ export class Shell {
   #close(reason: ClusterError): void {
     if (!this.#isAlive) return;
     this.#isAlive = false;
-    closeSync(this.#input);
+    this.#process.stdin.destroy();
+    closeSync(this.#process.file);
     this.#job?.result.reject(reason);
     this.#job = undefined;
   }
@@ -164,12 +166,4 @@ function passLines(output: Buffer[], onLine: (line: string) => void): number {
   output.splice(0, output.length, text.subarray(end));
   for (const line of text.toString('utf8', 0, end).split('\n').slice(0, -1)) onLine(line);
   return text.length - end;
-}
-
-/** An unlinked file on tmpfs: writes never wait for a disk, and nothing is left behind. */
-function openInput(): number {
-  const path = join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), `tscluster-${randomUUID()}`);
-  const file = openSync(path, 'wx+', 0o600);
-  unlinkSync(path);
-  return file;
 }
