@@ -17,6 +17,7 @@ import type { Row, State } from './state.ts';
 /** SwarmKit's limit on one transaction. A larger entry would delay heartbeats. */
 export const entryBytesMax = 1.5 * 1024 * 1024;
 const formatVersion = 1;
+const utf8 = new TextEncoder();
 
 export interface DecodedEntry {
   readonly now: number;
@@ -150,7 +151,8 @@ export function encodeEntry(changes: readonly Change[], now: number, state: Stat
   const writer = new SharedWriter((text) => shared.push(text));
   const written = JSON.stringify(changes.map((change) => encodeChange(change, state, writer)));
   const header = JSON.stringify({ v: formatVersion, now, shared: shared.length, origin });
-  const bytes = Buffer.from([header, ...shared, written].join('\n'), 'utf8');
+  // Raft keeps thousands of entries. From Buffer's pool, each would keep up to 64 KiB alive.
+  const bytes = utf8.encode([header, ...shared, written].join('\n'));
   if (bytes.length > entryBytesMax) throw tooLarge();
   return bytes;
 }

@@ -61,11 +61,11 @@ export class RaftCore {
     this.#shown = this.#visible();
   }
 
-  /** Time passes. The host chooses the unit; all nodes of a group should use the same. */
-  tick(): void {
+  /** `count` ticks pass. The host chooses the unit; all nodes of a group should use the same. */
+  tick(count = 1): void {
     const [broken] = invariants(this.#s);
     must(broken === undefined, broken ?? '');
-    tick(this.#s);
+    for (let i = 0; i < count; i++) tick(this.#s);
   }
 
   /** A message from a peer. The network may lose, delay, duplicate and reorder messages. */

@@ -50,11 +50,12 @@ export function encodeRecordBody(batches: readonly StoredBatch[]): Uint8Array {
 /** `sealed` are the bytes of `encodeRecordBody`, sealed. */
 export function encodeSealedBody(sealed: Uint8Array, batches: readonly StoredBatch[]): Uint8Array {
   const w = new Writer(sealed.length + 32 + batches.length * 48);
+  // Last in the record: a summary often ends in a byte with one bit set, which would need a mask.
+  w.bytes(Field.Sealed, sealed);
   for (let i = batches.length - 1; i >= 0; i--) {
     const batch = batches[i];
     if (batch !== undefined) w.message(Field.Summary, () => writeSummary(w, summaryOf(batch)));
   }
-  w.bytes(Field.Sealed, sealed);
   return w.finish();
 }
 
