@@ -25,6 +25,8 @@ export interface Consensus {
   readBarrier(): Promise<void>;
   /** Resolves once the local store shows `version`. Errors: `deadline`. */
   waitApplied(version: number, limitMs: number): Promise<void>;
+  /** On the leader: lets followers apply what is committed now, rather than a few ms later. */
+  announceCommit(): void;
   members(): readonly RaftMemberInfo[];
   /** How long the changes took that this manager proposed as the leader. */
   readonly commitSeconds: Histogram;

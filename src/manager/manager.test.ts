@@ -27,6 +27,8 @@ function setUp(
   let onAdd: () => Promise<unknown> = async () => {};
   let onRead: () => Promise<unknown> = async () => {};
   const removed: string[] = [];
+  /** The number of configs at each announcement. */
+  const announced: number[] = [];
   const handlers = new Set<(isLeader: boolean, leader: Leader | undefined) => void>();
   const consensus: Consensus = {
     isLeader: () => leader === self,
@@ -48,6 +50,7 @@ function setUp(
       return { raftId: 2 };
     },
     removeMember: async (id) => void removed.push(id),
+    announceCommit: () => void announced.push(store.view.count('config')),
     transferLeadership: async () => {},
   };
   const dialer: Dialer = {
@@ -74,6 +77,7 @@ function setUp(
     clock,
     lead,
     removed,
+    announced,
     whileAdding,
     whileReading,
     barriers: () => barriers,
@@ -134,6 +138,17 @@ test('a create whose outcome is unknown is repeated, and never reported as not d
   expect(await create()).toEqual({ id: 'c' });
   failures = Infinity;
   await expect(create()).rejects.toMatchObject({ kind: 'deadline', message: expect.stringContaining('may have been') });
+  await manager.stop();
+});
+
+test('the leader announces the commit of a forwarded write, for which the follower waits', async () => {
+  const { manager, store, clock, lead, announced } = setUp();
+  await store.transact((tx) => tx.create('node', newNode('m2', 'manager', 'active', 0)));
+  lead(self);
+  await clock.advance(10);
+  const caller = { nodeId: 'm2', role: 'manager', clusterId: 'c', validFrom: 0 } as const;
+  await clock.settle(manager.service.call('config.create', { spec: { Name: 'c', Data: 'eA==' } }, caller));
+  expect(announced).toEqual([1]);
   await manager.stop();
 });
 

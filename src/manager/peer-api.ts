@@ -138,12 +138,13 @@ export class PeerApi implements ManagerService {
     request: unknown,
     caller: Identity,
   ): Promise<{ response: unknown; version: number }> {
-    const { leadership, store } = this.#options;
+    const { leadership, store, consensus } = this.#options;
     const { control } = leadership();
     this.#assertManager(caller);
     // Checked in depth by the control API: the other end is a manager, but may be of another
     // version.
     const response = await control.call(method, request as ControlRequest<ControlMethod>);
+    consensus.announceCommit(); // the caller answers its client when it has applied `version`
     return { response, version: store.view.version };
   }
 

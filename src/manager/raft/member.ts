@@ -196,15 +196,16 @@ export class RaftMember implements Proposer, Consensus {
   }
 
   async readBarrier(): Promise<void> {
-    await this.#running()
-      .readBarrier()
-      .catch((error: unknown) => {
-        throw fromRaft(error);
-      });
+    const node = this.#running();
+    await node.readBarrier().catch((error: unknown) => Promise.reject(fromRaft(error)));
   }
 
   waitApplied(version: number, limitMs: number): Promise<void> {
     return this.#applied.wait(version, limitMs);
+  }
+
+  announceCommit(): void {
+    this.#node?.announceCommit();
   }
 
   members(): readonly RaftMemberInfo[] {
@@ -236,11 +237,8 @@ export class RaftMember implements Proposer, Consensus {
 
   /** Transfers to the reachable voter with the longest log. Errors: `unavailable`. */
   async transferLeadership(): Promise<void> {
-    await this.#running()
-      .transferLeadership()
-      .catch((error: unknown) => {
-        throw fromTransfer(error);
-      });
+    const node = this.#running();
+    await node.transferLeadership().catch((error: unknown) => Promise.reject(fromTransfer(error)));
   }
 
   /** Resolves when the log and the snapshots on disk begin after the entry `from`. */

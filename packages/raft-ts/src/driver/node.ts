@@ -59,7 +59,8 @@ export class RaftNode<R> {
 
   /**
    * Resolves when the entry is committed and applied here. Rejects with one of the errors in
-   * driver/errors.ts, after `proposalTimeoutMs` at the latest.
+   * driver/errors.ts, after `proposalTimeoutMs` at the latest. The log keeps `data` until it is
+   * compacted, and thus all of `data.buffer`: avoid views of Node.js's shared Buffer pool.
    */
   propose(data: Uint8Array, options: AskOptions = {}): Promise<Outcome<R>> {
     return new Promise((resolve, reject) => {
@@ -71,6 +72,14 @@ export class RaftNode<R> {
       inlet.push(data, this.#waiter(resolve, reject, options));
       this.#loop.wake(inlet.size === 1);
     });
+  }
+
+  /**
+   * Tells the followers the commit index now, instead of after `commitDelayMs`. Call it on the
+   * leader when a follower waits to apply an entry, e.g. after a write that it has forwarded.
+   */
+  announceCommit(): void {
+    this.#parts.mail.flushAll();
   }
 
   /**

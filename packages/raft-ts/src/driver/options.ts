@@ -70,7 +70,7 @@ export interface RaftNodeOptions<R> {
   readonly checkQuorum?: boolean;
   /**
    * How long the leader may delay an append without entries, which only carries the commit index.
-   * The next append may carry it as well. 0: not at all.
+   * The next append may carry it as well, and `announceCommit` ends the delay. 0: not at all.
    */
   readonly commitDelayMs?: number;
   /** The node takes a snapshot after this many applied entries or bytes, whichever comes first. */
@@ -124,7 +124,7 @@ export function settingsOf<R>(options: RaftNodeOptions<R>): Settings<R> {
     preVote: true,
     checkQuorum: true,
     forceNewCluster: false,
-    commitDelayMs: 4,
+    commitDelayMs: 20,
     snapshotEveryEntries: 10_000,
     snapshotEveryBytes: 64 << 20,
     keepEntries: 500,

@@ -245,6 +245,17 @@ describe('a mere commit index', () => {
     for (const follower of followers) expect(cluster.member(follower).machine.words).toHaveLength(20);
   });
 
+  test('reaches followers without the delay when the leader announces it', async () => {
+    const cluster = await three({ commitDelayMs: 1000 });
+    const [id, follower = 0] = cluster.ids();
+    await cluster.propose('word');
+    const { words } = cluster.member(follower).machine;
+    expect(words).toEqual([]);
+    cluster.node(id).announceCommit();
+    await cluster.runtime.advance(5);
+    expect(words).toEqual(['word']);
+  });
+
   test('a removed member hears of its removal even if its address is forgotten at once', async () => {
     const cluster = await three({ commitDelayMs: 1000 });
     const [id, gone = 0] = cluster.ids();
