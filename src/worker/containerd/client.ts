@@ -1,11 +1,12 @@
 /**
- * One gRPC channel to the local containerd. Every answer is typed, every error a ClusterError,
- * every unary call has a deadline unless it says otherwise. The channel reconnects by itself;
- * streams and waits fail with `unavailable` when containerd stops, and callers reopen them.
+ * The client of the local containerd. Every answer is typed, every error a ClusterError, and every
+ * call has a deadline unless it says otherwise. Streams and waits fail with `unavailable` when
+ * containerd stops, and callers reopen them.
  */
-import { Client, type ClientDuplexStream, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import type { Clock } from '../../lib/clock.ts';
-import { ClusterError, type ErrorKind } from '../../lib/errors.ts';
+import { ClusterError, toClusterError } from '../../lib/errors.ts';
+import { Signal } from '../../lib/signal.ts';
+import { type Call, type CallHandlers, Channel } from './channel.ts';
 import { VersionService } from './gen/containerd/version.ts';
 
 /** A method of a generated service description. */
@@ -20,24 +21,19 @@ export interface CallOptions {
   readonly lease?: string;
   /** 0 = no deadline. */
   readonly timeoutMs?: number;
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
-const messageBytesMax = 16 * 1024 * 1024;
-const defaultTimeoutMs = 60_000;
+export interface Exchange<Request, Response> {
+  send(request: Request): void;
+  /** Says that no more requests follow. */
+  end(): void;
+  /** The next response. Undefined: containerd has ended the call without an error. */
+  next(): Promise<Response | undefined>;
+  cancel(): void;
+}
 
-const kinds: Partial<Record<number, ErrorKind>> = {
-  [status.CANCELLED]: 'cancelled',
-  [status.INVALID_ARGUMENT]: 'invalid',
-  [status.DEADLINE_EXCEEDED]: 'deadline',
-  [status.NOT_FOUND]: 'not_found',
-  [status.ALREADY_EXISTS]: 'already_exists',
-  [status.FAILED_PRECONDITION]: 'failed_precondition',
-  [status.OUT_OF_RANGE]: 'conflict',
-  [status.UNIMPLEMENTED]: 'unimplemented',
-  [status.UNAVAILABLE]: 'unavailable',
-  [status.RESOURCE_EXHAUSTED]: 'exhausted',
-};
+const defaultTimeoutMs = 60_000;
 
 export interface ContainerdOptions {
   /** Path of the socket, with or without `unix://`. */
@@ -49,49 +45,29 @@ export interface ContainerdOptions {
 export class Containerd {
   readonly address: string;
   readonly namespace: string;
-  readonly #client: Client;
+  readonly #channel: Channel;
   readonly #clock: Clock;
 
   constructor(options: ContainerdOptions) {
     this.address = options.address.replace(/^unix:(\/\/)?/, '');
     this.namespace = options.namespace;
     this.#clock = options.clock;
-    this.#client = new Client(`unix:${this.address}`, credentials.createInsecure(), {
-      'grpc.max_receive_message_length': messageBytesMax,
-      'grpc.max_send_message_length': messageBytesMax,
-      'grpc.initial_reconnect_backoff_ms': 50,
-      'grpc.max_reconnect_backoff_ms': 500,
-      'grpc.use_local_subchannel_pool': 1,
-      // Callers repeat what fails, and nobody reads gRPC's statistics.
-      'grpc.enable_retries': 0,
-      'grpc.enable_channelz': 0,
-    });
+    this.#channel = new Channel(this.address);
   }
 
-  call<Request, Response>(
+  async call<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
     options: CallOptions = {},
   ): Promise<Response> {
-    return new Promise((resolve, reject) => {
-      if (options.signal?.aborted) return reject(cancelled());
-      const onAbort = () => call.cancel();
-      const call = this.#client.makeUnaryRequest(
-        method.path,
-        method.requestSerialize,
-        method.responseDeserialize,
-        request,
-        this.#metadata(options),
-        this.#deadline(options),
-        (error, response) => {
-          options.signal?.removeEventListener('abort', onAbort);
-          if (error !== null) return reject(this.#error(error));
-          if (response === undefined) return reject(new ClusterError('internal', `${method.path}: empty answer`));
-          resolve(response);
-        },
-      );
-      options.signal?.addEventListener('abort', onAbort, { once: true });
+    const bytes = method.requestSerialize(request);
+    let answer: Buffer | undefined;
+    const error = await new Promise<ClusterError | undefined>((onEnd) => {
+      this.#open(method.path, options, { onMessage: (message) => (answer = message), onEnd }).end(bytes);
     });
+    if (error !== undefined) throw error;
+    if (answer === undefined) throw new ClusterError('internal', `${method.path}: empty answer`);
+    return method.responseDeserialize(answer);
   }
 
   /** The messages of a server stream, in order. */
@@ -100,41 +76,42 @@ export class Containerd {
     request: Request,
     options: CallOptions = {},
   ): AsyncIterable<Response> {
-    const call = this.#client.makeServerStreamRequest(
-      method.path,
-      method.requestSerialize,
-      method.responseDeserialize,
-      request,
-      this.#metadata(options),
-      this.#deadline(options),
-    );
-    const onAbort = () => call.cancel();
-    options.signal?.addEventListener('abort', onAbort, { once: true });
+    const call = this.exchange(method, options);
     try {
-      for await (const message of call) yield message as Response;
-    } catch (error) {
-      throw this.#error(error);
+      call.send(request);
+      call.end();
+      for (let message = await call.next(); message !== undefined; message = await call.next()) yield message;
     } finally {
-      options.signal?.removeEventListener('abort', onAbort);
       call.cancel();
     }
   }
 
-  duplex<Request, Response>(
-    method: Method<Request, Response>,
-    options: CallOptions = {},
-  ): ClientDuplexStream<Request, Response> {
-    return this.#client.makeBidiStreamRequest(
-      method.path,
-      method.requestSerialize,
-      method.responseDeserialize,
-      this.#metadata(options),
-    );
-  }
-
-  /** A raw error of a duplex stream as a ClusterError. */
-  errorOf(error: unknown): ClusterError {
-    return this.#error(error);
+  /** A stream in both directions. Responses wait in memory, so the caller must keep reading. */
+  exchange<Request, Response>(method: Method<Request, Response>, options: CallOptions): Exchange<Request, Response> {
+    const messages: Buffer[] = [];
+    const changed = new Signal();
+    let ended: { readonly error: ClusterError | undefined } | undefined;
+    const call = this.#open(method.path, options, {
+      onMessage(message) {
+        messages.push(message);
+        changed.notify();
+      },
+      onEnd(error) {
+        ended = { error };
+        changed.notify();
+      },
+    });
+    return {
+      send: (request) => call.send(method.requestSerialize(request)),
+      end: () => call.end(),
+      cancel: () => call.cancel(cancelled()),
+      async next() {
+        while (messages.length === 0 && ended === undefined) await changed.next();
+        const message = messages.shift();
+        if (message === undefined && ended?.error !== undefined) throw ended.error;
+        return message && method.responseDeserialize(message);
+      },
+    };
   }
 
   /** Returns containerd's version. Throws with advice if it is unreachable. */
@@ -143,37 +120,34 @@ export class Containerd {
       const answer = await this.call(VersionService.version, {}, { timeoutMs: 3_000 });
       return answer.version;
     } catch (error) {
-      if (error instanceof ClusterError && (error.kind === 'unavailable' || error.kind === 'deadline')) {
-        throw unreachableDaemon(this.address, error);
-      }
-      throw error;
+      const { kind } = toClusterError(error);
+      throw kind === 'unavailable' || kind === 'deadline' ? unreachableDaemon(this.address, error) : error;
     }
   }
 
   close(): void {
-    this.#client.close();
+    this.#channel.close();
   }
 
-  #deadline(options: CallOptions): { deadline?: number } {
-    const timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
-    return timeoutMs === 0 ? {} : { deadline: this.#clock.now() + timeoutMs };
-  }
-
-  #metadata(options: CallOptions): Metadata {
-    const metadata = new Metadata();
-    metadata.set('containerd-namespace', this.namespace);
-    if (options.lease !== undefined) metadata.set('containerd-lease', options.lease);
-    return metadata;
-  }
-
-  #error(error: unknown): ClusterError {
-    if (error instanceof ClusterError) return error;
-    const failure = error as Partial<ServiceError>;
-    const text = failure.details ?? failure.message ?? String(error);
-    const kind = failure.code === undefined ? 'internal' : (kinds[failure.code] ?? 'internal');
-    if (kind === 'unavailable' && /ENOENT|ECONNREFUSED|EACCES/.test(text))
-      return unreachableDaemon(this.address, error);
-    return new ClusterError(kind, text, { cause: error });
+  #open(path: string, options: CallOptions, { onMessage, onEnd }: CallHandlers): Call {
+    const { lease, signal, timeoutMs = defaultTimeoutMs } = options;
+    if (signal?.aborted) throw cancelled();
+    const metadata: Record<string, string> = { 'containerd-namespace': this.namespace };
+    if (lease !== undefined) metadata['containerd-lease'] = lease;
+    const call = this.#channel.open(path, metadata, {
+      onMessage,
+      onEnd: (error) => {
+        cancelTimer?.();
+        signal?.removeEventListener('abort', onAbort);
+        const isUnreachable = error?.kind === 'unavailable' && /ENOENT|ECONNREFUSED|EACCES/.test(error.message);
+        onEnd(isUnreachable ? unreachableDaemon(this.address, error) : error);
+      },
+    });
+    const onAbort = () => call.cancel(cancelled());
+    const onLate = () => call.cancel(new ClusterError('deadline', `${path}: no answer in ${timeoutMs / 1000} s`));
+    const cancelTimer = timeoutMs === 0 ? undefined : this.#clock.timer(timeoutMs, onLate);
+    signal?.addEventListener('abort', onAbort);
+    return call;
   }
 }
 

@@ -4,8 +4,7 @@ import { type Clock, sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
-import { Signal } from '../../lib/signal.ts';
-import type { Containerd } from './client.ts';
+import type { Containerd, Exchange } from './client.ts';
 import type { WriteContentRequest } from './gen/containerd/content.ts';
 import { ContentService, WriteAction, type WriteContentResponse } from './gen/containerd/content.ts';
 
@@ -127,48 +126,27 @@ function message(
 
 /** The write stream as requests and their replies, which come in order. */
 class Writer {
-  readonly #call;
-  readonly #replies: WriteContentResponse[] = [];
-  #failure: ClusterError | undefined;
-  readonly #changed = new Signal();
+  readonly #call: Exchange<WriteContentRequest, WriteContentResponse>;
   inFlight = 0;
 
   constructor(containerd: Containerd, options: WriteOptions) {
-    this.#call = containerd.duplex(ContentService.write, { lease: options.lease });
-    const onAbort = () => this.#call.cancel();
-    options.signal?.addEventListener('abort', onAbort, { once: true });
-    this.#call.on('data', (reply: WriteContentResponse) => {
-      this.#replies.push(reply);
-      this.#changed.notify();
-    });
-    const end = (error: ClusterError) => {
-      this.#failure ??= error;
-      options.signal?.removeEventListener('abort', onAbort);
-      this.#changed.notify();
-    };
-    this.#call.on('error', (error) => end(containerd.errorOf(error)));
-    this.#call.on('end', () => end(new ClusterError('unavailable', 'containerd ended the write')));
+    this.#call = containerd.exchange(ContentService.write, { ...options, timeoutMs: 0 });
   }
 
   send(request: WriteContentRequest): void {
     this.inFlight += 1;
-    this.#call.write(request);
+    this.#call.send(request);
   }
 
   async reply(): Promise<WriteContentResponse> {
-    for (;;) {
-      const reply = this.#replies.shift();
-      if (reply !== undefined) {
-        this.inFlight -= 1;
-        return reply;
-      }
-      if (this.#failure !== undefined) throw this.#failure;
-      await this.#changed.next();
-    }
+    const reply = await this.#call.next();
+    if (reply === undefined) throw new ClusterError('unavailable', 'containerd ended the write');
+    this.inFlight -= 1;
+    return reply;
   }
 
   close(): void {
-    this.#call.end();
-    if (this.#failure === undefined && this.inFlight > 0) this.#call.cancel();
+    if (this.inFlight > 0) this.#call.cancel();
+    else this.#call.end();
   }
 }
