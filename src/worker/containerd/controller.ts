@@ -41,6 +41,8 @@ export class ContainerController implements Controller {
   /** Made by this object and not started yet: containerd need not be asked. */
   #isNew = false;
   #exiting: Promise<Exit> | undefined;
+  /** The wait that was sent with the start, until `#untilExit` takes it. */
+  #waiting: ReturnType<typeof waitProcess> | undefined;
 
   constructor(context: ExecutorContext, task: AssignedTask, dependencies: Dependencies) {
     this.#context = context;
@@ -78,8 +80,9 @@ export class ContainerController implements Controller {
   }
 
   async start(signal: AbortSignal): Promise<void> {
-    const exit = await this.#exited();
-    if (exit === undefined) await this.#startProcess();
+    // Watching it again would replace the recorded exit by "the container is gone".
+    if ((await this.#exited()) !== undefined) return;
+    await this.#startProcess();
     const healthy = this.#watchHealth();
     const ended = this.#watchExit();
     if (healthy === undefined) return;
@@ -176,7 +179,12 @@ export class ContainerController implements Controller {
       if (process.status !== Status.CREATED) return;
     }
     await this.#publish();
-    await runtime.start(id);
+    // Two calls in one write wake containerd and this process less often.
+    const started = runtime.start(id);
+    const waiting = waitProcess(this.#context, id, this.#stop.signal);
+    waiting.catch(() => {});
+    await started;
+    this.#waiting = waiting;
   }
 
   /** Publishes host ports only at start, because the replaced task may use them until then. */
@@ -225,7 +233,9 @@ export class ContainerController implements Controller {
 
   /** Waits for the exit and persists it before deleting containerd's task. */
   async #untilExit(): Promise<Exit> {
-    const end = await waitProcess(this.#context, this.#task.id, this.#stop.signal);
+    const waiting = this.#waiting ?? waitProcess(this.#context, this.#task.id, this.#stop.signal);
+    this.#waiting = undefined;
+    const end = await waiting;
     const exitCode = end?.exitStatus ?? lostExitCode;
     const unhealthy = this.#health.isUnhealthy ? 'unhealthy container' : undefined;
     const reason = end === undefined ? 'the container is gone' : (unhealthy ?? killedBy(exitCode, this.#record));
