@@ -58,7 +58,7 @@ async function copiesOf(containerd: Containerd, original: string, count: number)
   const common = { image, snapshotter, parent: info?.parent ?? '', labels: {}, runtime: new OciRuntimes().get('runc') };
   return Array.from({ length: count }, (_, at) => {
     const id = `copy${at}`;
-    const linux = { ...spec.linux, namespaces, cgroupsPath: `/${containerd.namespace}/${id}` };
+    const linux = { ...spec.linux, namespaces, sysctl: {}, cgroupsPath: `/${containerd.namespace}/${id}` };
     return { ...common, id, spec: { ...spec, linux }, stdin: '', stdout: '', stderr: '', terminal: false };
   });
 }

@@ -63,6 +63,10 @@ const web = {
 };
 await driver.apply({ ...emptyNetworkState, version: 1, self, services: new Map([['web', web]]) });
 const alone = await driver.attach(request('alone'), signal);
+for (const [name, value] of Object.entries(alone.sysctls ?? {})) {
+  const asRuntime = `echo ${value} >/proc/sys/${name.replaceAll('.', '/')}`;
+  await execute('nsenter', [`--net=${alone.netnsPath}`, 'sh', '-c', asRuntime]);
+}
 const none = await driver.attach(request('none', { mode: 'none' }), signal);
 const ask = async (netns: string, name: string) =>
   (await execute('nsenter', [`--net=${netns}`, process.execPath, '-e', client, name])).stdout.trim();

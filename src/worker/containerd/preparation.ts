@@ -101,7 +101,14 @@ export class Preparation {
     const access = hostAccess(this.#task.serviceLabels);
     const parts = await hostPartsOf(this.#task, access, this.#context.devices);
     const appArmorProfile = await this.#context.appArmorProfile();
-    const ociSpec = containerSpec({ ...common, ...own, appArmorProfile, access, parts });
+    const ociSpec = containerSpec({
+      ...common,
+      ...own,
+      networkSysctls: sandbox.sysctls,
+      appArmorProfile,
+      access,
+      parts,
+    });
     const record = {
       snapshotter,
       cgroupsPath,

@@ -46,6 +46,8 @@ export interface SpecInput {
   readonly netnsPath: string | undefined;
   /** The container uses the host's network, whose settings it must not change. */
   readonly isHostNetwork?: boolean;
+  /** What the network driver needs in that namespace. */
+  readonly networkSysctls?: Readonly<Record<string, string>> | undefined;
   readonly cgroupsPath: string;
   /** Volumes, binds, secrets, configs, /etc files. */
   readonly mounts: readonly OciMount[];
@@ -253,13 +255,13 @@ function namespacesOf(input: SpecInput): readonly Record<string, string>[] {
 
 function sysctlsOf(
   container: ContainerSpec,
-  { netnsPath, isHostNetwork }: Pick<SpecInput, 'netnsPath' | 'isHostNetwork'>,
+  { netnsPath, isHostNetwork, networkSysctls }: SpecInput,
 ): Readonly<Record<string, string>> {
   const isHost = netnsPath === undefined || isHostNetwork === true;
   const network = isHost
     ? {}
     : { 'net.ipv4.ip_unprivileged_port_start': '0', 'net.ipv4.ping_group_range': '0 2147483647' };
-  return { ...network, ...container.Sysctls };
+  return { ...network, ...networkSysctls, ...container.Sysctls };
 }
 
 const deviceRules = [

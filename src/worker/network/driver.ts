@@ -21,6 +21,7 @@ import type { PortConfig } from '../../model/spec.ts';
 import { AllParts, type DriverParts } from './all-parts.ts';
 import { Batches, type Call } from './batches.ts';
 import { createNamesPart } from './dns/index.ts';
+import { containerSysctls } from './host/gateway-link.ts';
 import { createHostPart } from './host/index.ts';
 import { gatewayAddress } from './host/names.ts';
 import { withNumbers } from './host/reserve-port.ts';
@@ -196,9 +197,12 @@ class Driver implements NetworkDriver {
   /** Attaches a batch. Calls fail independently, and a failed call is cleaned up. */
   async #attachAll(calls: readonly Call<Attach, Sandbox>[]): Promise<void> {
     const opened: { readonly call: Call<Attach, Sandbox>; readonly record: SandboxRecord }[] = [];
-    for (const call of calls) {
-      await this.#open(call.input).then((record) => opened.push({ call, record }), call.reject);
-    }
+    const accepted: Call<Attach, Sandbox>[] = [];
+    // One by one, because removing a sandbox changes the kernel.
+    for (const call of calls) await this.#makeRoom(call.input).then(() => accepted.push(call), call.reject);
+    await Promise.all(
+      accepted.map((call) => this.#open(call.input).then((record) => opened.push({ call, record }), call.reject)),
+    );
     if (opened.length === 0) return;
     const failed = new Map(await this.#wire(opened.map(({ record }) => record)));
     const { self } = this.#known.current;
@@ -224,17 +228,20 @@ class Driver implements NetworkDriver {
     }
   }
 
-  /** Returns the task's sandbox record, creating it or replacing one for a different request. */
-  async #open({ request, self, signal }: Attach): Promise<SandboxRecord> {
+  /** Removes the task's sandbox if it was made for a different request. */
+  async #makeRoom({ request, self, signal }: Attach): Promise<void> {
     if (signal.aborted) throw unwanted(signal.reason);
     if (this.#isClosed) throw stopping();
-    const { taskId } = request;
-    const existing = this.#sandboxes.get(taskId);
-    if (existing !== undefined && existing.mode !== 'host') {
-      if (isSameRequest(existing, request, self)) return existing;
+    const existing = this.#sandboxes.get(request.taskId);
+    if (existing !== undefined && existing.mode !== 'host' && !isSameRequest(existing, request, self))
       await this.#remove(existing);
-    }
-    return this.#sandboxes.add(request, this.#namespaces.nameFor(taskId), self);
+  }
+
+  /** Returns the task's sandbox record, and creates it if there is none. */
+  async #open({ request, self }: Attach): Promise<SandboxRecord> {
+    const existing = this.#sandboxes.get(request.taskId);
+    if (existing !== undefined && existing.mode !== 'host') return existing;
+    return this.#sandboxes.add(request, this.#namespaces.nameFor(request.taskId), self);
   }
 
   async #wire(records: readonly SandboxRecord[]): Promise<Failures> {
@@ -310,7 +317,12 @@ function attachmentText(attachments: readonly NetworkAddresses[]): string {
 }
 
 function sandboxOf({ taskId, netns, gateway }: SandboxRecord, paths: TaskFilePaths): Sandbox {
-  return { taskId, netnsPath: netnsPath(netns), ...defined({ gateway }), ...paths };
+  return {
+    taskId,
+    netnsPath: netnsPath(netns),
+    ...(gateway === undefined ? {} : { gateway, sysctls: containerSysctls }),
+    ...paths,
+  };
 }
 
 function portsOf({ hostPorts }: SandboxRecord): readonly PortConfig[] {

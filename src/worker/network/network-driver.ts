@@ -42,6 +42,8 @@ export interface Sandbox {
   readonly netnsPath: string;
   /** On the node's gateway subnet; absent for `host` and `none`. */
   readonly gateway?: string;
+  /** The runtime must set these in the namespace before the container starts, or DNS fails. */
+  readonly sysctls?: Readonly<Record<string, string>>;
   /** Host files to bind over /etc/hosts, /etc/resolv.conf, /etc/hostname. */
   readonly hostsPath: string;
   readonly resolvConfPath: string;

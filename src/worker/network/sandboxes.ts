@@ -59,8 +59,13 @@ export class Sandboxes {
       wantedPorts: self === undefined ? [] : hostPorts,
       nameservers: dns.nameservers,
     };
-    await this.keep(record);
+    // Before the write, so that concurrent calls get other addresses.
+    this.#records.set(taskId, record);
     this.#lastGateway = gateway ?? this.#lastGateway;
+    await this.#files.save(record).catch((error: unknown) => {
+      this.#records.delete(taskId);
+      throw error;
+    });
     return record;
   }
 

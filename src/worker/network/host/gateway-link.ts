@@ -2,6 +2,7 @@
  * A container's gateway link: a pair of veth devices with /32 addresses at both ends and no bridge,
  * so that a container cannot forge its address, and all its traffic passes the host's rules.
  */
+import { existsSync } from 'node:fs';
 import type { NetworkState } from '../../../model/network.ts';
 import { fed, type Kernel, settingLines } from '../kernel/kernel.ts';
 import { hash8 } from '../kernel/names.ts';
@@ -96,8 +97,12 @@ async function makeTogether(
     ]),
     // Set the sysctls before the container ends come up and traffic can flow.
     ...links.flatMap((link) => settingLines(linkState(link, mtu).settings)),
+    // A new namespace has no container yet. Leaving its sysctls to the runtime saves two programs.
     ...links.flatMap((link, at) =>
-      fed(`nsenter --net="\${${at + 1}}" sh -c '${containerScript}'`, containerLines(link)),
+      fed(
+        vacant[at] ? `ip -n ${link.netns} -batch -` : `nsenter --net="\${${at + 1}}" sh -c '${containerScript}'`,
+        containerLines(link),
+      ),
     ),
     ...fed(
       'exec ip -batch -',
@@ -107,16 +112,18 @@ async function makeTogether(
   await kernel.change('sh', ['-s', ...links.map(({ netns }) => netnsPath(netns))], `${script.join('\n')}\n`);
 }
 
+const containerSettings = new Map([
+  [`ipv4/conf/${containerLink}/route_localnet`, '1'],
+  ...(existsSync('/proc/sys/net/ipv6') ? [[`ipv6/conf/${containerLink}/disable_ipv6`, '1'] as const] : []),
+]);
+
+/** The settings of the container's end, by their names in an OCI spec. */
+export const containerSysctls = Object.fromEntries(
+  [...containerSettings].map(([path, value]) => [`net.${path.replaceAll('/', '.')}`, value]),
+);
+
 /** Settings in the container's namespace, then lines from standard input. */
-const containerScript = [
-  ...settingLines(
-    new Map([
-      [`ipv4/conf/${containerLink}/route_localnet`, '1'],
-      [`ipv6/conf/${containerLink}/disable_ipv6`, '1'],
-    ]),
-  ),
-  'exec ip -batch -',
-].join('\n');
+const containerScript = [...settingLines(containerSettings), 'exec ip -batch -'].join('\n');
 
 /** A route sends 127.0.0.11 to the host, so containers need no nftables rules. */
 function containerLines({ address, gateway, internal }: GatewayLink): readonly string[] {
