@@ -5,7 +5,7 @@
  */
 
 import { assert } from '../lib/assert.ts';
-import type { Clock } from '../lib/clock.ts';
+import type { Cancel, Clock } from '../lib/clock.ts';
 import { messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
@@ -16,7 +16,7 @@ import type { AssignedTask, AssignmentSet } from '../model/assignment.ts';
 import { stopGraceMs } from '../model/defaults.ts';
 import type { TaskStatus } from '../model/objects.ts';
 import { id } from '../model/parse.ts';
-import { TaskState } from '../model/task-state.ts';
+import { isTerminal, TaskState } from '../model/task-state.ts';
 import { DependencyStore } from './assignments.ts';
 import type { Executor } from './executor/port.ts';
 import { lastOutput } from './last-output.ts';
@@ -36,6 +36,11 @@ export interface NodeTasksOptions {
 
 /** Tasks that prepare at a time. */
 const preparingMax = 16;
+/**
+ * How long the status of a live task waits to share a sync with others. If it is lost, the next
+ * agent repeats the task's steps, which finds the container.
+ */
+const statusDelayMs = 500;
 
 export class NodeTasks {
   readonly #options: NodeTasksOptions;
@@ -45,6 +50,9 @@ export class NodeTasks {
   readonly #applying = new SerialQueue();
   readonly #taskGone = new Signal();
   readonly #writes = new Set<Promise<void>>();
+  /** They go to the disk with the next write. */
+  readonly #statuses: TaskDbChange[] = [];
+  #cancelStatusWrite: Cancel | undefined;
   #mode: 'running' | 'stopping' | 'removing' = 'running';
   #bootId = '';
   /** Leftovers of unknown tasks are removed once per run, after the first full set. */
@@ -116,7 +124,7 @@ export class NodeTasks {
    * Resolves when everything is on disk. The next agent finds a container that stops after this.
    */
   async close(): Promise<void> {
-    await Promise.all([this.#applying.idle(), ...this.#writes]);
+    await Promise.all([this.#applying.idle(), this.#write([]), ...this.#writes]);
     this.#isDbClosed = true;
     await this.#options.db.close();
   }
@@ -237,8 +245,11 @@ export class NodeTasks {
     const manager = this.#tasks.get(taskId);
     if (manager === undefined) return;
     // Before `ready`, the next agent prepares the task again whatever the disk says.
-    if (status.state >= TaskState.ready)
-      void this.#write([{ kind: 'status', taskId, status, bootId: this.#bootOf(manager) }]);
+    if (status.state >= TaskState.ready) {
+      this.#statuses.push({ kind: 'status', taskId, status, bootId: this.#bootOf(manager) });
+      if (isTerminal(status.state)) void this.#write([]);
+      else this.#cancelStatusWrite ??= this.#options.clock.timer(statusDelayMs, () => void this.#write([]));
+    }
     if (!manager.unassigned) this.#options.reporter.put(taskId, status);
   }
 
@@ -255,7 +266,10 @@ export class NodeTasks {
   }
 
   /** A disk that fails does not stop the tasks: they continue, and a restart may forget them. */
-  async #write(changes: readonly TaskDbChange[]): Promise<void> {
+  async #write(own: readonly TaskDbChange[]): Promise<void> {
+    const changes = [...this.#statuses.splice(0), ...own];
+    this.#cancelStatusWrite?.();
+    this.#cancelStatusWrite = undefined;
     if (changes.length === 0 || this.#isDbClosed) return;
     const { db, log } = this.#options;
     const done = db.write(changes).catch((error) => log.error('storing tasks', { reason: messageOf(error) }));

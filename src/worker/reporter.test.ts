@@ -27,7 +27,7 @@ test('states that a task only passes through are not reported; the one it stays 
   await clock.advance(60);
   reporter.put('b', status(TaskState.starting));
   expect(reported).toEqual([]);
-  await clock.advance(440);
+  await clock.advance(1_940);
   expect(reported).toEqual(['a:320 b:448']);
 });
 
@@ -42,7 +42,7 @@ test('what somebody waits for is reported at once, and alone', async () => {
   reporter.put('d', status(TaskState.rejected));
   await clock.advance(1);
   expect(reported).toEqual(['a:704 c:384', 'd:768']);
-  await clock.advance(498);
+  await clock.advance(1_998);
   expect(reported).toEqual(['a:704 c:384', 'd:768', 'b:448']);
 });
 
@@ -59,14 +59,14 @@ test('tasks that start together share a report, and a slow one delays the others
   await clock.advance(500);
   reporter.put('d', status(TaskState.running));
   await clock.advance(1);
-  expect(reported.slice(1)).toEqual(['slow:320 c:512', 'd:512']);
+  expect(reported.slice(1)).toEqual(['c:512', 'd:512']);
 });
 
 test('tasks that start together still share a report after their slow start was reported', async () => {
   const { clock, reported, reporter } = opened();
   const ids = ['a', 'b', 'stuck'];
   for (const id of ids) reporter.put(id, status(TaskState.preparing));
-  await clock.advance(500);
+  await clock.advance(2_000);
   reporter.acknowledged(ids.map((taskId) => ({ taskId, state: TaskState.preparing })));
   for (const id of ['a', 'b', 'later']) {
     for (const state of [TaskState.ready, TaskState.starting, TaskState.running]) reporter.put(id, status(state));
@@ -85,7 +85,7 @@ test('one report per task is on the way; what came meanwhile follows its acknowl
   reporter.acknowledged([{ taskId: 'a', state: TaskState.ready }]);
   await clock.advance(50);
   expect(reported).toEqual(['a:384']);
-  await clock.advance(450);
+  await clock.advance(1_950);
   expect(reported).toEqual(['a:384', 'a:448']);
   reporter.put('a', status(TaskState.running));
   await clock.advance(200);
@@ -103,7 +103,7 @@ test('a new session gets everything that no manager acknowledged', async () => {
   await clock.advance(1);
   reporter.session(undefined);
   reporter.put('b', status(TaskState.preparing));
-  await clock.advance(500);
+  await clock.advance(2_000);
   reporter.session((reports) => reported.push(`again ${reports.length}`));
   await clock.advance(1);
   expect(reported).toEqual(['a:512', 'again 2']);

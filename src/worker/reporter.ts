@@ -9,17 +9,18 @@ interface Entry {
   sent: boolean;
   /** Newer than what was sent. */
   changed: boolean;
-  /** Deferred, because the next status will probably supersede it. */
-  delayed: boolean;
+  /** The timer that releases it. */
+  delay: Delay | undefined;
   /** The tasks that began to start with this one, and are still starting. */
   readonly cohort: Set<string>;
 }
 
 /**
- * How long a task may stay in a transient state before it is reported. Each report is an entry of
- * the log, and usually only the next state matters.
+ * How long a report may wait, since each one is an entry of the log. A transient state is usually
+ * superseded by then. A running task waits only for others of its cohort, and gets no traffic yet.
  */
-const transientMs = 500;
+const delaysMs = { transient: 2_000, running: 500 } as const;
+type Delay = keyof typeof delaysMs;
 
 /**
  * The newest status of each task, until the managers have stored it. A transient state is reported
@@ -31,11 +32,10 @@ export class Reporter {
   readonly #entries = new Map<string, Entry>();
   /** The cohort of each task that is starting. It outlasts the task's acknowledged reports. */
   readonly #cohorts = new Map<string, Set<string>>();
-  /** Takes the tasks that begin before the next release. */
-  #newCohort = new Set<string>();
+  #newest = { cohort: new Set<string>(), untilMs: Number.NEGATIVE_INFINITY };
   readonly #clock: Clock;
   readonly #loop: Loop;
-  #cancelRelease: Cancel | undefined;
+  readonly #releases = new Map<Delay, Cancel>();
   #send: ((reports: readonly TaskReport[]) => void) | undefined;
 
   constructor(clock: Clock, onError: (error: unknown) => void) {
@@ -54,14 +54,14 @@ export class Reporter {
 
   put(taskId: string, status: TaskStatus): void {
     const entry = this.#entries.get(taskId);
-    const delayed = isTransient(status) || status.state === TaskState.running;
-    const cohort = this.#cohorts.get(taskId) ?? entry?.cohort ?? this.#newCohort;
-    const sent = entry?.sent ?? false;
-    this.#entries.set(taskId, { status, sent, changed: sent, delayed, cohort });
+    const cohort = this.#cohorts.get(taskId) ?? entry?.cohort ?? this.#openCohort();
     if (isTransient(status)) this.#cohorts.set(taskId, cohort.add(taskId));
     else this.#leaveCohort(taskId);
-    if (delayed && cohort.size > 0) this.#releaseLater();
-    else this.#loop.trigger();
+    const delay = cohort.size > 0 ? delayOf(status) : undefined;
+    const sent = entry?.sent ?? false;
+    this.#entries.set(taskId, { status, sent, changed: sent, delay, cohort });
+    if (delay === undefined) this.#loop.trigger();
+    else this.#releaseLater(delay);
   }
 
   forget(taskId: string): void {
@@ -95,9 +95,16 @@ export class Reporter {
 
   stop(): Promise<void> {
     this.#send = undefined;
-    this.#cancelRelease?.();
-    this.#cancelRelease = undefined;
+    for (const cancel of this.#releases.values()) cancel();
+    this.#releases.clear();
     return this.#loop.stop();
+  }
+
+  /** The tasks that have begun in the last half second. */
+  #openCohort(): Set<string> {
+    const nowMs = this.#clock.monotonic();
+    if (nowMs >= this.#newest.untilMs) this.#newest = { cohort: new Set(), untilMs: nowMs + delaysMs.running };
+    return this.#newest.cohort;
   }
 
   #leaveCohort(taskId: string): void {
@@ -105,14 +112,15 @@ export class Reporter {
     this.#cohorts.delete(taskId);
   }
 
-  /** All tasks share one timer, so later ones wait less. */
-  #releaseLater(): void {
-    this.#cancelRelease ??= this.#clock.timer(transientMs, () => {
-      this.#cancelRelease = undefined;
-      this.#newCohort = new Set();
-      for (const entry of this.#entries.values()) entry.delayed = false;
+  /** All tasks share these timers, so later ones wait less. */
+  #releaseLater(delay: Delay): void {
+    if (this.#releases.has(delay)) return;
+    const release = () => {
+      this.#releases.delete(delay);
+      for (const entry of this.#entries.values()) if (entry.delay === delay) entry.delay = undefined;
       this.#loop.trigger();
-    });
+    };
+    this.#releases.set(delay, this.#clock.timer(delaysMs[delay], release));
   }
 
   #flush(): void {
@@ -120,7 +128,7 @@ export class Reporter {
     if (send === undefined) return;
     const reports: TaskReport[] = [];
     for (const [taskId, entry] of this.#entries) {
-      if (entry.sent || (entry.delayed && entry.cohort.size > 0)) continue;
+      if (entry.sent || (entry.delay !== undefined && entry.cohort.size > 0)) continue;
       entry.sent = true;
       const report = { taskId, status: entry.status };
       // Many outputs together would exceed the size limit of a message.
@@ -135,4 +143,9 @@ export class Reporter {
 /** The task soon leaves the state by itself. In `ready` it waits for its predecessor to end. */
 function isTransient({ state, err }: TaskStatus): boolean {
   return !err && state < TaskState.running && state !== TaskState.ready;
+}
+
+function delayOf(status: TaskStatus): Delay | undefined {
+  if (status.state === TaskState.running) return 'running';
+  return isTransient(status) ? 'transient' : undefined;
 }

@@ -1,0 +1,42 @@
+import { expect, test } from 'vitest';
+import { silentLog } from '../lib/log.ts';
+import { seededRandom } from '../lib/random.ts';
+import { VirtualClock } from '../lib/testing/virtual-clock.ts';
+import { TaskState } from '../model/task-state.ts';
+import { MemoryExecutor } from './executor/memory.ts';
+import { NodeTasks } from './node-tasks.ts';
+import type { TaskDbChange } from './task-db.ts';
+import { assignedTask } from './testing/tasks.ts';
+
+/** Two tasks that have just started. */
+async function started() {
+  const clock = new VirtualClock();
+  const random = seededRandom(1);
+  const executor = new MemoryExecutor({ clock, random });
+  const stored = ['a', 'b'].map((id) => assignedTask(id)).map((task) => ({ task, status: task.status, bootId: '' }));
+  const writes: (readonly TaskDbChange[])[] = [];
+  const tasks = new NodeTasks({
+    ...{ executor, clock, random, log: silentLog },
+    db: { load: async () => stored, write: async (changes) => void writes.push(changes), close: async () => {} },
+    reporter: { has: () => false, put: () => {}, forget: () => {} },
+  });
+  await tasks.resume();
+  await clock.advance(200);
+  expect(tasks.list().map(({ status }) => status.state)).toEqual([TaskState.running, TaskState.running]);
+  const running = () =>
+    writes.map((changes) => changes.filter((one) => one.kind === 'status' && one.status.state === TaskState.running));
+  return { clock, tasks, runningPerWrite: () => running().map(({ length }) => length) };
+}
+
+test('the statuses of tasks that start together share one write', async () => {
+  const { clock, runningPerWrite } = await started();
+  await clock.advance(500);
+  expect(runningPerWrite()).toEqual([2]);
+});
+
+test('an agent that stops writes the statuses that wait', async () => {
+  const { tasks, runningPerWrite } = await started();
+  await tasks.detach();
+  await tasks.close();
+  expect(runningPerWrite()).toEqual([2]);
+});
