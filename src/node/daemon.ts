@@ -30,7 +30,7 @@ import { handleBugs } from './bugs.ts';
 import { ClusterNode } from './cluster-node.ts';
 import type { DaemonOptions } from './daemon-options.ts';
 import { lockDataDir } from './data-dir.ts';
-import { shrinkWhenIdle } from './idle-memory.ts';
+import { optimiseWhenBusy, shrinkWhenIdle } from './engine-load.ts';
 import { listenOptionally } from './optional-listener.ts';
 import { type Parts, runParts } from './parts.ts';
 import { notifyReady, warnOfPrivateMounts } from './systemd.ts';
@@ -78,8 +78,8 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
   await warnOfPrivateMounts(log);
   Shell.prepare();
   favourEventLoop();
-  const stopShrinking = shrinkWhenIdle(realClock, v8Engine);
-  parts.add(async () => stopShrinking());
+  for (const stop of [shrinkWhenIdle(realClock, v8Engine), optimiseWhenBusy(realClock, v8Engine)])
+    parts.add(async () => stop());
   await mkdir(dirname(options.socket), { recursive: true });
   const workerDir = join(options.dataDir, 'worker');
   await mkdir(workerDir, { recursive: true });

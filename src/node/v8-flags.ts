@@ -1,17 +1,33 @@
-import { performance } from 'node:perf_hooks';
+/** V8's settings for the daemon. `design/performance.md` has the measurements behind them. */
+import { PerformanceObserver, performance } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
-import type { Engine } from './idle-memory.ts';
+import type { Engine } from './engine-load.ts';
 
 /** Tunes V8 for the daemon. Call it before the daemon's modules load. */
 export function tuneV8(): void {
-  // Less inlining saves a sixth of the compiler's time while containers are created.
   setFlagsFromString('--max-inlined-bytecode-size-cumulative=300');
-  // Optimising sooner makes the first thousands of writes a quarter faster. Later versions of V8
-  // warn of this flag.
-  if (process.versions.node.startsWith('20.')) setFlagsFromString('--ticks-before-optimization=1');
+  // Otherwise an idle daemon forgets its compiled code, and compiles it again for each deployment.
+  setFlagsFromString('--no-flush-bytecode');
+  // Little survives a minor collection, so waking other threads costs more than they save.
+  setFlagsFromString('--no-parallel-scavenge');
 }
 
 export const v8Engine: Engine = {
   busyMs: () => performance.eventLoopUtilization().active,
+  cpuMs() {
+    const { user, system } = process.cpuUsage();
+    return (user + system) / 1_000;
+  },
   saveMemory: (isOn) => setFlagsFromString(isOn ? '--optimize-for-size' : '--no-optimize-for-size'),
+  optimiseEagerly(isOn) {
+    // Later versions have a cheap compiler for warm code, and warn of these flags.
+    if (!process.versions.node.startsWith('20.')) return;
+    setFlagsFromString(`--ticks-before-optimization=${isOn ? 1 : 20}`);
+    setFlagsFromString(`--max-bytecode-size-for-early-opt=${isOn ? 81 : 0}`);
+  },
+  onCollection(handle) {
+    const observer = new PerformanceObserver(handle);
+    observer.observe({ type: 'gc' });
+    return () => observer.disconnect();
+  },
 };
