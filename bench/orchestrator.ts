@@ -8,25 +8,32 @@ import { loadavg } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { execute } from '../test/e2e/hosts.ts';
-import { compare, figure, jsonLine, table } from './report.ts';
+import { packagedCommand } from './packaged.ts';
+import { compare, figure, jsonLine, median, table } from './report.ts';
 import { slowDiskObstacle } from './slow-disk.ts';
 import { clearHosts, type Orchestrator, Subject, swarmObstacle } from './subject.ts';
 import { type Test, tests } from './tests.ts';
+import { yardstickMs } from './yardstick.ts';
 
-const usage = 'npm run bench -- [--only tscluster|swarm] [--rounds N] [--tests TEST,…]';
+const usage = 'npm run bench -- [--only tscluster|swarm] [--package] [--rounds N] [--tests TEST,…]';
 
 interface Options {
   readonly only: string | undefined;
+  readonly isPackaged: boolean;
   readonly rounds: number;
   readonly tests: readonly (readonly [string, Test])[];
 }
 
 interface Measured {
   name: string;
+  readonly command?: readonly string[] | undefined;
   /** Case → one figure per round. */
   readonly figures: Map<string, number[]>;
   readonly failures: string[];
 }
+
+/** Timed before each test, since the speed of a shared machine changes. */
+const yardsticks: number[] = [];
 
 function say(text: string): void {
   process.stderr.write(`bench: ${text}\n`);
@@ -34,7 +41,12 @@ function say(text: string): void {
 
 function options(): Options {
   const { values } = parseArgs({
-    options: { only: { type: 'string' }, rounds: { type: 'string' }, tests: { type: 'string' } },
+    options: {
+      only: { type: 'string' },
+      package: { type: 'boolean' },
+      rounds: { type: 'string' },
+      tests: { type: 'string' },
+    },
   });
   const rounds = Number(values.rounds ?? '1');
   if (!Number.isInteger(rounds) || rounds < 1 || rounds > 20)
@@ -46,7 +58,7 @@ function options(): Options {
     ([name]) => words === undefined || words.includes(name) || words.includes(name.split(' ')[0] ?? ''),
   );
   if (chosen.length === 0) throw new Error(`--tests wants some of: ${Object.keys(tests).join(', ')}`);
-  return { only: values.only, rounds, tests: chosen };
+  return { only: values.only, isPackaged: values.package === true, rounds, tests: chosen };
 }
 
 /**
@@ -64,7 +76,7 @@ async function diskAtRest(meanwhile: () => Promise<void>): Promise<void> {
 async function writeToSlowDisks(orchestrator: Orchestrator, into: Measured): Promise<void> {
   const obstacle = slowDiskObstacle();
   if (obstacle !== undefined) return say(`SLOW DISKS ARE NOT MEASURED: ${obstacle}`);
-  const subject = await Subject.up(orchestrator, { hasSlowDisks: true });
+  const subject = await Subject.up(orchestrator, { command: into.command, hasSlowDisks: true });
   try {
     await pause(5_000); // Swarm still sets up its networks
     record(into, (await tests['writes 1']?.(await subject.settled())) ?? {}, 'slow ');
@@ -91,7 +103,7 @@ async function round(orchestrator: Orchestrator, wanted: Options['tests'], into:
   };
   await (wants(/^(create|crun|update)/) ? diskAtRest(slowWrites) : slowWrites());
   await attempt(into, 'the round', async () => {
-    const subject = await Subject.up(orchestrator);
+    const subject = await Subject.up(orchestrator, { command: into.command });
     into.name = subject.name;
     try {
       await measure(subject, wanted, into);
@@ -108,8 +120,10 @@ async function measure(subject: Subject, wanted: Options['tests'], into: Measure
   await pause(5_000); // what the start threw away gets collected
   const { daemon, containerd } = subject.memory();
   record(into, { memory: daemon, 'memory with containerd': daemon + containerd });
-  for (const [name, test] of wanted)
+  for (const [name, test] of wanted) {
+    yardsticks.push(yardstickMs());
     await attempt(into, name, async () => record(into, await test(await subject.settled())));
+  }
 }
 
 async function attempt(side: Measured, what: string, work: () => Promise<void>): Promise<void> {
@@ -130,7 +144,8 @@ async function main(): Promise<number> {
       void clearHosts().then(() => process.exit(130));
     });
   }
-  const ours: Measured = { name: 'tscluster', figures: new Map(), failures: [] };
+  const command = chosen.isPackaged ? await packagedCommand() : undefined;
+  const ours: Measured = { name: 'tscluster', command, figures: new Map(), failures: [] };
   const peer: Measured = { name: 'Docker Swarm 20.10.24', figures: new Map(), failures: [] };
   const obstacle = chosen.only === 'tscluster' ? 'not asked for' : swarmObstacle();
   if (obstacle !== undefined)
@@ -139,7 +154,9 @@ async function main(): Promise<number> {
     if (obstacle === undefined) await round('swarm', chosen.tests, peer);
     if (chosen.only !== 'swarm') await round('tscluster', chosen.tests, ours);
   }
-  const rows = compare(ours.figures, peer.figures);
+  const yardstick = median(yardsticks) ?? 0;
+  say(`the yardstick took ${figure(yardstick)} ms`);
+  const rows = compare(ours.figures, peer.figures, yardstick);
   process.stdout.write(`\n${table(rows, { ours: ours.name, peer: peer.name })}\n\n`);
   for (const row of rows) process.stdout.write(`${jsonLine(row, peer.name)}\n`);
   const failures = [...ours.failures, ...peer.failures];

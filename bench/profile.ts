@@ -17,7 +17,7 @@ const rounds = 5;
 /** A sample counts for the innermost frame that one of these matches. */
 const parts: Readonly<Record<string, RegExp>> = {
   'starting programs': /child_process|worker\/(run|shell)\./,
-  gRPC: /grpc-js|http2|protobuf|\/gen\//,
+  gRPC: /grpc-js|http2|containerd\/channel|protobuf|\/gen\//,
   files: /node:(internal\/)?fs/,
   'garbage collection': /^\(garbage/,
   'raft-ts': /raft-ts/,

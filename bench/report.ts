@@ -1,6 +1,6 @@
 /** From figures to verdicts: a table for people, a JSON line per result for programs. */
 import { defined } from '../src/lib/defined.ts';
-import { type Bound, type Case, cases } from './targets.ts';
+import { type Bound, type Case, cases, recordedOn } from './targets.ts';
 
 /** Case → one figure per round. */
 export type Figures = ReadonlyMap<string, readonly number[]>;
@@ -30,14 +30,15 @@ export function median(values: readonly number[]): number | undefined {
   return high === undefined || low === undefined ? undefined : (low + high) / 2;
 }
 
-export function compare(ours: Figures, peer: Figures): readonly Row[] {
+/** `yardstickMs` scales the recorded figures that stand in for a peer that did not run. */
+export function compare(ours: Figures, peer: Figures, yardstickMs: number): readonly Row[] {
   return Object.entries(cases).flatMap(([name, one]) => {
     const value = median(ours.get(name) ?? []);
     const measured = median(peer.get(one.peerCase ?? name) ?? []);
     const limit = median(ours.get(`${name} limit`) ?? []);
     if (value === undefined && !peer.has(name)) return [];
     const recorded = measured === undefined && one.recorded !== undefined;
-    const peerValue = measured ?? one.recorded;
+    const peerValue = measured ?? recordedOn(one, yardstickMs);
     const ratio = value === undefined || peerValue === undefined ? undefined : value / peerValue;
     const row = { name, case: one, recorded, ...defined({ value, peerValue, ratio, limit }) };
     return [{ ...row, verdict: verdict(one, value, ratio) }];
@@ -67,7 +68,7 @@ export function table(rows: readonly Row[], names: { readonly ours: string; read
     bound(row.case),
     row.verdict === '' || row.verdict === 'MISSED' ? row.verdict : `ok (${row.verdict})`,
   ]);
-  const note = '\n\n* recorded in an earlier sitting, not measured now';
+  const note = '\n\n* recorded in an earlier sitting, and scaled to this machine where the processor decides';
   return markdown(head, body) + (rows.some((row) => row.recorded) ? note : '');
 }
 

@@ -32,6 +32,8 @@ export interface Setting {
   readonly checkout?: string;
   /** For the Node.js that runs tscluster's daemons. */
   readonly nodeFlags?: readonly string[];
+  /** Runs tscluster instead of `checkout`. */
+  readonly command?: readonly string[] | undefined;
   /** Each daemon keeps its data on a slow disk. */
   readonly hasSlowDisks?: boolean;
 }
@@ -68,7 +70,7 @@ export class Subject {
 
   static async up(
     orchestrator: Orchestrator,
-    { checkout = projectDir, nodeFlags = [], hasSlowDisks = false }: Setting = {},
+    { checkout = projectDir, nodeFlags = [], command, hasSlowDisks = false }: Setting = {},
   ): Promise<Subject> {
     const at = clusters.length;
     const options = { prefix: `p${String.fromCharCode('h'.charCodeAt(0) + at)}`, network: `10.77.${at}`, count: 3 };
@@ -81,15 +83,11 @@ export class Subject {
       await pushImage(registry, 'library/bb:latest', busybox);
       hosts.mirrors = [registry];
       const image = `bb@${busybox.manifest.digest}`;
+      const [program = '', ...args] = command ?? [process.execPath, ...nodeFlags, join(checkout, 'bin/tscluster')];
       const start = (host: Host) =>
         orchestrator === 'swarm'
           ? startDocker(hosts, host, image)
-          : host.startEngine(process.execPath, [
-              ...nodeFlags,
-              join(checkout, 'bin/tscluster'),
-              'daemon',
-              ...host.daemonFlags,
-            ]);
+          : host.startEngine(program, [...args, 'daemon', ...host.daemonFlags]);
       await Promise.all(hosts.hosts.map(start));
       await form(hosts.hosts);
       const { Version } = await get<ApiVersion>(hosts.host(1), '/version');

@@ -12,6 +12,8 @@ export interface Case {
   readonly better: 'less' | 'more';
   /** The peer's figure from an earlier sitting, for a machine where the peer cannot run. */
   readonly recorded?: number;
+  /** The recorded figure depends on the processor, and not on timers. */
+  readonly scales?: true;
   /** The peer's case to compare with, where it has no such case itself. */
   readonly peerCase?: string;
   readonly must?: Bound;
@@ -31,6 +33,7 @@ export const cases: Readonly<Record<string, Case>> = {
     unit: 'ms',
     better: 'less',
     recorded: 541,
+    scales: true,
     must: peer(0.4),
     should: peer(1 / 4),
   },
@@ -39,6 +42,7 @@ export const cases: Readonly<Record<string, Case>> = {
     unit: 'ms',
     better: 'less',
     recorded: 3800,
+    scales: true,
     must: peer(0.4),
     should: peer(1 / 3),
   },
@@ -76,10 +80,11 @@ export const cases: Readonly<Record<string, Case>> = {
     unit: '1/s',
     better: 'more',
     recorded: 401,
+    scales: true,
     must: peer(1.3),
     should: peer(2),
   },
-  'writes 1 p50': { work: '… half of them within', unit: 'ms', better: 'less', recorded: 2.1 },
+  'writes 1 p50': { work: '… half of them within', unit: 'ms', better: 'less', recorded: 2.1, scales: true },
   'slow writes 1': {
     work: 'small writes, 1 client, slow disk',
     unit: '1/s',
@@ -92,15 +97,17 @@ export const cases: Readonly<Record<string, Case>> = {
     unit: '1/s',
     better: 'more',
     recorded: 433,
+    scales: true,
     must: peer(5),
     should: peer(15),
   },
-  'writes 32 p99': { work: '… 99 of 100 within', unit: 'ms', better: 'less', recorded: 106 },
+  'writes 32 p99': { work: '… 99 of 100 within', unit: 'ms', better: 'less', recorded: 106, scales: true },
   'reads /services': {
     work: 'GET /services, 16 clients',
     unit: '1/s',
     better: 'more',
     recorded: 7500,
+    scales: true,
     must: peer(0.7),
     should: peer(1),
   },
@@ -109,6 +116,7 @@ export const cases: Readonly<Record<string, Case>> = {
     unit: '1/s',
     better: 'more',
     recorded: 10_700,
+    scales: true,
     must: peer(0.7),
     should: peer(1),
   },
@@ -117,6 +125,7 @@ export const cases: Readonly<Record<string, Case>> = {
     unit: '1/s',
     better: 'more',
     recorded: 5200,
+    scales: true,
     must: peer(0.7),
     should: peer(1),
   },
@@ -141,3 +150,13 @@ export const cases: Readonly<Record<string, Case>> = {
     should: peer(1),
   },
 };
+
+/** The yardstick's time in the sittings of the recorded figures. */
+const recordedYardstickMs = 120;
+
+/** The peer's recorded figure on a machine where the yardstick takes `yardstickMs`. */
+export function recordedOn({ recorded, scales, better }: Case, yardstickMs: number): number | undefined {
+  if (recorded === undefined || scales !== true) return recorded;
+  const slowdown = yardstickMs / recordedYardstickMs;
+  return better === 'less' ? recorded * slowdown : recorded / slowdown;
+}

@@ -3,11 +3,12 @@
  * SwarmKit's recorded figures. Prints a table for people and a JSON line per result. A figure is
  * the median of its rounds, after one round to warm up.
  */
+
 import { parseArgs } from 'node:util';
 import { markdown, median } from '../report.ts';
+import { yardstickMs } from '../yardstick.ts';
 import { type Case, cases, scaled } from './cases.ts';
 import { measure } from './run.ts';
-import { yardstickMs } from './yardstick.ts';
 
 const { values } = parseArgs({
   options: { rounds: { type: 'string', default: '3' }, only: { type: 'string' } },
