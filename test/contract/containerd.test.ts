@@ -519,6 +519,18 @@ describe('health', () => {
     await controller.remove();
   });
 
+  test('a container that ended unhealthy fails its start for the next agent, too, with the same exit', async () => {
+    const task = shell('sleep 0.3; exit 3', { Healthcheck: { ...check('exit 1'), StartPeriod: 600e9 } });
+    for (const agent of [host.executor(), host.executor()]) {
+      const controller = agent.controller(task, nothing);
+      await controller.prepare(never());
+      await expect(controller.start(never())).rejects.toThrow('task: non-zero exit (3)');
+      expect(await controller.wait(never())).toMatchObject({ exitCode: 3 });
+      await agent.close();
+    }
+    await host.executor().discard(task.id);
+  });
+
   test('a check that hangs counts as failed', async () => {
     const task = shell('sleep 1000', {
       Healthcheck: { ...check('sleep 1000'), Timeout: 100_000_000 },

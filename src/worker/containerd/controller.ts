@@ -80,14 +80,18 @@ export class ContainerController implements Controller {
   }
 
   async start(signal: AbortSignal): Promise<void> {
-    // Watching it again would replace the recorded exit by "the container is gone".
-    if ((await this.#exited()) !== undefined) return;
+    const exit = await this.#exited();
+    if (exit !== undefined) {
+      // Watching it again would replace the recorded exit by "the container is gone".
+      const record = await this.#context.states.container(this.#task.id);
+      return record?.health === undefined ? undefined : checkEarlyExit(exit);
+    }
     await this.#startProcess();
     const healthy = this.#watchHealth();
     const ended = this.#watchExit();
     if (healthy === undefined) return;
     const early = await abortable(Promise.race([healthy, ended]), signal);
-    if (early !== undefined && (early.exitCode !== 0 || early.reason !== undefined)) throw earlyExit(early);
+    if (early !== undefined) checkEarlyExit(early);
   }
 
   async wait(signal: AbortSignal): Promise<Exit> {
@@ -300,7 +304,9 @@ function killedBy(exitCode: number, record: ContainerRecord | undefined): string
   return outOfMemory(record.cgroupsPath) ? 'out of memory' : undefined;
 }
 
-function earlyExit(exit: Exit): ClusterError {
+/** A container that fails before it is known to be healthy has not started. */
+function checkEarlyExit(exit: Exit): void {
+  if (exit.exitCode === 0 && exit.reason === undefined) return;
   const detail = exit.reason === undefined ? '' : `: ${exit.reason}`;
-  return new ClusterError('failed_precondition', `task: non-zero exit (${exit.exitCode})${detail}`);
+  throw new ClusterError('failed_precondition', `task: non-zero exit (${exit.exitCode})${detail}`);
 }
