@@ -26,16 +26,16 @@ export function syncRate(host: Host): number {
 }
 
 /**
- * The ms in which containerd and runc start `count` copies of a container that tscluster runs on
+ * The ms in which containerd and an OCI runtime start `count` copies of a container that tscluster runs on
  * the leader's host. The copies have an empty network namespace and no log.
  */
-export async function containerdAlone({ hosts, leader }: Ground, count: number): Promise<number> {
+export async function containerdAlone({ hosts, leader }: Ground, count: number, oci: string): Promise<number> {
   const namespace = leader.containerdNamespace;
   const containerd = new Containerd({ address: hosts.containerdSocket, namespace, clock: realClock });
   const runtime = new Runtime(containerd, realClock);
   try {
     const [original = ''] = await runtime.list(taskLabel);
-    const copies = await copiesOf(containerd, original, count);
+    const copies = await copiesOf(containerd, original, { count, oci });
     const start = performance.now();
     await Promise.all(copies.map((copy) => runtime.create(copy).then(() => runtime.start(copy.id))));
     const ms = performance.now() - start;
@@ -46,7 +46,11 @@ export async function containerdAlone({ hosts, leader }: Ground, count: number):
   }
 }
 
-async function copiesOf(containerd: Containerd, original: string, count: number): Promise<readonly NewContainer[]> {
+async function copiesOf(
+  containerd: Containerd,
+  original: string,
+  { count, oci }: { readonly count: number; readonly oci: string },
+): Promise<readonly NewContainer[]> {
   const { container } = await containerd.call(ContainersService.get, { id: original });
   if (container?.spec === undefined) throw new Error('the leader runs no container to copy');
   const { image, snapshotter } = container;
@@ -55,7 +59,13 @@ async function copiesOf(containerd: Containerd, original: string, count: number)
     linux: { namespaces: { type: string }[] };
   };
   const namespaces = spec.linux.namespaces.map(({ type }) => ({ type }));
-  const common = { image, snapshotter, parent: info?.parent ?? '', labels: {}, runtime: new OciRuntimes().get('runc') };
+  const common = {
+    image,
+    snapshotter,
+    parent: info?.parent ?? '',
+    labels: {},
+    runtime: new OciRuntimes({ [oci]: oci }).get(oci),
+  };
   return Array.from({ length: count }, (_, at) => {
     const id = `copy${at}`;
     const linux = { ...spec.linux, namespaces, sysctl: {}, cgroupsPath: `/${containerd.namespace}/${id}` };

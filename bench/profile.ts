@@ -87,3 +87,6 @@ try {
 }
 const rows = [...(columns[0]?.keys() ?? [])].map((row) => [row, ...columns.map((ms) => ms.get(row)?.toFixed(1) ?? '')]);
 console.log(markdown(['ms per container', ...others.map((path) => basename(path)), 'this checkout'], rows));
+const [first, ...later] = columns.map((ms) => ms.get('in all') ?? 0);
+if (first !== undefined && later.length > 0)
+  console.log(`\nThis checkout takes ${((100 * (later.at(-1) ?? 0)) / first).toFixed(0)} % of the first column.`);

@@ -39,9 +39,13 @@ async function create(ground: Ground, replicas: number): Promise<Figures> {
 
 /** Only where the daemon has chosen crun by itself. */
 async function createWithCrun(ground: Ground): Promise<Figures> {
-  if ((await get<{ DefaultRuntime: string }>(ground.leader, '/info')).DefaultRuntime !== 'crun') return {};
+  if (!(await hasCrun(ground))) return {};
   const ms = async (replicas: number) => (await timeCreation(ground, replicas, 'crun')).ms;
   return { 'crun 3': await ms(3), 'crun 30': await ms(30) };
+}
+
+async function hasCrun({ leader }: Ground): Promise<boolean> {
+  return (await get<{ DefaultRuntime: string }>(leader, '/info')).DefaultRuntime === 'crun';
 }
 
 /** From the request to all replicas running, and what all daemons used meanwhile. */
@@ -70,11 +74,13 @@ async function createLimits(ground: Ground): Promise<Figures> {
   if (ground.orchestrator === 'swarm') return {};
   await createService(ground, serviceSpec(ground, 'original', 3));
   const figures: Record<string, number> = {};
-  for (const replicas of [3, 30, 100]) {
+  const measure = async (name: string, replicas: number, oci: string) => {
     const times: number[] = [];
-    while (times.length < repeats(replicas)) times.push(await containerdAlone(ground, replicas));
-    figures[`create ${replicas} limit`] = median(times) ?? 0;
-  }
+    while (times.length < repeats(replicas)) times.push(await containerdAlone(ground, replicas, oci));
+    figures[`${name} ${replicas} limit`] = median(times) ?? 0;
+  };
+  for (const replicas of [3, 30, 100]) await measure('create', replicas, 'runc');
+  if (await hasCrun(ground)) for (const replicas of [3, 30]) await measure('crun', replicas, 'crun');
   await removeService(ground, 'original', 3);
   return figures;
 }
