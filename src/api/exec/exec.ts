@@ -1,7 +1,7 @@
 /** An exec instance, kept for some time after its command exits. */
 import { type Channel, channels } from '../../lib/byte-stream.ts';
 import { deferred } from '../../lib/deferred.ts';
-import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import type { ExecRequest, NodeStream, TerminalSize } from '../../model/node-stream.ts';
 
 /** Docker's code for a command that could not start. */
@@ -22,6 +22,8 @@ export class Exec {
   readonly #stream: NodeStream;
   readonly #ended = deferred<boolean>();
   #pid = 0;
+  /** It has started, or the connection broke before the node could say so. */
+  #mayHaveRun = false;
   #exitCode: number | null = null;
   #state: 'created' | 'running' | 'exited' = 'created';
 
@@ -62,8 +64,9 @@ export class Exec {
       }
       if (this.#exitCode === null) throw new ClusterError('unavailable', 'the connection to the node broke');
     } catch (error) {
+      this.#mayHaveRun ||= isKind(error, 'unavailable');
       // Docker reports a failed start as output. Later errors must not mix with a command's data.
-      const channel = this.#pid === 0 ? channels.output : channels.errors;
+      const channel = this.#mayHaveRun ? channels.errors : channels.output;
       if (!client.gone.aborted) await client.write(channel, Buffer.from(`${messageOf(error)}\r\n`));
     }
     this.close();
@@ -89,8 +92,8 @@ export class Exec {
   }
 
   close(): void {
-    this.#ended.resolve(this.#exitCode !== null || this.#pid === 0);
-    this.#exitCode ??= this.#pid === 0 ? notStarted : unknownCode;
+    this.#ended.resolve(this.#exitCode !== null || !this.#mayHaveRun);
+    this.#exitCode ??= this.#mayHaveRun ? unknownCode : notStarted;
     this.#state = 'exited';
     this.#stream.close();
   }
@@ -105,6 +108,7 @@ export class Exec {
       if (message.kind === 'exit') this.#exitCode = message.exitCode;
       if (message.kind !== 'started') return;
       this.#pid = message.pid;
+      this.#mayHaveRun = true;
       started();
     });
     this.#stream.send(request);
