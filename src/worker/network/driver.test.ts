@@ -113,7 +113,7 @@ describe('a state', () => {
     await second.close();
   });
 
-  test('is written once a second, however fast they come, and the last one at the end', async () => {
+  test('is written after a short pause, however fast they come, and the last one at the end', async () => {
     const driver = open();
     await driver.start();
     const path = join(stateDir, 'state.json');
@@ -124,8 +124,13 @@ describe('a state', () => {
       await new Promise((resolve) => setImmediate(resolve));
     }
     expect(decodeState(readFileSync(path, 'utf8')).version).toBe(1);
+    while (decodeState(readFileSync(path, 'utf8')).version < 20) {
+      await clock.advance(20);
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    await driver.apply(version(21));
     await driver.close();
-    expect(decodeState(readFileSync(path, 'utf8')).version).toBe(20);
+    expect(decodeState(readFileSync(path, 'utf8')).version).toBe(21);
     expect(readdirSync(stateDir).filter((name) => name.endsWith('.new'))).toEqual([]);
   });
 

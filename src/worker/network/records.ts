@@ -109,9 +109,13 @@ function parse(text: string | undefined): StoredSandbox | undefined {
   }
 }
 
-const writePauseMs = 1_000;
+/**
+ * A daemon that was killed applies the state on disk until it has a manager again. The older that
+ * is, the likelier it cuts off a new task. So only large states wait long between writes.
+ */
+const writePauseMs = (bytes: number) => Math.min(1_000, Math.max(20, bytes / 200));
 
-/** The last state on disk, with mode 0600. It is written at most once a second. */
+/** The last state on disk, with mode 0600. A pause follows each write. */
 export class StateFile {
   readonly #path: string;
   readonly #clock: Clock;
@@ -163,13 +167,14 @@ export class StateFile {
     const state = this.#next;
     if (state === undefined) return;
     this.#next = undefined;
-    this.#writing = writeAtomically(this.#path, encodeState(state), false)
+    const text = encodeState(state);
+    this.#writing = writeAtomically(this.#path, text, false)
       .catch((error: unknown) => {
         this.#log.warn('keeping the state of the networks', { error: messageOf(error) });
       })
       .finally(() => {
         this.#writing = undefined;
-        this.#cancelPause = this.#clock.timer(writePauseMs, () => {
+        this.#cancelPause = this.#clock.timer(writePauseMs(text.length), () => {
           this.#cancelPause = undefined;
           this.#write();
         });
