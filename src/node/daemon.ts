@@ -78,8 +78,8 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
   await warnOfPrivateMounts(log);
   Shell.prepare();
   favourEventLoop();
-  for (const stop of [shrinkWhenIdle(realClock, v8Engine), optimiseWhenBusy(realClock, v8Engine)])
-    parts.add(async () => stop());
+  const optimiser = optimiseWhenBusy(realClock, v8Engine);
+  for (const stop of [shrinkWhenIdle(realClock, v8Engine), optimiser.stop]) parts.add(async () => stop());
   await mkdir(dirname(options.socket), { recursive: true });
   const workerDir = join(options.dataDir, 'worker');
   await mkdir(workerDir, { recursive: true });
@@ -116,6 +116,7 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
     resolveImage: (reference, auth) => runtime.resolveImage(reference, parseRegistryAuth(auth ?? '')),
     login: (host, auth) => runtime.login(host, parseRegistryAuth(auth) ?? {}),
     onFatal,
+    onCommit: optimiser.onCommit,
   });
   const api = createApi({ node, clock: realClock, log: log.part('api'), version });
   parts.add(() => api.close());

@@ -17,30 +17,22 @@ test('memory is saved for a while after each load, and neither during it nor at 
   expect(calls).toEqual(['30 s: true', '50 s: false', '80 s: true', '90 s: false']);
 });
 
-test('code is optimised eagerly while the daemon takes over a quarter of a core, but not for a burst', async () => {
+test('code is optimised eagerly under a stream of writes, and neither for a few nor afterwards', async () => {
   const clock = new VirtualClock();
-  const calls: string[] = [];
-  let cpuMs = 0;
-  let collected = () => {};
-  optimiseWhenBusy(clock, {
-    cpuMs: () => cpuMs,
-    optimiseEagerly: (isOn) => calls.push(`${clock.monotonic()} ms: ${isOn}`),
-    onCollection(handle) {
-      collected = handle;
-      return () => {};
-    },
-  });
-  const work = async (passedMs: number, workMs: number) => {
-    await clock.advance(passedMs);
-    cpuMs += workMs;
-    collected();
+  let isEager: boolean | undefined;
+  const { onCommit } = optimiseWhenBusy(clock, { optimiseEagerly: (isOn) => (isEager = isOn) });
+  const write = async (count: number, pauseMs: number) => {
+    const seen = new Set<unknown>();
+    for (let at = 0; at < count; at++) {
+      onCommit();
+      await clock.advance(pauseMs);
+      seen.add(isEager);
+    }
+    return [...seen];
   };
-  await work(1_000, 100);
-  await work(50, 50);
-  await work(950, 100);
-  expect(calls).toEqual(['1000 ms: false']);
-  await work(500, 300);
-  await work(500, 300);
-  await clock.advance(10_000);
-  expect(calls.slice(1)).toEqual(['2500 ms: true', '4000 ms: false']);
+  expect(await write(100, 50)).toEqual([false]);
+  expect(await write(60, 10)).toEqual([false, true]);
+  expect(await write(500, 10)).toEqual([true]);
+  await clock.advance(2_000);
+  expect(isEager).toBe(false);
 });

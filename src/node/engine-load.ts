@@ -4,14 +4,10 @@ import type { Cancel, Clock } from '../lib/clock.ts';
 export interface Engine {
   /** How long the event loop has worked since the process started, in ms. */
   busyMs(): number;
-  /** The processor time of this process, in ms. Unlike `busyMs`, it leaves out waits for a core. */
-  cpuMs(): number;
   /** While it is on, the garbage collector shrinks a heap that has grown. */
   saveMemory(isOn: boolean): void;
   /** While it is on, the compiler optimises warm code. Otherwise it waits until code is hot. */
   optimiseEagerly(isOn: boolean): void;
-  /** Calls `handle` after garbage collections: often under load, and seldom at rest. */
-  onCollection(handle: () => void): Cancel;
 }
 
 const periodMs = 10_000;
@@ -41,33 +37,29 @@ export function shrinkWhenIdle(clock: Clock, engine: Pick<Engine, 'busyMs' | 'sa
   return () => cancel();
 }
 
-/** The shortest time over which the load is judged. */
-const windowMs = 500;
-/** The share of a core that a busy daemon takes. */
-const busyShare = 0.25;
+const windowMs = 1_000;
+/** A deployment alone stays well below this. */
+const busyCommitsMin = 30;
 
 /**
- * Optimises code only under load, where it makes requests faster. A daemon that mostly waits, e.g.
- * for containers, would spend more on the compiler than the faster code saves.
+ * Optimises code early only under a stream of writes, which that makes faster. A daemon that mostly
+ * waits, e.g. for containers, would spend more on the compiler than the faster code saves.
  */
-export function optimiseWhenBusy(clock: Clock, engine: Omit<Engine, 'busyMs' | 'saveMemory'>): Cancel {
-  let since = { atMs: clock.monotonic(), cpuMs: engine.cpuMs() };
-  let wasBusy: boolean | undefined;
-  let cancelCheck = () => {};
-  const check = () => {
-    const now = { atMs: clock.monotonic(), cpuMs: engine.cpuMs() };
-    if (now.atMs - since.atMs < windowMs) return;
-    const isBusy = now.cpuMs - since.cpuMs > busyShare * (now.atMs - since.atMs);
-    if (isBusy !== wasBusy) engine.optimiseEagerly(isBusy);
-    wasBusy = isBusy;
-    since = now;
-    cancelCheck();
-    // No collection may follow the end of a load. At rest, no timer wakes the daemon.
-    if (isBusy) cancelCheck = clock.timer(2 * windowMs, check);
+export function optimiseWhenBusy(clock: Clock, engine: Pick<Engine, 'optimiseEagerly'>) {
+  let commits = 0;
+  let cancel: Cancel | undefined;
+  const endWindow = () => {
+    const wasBusy = commits >= busyCommitsMin;
+    commits = 0;
+    cancel = wasBusy ? clock.timer(windowMs, endWindow) : undefined;
+    if (!wasBusy) engine.optimiseEagerly(false);
   };
-  const stopListening = engine.onCollection(check);
-  return () => {
-    stopListening();
-    cancelCheck();
+  engine.optimiseEagerly(false);
+  return {
+    onCommit: () => {
+      cancel ??= clock.timer(windowMs, endWindow);
+      if (++commits === busyCommitsMin) engine.optimiseEagerly(true);
+    },
+    stop: () => cancel?.(),
   };
 }

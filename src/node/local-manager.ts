@@ -47,6 +47,8 @@ export interface LocalManagerOptions {
   readonly bootstrap?: (store: Store) => Promise<void>;
   readonly onLaterGroup: (group: Group) => void;
   readonly onFatal: (error: Error) => void;
+  /** Called for each entry that this node's manager applies. */
+  readonly onCommit?: () => void;
   /**
    * The group removed this member while it was offline. It must rejoin with a new Raft id and an
    * empty log.
@@ -136,6 +138,7 @@ export class LocalManager {
     });
     late.server = server;
     recheckChangedNodes(store, server);
+    if (options.onCommit !== undefined) store.subscribe(options.onCommit);
     const guard = new MembershipGuard({
       raft,
       self,

@@ -43,6 +43,8 @@ export interface ManagerRoleOptions {
   readonly log: Log;
   /** The daemon cannot continue: stop the process. */
   readonly onFatal: (error: Error) => void;
+  /** Called for each entry that this node's manager applies. */
+  readonly onCommit?: () => void;
 }
 
 /** Writes the first objects of a new cluster. */

@@ -1,5 +1,5 @@
 /** V8's settings for the daemon. `design/performance.md` has the measurements behind them. */
-import { PerformanceObserver, performance } from 'node:perf_hooks';
+import { performance } from 'node:perf_hooks';
 import { setFlagsFromString } from 'node:v8';
 import type { Engine } from './engine-load.ts';
 
@@ -12,22 +12,16 @@ export function tuneV8(): void {
   setFlagsFromString('--no-parallel-scavenge');
 }
 
+let isEager: boolean | undefined;
+
 export const v8Engine: Engine = {
   busyMs: () => performance.eventLoopUtilization().active,
-  cpuMs() {
-    const { user, system } = process.cpuUsage();
-    return (user + system) / 1_000;
-  },
   saveMemory: (isOn) => setFlagsFromString(isOn ? '--optimize-for-size' : '--no-optimize-for-size'),
   optimiseEagerly(isOn) {
     // Later versions have a cheap compiler for warm code, and warn of these flags.
-    if (!process.versions.node.startsWith('20.')) return;
+    if (isOn === isEager || !process.versions.node.startsWith('20.')) return;
+    isEager = isOn;
     setFlagsFromString(`--ticks-before-optimization=${isOn ? 1 : 20}`);
     setFlagsFromString(`--max-bytecode-size-for-early-opt=${isOn ? 81 : 0}`);
-  },
-  onCollection(handle) {
-    const observer = new PerformanceObserver(handle);
-    observer.observe({ type: 'gc' });
-    return () => observer.disconnect();
   },
 };
