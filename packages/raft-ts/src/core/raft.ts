@@ -61,11 +61,11 @@ export class RaftCore {
     this.#shown = this.#visible();
   }
 
-  /** `count` ticks pass. The host chooses the unit; all nodes of a group should use the same. */
-  tick(count = 1): void {
+  /** Time passes. The host chooses the unit; all nodes of a group should use the same. */
+  tick(): void {
     const [broken] = invariants(this.#s);
     must(broken === undefined, broken ?? '');
-    for (let i = 0; i < count; i++) tick(this.#s);
+    tick(this.#s);
   }
 
   /** A message from a peer. The network may lose, delay, duplicate and reorder messages. */

@@ -176,7 +176,7 @@ export class CoreLoop<R> {
       const nowMs = this.#settings.runtime.now();
       metrics.ticks += ticks;
       metrics.ticksSkipped += skipped;
-      core.tick(ticks);
+      for (let i = 0; i < ticks; i++) core.tick();
       applier.expire(nowMs);
       reads.tick(ticks, nowMs, observers.state.leader);
       compaction.tick(nowMs);
