@@ -116,13 +116,12 @@ export class Runtime {
   /** The task first: without its record a running one could not be reached any more. */
   async removeRecord(id: string, snapshotter: string): Promise<void> {
     const process = await this.process(id);
-    if (process !== undefined) {
-      if (process.status !== Status.STOPPED && process.status !== Status.CREATED) {
-        await this.kill(id, sigkill, true);
-        await this.#ended(id);
-      }
-      await this.deleteTask(id);
+    if (process !== undefined && process.status !== Status.STOPPED && process.status !== Status.CREATED) {
+      await this.kill(id, sigkill, true);
+      await this.#ended(id);
     }
+    // Also without a process: if containerd died while it created one, the shim is still there.
+    await this.deleteTask(id);
     await tolerate(this.#containerd.call(ContainersService.delete, { id }));
     await tolerate(this.#containerd.call(SnapshotsService.remove, { snapshotter, key: id }));
   }
