@@ -18,6 +18,7 @@ export function tuneV8(): void {
   // the default, eight times as many, code that runs once per write waits for a thousand writes. A
   // function keeps the budget it has, so this cannot wait until the load comes.
   if (countsTicks) setFlagsFromString('--interrupt-budget=8448');
+  v8Engine.optimiseEagerly(false);
 }
 
 let isEager: boolean | undefined;
