@@ -103,35 +103,42 @@ async function round(orchestrator: Orchestrator, wanted: Options['tests'], into:
   };
   await (wants(/^(create|crun|update)/) ? diskAtRest(slowWrites) : slowWrites());
   await attempt(into, 'the round', async () => {
-    const subject = await Subject.up(orchestrator, { command: into.command });
-    into.name = subject.name;
-    try {
-      await measure(subject, wanted, into);
-    } finally {
-      await clearHosts();
+    for (let left = wanted; left.length > 0; ) {
+      const subject = await Subject.up(orchestrator, { command: into.command });
+      into.name = subject.name;
+      try {
+        left = await measure(subject, left, into);
+      } finally {
+        await clearHosts();
+      }
     }
   });
 }
 
-async function measure(subject: Subject, wanted: Options['tests'], into: Measured): Promise<void> {
+/** Stops at a failure, from which the cluster may not recover. Returns the tests that are left. */
+async function measure(subject: Subject, wanted: Options['tests'], into: Measured): Promise<Options['tests']> {
   await subject.settled();
   const load = loadavg().map((value) => value.toFixed(1));
   say(`${subject.name} is up; load of this machine ${load.join(' ')}`);
   await pause(5_000); // what the start threw away gets collected
   const { daemon, containerd } = subject.memory();
   record(into, { memory: daemon, 'memory with containerd': daemon + containerd });
-  for (const [name, test] of wanted) {
+  for (const [at, [name, test]] of wanted.entries()) {
     yardsticks.push(yardstickMs());
-    await attempt(into, name, async () => record(into, await test(await subject.settled())));
+    const passed = await attempt(into, name, async () => record(into, await test(await subject.settled())));
+    if (!passed) return wanted.slice(at + 1);
   }
+  return [];
 }
 
-async function attempt(side: Measured, what: string, work: () => Promise<void>): Promise<void> {
+async function attempt(side: Measured, what: string, work: () => Promise<void>): Promise<boolean> {
   try {
     await work();
+    return true;
   } catch (error) {
     side.failures.push(`${side.name}, ${what}: ${(error as Error).message}`);
     say(`FAILED ${side.failures.at(-1)}`);
+    return false;
   }
 }
 
