@@ -1,6 +1,8 @@
 /** The containerd driver against a real containerd, runc and registry. Needs root. */
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -562,6 +564,25 @@ describe('restarts', () => {
     expect(await exit).toMatchObject({ exitCode: 6 });
     const lines = await collect(executor.logs(task.id, everything, never()));
     expect(lines.map((line) => line.text)).toEqual(['before\n', 'after\n']);
+    await controller.remove();
+  });
+
+  test('a container is created although containerd died during the first attempt', async () => {
+    // This runc announces its first `create` and hangs in it, so the shim never gets a process.
+    const runc = join(host.directory, 'hanging-runc');
+    const signal = `${runc}.fifo`;
+    const hang = `mkdir ${runc}.once 2>/dev/null && echo > ${signal} && exec sleep 60`;
+    writeFileSync(runc, `#!/bin/sh\ncase "$*" in *' create '*) ${hang} ;; esac\nexec runc "$@"\n`, { mode: 0o755 });
+    execFileSync('mkfifo', [signal]);
+    const task = { ...shell('exit 6'), serviceLabels: { 'tscluster.runtime': 'hanging' } };
+    const controller = host.executor({ runtimes: { hanging: runc } }).controller(task, nothing);
+    const first = controller.prepare(never()).catch((error: unknown) => error);
+    await readFile(signal);
+    await host.restartContainerd();
+    expect(await first).toMatchObject({ kind: 'unavailable' });
+    await controller.prepare(never());
+    await controller.start(never());
+    expect(await controller.wait(never())).toMatchObject({ exitCode: 6 });
     await controller.remove();
   });
 

@@ -30,13 +30,3 @@ test('any other error is reported at once', async () => {
   await expect(runtime.deleteTask('t')).rejects.toThrow('permission denied');
   expect(calls).toHaveLength(1);
 });
-
-test('removal ends a shim that has no process, as a containerd leaves it that died during a create', async () => {
-  const paths: string[] = [];
-  const call = async ({ path }: { readonly path: string }) => {
-    paths.push(path.split('.').at(-1) ?? '');
-    throw gone();
-  };
-  await new Runtime({ call } as unknown as Containerd, realClock).removeRecord('t', 'overlayfs');
-  expect(paths).toEqual(['Tasks/Get', 'Tasks/Delete', 'Containers/Delete', 'Snapshots/Remove']);
-});
