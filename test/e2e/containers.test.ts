@@ -54,8 +54,13 @@ describe.skipIf(findProgram('docker') === undefined)("Docker's client", () => {
     expect(piped).toMatchObject({ code: 0, stdout: '3000000\n' });
   });
 
+  /** Debian 12 has version 20.10. */
+  const isOldClient = async () => (await docker(['--version'])).stdout.startsWith('Docker version 20.');
+
   test('gives a command a terminal of the right size', async () => {
-    const script = 'stty rows 33 cols 99; docker exec -it web.2 sh -c "tty; stty size"';
+    // The old client sends the size only after the command has started.
+    const sized = (await isOldClient()) ? 'until stty size 2>&1 | grep -q ^[1-9]; do usleep 10000; done; ' : '';
+    const script = `stty rows 33 cols 99; docker exec -it web.2 sh -c "${sized}tty; stty size"`;
     const env = { ...process.env, DOCKER_HOST: `unix://${host.socket}`, DOCKER_CONFIG: join(host.dir, 'docker') };
     const { stdout } = await execute('script', ['-qec', script, '/dev/null'], { env });
     expect(stdout).toContain('/dev/pts/0\r\n33 99\r\n');
@@ -124,10 +129,11 @@ describe.skipIf(findProgram('docker') === undefined)("Docker's client", () => {
     expect((await docker(['cp', 'web.2:tmp/copied', `${file}2`])).code).toBe(0);
     expect(await readFile(`${file}2`, 'utf8')).toBe('content');
     const missing = await docker(['cp', 'web.2:/nofile', '-']);
-    expect([missing.code, missing.stderr]).toEqual([
-      1,
-      expect.stringContaining('Could not find the file /nofile in container'),
-    ]);
+    // The old client replaces the server's message with its own.
+    const message = (await isOldClient())
+      ? 'No such container:path: web.2:/nofile'
+      : 'Could not find the file /nofile in container';
+    expect([missing.code, missing.stderr]).toEqual([1, expect.stringContaining(message)]);
   });
 });
 
