@@ -1,5 +1,4 @@
 /** The containerd driver against a real containerd, runc and registry. Needs root. */
-import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -13,6 +12,7 @@ import type { ContainerdExecutor } from '../../src/worker/containerd/executor.ts
 import { executorContract } from '../../src/worker/executor/contract.ts';
 import type { Dependencies, ExecOptions } from '../../src/worker/executor/port.ts';
 import { TaskFiles } from '../../src/worker/storage/task-files.ts';
+import { execute } from '../e2e/hosts.ts';
 import { buildImage, busyboxFiles, busyboxImage, pushImage } from '../fixtures/images.ts';
 import { type ContainerdHost, makeTask, startContainerdHost } from './containerd-host.ts';
 
@@ -573,7 +573,7 @@ describe('restarts', () => {
     const signal = `${runc}.fifo`;
     const hang = `mkdir ${runc}.once 2>/dev/null && echo > ${signal} && exec sleep 60`;
     writeFileSync(runc, `#!/bin/sh\ncase "$*" in *' create '*) ${hang} ;; esac\nexec runc "$@"\n`, { mode: 0o755 });
-    execFileSync('mkfifo', [signal]);
+    await execute('mkfifo', [signal]);
     const task = { ...shell('exit 6'), serviceLabels: { 'tscluster.runtime': 'hanging' } };
     const controller = host.executor({ runtimes: { hanging: runc } }).controller(task, nothing);
     const first = controller.prepare(never()).catch((error: unknown) => error);
