@@ -4,7 +4,7 @@
  */
 
 import { join } from 'node:path';
-import { GrpcTransport, type RaftCall, raftService } from 'raft-ts/grpc';
+import { GrpcTransport, raftService } from 'raft-ts/grpc';
 import { type Clock, deadline, sleep } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
@@ -29,7 +29,9 @@ import type { StoredIdentity } from '../pki/stored-identity.ts';
 import type { GrpcDialer } from '../rpc/client.ts';
 import { clientCredentials, managerServerName } from '../rpc/credentials.ts';
 import type { Group, IssuedCertificate, Route } from '../rpc/port.ts';
+import { raftDialer } from '../rpc/raft-socket.ts';
 import { RpcServer } from '../rpc/server.ts';
+import { messageBytesMax } from '../rpc/services.ts';
 import { eventFiles } from './event-files.ts';
 import { recordRecovery } from './recovery.ts';
 
@@ -134,6 +136,7 @@ export class LocalManager {
       clusterId: options.clusterId,
       standingOf: (subject) => standingOf(store.view, subject),
       extra: [raftService(transport)],
+      onRaftSocket: (socket, caller) => transport.acceptSocket(socket, (from) => isMember(raft, caller, from)),
       clock,
     });
     late.server = server;
@@ -243,7 +246,7 @@ export class LocalManager {
     const isRootGone = certificatesIn(this.#trustRoot).some((root) => !identity.caPem.includes(root));
     this.#trustRoot = identity.caPem;
     this.#server.renew(identity);
-    this.#transport.setCredentials(clientCredentials(identity));
+    this.#transport.setCredentials(clientCredentials(identity), raftDialer(identity));
     // Connections authenticated by the removed root would otherwise stay open.
     if (isRootGone) this.#server.dropConnections();
   }
@@ -318,17 +321,16 @@ interface Parts {
  * A Raft caller has proved to be a manager. It must own the member id that it uses. An id that is
  * unknown here may be new.
  */
-function isMember(late: { server?: RpcServer; raft?: RaftMember }, call: RaftCall, from: number): boolean {
-  const nodeId = late.server?.memberOf(call);
-  if (nodeId === undefined || late.raft === undefined) return false;
-  const known = late.raft.members().find((member) => member.raftId === from);
+function isMember(raft: RaftMember | undefined, nodeId: string | undefined, from: number): boolean {
+  if (nodeId === undefined || raft === undefined) return false;
+  const known = raft.members().find((member) => member.raftId === from);
   return known === undefined || known.nodeId === nodeId;
 }
 
 function raftTransport(
   options: LocalManagerOptions,
   runtime: ReturnType<typeof raftRuntime>,
-  late: Parameters<typeof isMember>[0],
+  late: { server?: RpcServer; raft?: RaftMember },
 ): GrpcTransport {
   const { recoveredAt = 0 } = options.raft;
   return new GrpcTransport({
@@ -337,12 +339,14 @@ function raftTransport(
     cluster: recoveredAt === 0 ? options.clusterId : `${options.clusterId}/${recoveredAt}`,
     runtime,
     credentials: clientCredentials(options.identity),
+    dial: raftDialer(options.identity),
+    frameBytesMax: messageBytesMax,
     channelOptions: {
       'grpc.ssl_target_name_override': managerServerName,
       'grpc.default_authority': managerServerName,
     },
     ...defined({ targetOf: options.route }),
-    authorize: (call, from) => isMember(late, call, from),
+    authorize: (call, from) => isMember(late.raft, late.server?.memberOf(call), from),
   });
 }
 

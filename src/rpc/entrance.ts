@@ -12,6 +12,7 @@ import { type Cancel, type Clock, timerAt } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { type CallerKind, rights } from './callers.ts';
 import { contextOf, type TlsIdentity } from './credentials.ts';
+import { protocols } from './raft-socket.ts';
 
 export interface Visitor {
   readonly kind: CallerKind;
@@ -24,7 +25,7 @@ export interface EntranceOptions {
   readonly clock: Clock;
   /** Identifies the caller by its certificate and current standing. */
   readonly recognize: (socket: TLSSocket) => Visitor;
-  readonly enter: (socket: TLSSocket, kind: CallerKind) => void;
+  readonly enter: (socket: TLSSocket, visitor: Visitor) => void;
 }
 
 interface Connection {
@@ -54,7 +55,7 @@ export class Entrance {
       ...secured(options.identity),
       requestCert: true,
       rejectUnauthorized: false,
-      ALPNProtocols: ['h2'],
+      ALPNProtocols: protocols,
     });
     this.#server.on('connection', (socket) => this.#onConnection(socket));
     this.#server.on('secureConnection', (socket) => this.#onHandshake(socket));
@@ -123,7 +124,7 @@ export class Entrance {
       const [oldest, ...others] = this.#nodes.of(nodeId);
       if (others.length >= rights[kind].connectionsMax) oldest?.socket.destroy();
     }
-    this.#options.enter(socket, kind);
+    this.#options.enter(socket, { kind, nodeId });
   }
 }
 

@@ -37,8 +37,9 @@ import {
 } from './codec.ts';
 import type { TlsIdentity } from './credentials.ts';
 import { serverDuplex } from './duplex.ts';
-import { Entrance } from './entrance.ts';
+import { Entrance, type Visitor } from './entrance.ts';
 import type { Identity, LogsAsk, LogsMessage, ManagerService } from './port.ts';
+import { isRaftSocket } from './raft-socket.ts';
 import { type ManagerMethod, managerMethods, messageBytesMax } from './services.ts';
 import { toStatus } from './status.ts';
 
@@ -65,6 +66,8 @@ export interface RpcServerOptions {
     readonly definition: ServiceDefinition;
     readonly implementation: UntypedServiceImplementation;
   }[];
+  /** Takes over a connection for Raft's messages, from the manager with this id. */
+  readonly onRaftSocket?: (socket: TLSSocket, nodeId: string) => void;
   readonly clock: Clock;
 }
 
@@ -73,6 +76,7 @@ export class RpcServer {
   readonly #entrance: Entrance;
   readonly #servers: ReadonlyMap<CallerKind, GrpcServer>;
   readonly #injectors = new Map<CallerKind, ConnectionInjector>();
+  readonly #raftSockets = new Set<TLSSocket>();
   /** The caller of each call, by its headers. */
   readonly #callers = new WeakMap<Metadata, Caller>();
 
@@ -88,7 +92,7 @@ export class RpcServer {
         const { kind, identity } = this.#recognize(certificateOf(socket));
         return { kind, nodeId: identity?.nodeId };
       },
-      enter: (socket, kind) => this.#injectors.get(kind)?.injectConnection(socket),
+      enter: (socket, visitor) => this.#enter(socket, visitor),
     });
   }
 
@@ -112,6 +116,7 @@ export class RpcServer {
 
   /** Closes all connections after a short drain, which forces callers to authenticate again. */
   dropConnections(): void {
+    for (const socket of this.#raftSockets) socket.destroy();
     for (const [kind, injector] of [...this.#injectors]) {
       injector.drain(drainMs);
       this.#createInjector(kind); // all connections of the old one end
@@ -122,6 +127,16 @@ export class RpcServer {
   close(): void {
     this.#entrance.close();
     for (const server of this.#servers.values()) server.forceShutdown();
+  }
+
+  #enter(socket: TLSSocket, { kind, nodeId }: Visitor): void {
+    if (!isRaftSocket(socket)) return this.#injectors.get(kind)?.injectConnection(socket);
+    const { onRaftSocket } = this.#options;
+    const isAllowed = nodeId !== undefined && rights[kind].methods.includes('raft');
+    if (!isAllowed || onRaftSocket === undefined) return void socket.destroy();
+    this.#raftSockets.add(socket);
+    socket.once('close', () => this.#raftSockets.delete(socket));
+    onRaftSocket(socket.setNoDelay(), nodeId);
   }
 
   /** The injector needs no credentials, because TLS is already terminated. */

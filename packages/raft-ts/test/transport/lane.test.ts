@@ -1,5 +1,4 @@
 import { EventEmitter } from 'node:events';
-import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { describe, expect, test } from 'vitest';
 import { VirtualRuntime } from '../../src/sim/index.ts';
 import { Callers } from '../../src/transport/grpc/callers.ts';
@@ -30,7 +29,7 @@ function lane(options: { readonly outstandingBytesMax?: number } = {}) {
     const stream = new FakeStream();
     streams.push(stream);
     openedMs.push(runtime.now());
-    return stream as unknown as ClientDuplexStream<Buffer, Buffer>;
+    return stream;
   };
   const unreachable = () => {
     state.unreachable += 1;

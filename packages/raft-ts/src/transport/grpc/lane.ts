@@ -3,13 +3,20 @@
  * to a limit, and drops messages meanwhile. It also drops messages when too many bytes are
  * unacknowledged.
  */
-import type { ClientDuplexStream } from '@grpc/grpc-js';
 import type { Runtime } from '../../ports.ts';
 import { decodeCredit } from './frames.ts';
 
+/** What a lane needs of a gRPC call. */
+export interface FrameStream {
+  write(frame: Buffer): void;
+  cancel(): void;
+  on(event: 'data', handle: (frame: Buffer) => void): void;
+  on(event: 'error' | 'end', handle: () => void): void;
+}
+
 export interface LaneOptions {
   readonly runtime: Runtime;
-  readonly connect: () => ClientDuplexStream<Buffer, Buffer>;
+  readonly connect: () => FrameStream;
   /** Called when messages were dropped or the stream broke. */
   readonly unreachable: () => void;
   readonly outstandingBytesMax: number;
@@ -19,7 +26,7 @@ export interface LaneOptions {
 
 export class Lane {
   readonly #options: LaneOptions;
-  #stream: ClientDuplexStream<Buffer, Buffer> | undefined;
+  #stream: FrameStream | undefined;
   #outstanding = 0;
   #pauseMs: number;
   #cancelRetry: (() => void) | undefined;
@@ -42,7 +49,7 @@ export class Lane {
     return this.#outstanding > 0 && this.#outstanding + bytes > this.#options.outstandingBytesMax;
   }
 
-  #open(): ClientDuplexStream<Buffer, Buffer> | undefined {
+  #open(): FrameStream | undefined {
     if (this.#stream !== undefined || this.#closed || this.#cancelRetry !== undefined) return this.#stream;
     const stream = this.#options.connect();
     this.#stream = stream;
@@ -54,7 +61,7 @@ export class Lane {
     return stream;
   }
 
-  #credited(stream: ClientDuplexStream<Buffer, Buffer>, frame: Buffer): void {
+  #credited(stream: FrameStream, frame: Buffer): void {
     if (this.#stream !== stream) return;
     try {
       this.#outstanding = Math.max(0, this.#outstanding - decodeCredit(frame));
@@ -65,7 +72,7 @@ export class Lane {
     }
   }
 
-  #broken(stream: ClientDuplexStream<Buffer, Buffer>): void {
+  #broken(stream: FrameStream): void {
     if (this.#stream !== stream) return;
     this.#stream = undefined;
     if (this.#closed) return;

@@ -30,21 +30,26 @@ export interface Route {
   readonly to: NodeId;
 }
 
-export function metadataFor(route: Route): Metadata {
+export function headersFor({ cluster, from, to }: Route): Readonly<Record<string, string>> {
+  return {
+    'raft-version': String(protocolVersion),
+    'raft-cluster': cluster,
+    'raft-from': String(from),
+    'raft-to': String(to),
+  };
+}
+
+export function metadataOf(headers: Readonly<Record<string, string>>): Metadata {
   const metadata = new Metadata();
-  metadata.set('raft-version', String(protocolVersion));
-  metadata.set('raft-cluster', route.cluster);
-  metadata.set('raft-from', String(route.from));
-  metadata.set('raft-to', String(route.to));
+  for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
   return metadata;
 }
 
-/** The sender, or why the call is refused. */
+/** The sender, or why the stream with these headers is refused. */
 export function checkRoute(
-  metadata: Metadata,
+  field: (name: string) => string,
   here: { readonly cluster: string; readonly id: NodeId },
 ): NodeId | string {
-  const field = (name: string): string => String(metadata.get(name)[0] ?? '');
   if (field('raft-version') !== String(protocolVersion)) {
     return `protocol version "${field('raft-version')}" is not ${String(protocolVersion)}`;
   }

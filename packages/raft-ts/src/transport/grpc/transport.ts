@@ -1,38 +1,29 @@
 /**
- * Sends messages between nodes over gRPC streams. A node opens two streams to each peer, on two
- * connections: one for votes and heartbeats, which must not wait, and one for the rest. The peer's
- * streams carry the other direction. Promised: `send` never blocks, and never keeps more than a
- * bounded number of bytes per peer. The rest is dropped and reported. Never done: accepting a
- * sender's id that `authorize` refuses.
+ * Sends messages between nodes over gRPC streams, or over sockets if the host can `dial` them. A
+ * node opens two streams to each peer, on two connections: one for votes and heartbeats, which must
+ * not wait, and one for the rest. The peer's streams carry the other direction. Promised: `send`
+ * never blocks, and never keeps more than a bounded number of bytes per peer. The rest is dropped
+ * and reported. Never done: accepting a sender's id that `authorize` refuses.
  */
-import type { ChannelCredentials, ClientDuplexStream, ServerDuplexStream, ServiceError } from '@grpc/grpc-js';
-import { Client, status as Code, Metadata } from '@grpc/grpc-js';
-import { approximateSize, decodeBatch, encodeBatch } from '../../codec/message.ts';
+import type { Duplex } from 'node:stream';
+import type { ChannelCredentials, ClientDuplexStream } from '@grpc/grpc-js';
+import { Client } from '@grpc/grpc-js';
+import { approximateSize, encodeBatch } from '../../codec/message.ts';
 import type { InstallSnapshot, Message, NodeId } from '../../core/types.ts';
-import type { IncomingSnapshot, Runtime, Transport } from '../../ports.ts';
-import { Callers } from './callers.ts';
-import { asBuffer, encodeCredit } from './frames.ts';
-import { Lane } from './lane.ts';
-import { checkRoute, metadataFor, raftDefinition } from './service.ts';
+import type { Transport } from '../../ports.ts';
+import { asBuffer } from './frames.ts';
+import { Incoming, type IncomingOptions, type SnapshotHandler } from './incoming.ts';
+import { type FrameStream, Lane } from './lane.ts';
+import { headersFor, metadataOf, raftDefinition } from './service.ts';
 import { Silence } from './silence.ts';
-import type { SnapshotCall } from './snapshot.ts';
-import { IncomingStream, sendSnapshot } from './snapshot.ts';
-
-/** An incoming call, as `authorize` sees it. */
-export type RaftCall = ServerDuplexStream<Buffer, Buffer>;
+import { sendSnapshot } from './snapshot.ts';
+import { type Dial, DialledStream } from './socket.ts';
 
 /** Times are in milliseconds, sizes in bytes. */
-export interface GrpcTransportOptions {
-  readonly id: NodeId;
-  /** The transport refuses calls from other clusters. */
-  readonly cluster: string;
-  readonly runtime: Runtime;
+export interface GrpcTransportOptions extends IncomingOptions {
   readonly credentials: ChannelCredentials;
-  /**
-   * Whether the caller, by its TLS identity, is the node that it claims to be. False or an error
-   * refuses the call. Called again when the peers change.
-   */
-  readonly authorize?: (call: RaftCall, from: NodeId) => boolean | Promise<boolean>;
+  /** With it, messages travel on sockets of their own, which is faster. Snapshots use gRPC. */
+  readonly dial?: Dial;
   /** For TLS names, proxies and so on. They replace the transport's own. */
   readonly channelOptions?: Readonly<Record<string, string | number>>;
   /** The gRPC target for a peer's address. Default: the address. */
@@ -41,12 +32,6 @@ export interface GrpcTransportOptions {
   readonly urgentBytesMax?: number;
   readonly reconnectMinMs?: number;
   readonly reconnectMaxMs?: number;
-  /** A larger frame ends its stream. The host's server usually has a lower limit of its own. */
-  readonly frameBytesMax?: number;
-  /** Open streams per peer. A new one ends the oldest. Peers need three at a time. */
-  readonly callsPerPeerMax?: number;
-  /** Nodes with open streams at the same time. More are refused. */
-  readonly callersMax?: number;
 }
 
 interface Peer {
@@ -58,32 +43,32 @@ interface Peer {
   readonly streams: Set<ClientDuplexStream<Buffer, Buffer>>;
 }
 
-type SnapshotHandler = (message: InstallSnapshot, chunks: IncomingSnapshot) => Promise<void>;
-
 /** The size at which a frame is sent. gRPC's default limit is 4 MiB. */
 const frameBytes = 1 << 20;
-const creditBytes = 64 << 10;
 
 /**
  * Peer addresses are gRPC targets such as `10.0.0.1:7001`, unless `targetOf` converts them. Add its
  * service to a server with `raftService`.
  */
 export class GrpcTransport implements Transport {
+  /** @internal For the service. */
+  readonly incoming: Incoming;
   readonly #options: GrpcTransportOptions;
   readonly #peers = new Map<NodeId, Peer>();
-  readonly #calls: Callers<RaftCall>;
   #messages: (messages: readonly Message[]) => void = () => {};
   #unreachable: (id: NodeId) => void = () => {};
-  #snapshot: SnapshotHandler | undefined;
   #credentials: ChannelCredentials;
+  #dial: Dial | undefined;
   #closed = false;
-  readonly #frameBytesMax: number;
 
   constructor(options: GrpcTransportOptions) {
     this.#options = options;
-    this.#frameBytesMax = options.frameBytesMax ?? 64 << 20;
     this.#credentials = options.credentials;
-    this.#calls = new Callers(options.callsPerPeerMax ?? 8, options.callersMax ?? 256);
+    this.#dial = options.dial;
+    this.incoming = new Incoming(options, (from, messages) => {
+      this.#peers.get(from)?.silence.end();
+      this.#messages(messages);
+    });
   }
 
   send(to: NodeId, batch: readonly Message[]): void {
@@ -115,7 +100,7 @@ export class GrpcTransport implements Transport {
       path,
       requestSerialize,
       responseDeserialize,
-      this.#metadata(message.to),
+      metadataOf(this.#headers(message.to)),
     );
     peer.streams.add(call);
     try {
@@ -135,15 +120,24 @@ export class GrpcTransport implements Transport {
     for (const [id, address] of peers) {
       if (id !== this.#options.id && !this.#peers.has(id)) this.#peers.set(id, this.#connect(id, address));
     }
-    for (const [from, call] of this.#calls.list()) void this.#recheck(call, from);
+    this.incoming.recheck();
   }
 
   /** Reconnects to every peer, as a node must when its certificate was renewed. */
-  setCredentials(credentials: ChannelCredentials): void {
+  setCredentials(credentials: ChannelCredentials, dial = this.#dial): void {
+    this.#dial = dial;
     this.#credentials = credentials;
     const addresses = new Map([...this.#peers].map(([id, { address }]) => [id, address]));
     this.setPeers(new Map());
     this.setPeers(addresses);
+  }
+
+  /**
+   * Takes over a connection that a peer's `dial` has made. `authorize` says whether the peer is the
+   * node that it claims to be, like the option of that name for gRPC.
+   */
+  acceptSocket(socket: Duplex, authorize: (from: NodeId) => boolean): void {
+    this.incoming.acceptSocket(socket, authorize);
   }
 
   onMessages(handle: (messages: readonly Message[]) => void): void {
@@ -155,7 +149,7 @@ export class GrpcTransport implements Transport {
   }
 
   onSnapshot(handle: SnapshotHandler): void {
-    this.#snapshot = handle;
+    this.incoming.onSnapshot = handle;
   }
 
   async close(): Promise<void> {
@@ -163,13 +157,11 @@ export class GrpcTransport implements Transport {
     this.#closed = true;
     for (const peer of this.#peers.values()) closePeer(peer);
     this.#peers.clear();
-    for (const call of this.#calls.takeAll()) call.emit('error', refusal(Code.UNAVAILABLE, 'raft node is closed'));
+    this.incoming.close();
   }
 
-  // Outgoing.
-
-  #metadata(to: NodeId) {
-    return metadataFor({ cluster: this.#options.cluster, from: this.#options.id, to });
+  #headers(to: NodeId) {
+    return headersFor({ cluster: this.#options.cluster, from: this.#options.id, to });
   }
 
   #connect(id: NodeId, address: string): Peer {
@@ -193,16 +185,16 @@ export class GrpcTransport implements Transport {
       'grpc.use_local_subchannel_pool': 1,
       ...channelOptions,
     };
+    const target = this.#options.targetOf?.(address) ?? address;
     const open = (client: Client, outstandingBytesMax: number): Lane =>
       new Lane({
         runtime,
-        connect: () => this.#openMessages(client, id),
+        connect: () => this.#openMessages(client, target, id),
         unreachable: () => this.#unreachable(id),
         outstandingBytesMax,
         reconnectMinMs,
         reconnectMaxMs,
       });
-    const target = this.#options.targetOf?.(address) ?? address;
     const urgent = new Client(target, this.#credentials, options);
     const bulk = new Client(target, this.#credentials, options);
     return {
@@ -215,101 +207,14 @@ export class GrpcTransport implements Transport {
     };
   }
 
-  #openMessages(client: Client, to: NodeId): ClientDuplexStream<Buffer, Buffer> {
+  #openMessages(client: Client, target: string, to: NodeId): FrameStream {
     const { path, requestSerialize, responseDeserialize } = raftDefinition.messages;
-    return client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, this.#metadata(to));
+    const [dial, headers] = [this.#dial, this.#headers(to)];
+    const call = () => client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadataOf(headers));
+    if (dial === undefined) return call();
+    const { runtime } = this.#options;
+    return new DialledStream({ runtime, dial: (signal) => dial(target, signal), headers, fallback: call });
   }
-
-  // Incoming; called by the service.
-
-  /** @internal */
-  async acceptMessages(call: ServerDuplexStream<Buffer, Buffer>): Promise<void> {
-    call.on('error', () => this.#calls.leave(call));
-    const from = await this.#admit(call);
-    if (typeof from !== 'number') return void call.emit('error', from);
-    let owed = 0;
-    call.on('data', (frame: Buffer) => {
-      if (this.#closed) return;
-      const messages = frame.length > this.#frameBytesMax ? undefined : this.#decode(frame, from);
-      if (messages === undefined) {
-        call.emit('error', refusal(Code.INVALID_ARGUMENT, 'malformed batch of raft messages'));
-        return;
-      }
-      this.#peers.get(from)?.silence.end();
-      owed += frame.length;
-      if (owed >= creditBytes) {
-        call.write(encodeCredit(owed));
-        owed = 0;
-      }
-      this.#messages(messages);
-    });
-    call.on('end', () => {
-      this.#calls.leave(call);
-      call.end();
-    });
-    call.on('cancelled', () => this.#calls.leave(call));
-  }
-
-  /** Only messages from the admitted sender to this node; undefined if the frame is malformed. */
-  #decode(frame: Buffer, from: NodeId): readonly Message[] | undefined {
-    try {
-      return decodeBatch(frame).filter((message) => message.from === from && message.to === this.#options.id);
-    } catch {
-      return undefined;
-    }
-  }
-
-  /** @internal */
-  async acceptSnapshot(call: SnapshotCall): Promise<void> {
-    call.on('error', () => this.#calls.leave(call));
-    const from = await this.#admit(call);
-    if (typeof from !== 'number') return void call.emit('error', from);
-    try {
-      const stream = new IncomingStream(call);
-      const head = await stream.head();
-      if (head === undefined || head.from !== from || head.to !== this.#options.id) {
-        throw refusal(Code.INVALID_ARGUMENT, 'malformed snapshot stream');
-      }
-      if (this.#snapshot === undefined) throw new Error('no node receives snapshots here');
-      await this.#snapshot(head, stream);
-      stream.done();
-    } catch (error) {
-      const why = error instanceof Error ? error.message : 'snapshot refused';
-      call.emit('error', isRefusal(error) ? error : refusal(Code.ABORTED, why));
-    } finally {
-      this.#calls.leave(call);
-    }
-  }
-
-  async #isAllowed(call: RaftCall, from: NodeId): Promise<boolean> {
-    try {
-      return (await this.#options.authorize?.(call, from)) ?? true;
-    } catch {
-      return false;
-    }
-  }
-
-  /** The peers have changed, so the caller may be another node now. */
-  async #recheck(call: RaftCall, from: NodeId): Promise<void> {
-    if (!(await this.#isAllowed(call, from))) call.emit('error', impostor(from));
-  }
-
-  async #admit(call: RaftCall): Promise<NodeId | ServiceError> {
-    if (this.#closed) return refusal(Code.UNAVAILABLE, 'raft node is closed');
-    const from = checkRoute(call.metadata, this.#options);
-    if (typeof from === 'string') return refusal(Code.FAILED_PRECONDITION, `raft call refused: ${from}`);
-    if (!(await this.#isAllowed(call, from))) return impostor(from);
-    if (this.#closed) return refusal(Code.UNAVAILABLE, 'raft node is closed');
-    if (!this.#calls.enter(from, call)) return refusal(Code.RESOURCE_EXHAUSTED, 'raft call refused: too many callers');
-    for (const surplus of this.#calls.surplus(from)) {
-      surplus.emit('error', refusal(Code.RESOURCE_EXHAUSTED, 'raft call ended: its caller has begun too many'));
-    }
-    return from;
-  }
-}
-
-function impostor(from: NodeId): ServiceError {
-  return refusal(Code.PERMISSION_DENIED, `raft call refused: caller is not node ${String(from)}`);
 }
 
 function isUrgent({ type }: Message): boolean {
@@ -338,12 +243,4 @@ function closePeer(peer: Peer): void {
   peer.bulk.close();
   for (const stream of peer.streams) stream.cancel();
   for (const client of peer.clients) client.close();
-}
-
-function isRefusal(error: unknown): error is ServiceError {
-  return error instanceof Error && 'code' in error && 'metadata' in error;
-}
-
-function refusal(code: Code, message: string): ServiceError {
-  return Object.assign(new Error(message), { code, details: message, metadata: new Metadata() });
 }

@@ -1,0 +1,121 @@
+/**
+ * The stream of messages on a socket of its own, without HTTP/2 and gRPC, which take more of the
+ * processor than Raft does. Each frame follows its length. The first frame has what a gRPC call
+ * has as metadata, and the others are the same as in that call: see codec/raft.proto.
+ */
+import { EventEmitter } from 'node:events';
+import type { Duplex } from 'node:stream';
+import type { Runtime } from '../../ports.ts';
+import type { FrameStream } from './lane.ts';
+
+/**
+ * Connects to a peer that hands the connection to `acceptSocket`, and verifies that peer. Resolves
+ * with undefined if the peer takes only gRPC.
+ */
+export type Dial = (target: string, signal: AbortSignal) => Promise<Duplex | undefined>;
+
+/** The receiver sends a credit this often, even an empty one, to show that the socket works. */
+export const keepaliveMs = 10_000;
+const silenceMsMax = keepaliveMs + 5_000;
+const prefixBytes = 4;
+const creditBytesMax = 1024;
+
+export function writeFrame(socket: Duplex, frame: Buffer): void {
+  const bytes = Buffer.allocUnsafe(prefixBytes + frame.length);
+  bytes.writeUInt32BE(frame.length);
+  bytes.set(frame, prefixBytes);
+  socket.write(bytes);
+}
+
+/** Destroys the socket when a frame announces more than `bytesMax`, before that has arrived. */
+export function readFrames(socket: Duplex, bytesMax: number, handle: (frame: Buffer) => void): void {
+  let chunks: Buffer[] = [];
+  let heldBytes = 0;
+  let neededBytes = prefixBytes;
+  socket.on('data', (chunk: Buffer) => {
+    chunks.push(chunk);
+    heldBytes += chunk.length;
+    if (heldBytes < neededBytes) return;
+    const bytes = chunks.length === 1 ? chunk : Buffer.concat(chunks);
+    let at = 0;
+    for (; !socket.destroyed; at += neededBytes) {
+      neededBytes = prefixBytes + (bytes.length - at < prefixBytes ? 0 : bytes.readUInt32BE(at));
+      if (neededBytes > prefixBytes + bytesMax) return void socket.destroy();
+      if (bytes.length - at < neededBytes) break;
+      handle(bytes.subarray(at + prefixBytes, at + neededBytes));
+    }
+    heldBytes = bytes.length - at;
+    chunks = heldBytes === 0 ? [] : [bytes.subarray(at)];
+  });
+}
+
+export interface DialledStreamOptions {
+  readonly runtime: Runtime;
+  readonly dial: (signal: AbortSignal) => ReturnType<Dial>;
+  readonly headers: Readonly<Record<string, string>>;
+  /** Opens the gRPC call instead. */
+  readonly fallback: () => FrameStream;
+}
+
+/** The sender's end. It keeps the frames until it is connected; its lane bounds them. */
+export class DialledStream extends EventEmitter implements FrameStream {
+  readonly #runtime: Runtime;
+  readonly #abort = new AbortController();
+  readonly #waiting: Buffer[] = [];
+  #connected: Pick<FrameStream, 'write' | 'cancel'> | undefined;
+  #stopWatching = () => {};
+
+  constructor({ runtime, dial, headers, fallback }: DialledStreamOptions) {
+    super();
+    this.#runtime = runtime;
+    this.#watch();
+    dial(this.#abort.signal)
+      .then((socket) => {
+        if (this.#abort.signal.aborted) return void socket?.destroy();
+        this.#connected = socket === undefined ? this.#useCall(fallback()) : this.#useSocket(socket, headers);
+        for (const frame of this.#waiting.splice(0)) this.write(frame);
+      })
+      .catch(this.#end);
+  }
+
+  write(frame: Buffer): void {
+    if (this.#connected === undefined) this.#waiting.push(frame);
+    else this.#connected.write(frame);
+  }
+
+  cancel(): void {
+    this.#stopWatching();
+    this.#abort.abort();
+    this.#connected?.cancel();
+  }
+
+  readonly #end = (): void => {
+    this.cancel();
+    this.emit('end');
+  };
+
+  #useCall(call: FrameStream): FrameStream {
+    this.#stopWatching(); // gRPC has pings of its own
+    call.on('data', (frame) => this.emit('data', frame));
+    call.on('error', this.#end);
+    call.on('end', this.#end);
+    return call;
+  }
+
+  #useSocket(socket: Duplex, headers: DialledStreamOptions['headers']) {
+    socket.on('error', this.#end).on('close', this.#end);
+    readFrames(socket, creditBytesMax, (frame) => {
+      this.#watch();
+      this.emit('data', frame);
+    });
+    writeFrame(socket, Buffer.from(new URLSearchParams(headers).toString()));
+    this.#watch();
+    return { write: (frame: Buffer) => writeFrame(socket, frame), cancel: () => socket.destroy() };
+  }
+
+  /** TCP would repeat its packets for a quarter of an hour if a firewall forgot the connection. */
+  #watch(): void {
+    this.#stopWatching();
+    this.#stopWatching = this.#runtime.setTimer(silenceMsMax, this.#end);
+  }
+}

@@ -1,0 +1,47 @@
+/**
+ * Raft's messages use the manager port, but TLS connections without gRPC. The two ends agree on
+ * that in the handshake (ALPN, RFC 7301), where an older manager chooses gRPC.
+ */
+import { once } from 'node:events';
+import { connect, createSecureContext, type TLSSocket } from 'node:tls';
+import { contextOf, managerServerName, type TlsIdentity } from './credentials.ts';
+
+const raftProtocol = 'raft/1';
+
+/** In the order of preference. */
+export const protocols = [raftProtocol, 'h2'];
+
+export function isRaftSocket(socket: TLSSocket): boolean {
+  return socket.alpnProtocol === raftProtocol;
+}
+
+/**
+ * Dials `host:port` or `unix:path`. The result is undefined if that manager takes only gRPC.
+ * Errors: those of TCP and TLS, also for a peer that is no manager under a trusted root.
+ */
+export function raftDialer(identity: TlsIdentity) {
+  const secureContext = createSecureContext(contextOf(identity));
+  return async (target: string, signal: AbortSignal): Promise<TLSSocket | undefined> => {
+    const socket = connect({
+      ...endpointOf(target),
+      secureContext,
+      servername: managerServerName,
+      rejectUnauthorized: true, // whatever NODE_TLS_REJECT_UNAUTHORIZED says
+      ALPNProtocols: protocols,
+    });
+    socket.on('error', () => {}); // closes it
+    try {
+      await once(socket, 'secureConnect', { signal });
+    } catch (error) {
+      socket.destroy();
+      throw error;
+    }
+    return isRaftSocket(socket) ? socket.setNoDelay() : void socket.destroy();
+  };
+}
+
+function endpointOf(target: string) {
+  if (target.startsWith('unix:')) return { path: target.slice('unix:'.length) };
+  const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(target) ?? [];
+  return { host, port: Number(port) };
+}
