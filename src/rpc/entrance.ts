@@ -10,6 +10,7 @@ import { createServer, type Server, type TLSSocket } from 'node:tls';
 import { assert } from '../lib/assert.ts';
 import { type Cancel, type Clock, timerAt } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
+import { splitAddress } from './address.ts';
 import { type CallerKind, rights } from './callers.ts';
 import { contextOf, type TlsIdentity } from './credentials.ts';
 import { protocols } from './raft-socket.ts';
@@ -63,12 +64,11 @@ export class Entrance {
 
   /** Errors: `failed_precondition` when the address is taken. Returns the port. */
   listen(addr: string): Promise<number> {
-    const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(addr) ?? [];
     return new Promise((resolve, reject) => {
       this.#server.on('error', (cause) =>
         reject(new ClusterError('failed_precondition', `Cannot listen on ${addr}: ${cause.message}`, { cause })),
       );
-      this.#server.listen({ host, port: Number(port) }, () => {
+      this.#server.listen(splitAddress(addr), () => {
         const address = this.#server.address();
         resolve(typeof address === 'object' && address !== null ? address.port : 0);
       });

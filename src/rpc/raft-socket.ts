@@ -4,6 +4,7 @@
  */
 import { once } from 'node:events';
 import { connect, createSecureContext, type TLSSocket } from 'node:tls';
+import { splitAddress } from './address.ts';
 import { contextOf, managerServerName, type TlsIdentity } from './credentials.ts';
 
 const raftProtocol = 'raft/1';
@@ -41,7 +42,5 @@ export function raftDialer(identity: TlsIdentity) {
 }
 
 function endpointOf(target: string) {
-  if (target.startsWith('unix:')) return { path: target.slice('unix:'.length) };
-  const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(target) ?? [];
-  return { host, port: Number(port) };
+  return target.startsWith('unix:') ? { path: target.slice('unix:'.length) } : splitAddress(target);
 }

@@ -1,12 +1,14 @@
 import { createHash } from 'node:crypto';
+import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { credentials, Server, ServerCredentials } from '@grpc/grpc-js';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Message, NodeId } from '../../src/index.ts';
 import { encodeMessage, nodeRuntime, RaftNode } from '../../src/index.ts';
-import { GrpcTransport, type GrpcTransportOptions, raftService } from '../../src/transport/grpc/index.ts';
+import { type Dial, GrpcTransport, type GrpcTransportOptions, raftService } from '../../src/transport/grpc/index.ts';
 import { crc32c, createFileSnapshotStore, createWalLogStore } from '../../src/wal/index.ts';
 import { WordList } from '../driver/cluster.ts';
 
@@ -20,7 +22,24 @@ interface Endpoint {
   readonly address: string;
 }
 
-async function endpoint(id: NodeId, options: Partial<GrpcTransportOptions> = {}): Promise<Endpoint> {
+type Options = Partial<Omit<GrpcTransportOptions, 'authorize'>> & { readonly authorize?: () => boolean };
+
+/** The port that takes sockets, by the address for gRPC. */
+const socketPorts = new Map<string, number>();
+
+const dial: Dial = async (target, signal) => {
+  const socket = connect(socketPorts.get(target) ?? 1, '127.0.0.1');
+  await once(socket, 'connect', { signal });
+  return socket;
+};
+
+const wirings = Object.entries<Options>({
+  gRPC: {},
+  sockets: { dial },
+  'gRPC, because the peer takes no sockets': { dial: async () => undefined },
+});
+
+async function endpointWith(id: NodeId, options: Options): Promise<Endpoint> {
   const transport = new GrpcTransport({
     id,
     cluster: 'c1',
@@ -37,7 +56,11 @@ async function endpoint(id: NodeId, options: Partial<GrpcTransportOptions> = {})
       else resolve(bound);
     });
   });
+  const sockets = createServer((socket) => transport.acceptSocket(socket, options.authorize ?? (() => true)));
+  await once(sockets.listen(0, '127.0.0.1'), 'listening');
+  socketPorts.set(`127.0.0.1:${String(port)}`, (sockets.address() as AddressInfo).port);
   cleanups.push(
+    () => sockets.close(),
     () => server.forceShutdown(),
     () => transport.close(),
   );
@@ -90,7 +113,9 @@ async function* pieces(count: number, size: number): AsyncIterable<Uint8Array> {
   for (let i = 0; i < count; i++) yield new Uint8Array(size).fill(i);
 }
 
-describe('the gRPC transport', () => {
+describe.each(wirings)('the transport over %s', (_wiring, wiring) => {
+  const endpoint = (id: NodeId, options: Options = {}) => endpointWith(id, { ...wiring, ...options });
+
   test('carries messages on both lanes, large ones included', async () => {
     const [a, b] = [await endpoint(1), await endpoint(2)];
     const got: Message[] = [];
@@ -345,6 +370,8 @@ describe('the gRPC transport', () => {
 });
 
 test('three nodes with real disks, connections and time agree, survive the loss of the leader, and come back', async () => {
+  // As during an upgrade: one node has no sockets.
+  const endpoint = (id: NodeId) => endpointWith(id, id === 3 ? {} : { dial });
   const directory = await mkdtemp(join(tmpdir(), 'raft-grpc-'));
   cleanups.push(() => rm(directory, { recursive: true, force: true }));
   const ids = [1, 2, 3];
@@ -399,12 +426,12 @@ test('three nodes with real disks, connections and time agree, survive the loss 
   for (const id of ids) expect(machines.get(id)?.words).toEqual(expected);
 });
 
-test('connections are replaced after four seconds of sends without an answer, but not after a pause', async () => {
+test.each(wirings)('%s: connections are replaced after 4 s of unanswered sends, not of rest', async (_, wiring) => {
   let nowMs = 0;
   let streams = 0;
   let received = 0;
-  const one = await endpoint(1, { runtime: { ...nodeRuntime, now: () => nowMs } });
-  const two = await endpoint(2, { authorize: () => ++streams > 0 });
+  const one = await endpointWith(1, { ...wiring, runtime: { ...nodeRuntime, now: () => nowMs } });
+  const two = await endpointWith(2, { ...wiring, authorize: () => ++streams > 0 });
   one.transport.setPeers(new Map([[2, two.address]]));
   two.transport.setPeers(new Map([[1, one.address]]));
   for (const { transport } of [one, two]) transport.onMessages(() => received++);

@@ -12,7 +12,7 @@ import type { Chunk, SnapshotAck } from './frames.ts';
 import { decodeChunk, decodeSnapshotAck, encodeChunk, encodeSnapshotAck } from './frames.ts';
 
 type Call = ClientDuplexStream<Buffer, Buffer>;
-export type SnapshotCall = ServerDuplexStream<Buffer, Buffer>;
+type SnapshotCall = ServerDuplexStream<Buffer, Buffer>;
 
 const chunkBytes = 256 << 10;
 const nothing = new Uint8Array(0);
