@@ -34,11 +34,15 @@ describe('frames', () => {
     );
   });
 
-  test('that announce too much end the socket before they arrive', () => {
+  test.each([
+    ['the first', [2_000], []],
+    ['a later one', [1, 5_000, 5_001], [1, 5_000]],
+  ])('end the socket before they arrive if %s announces too much', (_, sizes, taken) => {
     const socket = new PassThrough();
-    readFrames(socket, 30, () => expect.fail());
-    socket.emit('data', bytesOf([new Uint8Array(31)]).subarray(0, 4));
-    expect(socket.destroyed).toBe(true);
+    const got: number[] = [];
+    readFrames(socket, 5_000, (frame) => got.push(frame.length));
+    socket.emit('data', bytesOf(sizes.map((size) => new Uint8Array(size))).subarray(0, -100));
+    expect([socket.destroyed, got]).toEqual([true, taken]);
   });
 });
 
@@ -104,6 +108,13 @@ describe('the sender', () => {
 describe('the receiver', () => {
   const head = Buffer.from(new URLSearchParams(headers).toString());
   const garbage = Buffer.from([0xff, 0xff, 0xff]);
+
+  test('ends a socket whose headers do not come', async () => {
+    const { runtime, near, far } = network();
+    near.write(bytesOf([head]).subarray(0, -1));
+    await runtime.advance(2 * keepaliveMs);
+    expect(far.destroyed).toBe(true);
+  });
 
   test.each([
     ['without headers', [batch, batch], []],

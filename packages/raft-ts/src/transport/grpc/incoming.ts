@@ -9,7 +9,7 @@ import { Callers } from './callers.ts';
 import { encodeCredit } from './frames.ts';
 import { checkRoute } from './service.ts';
 import { IncomingStream } from './snapshot.ts';
-import { keepaliveMs, readFrames, writeFrame } from './socket.ts';
+import { keepaliveMs, readFrames, silenceMsMax, writeFrame } from './socket.ts';
 
 /** An incoming call, as `authorize` sees it. */
 export type RaftCall = ServerDuplexStream<Buffer, Buffer>;
@@ -73,14 +73,16 @@ export class Incoming {
 
   acceptSocket(socket: Duplex, authorize: (from: NodeId) => boolean): void {
     const stream: Stream = { authorize, write: (frame) => writeFrame(socket, frame), refuse: () => socket.destroy() };
-    let stopKeepalive = () => {};
+    const { runtime } = this.#options;
+    // Until the admission it ends the socket, and afterwards it keeps the socket alive.
+    let stopTimer = runtime.setTimer(silenceMsMax, () => socket.destroy());
     const keepAlive = () => {
       stream.write(encodeCredit(0));
-      stopKeepalive = this.#options.runtime.setTimer(keepaliveMs, keepAlive);
+      stopTimer = runtime.setTimer(keepaliveMs, keepAlive);
     };
     socket.on('error', () => {}); // closes it
     socket.on('close', () => {
-      stopKeepalive();
+      stopTimer();
       this.#streams.leave(stream);
     });
     // The rest of the chunk with the headers has to wait for the admission.
@@ -91,6 +93,7 @@ export class Incoming {
       void this.#admit(stream, (name) => headers.get(name) ?? '').then((from) => {
         if (typeof from !== 'number') return stream.refuse(from);
         if (socket.destroyed) return this.#streams.leave(stream);
+        stopTimer();
         keepAlive();
         receive = this.#receiver(stream, from);
         for (const frame of early.splice(0)) if (!socket.destroyed) receive(frame);

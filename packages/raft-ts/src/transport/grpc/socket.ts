@@ -16,9 +16,10 @@ export type Dial = (target: string, signal: AbortSignal) => Promise<Duplex | und
 
 /** The receiver sends a credit this often, even an empty one, to show that the socket works. */
 export const keepaliveMs = 10_000;
-const silenceMsMax = keepaliveMs + 5_000;
+export const silenceMsMax = keepaliveMs + 5_000;
 const prefixBytes = 4;
-const creditBytesMax = 1024;
+/** For the headers and for a credit. */
+const smallBytesMax = 1024;
 
 export function writeFrame(socket: Duplex, frame: Buffer): void {
   const bytes = Buffer.allocUnsafe(prefixBytes + frame.length);
@@ -27,25 +28,35 @@ export function writeFrame(socket: Duplex, frame: Buffer): void {
   socket.write(bytes);
 }
 
-/** Destroys the socket when a frame announces more than `bytesMax`, before that has arrived. */
+/**
+ * Destroys the socket when a frame announces more than `bytesMax`, before that has arrived. The
+ * first frame must be small, because its sender is not admitted yet.
+ */
 export function readFrames(socket: Duplex, bytesMax: number, handle: (frame: Buffer) => void): void {
-  let chunks: Buffer[] = [];
+  // An incomplete frame is copied together: a list of tiny chunks would take far more memory.
+  let held: Buffer = Buffer.alloc(0);
   let heldBytes = 0;
   let neededBytes = prefixBytes;
+  let nextBytesMax = smallBytesMax;
   socket.on('data', (chunk: Buffer) => {
-    chunks.push(chunk);
-    heldBytes += chunk.length;
-    if (heldBytes < neededBytes) return;
-    const bytes = chunks.length === 1 ? chunk : Buffer.concat(chunks);
+    let bytes = chunk;
+    if (heldBytes > 0) {
+      const end = heldBytes + chunk.length;
+      if (end > held.length) held = Buffer.concat([held], Math.max(end, neededBytes));
+      heldBytes += chunk.copy(held, heldBytes);
+      if (end < neededBytes) return;
+      bytes = held;
+    }
     let at = 0;
     for (; !socket.destroyed; at += neededBytes) {
       neededBytes = prefixBytes + (bytes.length - at < prefixBytes ? 0 : bytes.readUInt32BE(at));
-      if (neededBytes > prefixBytes + bytesMax) return void socket.destroy();
+      if (neededBytes > prefixBytes + nextBytesMax) return void socket.destroy();
       if (bytes.length - at < neededBytes) break;
+      nextBytesMax = bytesMax;
       handle(bytes.subarray(at + prefixBytes, at + neededBytes));
     }
-    heldBytes = bytes.length - at;
-    chunks = heldBytes === 0 ? [] : [bytes.subarray(at)];
+    held = bytes.subarray(at);
+    heldBytes = held.length;
   });
 }
 
@@ -104,7 +115,7 @@ export class DialledStream extends EventEmitter implements FrameStream {
 
   #useSocket(socket: Duplex, headers: DialledStreamOptions['headers']) {
     socket.on('error', this.#end).on('close', this.#end);
-    readFrames(socket, creditBytesMax, (frame) => {
+    readFrames(socket, smallBytesMax, (frame) => {
       this.#watch();
       this.emit('data', frame);
     });
