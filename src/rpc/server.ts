@@ -25,6 +25,7 @@ import type { AgentMessage, ManagerMessage } from '../model/assignment.ts';
 import type { ControlMethod } from '../model/control.ts';
 import type { FromNode, ToNode } from '../model/node-stream.ts';
 import { type Subject, subjectOf } from '../pki/certificate.ts';
+import { splitAddress } from './address.ts';
 import { type CallerKind, type Rights, rights, type Standing } from './callers.ts';
 import {
   decodeAgentMessage,
@@ -217,7 +218,7 @@ export class RpcServer {
           decode: decodeAgentMessage,
           peer: caller.nodeId,
         });
-        service.session(stream, caller, addressOf(call.getPeer()));
+        service.session(stream, caller, splitAddress(call.getPeer()).host ?? '');
       }),
       logs: this.#stream((call, caller) => {
         service.logs(serverDuplex<LogsMessage, LogsAsk>(call, { decode: decodeLogsAsk, peer: caller.nodeId }), caller);
@@ -298,9 +299,4 @@ function unknown(): ClusterError {
 
 function denied({ nodeId }: Identity, kind: CallerKind): ClusterError {
   return new ClusterError('permission_denied', `node ${nodeId} may not do that: to this manager it is a ${kind}`);
-}
-
-/** The IP of gRPC's `ip:port` or `[ip]:port`. */
-function addressOf(peer: string): string {
-  return peer.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
 }

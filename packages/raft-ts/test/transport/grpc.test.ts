@@ -370,7 +370,7 @@ describe.each(wirings)('the transport over %s', (_wiring, wiring) => {
 });
 
 test('three nodes with real disks, connections and time agree, survive the loss of the leader, and come back', async () => {
-  // As during an upgrade: one node has no sockets.
+  // As during an upgrade: one node sends over gRPC, and the others on sockets.
   const endpoint = (id: NodeId) => endpointWith(id, id === 3 ? {} : { dial });
   const directory = await mkdtemp(join(tmpdir(), 'raft-grpc-'));
   cleanups.push(() => rm(directory, { recursive: true, force: true }));
