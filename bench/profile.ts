@@ -2,8 +2,9 @@
  * `npm run bench:profile -- [CHECKOUT…]`: the processor time that three daemons spend on each of 30
  * new containers. Prints a column for each other checkout (built), then one for this. Needs root.
  */
+import { existsSync } from 'node:fs';
 import type { Profiler } from 'node:inspector';
-import { basename, resolve } from 'node:path';
+import { basename, join, resolve } from 'node:path';
 import { projectDir } from '../test/e2e/hosts.ts';
 import { askProbe, probeFlags } from './probe.ts';
 import { type CpuTime, cpuTime, sum } from './processes.ts';
@@ -70,6 +71,11 @@ function busySamples({ nodes, samples = [] }: Profiler.Profile): readonly string
 }
 
 const others = process.argv.slice(2).map((path) => resolve(path));
+const unbuilt = others.find((path) => !existsSync(join(path, 'dist')));
+if (unbuilt !== undefined) {
+  console.error(`${unbuilt} is not a built checkout: run \`npm install\` and \`npm run build\` there`);
+  process.exit(2);
+}
 const columns: ReadonlyMap<string, number>[] = [];
 try {
   const sides: { readonly ground: Ground; readonly times: CpuTime[] }[] = [];
