@@ -30,7 +30,7 @@ import { handleBugs } from './bugs.ts';
 import { ClusterNode } from './cluster-node.ts';
 import type { DaemonOptions } from './daemon-options.ts';
 import { lockDataDir } from './data-dir.ts';
-import { optimiseWhenBusy, shrinkWhenIdle } from './engine-load.ts';
+import { followLoad } from './engine-load.ts';
 import { listenOptionally } from './optional-listener.ts';
 import { type Parts, runParts } from './parts.ts';
 import { notifyReady, warnOfPrivateMounts } from './systemd.ts';
@@ -78,8 +78,8 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
   await warnOfPrivateMounts(log);
   Shell.prepare();
   favourEventLoop();
-  const optimiser = optimiseWhenBusy(realClock, v8Engine);
-  for (const stop of [shrinkWhenIdle(realClock, v8Engine), optimiser.stop]) parts.add(async () => stop());
+  const load = followLoad(realClock, v8Engine);
+  parts.add(async () => load.stop());
   await mkdir(dirname(options.socket), { recursive: true });
   const workerDir = join(options.dataDir, 'worker');
   await mkdir(workerDir, { recursive: true });
@@ -116,7 +116,7 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
     resolveImage: (reference, auth) => runtime.resolveImage(reference, parseRegistryAuth(auth ?? '')),
     login: (host, auth) => runtime.login(host, parseRegistryAuth(auth) ?? {}),
     onFatal,
-    onCommit: optimiser.onCommit,
+    onCommit: load.onCommit,
   });
   const api = createApi({ node, clock: realClock, log: log.part('api'), version });
   parts.add(() => api.close());
