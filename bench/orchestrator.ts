@@ -13,6 +13,7 @@ import { compare, figure, jsonLine, median, table } from './report.ts';
 import { slowDiskObstacle } from './slow-disk.ts';
 import { clearHosts, type Orchestrator, Subject, swarmObstacle } from './subject.ts';
 import { type Test, tests } from './tests.ts';
+import { writeInTurns } from './turns.ts';
 import { yardstickMs } from './yardstick.ts';
 
 const usage = 'npm run bench -- [--only tscluster|swarm] [--package] [--rounds N] [--tests TEST,…]';
@@ -80,6 +81,22 @@ async function writeToSlowDisks(orchestrator: Orchestrator, into: Measured): Pro
   try {
     await pause(5_000); // Swarm still sets up its networks
     record(into, (await tests['writes 1']?.(await subject.settled())) ?? {}, 'slow ');
+  } finally {
+    await clearHosts();
+  }
+}
+
+/** New clusters of both sides, at the same time. */
+async function compareInTurns(ours: Measured, peer: Measured, hasSlowDisks: boolean): Promise<void> {
+  if (hasSlowDisks && slowDiskObstacle() !== undefined) return;
+  try {
+    const swarm = await Subject.up('swarm', { hasSlowDisks });
+    const tscluster = await Subject.up('tscluster', { command: ours.command, hasSlowDisks });
+    await pause(5_000); // Swarm still sets up its networks
+    const [peerRate = 0, ourRate = 0] = await writeInTurns([await swarm.settled(), await tscluster.settled()]);
+    const name = hasSlowDisks ? 'slow turns' : 'turns';
+    record(peer, { [name]: peerRate });
+    record(ours, { [name]: ourRate });
   } finally {
     await clearHosts();
   }
@@ -157,9 +174,13 @@ async function main(): Promise<number> {
   const obstacle = chosen.only === 'tscluster' ? 'not asked for' : swarmObstacle();
   if (obstacle !== undefined)
     say(`DOCKER SWARM IS NOT MEASURED: ${obstacle}. Ratios are against figures recorded earlier.`);
+  const hasBothSides = chosen.only === undefined && obstacle === undefined;
+  const wantsTurns = hasBothSides && chosen.tests.some(([name]) => name === 'writes 1');
   for (let at = 0; at < chosen.rounds; at++) {
     if (obstacle === undefined) await round('swarm', chosen.tests, peer);
     if (chosen.only !== 'swarm') await round('tscluster', chosen.tests, ours);
+    for (const hasSlowDisks of wantsTurns ? [false, true] : [])
+      await attempt(ours, 'writes in turns', () => compareInTurns(ours, peer, hasSlowDisks));
   }
   const yardstick = median(yardsticks) ?? 0;
   say(`the yardstick took ${figure(yardstick)} ms`);

@@ -92,6 +92,8 @@ export const cases: Readonly<Record<string, Case>> = {
     must: peer(1.3),
     should: peer(2),
   },
+  turns: { work: 'small writes, 1 client, in turns', unit: '1/s', better: 'more', must: peer(1.3), should: peer(2) },
+  'slow turns': { work: '… slow disk, in turns', unit: '1/s', better: 'more', must: peer(1.3), should: peer(2) },
   'writes 32': {
     work: 'small writes, 32 clients',
     unit: '1/s',
@@ -151,7 +153,7 @@ export const cases: Readonly<Record<string, Case>> = {
   },
 };
 
-/** The yardstick's time in the sittings of RESULTS.md, whose medians are recorded above. */
+/** The yardstick's time in the three sittings whose medians are recorded above. */
 const recordedYardstickMs = 365;
 
 /** The peer's recorded figure on a machine where the yardstick takes `yardstickMs`. */

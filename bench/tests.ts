@@ -196,15 +196,18 @@ async function loseLeader({ leader, follower }: Ground): Promise<Figures> {
   }
 }
 
-/** Configs of 100 bytes. */
-async function writes({ leader }: Ground, clients: number): Promise<Figures> {
-  const seconds = 5;
+/** Each call creates a config of 100 bytes, whose name begins with `tag`. */
+export function configWriter({ leader }: Ground, tag: string): () => Promise<unknown> {
   const Data = Buffer.alloc(100, 'x').toString('base64');
-  const tag = `writes${clients}-${Date.now()}-`;
   let count = 0;
-  const times = await load(clients, seconds, () =>
-    call(leader, 'POST', '/configs/create', { Name: `${tag}${count++}`, Data }),
-  );
+  return () => call(leader, 'POST', '/configs/create', { Name: `${tag}${count++}`, Data });
+}
+
+async function writes(ground: Ground, clients: number): Promise<Figures> {
+  const { leader } = ground;
+  const seconds = 5;
+  const tag = `writes${clients}-${Date.now()}-`;
+  const times = await load(clients, seconds, configWriter(ground, tag));
   const written = (await get<ApiConfig[]>(leader, '/configs')).filter(({ Spec }) => Spec.Name.startsWith(tag));
   while (written.length > 0)
     await Promise.all(written.splice(-32).map(({ ID }) => call(leader, 'DELETE', `/configs/${ID}`)));
@@ -230,7 +233,7 @@ async function reads({ leader }: Ground, clients: number): Promise<Figures> {
  * Each client makes one request after the other. Gives what each request took, in ms, the shortest
  * first.
  */
-async function load(clients: number, seconds: number, ask: () => Promise<unknown>): Promise<readonly number[]> {
+export async function load(clients: number, seconds: number, ask: () => Promise<unknown>): Promise<readonly number[]> {
   const times: number[] = [];
   const end = performance.now() + seconds * 1_000;
   const client = async () => {
