@@ -95,3 +95,13 @@ test('an older manager, which offers only gRPC, is recognised', async () => {
   const { port } = server.address() as AddressInfo;
   expect(await raftDialer(identity('m2', 'manager'))(`127.0.0.1:${port}`, signal)).toBeUndefined();
 });
+
+test('a refusal that arrives after the dial was aborted raises no uncaught error', async () => {
+  const dial = raftDialer(identity('m2', 'manager'));
+  const abort = new AbortController();
+  const aborted = dial('127.0.0.1:1', abort.signal);
+  abort.abort();
+  await expect(aborted).rejects.toThrow('aborted');
+  // The first refusal has arrived when the second one has.
+  await expect(dial('127.0.0.1:1', signal)).rejects.toThrow('ECONNREFUSED');
+});

@@ -29,7 +29,13 @@ const socketPorts = new Map<string, number>();
 
 const dial: Dial = async (target, signal) => {
   const socket = connect(socketPorts.get(target) ?? 1, '127.0.0.1');
-  await once(socket, 'connect', { signal });
+  socket.on('error', () => {}); // `once` stops listening at an abort
+  try {
+    await once(socket, 'connect', { signal });
+  } catch (error) {
+    socket.destroy();
+    throw error;
+  }
   return socket;
 };
 
@@ -147,6 +153,18 @@ describe.each(wirings)('the transport over %s', (_wiring, wiring) => {
     a.transport.setPeers(new Map([[2, b.address]]));
     a.transport.send(2, [heartbeat(1, 2)]);
     await eventually(() => got === 1);
+  });
+
+  test('survives a refusal that arrives after the peer was removed', async () => {
+    const [a, b] = [await endpoint(1), await endpoint(2)];
+    const got: Message[] = [];
+    b.transport.onMessages((messages) => got.push(...messages));
+    a.transport.setPeers(new Map([[2, '127.0.0.1:1']]));
+    a.transport.send(2, [heartbeat(1, 2, 1)]);
+    a.transport.setPeers(new Map([[2, b.address]]));
+    a.transport.send(2, [heartbeat(1, 2, 2)]);
+    await eventually(() => got.length > 0);
+    expect(got).toEqual([heartbeat(1, 2, 2)]);
   });
 
   test('drops what exceeds the bound of a lane instead of holding it', async () => {

@@ -10,7 +10,8 @@ import type { FrameStream } from './lane.ts';
 
 /**
  * Connects to a peer that hands the connection to `acceptSocket`, and verifies that peer. Resolves
- * with undefined if the peer takes only gRPC.
+ * with undefined if the peer takes only gRPC. If it rejects, e.g. because `signal` aborts, it must
+ * destroy its socket: a later error would have no listener, and would end the process.
  */
 export type Dial = (target: string, signal: AbortSignal) => Promise<Duplex | undefined>;
 
