@@ -20,7 +20,7 @@ import { parseRegistryAuth } from '../model/registry-auth.ts';
 import { type ContainerdExecutor, createContainerdExecutor } from '../worker/containerd/executor.ts';
 import { createNetworkDriver } from '../worker/network/driver.ts';
 import type { NetworkDriver } from '../worker/network/network-driver.ts';
-import { favourEventLoop } from '../worker/priority.ts';
+import { favourCommits } from '../worker/priority.ts';
 import { checkPrograms } from '../worker/programs.ts';
 import { Shell } from '../worker/shell.ts';
 import { createFileTaskDb } from '../worker/task-db-file.ts';
@@ -77,7 +77,7 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
   for (const line of checkPrograms({ hasContainerd: existsSync(options.containerd) })) log.warn(line);
   await warnOfPrivateMounts(log);
   Shell.prepare();
-  favourEventLoop();
+  await favourCommits();
   const load = followLoad(realClock, v8Engine);
   parts.add(async () => load.stop());
   await mkdir(dirname(options.socket), { recursive: true });

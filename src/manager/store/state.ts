@@ -51,21 +51,11 @@ export class State implements ClusterView {
   #isAdopted = false;
   #cells = perTable(() => new Map<string, Cell<Row>>());
   #names = perTable(() => new Map<string, string>());
-  #prefixes = perTable(() => new PrefixIndex());
-  #byService = new GroupIndex<Task>((task) => task.serviceId);
-  #byNode = new GroupIndex<Task>((task) => task.nodeId);
-  #bySlot = new SlotIndex();
-  #byHostname = new GroupIndex<Node>((node) => node.description?.hostname ?? '');
-  #bySecret = new ReferenceIndex<Service>(secretsOf);
-  #byConfig = new ReferenceIndex<Service>(configsOf);
-  #keepers = new ReferenceIndex<Node>((node) => node.volumes?.map(({ name }) => name) ?? []);
-  #byVolume = new ReferenceIndex<Service>(volumesOf);
-  #byNetwork = new ReferenceIndex<Service>((service) => networksOf(service.spec.TaskTemplate));
-  #tasksByNetwork = new ReferenceIndex<Task>((task) => networksOf(task.spec));
+  #indexes: Indexes | undefined;
   /** Changes that the indexes do not know yet. */
   readonly #unindexed: [table: TableName, change: CellChange<Row>][] | undefined;
 
-  /** `lazy`: update the indexes only when they are queried, which most transactions never do. */
+  /** `lazy`: build the indexes only when they are queried, which most transactions never do. */
   constructor(options: { readonly lazy?: boolean } = {}) {
     this.#unindexed = options.lazy === true ? [] : undefined;
   }
@@ -105,17 +95,7 @@ export class State implements ClusterView {
     this.changedAt = other.changedAt;
     this.#cells = other.#cells;
     this.#names = other.#names;
-    this.#prefixes = other.#prefixes;
-    this.#byService = other.#byService;
-    this.#byNode = other.#byNode;
-    this.#bySlot = other.#bySlot;
-    this.#byHostname = other.#byHostname;
-    this.#bySecret = other.#bySecret;
-    this.#byConfig = other.#byConfig;
-    this.#keepers = other.#keepers;
-    this.#byVolume = other.#byVolume;
-    this.#byNetwork = other.#byNetwork;
-    this.#tasksByNetwork = other.#tasksByNetwork;
+    this.#indexes = other.#indexes;
   }
 
   get<T extends TableName>(table: T, id: string): Tables[T] | undefined {
@@ -131,8 +111,7 @@ export class State implements ClusterView {
   }
 
   cluster(): Cluster | undefined {
-    for (const cluster of this.list('cluster')) return cluster;
-    return undefined;
+    return this.#cells.cluster.values().next().value?.row as Cluster | undefined;
   }
 
   /** The id of the object that owns a unique key. */
@@ -157,18 +136,15 @@ export class State implements ClusterView {
   }
 
   tasksOfService(serviceId: string): Iterable<Task> {
-    this.#indexRest();
-    return this.#byService.of(serviceId);
+    return this.#indexed().byService.of(serviceId);
   }
 
   tasksOfNode(nodeId: string): Iterable<Task> {
-    this.#indexRest();
-    return this.#byNode.of(nodeId);
+    return this.#indexed().byNode.of(nodeId);
   }
 
   tasksOfSlot(serviceId: string, slot: number): readonly Task[] {
-    this.#indexRest();
-    return this.#bySlot.of(serviceId, slot);
+    return this.#indexed().bySlot.of(serviceId, slot);
   }
 
   /** The id of the newest task in the slot of this one. Empty: there is none. */
@@ -177,43 +153,35 @@ export class State implements ClusterView {
   }
 
   servicesUsingSecret(secretId: string): Iterable<Service> {
-    this.#indexRest();
-    return this.#bySecret.of(secretId);
+    return this.#indexed().bySecret.of(secretId);
   }
 
   servicesUsingConfig(configId: string): Iterable<Service> {
-    this.#indexRest();
-    return this.#byConfig.of(configId);
+    return this.#indexed().byConfig.of(configId);
   }
 
   servicesUsingVolume(name: string): Iterable<Service> {
-    this.#indexRest();
-    return this.#byVolume.of(name);
+    return this.#indexed().byVolume.of(name);
   }
 
   servicesUsingNetwork(networkId: string): Iterable<Service> {
-    this.#indexRest();
-    return this.#byNetwork.of(networkId);
+    return this.#indexed().byNetwork.of(networkId);
   }
 
   tasksUsingNetwork(networkId: string): Iterable<Task> {
-    this.#indexRest();
-    return this.#tasksByNetwork.of(networkId);
+    return this.#indexed().tasksByNetwork.of(networkId);
   }
 
   nodesByHostname(hostname: string): readonly Node[] {
-    this.#indexRest();
-    return [...this.#byHostname.of(hostname)];
+    return [...this.#indexed().byHostname.of(hostname)];
   }
 
   nodesWithVolume(name: string): Iterable<Node> {
-    this.#indexRest();
-    return this.#keepers.of(name);
+    return this.#indexed().keepers.of(name);
   }
 
   idsByPrefix(table: TableName, prefix: string, limit: number): readonly string[] {
-    this.#indexRest();
-    return this.#prefixes[table].find(prefix, limit);
+    return this.#indexed().prefixes[table].find(prefix, limit);
   }
 
   #named<T extends TableName>(table: T, name: string): Tables[T] | undefined {
@@ -223,35 +191,15 @@ export class State implements ClusterView {
 
   #changed(table: TableName, change: CellChange<Row>): void {
     this.#indexName(table, change);
-    if (this.#unindexed === undefined) this.#index(table, change);
+    if (this.#unindexed === undefined) this.#indexed().change(table, change);
     else this.#unindexed.push([table, change]);
   }
 
-  #indexRest(): void {
-    if (this.#unindexed === undefined || this.#unindexed.length === 0) return;
-    for (const [table, change] of this.#unindexed.splice(0)) this.#index(table, change);
-  }
-
-  #index(table: TableName, change: CellChange<Row>): void {
-    const { before, after } = change;
-    if (before === undefined && after !== undefined) this.#prefixes[table].add(after.id);
-    else if (before !== undefined && after === undefined) this.#prefixes[table].remove(before.id);
-    if (table === 'task') {
-      this.#byService.change(change as CellChange<Task>);
-      this.#byNode.change(change as CellChange<Task>);
-      this.#bySlot.change(change as CellChange<Task>);
-      this.#tasksByNetwork.change(change as CellChange<Task>);
-    } else if (table === 'service') {
-      this.#bySecret.change(change as CellChange<Service>);
-      this.#byConfig.change(change as CellChange<Service>);
-      this.#byVolume.change(change as CellChange<Service>);
-      this.#byNetwork.change(change as CellChange<Service>);
-    } else if (table === 'node') {
-      this.#byHostname.change(change as CellChange<Node>);
-      if ((before as Node | undefined)?.volumes !== (after as Node | undefined)?.volumes) {
-        this.#keepers.change(change as CellChange<Node>);
-      }
-    }
+  #indexed(): Indexes {
+    this.#indexes ??= new Indexes();
+    if (this.#unindexed?.length)
+      for (const [table, change] of this.#unindexed.splice(0)) this.#indexes.change(table, change);
+    return this.#indexes;
   }
 
   /**
@@ -264,6 +212,42 @@ export class State implements ClusterView {
     const to = after === undefined ? undefined : uniqueKey(table, after);
     if (from !== undefined && from !== to && names.get(from) === before?.id) names.delete(from);
     if (to !== undefined && after !== undefined) names.set(to, after.id);
+  }
+}
+
+class Indexes {
+  readonly prefixes = perTable(() => new PrefixIndex());
+  readonly byService = new GroupIndex<Task>((task) => task.serviceId);
+  readonly byNode = new GroupIndex<Task>((task) => task.nodeId);
+  readonly bySlot = new SlotIndex();
+  readonly byHostname = new GroupIndex<Node>((node) => node.description?.hostname ?? '');
+  readonly bySecret = new ReferenceIndex<Service>(secretsOf);
+  readonly byConfig = new ReferenceIndex<Service>(configsOf);
+  readonly keepers = new ReferenceIndex<Node>((node) => node.volumes?.map(({ name }) => name) ?? []);
+  readonly byVolume = new ReferenceIndex<Service>(volumesOf);
+  readonly byNetwork = new ReferenceIndex<Service>((service) => networksOf(service.spec.TaskTemplate));
+  readonly tasksByNetwork = new ReferenceIndex<Task>((task) => networksOf(task.spec));
+
+  change(table: TableName, change: CellChange<Row>): void {
+    const { before, after } = change;
+    if (before === undefined && after !== undefined) this.prefixes[table].add(after.id);
+    else if (before !== undefined && after === undefined) this.prefixes[table].remove(before.id);
+    if (table === 'task') {
+      this.byService.change(change as CellChange<Task>);
+      this.byNode.change(change as CellChange<Task>);
+      this.bySlot.change(change as CellChange<Task>);
+      this.tasksByNetwork.change(change as CellChange<Task>);
+    } else if (table === 'service') {
+      this.bySecret.change(change as CellChange<Service>);
+      this.byConfig.change(change as CellChange<Service>);
+      this.byVolume.change(change as CellChange<Service>);
+      this.byNetwork.change(change as CellChange<Service>);
+    } else if (table === 'node') {
+      this.byHostname.change(change as CellChange<Node>);
+      if ((before as Node | undefined)?.volumes !== (after as Node | undefined)?.volumes) {
+        this.keepers.change(change as CellChange<Node>);
+      }
+    }
   }
 }
 

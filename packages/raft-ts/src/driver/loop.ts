@@ -14,7 +14,7 @@ import type { Parts } from './parts.ts';
 import { partsOf, stopParts } from './parts.ts';
 import type { RecoveredNode } from './recover.ts';
 import { Ticker } from './ticker.ts';
-import { Turns } from './turns.ts';
+import { inMicrotask, Turns } from './turns.ts';
 
 /** After this many apply tasks the next turn continues: a long replay must not delay heartbeats. */
 const appliesPerTurn = 8;
@@ -105,7 +105,7 @@ export class CoreLoop<R> {
       const isWriting = this.#sendAndWrite();
       if (!applier.runnable) this.#finishTurn();
       // The store begins a write in a microtask. The disk should not wait for the state machine.
-      else if (isWriting) queueMicrotask(this.#applyLater);
+      else if (isWriting) inMicrotask(this.#applyLater);
       else this.#apply();
     });
   }
@@ -127,21 +127,16 @@ export class CoreLoop<R> {
   }
 
   /**
-   * Peers need longer than our own disk, so their messages leave first: a write that goes to the
-   * thread pool may cost this thread its turn on the processor. Returns whether a write has begun.
+   * Peers need longer than our own disk, so their messages leave first. Returns whether a write has
+   * begun.
    */
   #sendAndWrite(): boolean {
     const { mail, writes } = this.parts;
-    const hasSent = mail.flush();
-    if (!writes.hasUnbegun) return false;
-    if (hasSent) this.#settings.runtime.defer(this.#beginWrites);
-    else this.#beginWrites();
-    return !hasSent;
+    mail.flush();
+    if (!writes.hasUnbegun || this.#stopped) return false;
+    writes.begin();
+    return true;
   }
-
-  readonly #beginWrites = (): void => {
-    if (!this.#stopped) this.parts.writes.begin();
-  };
 
   #finishTurn(): void {
     const { reads, applier, compaction, catchUps } = this.parts;

@@ -15,6 +15,8 @@ export class Mail {
   #outgoing = new Map<NodeId, Message[]>();
   /** The newest append without entries for each peer. */
   readonly #waiting = new Map<NodeId, Append>();
+  /** When the waiting appends leave alone. */
+  #dueMs: number | undefined;
   #cancel: (() => void) | undefined;
 
   constructor(options: Options, metrics: Metrics) {
@@ -27,16 +29,15 @@ export class Mail {
     else this.#add(message);
   }
 
-  /** Hands the turn's messages to the transport. Returns whether there were any. */
-  flush(): boolean {
-    if (this.#outgoing.size === 0) return false;
+  /** Hands the turn's messages to the transport. */
+  flush(): void {
+    if (this.#outgoing.size === 0) return;
     const batches = this.#outgoing;
     this.#outgoing = new Map();
     for (const [to, batch] of batches) {
       for (const { type } of batch) this.#metrics.messagesOut[type] += 1;
       this.#options.transport.send(to, batch);
     }
-    return true;
   }
 
   /** Also sends the delayed appends, because this may be the last chance to reach a peer. */
@@ -58,18 +59,29 @@ export class Mail {
     if (waiting !== undefined) {
       this.#waiting.delete(message.to);
       if (!supersedes(message, waiting)) this.#add(waiting);
-      // A timer left running would shorten the delay of the next commit index.
-      if (message.entries.length > 0 && this.#waiting.size === 0) this.#stopTimer();
+      if (message.entries.length > 0 && this.#waiting.size === 0) this.#dueMs = undefined;
     }
     const { commitDelayMs, runtime } = this.#options;
     if (message.entries.length > 0 || commitDelayMs === 0) return this.#add(message);
     this.#waiting.set(message.to, message);
-    this.#cancel ??= runtime.setTimer(commitDelayMs, () => this.flushAll());
+    this.#dueMs ??= runtime.now() + commitDelayMs;
+    this.#cancel ??= runtime.setTimer(commitDelayMs, this.#onTimer);
   }
+
+  /** One timer serves many commits, because a new one for each would slow every write down. */
+  readonly #onTimer = (): void => {
+    this.#cancel = undefined;
+    if (this.#dueMs === undefined) return;
+    const { runtime } = this.#options;
+    const leftMs = this.#dueMs - runtime.now();
+    if (leftMs >= 1) this.#cancel = runtime.setTimer(leftMs, this.#onTimer);
+    else this.flushAll();
+  };
 
   #stopTimer(): void {
     this.#cancel?.();
     this.#cancel = undefined;
+    this.#dueMs = undefined;
   }
 
   #add(message: Message): void {

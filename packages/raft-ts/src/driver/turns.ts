@@ -6,6 +6,13 @@
  */
 import type { Runtime } from '../ports.ts';
 
+const resolved = Promise.resolve();
+
+/** Like `queueMicrotask`, without Node.js's async resource for each call. */
+export function inMicrotask(run: () => void): void {
+  void resolved.then(run);
+}
+
 export class Turns {
   readonly #runtime: Runtime;
   readonly #run: () => void;
@@ -20,7 +27,7 @@ export class Turns {
   soon(): void {
     if (this.#soon) return;
     this.#soon = true;
-    queueMicrotask(this.#now);
+    inMicrotask(this.#now);
   }
 
   later(): void {

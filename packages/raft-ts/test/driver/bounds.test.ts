@@ -216,6 +216,20 @@ describe('a mere commit index', () => {
     expect(sent.flat()).toEqual([append(3, 1), append(4, 1), append(5, 1)]);
   });
 
+  test('waits its whole delay on the timer of an earlier one, and no longer', async () => {
+    const clock = runtime();
+    const { mail, sent } = mailOn(clock);
+    mail.post(append(4));
+    mail.post(append(4, 1));
+    mail.flush();
+    await clock.advance(3);
+    mail.post(append(5));
+    await clock.advance(3);
+    expect(sent).toEqual([[append(4, 1)]]);
+    await clock.advance(1);
+    expect(sent).toEqual([[append(4, 1)], [append(5)]]);
+  });
+
   test('is not dropped for an append that says less', () => {
     const { mail, sent } = mailOn(runtime());
     mail.post(append(5, 0, 9));
