@@ -92,6 +92,10 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     }
   });
 
+  test('hold their bundles in ASCII, which V8 keeps in one byte per character', async () => {
+    for (const { name, code } of await bundles()) expect(Buffer.byteLength(code), name).toBe(code.length);
+  });
+
   test('run a cluster, its client and the dashboard without node_modules', async () => {
     expect(await ok('tscluster', '--version')).toBe(`tscluster version ${version}\n`);
     const host = await started(['dev'], /unix:\S+(?=\s)/);

@@ -48,7 +48,15 @@ async function bundle(name: string, external: string[]): Promise<Bundle> {
     metafile: true,
     write: false,
   });
-  return { name, code: outputFiles.map(({ text }) => text).join(''), inputs: Object.keys(metafile.inputs) };
+  return { name, code: asAscii(outputFiles.map(({ text }) => text).join('')), inputs: Object.keys(metafile.inputs) };
+}
+
+/**
+ * V8 keeps the source in memory, and one arrow in a comment doubles its size. esbuild escapes such
+ * characters in strings, but not in comments and regular expressions.
+ */
+function asAscii(code: string): string {
+  return code.replace(/[\u0080-\uffff]/g, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 /** The licences of the npm packages that these files belong to. */
