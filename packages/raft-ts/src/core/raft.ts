@@ -32,6 +32,7 @@ import type {
   CoreConfig,
   DropReason,
   EntryId,
+  Index,
   Message,
   NodeId,
   Proposed,
@@ -165,6 +166,11 @@ export class RaftCore {
   /** The task is applied. Call it in the order in which tasks were given out. */
   applied(task: ApplyTask): void {
     applied(this.#s, task);
+  }
+
+  /** On the leader: the last index that the peer has acknowledged. 0 for an unknown peer. */
+  matchOf(id: NodeId): Index {
+    return this.#s.tracker.get(id)?.match ?? 0;
   }
 
   /** A copy of what the node knows. */

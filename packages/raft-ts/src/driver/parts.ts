@@ -44,7 +44,7 @@ export interface Parts<R> {
 export function partsOf<R>(settings: Settings<R>, { log, from, applied }: RecoveredNode, host: LoopHost): Parts<R> {
   const core = new RaftCore(coreConfigOf(settings), log, from);
   const metrics = new Metrics();
-  const mail = new Mail(settings, metrics);
+  const mail = new Mail(settings, metrics, (peer) => core.matchOf(peer));
   const applier = new Applier(settings, core, {
     ...host,
     metrics,

@@ -1,21 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { Mail } from '../../src/driver/mail.ts';
-import { Metrics } from '../../src/driver/metrics.ts';
 import { Ticker } from '../../src/driver/ticker.ts';
-import type { Append, Message, NodeId, Transport } from '../../src/index.ts';
+import type { Message } from '../../src/index.ts';
 import { VirtualRuntime } from '../../src/sim/index.ts';
-import { Cluster, Process } from './cluster.ts';
+import { Cluster, Process, three } from './cluster.ts';
 
 const word = (text: string) => new TextEncoder().encode(text);
 const settle = () => new Promise<void>((resolve) => setImmediate(resolve));
-
-async function three(options = {}): Promise<Cluster> {
-  const cluster = new Cluster(options);
-  await cluster.startAll([1, 2, 3]);
-  await cluster.untilLeader();
-  await cluster.runtime.advance(300);
-  return cluster;
-}
 
 describe('queues', () => {
   test.each([
@@ -160,129 +150,5 @@ describe('ticks', () => {
     await cluster.runtime.advance(2000);
     expect(cluster.node(leader).status()).toMatchObject({ role: 'leader', term });
     expect(cluster.node(follower).metrics().counters.ticksSkipped).toBeGreaterThan(190);
-  });
-});
-
-describe('a mere commit index', () => {
-  const runtime = () => new VirtualRuntime({ seed: 1, settle });
-  const append = (commit: number, entries = 0, prev = 5): Append => ({
-    type: 'append',
-    from: 1,
-    to: 2,
-    term: 3,
-    prev: { term: 3, index: prev },
-    entries: Array.from({ length: entries }, (_, i) => ({ term: 3, index: prev + 1 + i, kind: 0, data: word('x') })),
-    commit,
-    epoch: 0,
-  });
-  const mailOn = (clock: VirtualRuntime, commitDelayMs = 4) => {
-    const sent: Message[][] = [];
-    const transport = { send: (_to: NodeId, batch: Message[]) => sent.push([...batch]) } as unknown as Transport;
-    return { mail: new Mail({ runtime: clock, transport, commitDelayMs }, new Metrics()), sent };
-  };
-
-  test('travels with the next append that says as much', () => {
-    const { mail, sent } = mailOn(runtime());
-    mail.post(append(5));
-    mail.flush();
-    expect(sent).toEqual([]);
-    mail.post(append(6, 1));
-    mail.flush();
-    expect(sent).toEqual([[append(6, 1)]]);
-  });
-
-  test('goes alone after its delay, and only once', async () => {
-    const clock = runtime();
-    const { mail, sent } = mailOn(clock);
-    mail.post(append(4));
-    mail.post(append(5));
-    await clock.advance(3);
-    expect(sent).toEqual([]);
-    await clock.advance(1);
-    expect(sent).toEqual([[append(5)]]);
-    await clock.advance(100);
-    expect(sent).toHaveLength(1);
-  });
-
-  test('never goes alone while each next append comes within the delay', async () => {
-    const clock = runtime();
-    const { mail, sent } = mailOn(clock);
-    for (const commit of [3, 4, 5]) {
-      mail.post(append(commit));
-      await clock.advance(3);
-      mail.post(append(commit, 1));
-      mail.flush();
-    }
-    expect(sent.flat()).toEqual([append(3, 1), append(4, 1), append(5, 1)]);
-  });
-
-  test('waits its whole delay on the timer of an earlier one, and no longer', async () => {
-    const clock = runtime();
-    const { mail, sent } = mailOn(clock);
-    mail.post(append(4));
-    mail.post(append(4, 1));
-    mail.flush();
-    await clock.advance(3);
-    mail.post(append(5));
-    await clock.advance(3);
-    expect(sent).toEqual([[append(4, 1)]]);
-    await clock.advance(1);
-    expect(sent).toEqual([[append(4, 1)], [append(5)]]);
-  });
-
-  test('is not dropped for an append that says less', () => {
-    const { mail, sent } = mailOn(runtime());
-    mail.post(append(5, 0, 9));
-    mail.post(append(5, 1, 5));
-    mail.flush();
-    expect(sent).toEqual([[append(5, 0, 9), append(5, 1, 5)]]);
-  });
-
-  test('does not wait at all with a delay of 0, nor when everything has to go', () => {
-    const eager = mailOn(runtime(), 0);
-    eager.mail.post(append(5));
-    eager.mail.flush();
-    expect(eager.sent).toHaveLength(1);
-    const { mail, sent } = mailOn(runtime());
-    mail.post(append(5));
-    mail.flushAll();
-    expect(sent).toHaveLength(1);
-  });
-
-  test('reaches followers soon, and one at a time costs one append per follower', async () => {
-    const cluster = await three({ commitDelayMs: 20 });
-    const [id, ...followers] = cluster.ids();
-    const before = cluster.node(id).metrics().counters.messagesOut.append;
-    for (let i = 0; i < 20; i++) await cluster.propose(String(i));
-    expect(cluster.node(id).metrics().counters.messagesOut.append - before).toBeLessThanOrEqual(42);
-    await cluster.runtime.advance(30);
-    for (const follower of followers) expect(cluster.member(follower).machine.words).toHaveLength(20);
-  });
-
-  test('reaches followers without the delay when the leader announces it', async () => {
-    const cluster = await three({ commitDelayMs: 1000 });
-    const [id, follower = 0] = cluster.ids();
-    await cluster.propose('word');
-    const { words } = cluster.member(follower).machine;
-    expect(words).toEqual([]);
-    cluster.node(id).announceCommit();
-    await cluster.runtime.advance(5);
-    expect(words).toEqual(['word']);
-  });
-
-  test('a removed member hears of its removal even if its address is forgotten at once', async () => {
-    const cluster = await three({ commitDelayMs: 1000 });
-    const [id, gone = 0] = cluster.ids();
-    const { machine } = cluster.member(id);
-    cluster.machineOf = () => machine;
-    let forgotten = false;
-    machine.configured = (conf) => {
-      forgotten = !conf.voters.includes(gone);
-    };
-    cluster.lose = ({ to }) => forgotten && to === gone;
-    const removal = { transition: 'auto', ops: [{ op: 'remove', id: gone }] } as const;
-    await cluster.finish(cluster.node(id).changeMembers(removal));
-    await cluster.runtime.advance(100);
-    expect(cluster.node(gone).status().conf.voters).not.toContain(gone);
   });
 });

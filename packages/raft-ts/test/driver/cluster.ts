@@ -233,3 +233,12 @@ export class Cluster {
     return (await this.finish(node.propose(new TextEncoder().encode(word)))).result;
   }
 }
+
+/** Three voters that have a leader, and nothing left to do. */
+export async function three(options = {}): Promise<Cluster> {
+  const cluster = new Cluster(options);
+  await cluster.startAll([1, 2, 3]);
+  await cluster.untilLeader();
+  await cluster.runtime.advance(300);
+  return cluster;
+}

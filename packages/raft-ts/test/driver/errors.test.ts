@@ -5,17 +5,9 @@ import { settingsOf } from '../../src/driver/options.ts';
 import { PendingEntries, Waiter } from '../../src/driver/pending.ts';
 import type { Outcome, RaftCore, RaftNodeOptions } from '../../src/index.ts';
 import { NodeClosed, NotLeaderError, OutcomeUnknown, ProposalDropped, RaftFault, Superseded } from '../../src/index.ts';
-import { Cluster } from './cluster.ts';
+import { Cluster, three } from './cluster.ts';
 
 const word = (text: string) => new TextEncoder().encode(text);
-
-async function three(options = {}): Promise<Cluster> {
-  const cluster = new Cluster(options);
-  await cluster.startAll([1, 2, 3]);
-  await cluster.untilLeader();
-  await cluster.runtime.advance(300);
-  return cluster;
-}
 
 describe('certainly not committed', () => {
   test('without a known leader: NotLeaderError, naming nobody', async () => {

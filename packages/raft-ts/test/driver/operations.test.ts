@@ -1,17 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import type { TraceEvent } from '../../src/index.ts';
 import { latencyBucketsMs, ProposalDropped, traceLine } from '../../src/index.ts';
-import { Cluster } from './cluster.ts';
+import { Cluster, three } from './cluster.ts';
 
 const add = (op: 'learner' | 'voter' | 'remove', id: number) => ({ transition: 'auto', ops: [{ op, id }] }) as const;
-
-async function three(options = {}): Promise<Cluster> {
-  const cluster = new Cluster(options);
-  await cluster.startAll([1, 2, 3]);
-  await cluster.untilLeader();
-  await cluster.runtime.advance(300);
-  return cluster;
-}
 
 describe('leadership', () => {
   test('moves to the voter with the longest log when nobody is named', async () => {
@@ -86,7 +78,8 @@ describe('forceNewCluster', () => {
 
 describe('metrics', () => {
   test('count what happened', async () => {
-    const cluster = await three({ snapshotEveryEntries: 10 });
+    // Without the delay, each follower gets each entry in an append of its own.
+    const cluster = await three({ snapshotEveryEntries: 10, commitDelayMs: 0 });
     const [id, follower = 0] = cluster.ids();
     for (let i = 0; i < 25; i++) await cluster.propose(String(i));
     await cluster.finish(cluster.node(id).readBarrier());
