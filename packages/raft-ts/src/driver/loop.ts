@@ -196,9 +196,10 @@ export class CoreLoop<R> {
   }
 
   #changeState({ role, term, leader, transferee }: NonNullable<Ready['state']>): void {
-    const { observers, transfer, sender, compaction, metrics } = this.parts;
+    const { observers, transfer, sender, compaction, metrics, mail } = this.parts;
     const old = observers.state;
     transfer.saw(leader, transferee);
+    mail.flushAll(); // the next leader needs every entry
     if (old.role === role && old.term === term && old.leader === leader) return;
     if (role !== 'leader' && old.role === 'leader') {
       sender.stop();

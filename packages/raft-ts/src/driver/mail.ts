@@ -5,6 +5,7 @@
  * - Entries for a peer that the last commit did not need join an append that already waits. So in a
  *   stream of proposals the quickest quorum gets each entry at once, and the others get batches. If
  *   a member of that quorum stalls, the batch makes the commit, and the two peers change places.
+ *   After each heartbeat one entry goes to all, so that a slow member loses its place, too.
  *
  * To the core this is a slow network, so safety does not depend on it.
  */
@@ -32,6 +33,8 @@ export class Mail {
   readonly #matchOf: (peer: NodeId) => Index;
   #outgoing = new Map<NodeId, Message[]>();
   readonly #waiting = new Map<NodeId, Waiting>();
+  /** The peers that get their next entries at once. */
+  readonly #racing = new Set<NodeId>();
   #cancel: (() => void) | undefined;
 
   /** `matchOf` gives the last index that a peer has acknowledged. */
@@ -45,6 +48,7 @@ export class Mail {
     if (message.type === 'append' && this.#options.commitDelayMs > 0) return this.#postAppend(message);
     // What waits can travel along, and a follower that reads needs it.
     this.#release(message.to);
+    if (message.type === 'heartbeat') this.#racing.add(message.to);
     this.#add(message);
   }
 
@@ -62,6 +66,7 @@ export class Mail {
   /** Also sends the delayed appends, because this may be the last chance to reach a peer. */
   flushAll(): void {
     for (const to of this.#waiting.keys()) this.#release(to);
+    this.#racing.clear();
     this.flush();
   }
 
@@ -81,7 +86,7 @@ export class Mail {
     const append = waiting === undefined ? message : joined(waiting.append, message);
     // An acknowledgement that arrives after the commit does not make a peer one of the quickest.
     const isSpare = waiting?.append.commit === commit ? waiting.isSpare : this.#matchOf(to) < commit;
-    if (append.entries.length > 0 && !(isSpare && waiting !== undefined)) {
+    if (append.entries.length > 0 && (this.#racing.delete(to) || !isSpare || waiting === undefined)) {
       this.#waiting.delete(to);
       return this.#add(append);
     }

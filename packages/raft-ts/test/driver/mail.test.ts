@@ -81,6 +81,17 @@ describe('a mere commit index', () => {
     expect(sent).toEqual([[append(4, 1)], [append(5)]]);
   });
 
+  test('has its own deadline for each peer', async () => {
+    const clock = runtime();
+    const { mail, sent } = mailOn(clock);
+    for (const to of [2, 3, 4]) {
+      mail.post({ ...append(5), to });
+      await clock.advance(1);
+    }
+    await clock.advance(2);
+    expect(sent.flat().map(({ to }) => to)).toEqual([2, 3]);
+  });
+
   test('is not dropped for an append that says less', () => {
     const { mail, sent } = mailOn(runtime());
     mail.post(append(5, 0, 9));
@@ -182,6 +193,31 @@ describe('entries for a follower that the last commit did not need', () => {
     expect(sent).toEqual([[append(5, 2, 5), later]]);
   });
 
+  test('leave before several small appends together exceed the size of a message', () => {
+    const { mail, sent } = spare();
+    for (const prev of [5, 6, 7, 8]) mail.post(append(5, 1, prev));
+    mail.flush();
+    expect(sent).toEqual([[append(5, 3, 5), append(5, 1, 8)]]);
+  });
+
+  test('stop waiting once a commit has needed it', () => {
+    const { mail, sent, peer } = spare();
+    mail.post(append(5, 1, 5));
+    peer.match = 6;
+    mail.post(append(6, 1, 6));
+    mail.flush();
+    expect(sent).toEqual([[append(6, 2, 5)]]);
+  });
+
+  test('race once after a heartbeat, so that a slow follower does not stay in the quorum', () => {
+    const { mail, sent } = spare();
+    const heartbeat: Message = { type: 'heartbeat', from: 1, to: 2, term: 3, commit: 4, read: 0 };
+    mail.post(heartbeat);
+    for (const commit of [6, 7]) for (const entries of [0, 1]) mail.post(append(commit, entries, commit));
+    mail.flush();
+    expect(sent).toEqual([[append(5), heartbeat, append(6, 1, 6)]]);
+  });
+
   /** A stream of proposals, one at a time, which has begun. One follower gets batches. */
   const streaming = async (commitDelayMs: number) => {
     const cluster = await three({ commitDelayMs, tickMs: 1000 });
@@ -212,6 +248,14 @@ describe('entries for a follower that the last commit did not need', () => {
     };
     expect(await timed()).toBeLessThanOrEqual(200);
     expect(await timed()).toBeLessThan(20);
+  });
+
+  test('reach it at once when it is to become the leader', async () => {
+    const { cluster, leader, slow } = await streaming(200);
+    const transfer = cluster.node(leader).transferLeadership(slow);
+    await cluster.runtime.advance(30);
+    expect(cluster.node(slow).status().role).toBe('leader');
+    await cluster.finish(transfer);
   });
 
   test('reach it at once when it reads', async () => {
