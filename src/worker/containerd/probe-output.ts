@@ -1,4 +1,4 @@
-import { constants, openSync } from 'node:fs';
+import { closeSync, constants, openSync } from 'node:fs';
 import { Socket } from 'node:net';
 import { type Clock, deadline } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
@@ -17,6 +17,9 @@ export async function captureOutput(clock: Clock, path: string): Promise<() => P
   await removeTree(path);
   await run('mkfifo', ['-m', '600', path]);
   const pipe = new Socket({ fd: openSync(path, constants.O_RDONLY | constants.O_NONBLOCK), writable: false });
+  // The shim opens the pipe once for each stream. A quick probe ends the first before the second is
+  // open, and without a writer of our own the reader would take that for the end.
+  const writer = openSync(path, constants.O_WRONLY | constants.O_NONBLOCK);
   let text = '';
   pipe.setEncoding('utf8').on('error', () => {});
   pipe.on('data', (more: string) => {
@@ -24,6 +27,7 @@ export async function captureOutput(clock: Clock, path: string): Promise<() => P
   });
   const closed = new Promise((resolve) => pipe.once('close', resolve));
   return async () => {
+    closeSync(writer);
     await deadline(clock, drainLimitMs, closed, () => new ClusterError('deadline', 'reading a probe')).catch(() => {});
     pipe.destroy();
     return text;
