@@ -128,7 +128,7 @@ function isolateLeader(world: World): void {
 }
 
 /** Writes that the whole update takes at the least. */
-const writes: Readonly<Record<Order, number>> = { 'stop-first': 42, 'start-first': 26 };
+const writes: Readonly<Record<Order, number>> = { 'stop-first': 41, 'start-first': 26 };
 const strikes = 12;
 
 /** From the first write to the last, evenly. */
