@@ -221,7 +221,7 @@ describe('entries for a follower that the last commit did not need', () => {
   /** A stream of proposals, one at a time, which has begun. One follower gets batches. */
   const streaming = async (commitDelayMs: number) => {
     const cluster = await three({ commitDelayMs, tickMs: 1000 });
-    const [leader = 0, slow = 0, quick = 0] = cluster.ids();
+    const [leader, slow = 0, quick = 0] = cluster.ids();
     const { process } = cluster.member(slow);
     process.freeze();
     await cluster.propose('first');
