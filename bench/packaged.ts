@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { bundles } from '../scripts/package/bundle.ts';
 import { fetchRuntime } from '../scripts/package/runtime.ts';
-import { commandLink, lib, tree, writeTree } from '../scripts/package/tree.ts';
+import { commandLink, lib, template, tree, writeTree } from '../scripts/package/tree.ts';
 
 /**
  * Lays this checkout out as the packages do, with their Node.js, until this process exits. Returns
- * the command.
+ * the command, with the environment of the systemd unit.
  */
 export async function packagedCommand(): Promise<readonly string[]> {
   const runtime = fetchRuntime(process.arch === 'x64' ? 'amd64' : process.arch);
@@ -24,5 +24,6 @@ export async function packagedCommand(): Promise<readonly string[]> {
     'count=0',
     'status=none',
   ]);
-  return ['env', `NODE_COMPILE_CACHE=${join(prefix, 'cache')}`, join(prefix, commandLink)];
+  const unitVariables = template('tscluster.service').match(/(?<=^Environment=).*/gm) ?? [];
+  return ['env', ...unitVariables, `NODE_COMPILE_CACHE=${join(prefix, 'cache')}`, join(prefix, commandLink)];
 }
