@@ -197,6 +197,7 @@ export class Manager {
     const { store, clock, random, log, consensus, nodeId, dialer } = this.#options;
     const { recoveredAt = 0, onLaterGroup = () => {} } = this.#options;
     const dispatcher = createDispatcher({
+      nodeId,
       store: attributed(store, 'dispatcher'),
       clock,
       random,

@@ -285,6 +285,20 @@ describe('dispatcher: who is up', () => {
     await cluster.clock.advance(17_900);
     expect(cluster.nodeState('n1')).toBe('ready');
   });
+
+  test("the leader's own agent sends a heartbeat every five seconds, and is down after three", async () => {
+    const cluster = await clusterWithNode();
+    await cluster.change((tx) => tx.create('node', nodeDraft('m1')));
+    const session = rawSession(cluster, 'm1');
+    await session.hello();
+    expect(session.received[0]).toMatchObject({ heartbeatMs: 5_000 });
+    session.left.send({ kind: 'beat' });
+    await cluster.clock.advance(14_900);
+    expect(session.received.at(-1)).toEqual({ kind: 'beatAck', heartbeatMs: 5_000 });
+    expect(cluster.nodeState('m1')).toBe('ready');
+    await cluster.clock.advance(200);
+    expect(cluster.nodeState('m1')).toBe('down');
+  });
 });
 
 describe('dispatcher: assignments', () => {

@@ -7,6 +7,12 @@ const periodMinMs = 100;
 const periodMaxMs = 60_000;
 const periodDefaultNanos = 1e9;
 
+/**
+ * For the leader's own agent. Both run in one process, so its heartbeats detect only a broken
+ * connection, and they cost the leader twice as much as another node's.
+ */
+export const ownPeriodMinMs = 5_000;
+
 /** How often an agent sends a heartbeat: the cluster's setting, longer in a large cluster. */
 export function heartbeatPeriodMs(view: ClusterView, { nodesPerPeriod, stretchMax }: DispatcherLimits): number {
   const set = view.cluster()?.spec.Dispatcher.HeartbeatPeriod ?? 0;

@@ -35,7 +35,7 @@ import type { LeaderLoop, Store } from '../store/port.ts';
 import { Admission } from './admission.ts';
 import { Assignments } from './assignments.ts';
 import { Certificates } from './certificates.ts';
-import { heartbeatGraceMs, heartbeatPeriodMs, registrationWindows } from './heartbeat.ts';
+import { heartbeatGraceMs, heartbeatPeriodMs, ownPeriodMinMs, registrationWindows } from './heartbeat.ts';
 import { StatusIntake } from './intake.ts';
 import { type DispatcherLimits, defaultDispatcherLimits } from './limits.ts';
 import { Liveness } from './liveness.ts';
@@ -48,6 +48,8 @@ import { type NetworkAck, Session, type SessionEvents } from './session.ts';
 import { Updates } from './updates.ts';
 
 export interface DispatcherOptions {
+  /** The leader's own node. */
+  readonly nodeId: string;
   readonly store: Store;
   readonly clock: Clock;
   readonly random: Random;
@@ -197,7 +199,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     const { nodeId } = session;
     const { store, random, managers } = this.#options;
     const role = store.view.get('node', nodeId)?.role ?? 'worker';
-    const heartbeatMs = this.#periodMs();
+    const heartbeatMs = this.#periodMs(nodeId);
     const sets = this.#networks.register(nodeId);
     const assignments = new Assignments(nodeId, (taskId) => this.#networks.delaysStop(taskId));
     const node = new RegisteredNode(session, { assignments, role, heartbeatMs });
@@ -221,7 +223,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   heartbeat(session: Session): void {
     const node = this.#nodes.get(session.nodeId);
     if (node?.session !== session) return;
-    node.heartbeatMs = this.#periodMs();
+    node.heartbeatMs = this.#periodMs(session.nodeId);
     this.#liveness.touch(session.nodeId, this.#graceMs(node.heartbeatMs));
     session.send({ kind: 'beatAck', heartbeatMs: node.heartbeatMs });
   }
@@ -287,8 +289,9 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     return node;
   }
 
-  #periodMs(): number {
-    return heartbeatPeriodMs(this.#options.store.view, this.#limits);
+  #periodMs(nodeId: string): number {
+    const periodMs = heartbeatPeriodMs(this.#options.store.view, this.#limits);
+    return nodeId === this.#options.nodeId ? Math.max(periodMs, ownPeriodMinMs) : periodMs;
   }
 
   #graceMs(heartbeatMs: number): number {

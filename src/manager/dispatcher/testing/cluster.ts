@@ -113,6 +113,7 @@ export class TestCluster {
   #newDispatcher(): Dispatcher {
     const { store, clock, random } = this;
     return createDispatcher({
+      nodeId: 'm1',
       store,
       clock,
       random,
