@@ -82,7 +82,7 @@ export class NodeTasks {
     this.#bootId = (await executor.bootId?.()) ?? '';
     for (const entry of await db.load()) {
       if (!this.#hasId(entry.task)) continue;
-      this.#manage(entry);
+      this.#manage(entry, { isResumed: true });
       if (entry.status.state > TaskState.assigned) reporter.put(entry.task.id, entry.status);
     }
   }
@@ -143,7 +143,7 @@ export class NodeTasks {
     ]);
     if (this.#hasStopped()) return;
     this.#dependencies.apply(set);
-    for (const task of fresh) this.#manage(this.#unknown(task));
+    for (const task of fresh) this.#manage(this.#unknown(task), { isResumed: false });
     for (const task of changed) this.#update(task);
     for (const taskId of this.#gone(set)) {
       this.#options.reporter.forget(taskId);
@@ -219,7 +219,7 @@ export class NodeTasks {
 
   // Task managers.
 
-  #manage({ task, status, bootId }: StoredTask): void {
+  #manage({ task, status, bootId }: StoredTask, { isResumed }: { readonly isResumed: boolean }): void {
     const { executor, clock, random } = this.#options;
     assert(!this.#tasks.has(task.id), `task ${task.id} has two managers: its container would start twice`);
     const controller = executor.controller(task, this.#dependencies);
@@ -227,6 +227,7 @@ export class NodeTasks {
       task,
       status,
       lost: bootId !== '' && bootId !== this.#bootId,
+      isResumed,
       controller,
       lastOutput: () => lastOutput({ executor, clock }, task.id, controller.failedProbe?.()),
       clock,

@@ -15,7 +15,14 @@ test('a task has not failed as long as what is left of it cannot be stopped', as
   let isBroken = true;
   const fail = () => Promise.reject(new ClusterError('internal', 'containerd is broken'));
   const manager = new TaskManager({
-    ...{ task, status: { ...task.status, state: TaskState.ready }, lost: false, clock, random: seededRandom(1) },
+    ...{
+      task,
+      status: { ...task.status, state: TaskState.ready },
+      lost: false,
+      isResumed: false,
+      clock,
+      random: seededRandom(1),
+    },
     controller: {
       prepare: () => Promise.resolve(),
       start: fail,
@@ -47,7 +54,7 @@ test('a task that waits for its storage lets other tasks prepare', async () => {
   const states: number[] = [];
   const done = async () => undefined;
   const manager = new TaskManager({
-    ...{ task, status: task.status, lost: false, clock, random: seededRandom(1), preparing },
+    ...{ task, status: task.status, lost: false, isResumed: false, clock, random: seededRandom(1), preparing },
     controller: {
       prepare(_, onStalled) {
         onStalled?.();

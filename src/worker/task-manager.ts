@@ -26,6 +26,8 @@ export interface TaskManagerOptions {
   readonly status: TaskStatus;
   /** The host restarted since the status was observed. */
   readonly lost: boolean;
+  /** The status is from the disk, where it may lag: an earlier agent may have started the task. */
+  readonly isResumed: boolean;
   readonly controller: Controller;
   /** What the task wrote last. Called when it has failed. */
   readonly lastOutput: () => Promise<TaskOutput | undefined>;
@@ -244,7 +246,8 @@ export class TaskManager {
     }
     const before = this.#status.state < TaskState.starting;
     // Stop the container before reporting the failure, or it could run beside its replacement.
-    if (!before && !(await this.#stopRest(signal))) return;
+    const mayRun = !before || this.#options.isResumed;
+    if (mayRun && !(await this.#stopRest(signal))) return;
     const shown = step === 'wait' ? 'started' : before ? 'preparing' : 'starting';
     await this.#status.reachWithContainer(before ? TaskState.rejected : TaskState.failed, {
       message: shown,
