@@ -49,6 +49,8 @@ export interface LocalManagerOptions {
   readonly bootstrap?: (store: Store) => Promise<void>;
   readonly onLaterGroup: (group: Group) => void;
   readonly onFatal: (error: Error) => void;
+  /** This node's manager has lost the leadership. */
+  readonly onDeposed: () => void;
   /** Called for each entry that this node's manager applies. */
   readonly onCommit?: () => void;
   /**
@@ -116,7 +118,7 @@ export class LocalManager {
       members: options.raft.members,
     });
     late.raft = raft;
-    raft.onFault((fault) => options.onFatal(fault));
+    reportLosses(raft, options);
     const manager = new Manager({
       nodeId,
       store,
@@ -347,6 +349,15 @@ function raftTransport(
     },
     ...defined({ targetOf: options.route }),
     authorize: (call, from) => isMember(late.raft, late.server?.memberOf(call), from),
+  });
+}
+
+function reportLosses(raft: RaftMember, { onFatal, onDeposed }: LocalManagerOptions): void {
+  raft.onFault(onFatal);
+  let wasLeader = raft.isLeader();
+  raft.onLeadership((isLeader) => {
+    if (wasLeader && !isLeader) onDeposed();
+    wasLeader = isLeader;
   });
 }
 

@@ -43,6 +43,8 @@ export interface ManagerRoleOptions {
   readonly log: Log;
   /** The daemon cannot continue: stop the process. */
   readonly onFatal: (error: Error) => void;
+  /** This node's manager has lost the leadership. */
+  readonly onDeposed: () => void;
   /** Called for each entry that this node's manager applies. */
   readonly onCommit?: () => void;
 }

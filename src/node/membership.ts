@@ -86,6 +86,8 @@ export class Membership {
       serially: (work) => this.#serially(work),
       ended: this.#end.signal,
       onLaterGroup: (group) => this.#followLaterGroup(group),
+      // The leader's own agent sends few heartbeats, so it would notice a broken session late.
+      onDeposed: () => this.#worker.reconnect(),
     });
     this.#worker = this.#newWorker();
     this.#rediscovery = new Rediscovery({

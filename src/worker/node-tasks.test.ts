@@ -46,7 +46,7 @@ test('an agent that stops writes the statuses that wait', async () => {
   expect(runningPerWrite()).toEqual([2]);
 });
 
-test('a long outage of the runtime rejects a new task, but not one that started just before a crash', async () => {
+test('a runtime that refuses for long rejects a new task, but not one that started just before a crash', async () => {
   const { clock, executor, tasks, resumed } = await started();
   await tasks.detach();
   let isDown = true;

@@ -20,7 +20,7 @@ import {
   running,
   taskTable,
 } from './cluster.ts';
-import { execute, type Host, Hosts, projectDir, until } from './hosts.ts';
+import { execute, type Host, Hosts, must, projectDir, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 const docker = findProgram('docker');
@@ -270,6 +270,26 @@ describe('failures', () => {
     await settled(other, 'web', 3);
     expect(await containerMap(hosts)).toBe(before);
     await other.ok(['config', 'rm', 'after']);
+  });
+
+  test('a deposed leader that cannot reach itself does not wait for its own heartbeats to fail', async () => {
+    const leader = await leaderOf(hosts, first);
+    await first.ok(['service', 'create', '-d', '--name', 'web', '--mode', 'global', 'nginx']);
+    await settled(first, 'web', 4); // so the leader's agent has a session
+    const loopback = (state: string) => must('ip', ['-n', leader.namespace, 'link', 'set', 'lo', state]);
+    const ends = () => leader.logTail(Number.POSITIVE_INFINITY).match(/session with the managers ended.*/g) ?? [];
+    const before = ends().length;
+    await loopback('down');
+    try {
+      await leader.cut();
+      expect(await until('the end of the session', async () => ends()[before])).toContain('reason=reconnecting');
+    } finally {
+      await loopback('up');
+    }
+    await leader.heal();
+    await until('all ready', async () =>
+      (await nodeTable(leader)).every((node) => node.status === 'Ready') ? true : undefined,
+    );
   });
 
   test('a worker that comes up without any manager starts its tasks by itself', async () => {
