@@ -9,7 +9,7 @@ const periodDefaultNanos = 1e9;
 
 /**
  * For the leader's own agent. Both run in one process, so its heartbeats detect only a broken
- * connection, and they cost the leader twice as much as another node's.
+ * connection, and the leader pays for both of their ends.
  */
 export const ownPeriodMinMs = 5_000;
 
