@@ -1,5 +1,6 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
+import { delimiter, dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { missingForContainers } from './test/ability.ts';
@@ -9,6 +10,10 @@ import { SkippedNote } from './test/skipped-note.ts';
 // program that happens to be here.
 const declared = fileURLToPath(new URL('.cache/path', import.meta.url));
 if (existsSync(declared)) process.env['PATH'] = declared;
+// What tests start through `env node` runs on the same Node.js as they do (scripts/test.ts). A
+// folder with other programs stays out.
+const nodeFolder = dirname(process.execPath);
+if (readdirSync(nodeFolder).length === 1) process.env['PATH'] = `${nodeFolder}${delimiter}${process.env['PATH']}`;
 
 const conditions = ['source', 'import', 'node', 'default'];
 const lacking = missingForContainers();

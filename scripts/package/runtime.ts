@@ -5,7 +5,7 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { installedPath } from '../../src/lib/installation.ts';
 
-const nodeVersion = '24.24.0';
+export const nodeVersion = '24.24.0';
 
 /**
  * By Debian's name of the architecture. `npm view NAME@VERSION dist.integrity` shows the digest.
