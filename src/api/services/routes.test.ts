@@ -231,6 +231,15 @@ describe('POST /services/{id}/update', () => {
     }
   });
 
+  test("rollback=none, which Docker's client 29 sends with every update, is an update", async () => {
+    const api = await TestApi.make();
+    const id = await api.service(web());
+    const service = () => api.node.store.view.get('service', id);
+    const url = `/services/${id}/update?version=${service()?.meta.version}&rollback=none`;
+    const answer = await api.post(url, web({ Labels: { a: 'b' } }));
+    expect([answer.status, service()?.spec.Labels]).toEqual([200, { a: 'b' }]);
+  });
+
   test('a rollback needs a previous spec, the version that was read and a known word', async () => {
     const api = await TestApi.make();
     const id = await api.service(web());

@@ -52,7 +52,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
     const control = controlOf(context, request);
     const version = versionParam(request, 'service');
     const target = param(request, 'rollback');
-    if (target !== '' && target !== 'previous') throw invalid(`unrecognized rollback option ${target}`);
+    if (!['', 'none', 'previous'].includes(target)) throw invalid(`unrecognized rollback option ${target}`);
     const rollback = target === 'previous';
     const spec = decodeBody(request.body, serviceSpec);
     const auth = { ...credentials(request), registryAuthFrom: authSource(request) };
