@@ -15,8 +15,30 @@ export interface ImageFacts extends StoredImage {
   readonly sizeBytes: number;
 }
 
+/** What an image says about itself, for one platform. */
+export interface ImageDetails {
+  /** That of {@link StoredImage}, which the image's platforms share. */
+  readonly digest: string;
+  readonly os: string;
+  readonly architecture: string;
+  readonly variant: string;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly entrypoint: readonly string[];
+  readonly command: readonly string[];
+  readonly env: readonly string[];
+  readonly workingDir: string;
+  readonly user: string;
+  readonly stopSignal: string;
+  readonly volumes: readonly string[];
+  /** `80/tcp`. */
+  readonly exposedPorts: readonly string[];
+  readonly diffIds: readonly string[];
+}
+
 export interface ImageInventory {
   readonly images: readonly ImageFacts[];
+  /** Absent: the node is of an older version. */
+  readonly details?: readonly ImageDetails[];
   /** Shared layers count once. */
   readonly totalBytes: number;
 }
@@ -31,6 +53,8 @@ export interface ImageOnNode extends ImageFacts {
 /** The images of all nodes, or those that they have removed. */
 export interface ImageList {
   readonly images: readonly ImageOnNode[];
+  /** Absent: the leader is of an older version. */
+  readonly details?: readonly ImageDetails[];
   readonly totalBytes: number;
   /** One for each node that failed or did not answer. */
   readonly warnings: readonly string[];
@@ -38,3 +62,17 @@ export interface ImageList {
 
 /** Images in one message. */
 export const imagesMax = 2_000;
+/** The details in one message, as JSON. */
+export const imageDetailsCharsMax = 2 * 1024 * 1024;
+
+/** Each image and platform once, and only as many as fit into a message. */
+export function detailsToSend(all: readonly ImageDetails[]): readonly ImageDetails[] {
+  const distinct = new Map(all.map((one) => [`${one.digest} ${one.architecture} ${one.variant}`, one]));
+  let room = imageDetailsCharsMax - '[]'.length;
+  return [...distinct.values()].filter((one) => {
+    const chars = JSON.stringify(one).length + ','.length;
+    if (chars > room) return false;
+    room -= chars;
+    return true;
+  });
+}

@@ -2,7 +2,14 @@
 import { stat, statfs } from 'node:fs/promises';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
 import { isKind } from '../../lib/errors.ts';
-import { type ImageInventory, imagesMax, type StoredImage } from '../../model/image.ts';
+import { isRecord } from '../../lib/record.ts';
+import {
+  detailsToSend,
+  type ImageDetails,
+  type ImageInventory,
+  imagesMax,
+  type StoredImage,
+} from '../../model/image.ts';
 import type { DiskSpace, NodeImages } from '../executor/port.ts';
 import { isMissing } from '../storage/files.ts';
 import { ContentStore } from './content.ts';
@@ -16,12 +23,17 @@ import { chainIds, choosePlatform, hostPlatform, parseImageConfig, parseManifest
 /** Bytes by blob and by snapshot. */
 type Parts = ReadonlyMap<string, number>;
 
+interface Contents {
+  readonly parts: Parts;
+  readonly details: ImageDetails;
+}
+
 export class StoredImages implements NodeImages {
   readonly #context: ExecutorContext;
   readonly #stateDir: string;
   readonly #content: ContentStore;
   /** By the image's digest. */
-  readonly #parts = new BoundedCache<string, Parts>(imagesMax);
+  readonly #contents = new BoundedCache<string, Contents>(imagesMax);
   #folders: readonly Pick<DiskSpace, 'path' | 'hasImages'>[] | undefined;
 
   constructor(context: ExecutorContext, stateDir: string) {
@@ -42,13 +54,16 @@ export class StoredImages implements NodeImages {
   async measure(): Promise<ImageInventory> {
     const all = new Map<string, number>();
     const images = [];
+    const details = [];
     for (const image of (await this.list()).slice(0, imagesMax)) {
       // An imported image may be incomplete, or for another platform. It is listed without a size.
-      const parts = await this.#partsOf(image.digest).catch((): Parts => new Map());
+      const contents = await this.#contentsOf(image.digest).catch(() => undefined);
+      const parts: Parts = contents?.parts ?? new Map();
+      if (contents !== undefined) details.push(contents.details);
       for (const [id, bytes] of parts) all.set(id, bytes);
       images.push({ ...image, sizeBytes: sum(parts) });
     }
-    return { images, totalBytes: sum(all) };
+    return { images, details: detailsToSend(details), totalBytes: sum(all) };
   }
 
   async markUsed(name: string): Promise<void> {
@@ -89,21 +104,22 @@ export class StoredImages implements NodeImages {
     return [...byDevice.values()];
   }
 
-  async #partsOf(digest: string): Promise<Parts> {
-    const parts = this.#parts.get(digest) ?? (await this.#readParts(digest));
-    this.#parts.set(digest, parts);
-    return parts;
+  async #contentsOf(digest: string): Promise<Contents> {
+    const contents = this.#contents.get(digest) ?? (await this.#readContents(digest));
+    this.#contents.set(digest, contents);
+    return contents;
   }
 
-  async #readParts(digest: string): Promise<Parts> {
+  async #readContents(digest: string, manifestDigest = digest): Promise<Contents> {
     const read = async (blob: string) => (await this.#content.read(blob)) ?? new Uint8Array();
-    const manifest = parseManifest(await read(digest), '');
+    const manifest = parseManifest(await read(manifestDigest), '');
     if (manifest.kind === 'index') {
-      return this.#readParts(choosePlatform(manifest.entries, hostPlatform(this.#context.host.arch)).digest);
+      return this.#readContents(digest, choosePlatform(manifest.entries, hostPlatform(this.#context.host.arch)).digest);
     }
     const parts = new Map([manifest.config, ...manifest.layers].map((blob) => [blob.digest, blob.size]));
     const snapshotter = await this.#context.snapshotter();
-    for (const key of chainIds(parseImageConfig(await read(manifest.config.digest)).diffIds)) {
+    const details = detailsOf(digest, await read(manifest.config.digest));
+    for (const key of chainIds(details.diffIds)) {
       try {
         const { size } = await this.#context.containerd.call(SnapshotsService.usage, { snapshotter, key });
         parts.set(`snapshot ${key}`, size);
@@ -111,8 +127,17 @@ export class StoredImages implements NodeImages {
         if (!isKind(error, 'not_found')) throw error;
       }
     }
-    return parts;
+    return { parts, details };
   }
+}
+
+function detailsOf(digest: string, body: Uint8Array): ImageDetails {
+  const { shell: _shell, healthcheck: _healthcheck, ...forRunning } = parseImageConfig(body);
+  const { config } = JSON.parse(new TextDecoder().decode(body)) as { readonly config?: unknown };
+  const entriesOf = (key: string) => (isRecord(config) && isRecord(config[key]) ? Object.entries(config[key]) : []);
+  const labels = entriesOf('Labels').filter((entry): entry is [string, string] => typeof entry[1] === 'string');
+  const exposedPorts = entriesOf('ExposedPorts').map(([port]) => port);
+  return { ...forRunning, digest, labels: Object.fromEntries(labels), exposedPorts };
 }
 
 function sum(parts: Parts): number {
