@@ -10,6 +10,7 @@ import { basename, delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { findProgram, isNeeded, programs } from '../src/worker/programs.ts';
 import { missingRight } from '../test/ability.ts';
+import { buildDebian13 } from '../test/debian13.ts';
 
 const links = fileURLToPath(new URL('../.cache/path', import.meta.url));
 const systemFolders = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
@@ -60,6 +61,9 @@ const missing = wanted.filter((program) => isNeeded(program) && findProgram(prog
 // The programs are not needed without the privileges to create containers.
 if (missing.length > 0 && missingRight() === undefined)
   install([...new Set(missing.flatMap((program) => program.package.split(' ')))]);
+
+const noDebian13 = withPeers && missingRight() === undefined ? buildDebian13(say) : undefined;
+if (noDebian13 !== undefined) say(`Debian 13 could not be built, so the tests that need it are skipped: ${noDebian13}`);
 
 const tools = basicTools();
 rmSync(links, { recursive: true, force: true });

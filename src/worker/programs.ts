@@ -17,9 +17,10 @@ export interface Program {
   /**
    * `runtime`: containerd and what it starts, which need not be on this `PATH`; `daemon`: required;
    * `optional`: the daemon runs without it; `test`: only tests and the demo start it; `peer`: what
-   * tests and benchmarks compare with; `systemd`: started only on hosts that systemd runs.
+   * tests and benchmarks compare with; `systemd`: started only on hosts that systemd runs;
+   * `firewall`: started only on hosts that have it, and never installed for the daemon.
    */
-  readonly use: 'runtime' | 'daemon' | 'optional' | 'systemd' | 'test' | 'peer';
+  readonly use: 'runtime' | 'daemon' | 'optional' | 'systemd' | 'firewall' | 'test' | 'peer';
   /** What does not work without it. */
   readonly without: string;
   /** Only needed on hosts where this path exists. */
@@ -31,6 +32,7 @@ export const initPrograms = ['tini-static', 'docker-init', 'tini'];
 
 const noNetworks = 'no container has a network';
 const noContainers = 'no container runs';
+const cutOff = "the host's firewall cuts containers off";
 const noImages = 'there are no images to test with';
 
 export const programs: readonly Program[] = [
@@ -76,6 +78,9 @@ export const programs: readonly Program[] = [
       where: '/run/systemd/system',
     }),
   ),
+  { name: 'iptables', package: 'iptables', use: 'firewall', without: cutOff, where: '/usr/sbin/iptables' },
+  { name: 'ip6tables', package: 'iptables', use: 'firewall', without: cutOff, where: '/usr/sbin/ip6tables' },
+  { name: 'firewall-cmd', package: 'firewalld', use: 'firewall', without: cutOff, where: '/usr/bin/firewall-cmd' },
   { name: 'containerd-shim-runc-v2', package: 'containerd', use: 'test', without: noContainers },
   { name: 'ctr', package: 'containerd', use: 'test', without: 'tests cannot look at containers' },
   { name: 'docker-registry', package: 'docker-registry', use: 'test', without: noImages },
@@ -86,6 +91,7 @@ export const programs: readonly Program[] = [
   { name: 'pgrep', package: 'procps', use: 'test', without: 'tests cannot look at processes' },
   { name: 'sysctl', package: 'procps', use: 'test', without: 'tests cannot change settings of the kernel' },
   { name: 'git', package: 'git', use: 'test', without: 'the rules about this repository are not checked' },
+  { name: 'debootstrap', package: 'debootstrap', use: 'peer', without: 'nothing is tried with Debian 13' },
   { name: 'zsh', package: 'zsh', use: 'peer', without: 'its completion is not tried' },
   { name: 'fish', package: 'fish', use: 'peer', without: 'its completion is not tried' },
   { name: 'mandoc', package: 'mandoc', use: 'peer', without: 'the man pages are not checked' },
