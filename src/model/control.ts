@@ -66,8 +66,11 @@ export interface ControlMethods {
   /** Asks the nodes. */
   'volume.list': { request: { withSizes: boolean }; response: VolumeList };
   'image.list': { request: Record<string, never>; response: ImageList };
-  /** `all`: imported images too. `until`: only those last used before, ms since the epoch. */
-  'image.prune': { request: { all: boolean; until?: number }; response: ImageList };
+  /**
+   * `all`: imported images too. `until`: only those last used before, ms since the epoch. `digests`:
+   * only these.
+   */
+  'image.prune': { request: { all: boolean; until?: number; digests?: readonly string[] }; response: ImageList };
   /**
    * Deletes the volume and its data on one node or all. `force` tolerates unreachable nodes and a
    * missing volume.

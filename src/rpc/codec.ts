@@ -8,7 +8,7 @@ import { channels, type Frame } from '../lib/byte-stream.ts';
 import { ClusterError, errorKinds } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
 import { type AgentMessage, type ManagerMessage, networkProblemsMax } from '../model/assignment.ts';
-import { imagesMax } from '../model/image.ts';
+import { imageDetailsCharsMax, imagesMax } from '../model/image.ts';
 import { parseAddress } from '../model/ip.ts';
 import { type FromNode, processesMax, type ToNode } from '../model/node-stream.ts';
 import { usageStepsMax } from '../model/usage.ts';
@@ -136,6 +136,17 @@ const volumeFacts = shape({
   driver: optional(short),
 });
 const image = shape({ name: short, digest: short, storedAt: timestamp, usedAt: optional(timestamp), sizeBytes: whole });
+const texts = list(text, imageDetailsCharsMax);
+const imageDetails = shape({
+  ...{ digest: short, os: text, architecture: text, variant: text, labels: dictionary(text) },
+  ...{ entrypoint: texts, command: texts, env: texts, workingDir: text, user: text, stopSignal: text },
+  ...{ volumes: texts, exposedPorts: texts, diffIds: texts },
+});
+const inventory = shape({
+  images: list(image, imagesMax),
+  details: optional(bounded(list(imageDetails, imagesMax), imageDetailsCharsMax)),
+  totalBytes: whole,
+});
 
 const agentMessages: Readonly<Record<AgentMessage['kind'], Check>> = {
   hello: shape({ description, addr: short }),
@@ -150,7 +161,7 @@ const agentMessages: Readonly<Record<AgentMessage['kind'], Check>> = {
     id: short,
     reply: shape({
       ...{ volumes: optional(list(volumeFacts, volumeFactsMax)), removed: optional(flag), error: optional(text) },
-      inventory: optional(shape({ images: list(image, imagesMax), totalBytes: whole })),
+      inventory: optional(inventory),
     }),
   }),
   log: shape({ subscription: text, lines: list(line, 100_000) }),
