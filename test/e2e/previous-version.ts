@@ -12,18 +12,18 @@ export const previousVersion = '0.0.0-previous';
 
 const git = ['-c', 'safe.directory=*', '-C', projectDir];
 
-export function hasPreviousCommit(): boolean {
-  return spawnSync('git', [...git, 'cat-file', '-e', previousCommit]).status === 0;
+export function hasPreviousCommit(commit = previousCommit): boolean {
+  return spawnSync('git', [...git, 'cat-file', '-e', commit]).status === 0;
 }
 
 /**
  * Builds it below `folder`, with its own raft-ts and today's npm packages. Returns its executable.
  */
-export async function buildPrevious(folder: string): Promise<string> {
+export async function buildPrevious(folder: string, commit = previousCommit): Promise<string> {
   const root = join(folder, 'previous');
   const raft = join(root, 'packages/raft-ts');
   mkdirSync(join(root, 'node_modules'), { recursive: true });
-  const input = execFileSync('git', [...git, 'archive', previousCommit], { maxBuffer: 2 ** 30 });
+  const input = execFileSync('git', [...git, 'archive', commit], { maxBuffer: 2 ** 30 });
   execFileSync('tar', ['-xC', root], { input });
   writeFileSync(join(root, 'package.json'), JSON.stringify({ type: 'module', version: previousVersion }));
   symlinkSync(join(projectDir, 'node_modules'), join(folder, 'node_modules'));
