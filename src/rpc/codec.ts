@@ -136,7 +136,7 @@ const volumeFacts = shape({
   driver: optional(short),
 });
 const image = shape({ name: short, digest: short, storedAt: timestamp, usedAt: optional(timestamp), sizeBytes: whole });
-const texts = list(text, imageDetailsCharsMax);
+const texts: Check = (value) => Array.isArray(value) && value.every(text);
 const imageDetails = shape({
   ...{ digest: short, os: text, architecture: text, variant: text, labels: dictionary(text) },
   ...{ entrypoint: texts, command: texts, env: texts, workingDir: text, user: text, stopSignal: text },
@@ -182,7 +182,6 @@ export function decodeAgentMessage(document: object): AgentMessage {
 }
 
 const records: Check = (value) => Array.isArray(value) && value.every(isRecord);
-const texts: Check = (value) => Array.isArray(value) && value.every(text);
 /** The agent compares the states of a task. */
 const tasks: Check = (value) => Array.isArray(value) && value.every(shape({ status: shape({ state: whole }) }));
 /** Checks only the structure that agents need to reach the records. Unknown message kinds pass. */
