@@ -15,7 +15,7 @@ import { buildDebian13 } from '../test/debian13.ts';
 const links = fileURLToPath(new URL('../.cache/path', import.meta.url));
 const systemFolders = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 const withPeers = process.argv.includes('peer');
-const wanted = programs.filter(({ use }) => withPeers || use !== 'peer');
+const wanted = programs.filter(({ use }) => !['peer', 'guests'].includes(use) || process.argv.includes(use));
 
 function say(text: string): void {
   process.stderr.write(`setup: ${text}\n`);

@@ -18,9 +18,10 @@ export interface Program {
    * `runtime`: containerd and what it starts, which need not be on this `PATH`; `daemon`: required;
    * `optional`: the daemon runs without it; `test`: only tests and the demo start it; `peer`: what
    * tests and benchmarks compare with; `systemd`: started only on hosts that systemd runs;
-   * `firewall`: started only on hosts that have it, and never installed for the daemon.
+   * `firewall`: started only on hosts that have it, and never installed for the daemon;
+   * `guests`: only `npm run test:hosts` starts it.
    */
-  readonly use: 'runtime' | 'daemon' | 'optional' | 'systemd' | 'firewall' | 'test' | 'peer';
+  readonly use: 'runtime' | 'daemon' | 'optional' | 'systemd' | 'firewall' | 'test' | 'peer' | 'guests';
   /** What does not work without it. */
   readonly without: string;
   /** Only needed on hosts where this path exists. */
@@ -33,6 +34,7 @@ export const initPrograms = ['tini-static', 'docker-init', 'tini'];
 const noNetworks = 'no container has a network';
 const noContainers = 'no container runs';
 const cutOff = "the host's firewall cuts containers off";
+const noGuests = 'there are no virtual machines to test on';
 const noImages = 'there are no images to test with';
 
 export const programs: readonly Program[] = [
@@ -115,6 +117,13 @@ export const programs: readonly Program[] = [
     without: 'encrypted networks are tried only where the kernel has IPsec ESP',
     where: '/lib64/ld-linux-x86-64.so.2',
   },
+  { name: 'debootstrap', package: 'debootstrap', use: 'guests', without: noGuests },
+  { name: 'mke2fs', package: 'e2fsprogs', use: 'guests', without: noGuests },
+  { name: 'qemu-system-x86_64', package: 'qemu-system-x86', use: 'guests', without: noGuests },
+  { name: 'qemu-img', package: 'qemu-utils', use: 'guests', without: noGuests },
+  { name: 'dnsmasq', package: 'dnsmasq-base', use: 'guests', without: noGuests },
+  { name: 'ssh', package: 'openssh-client', use: 'guests', without: noGuests },
+  { name: 'ssh-keygen', package: 'openssh-client', use: 'guests', without: noGuests },
 ];
 
 /** The path of a program; undefined where `PATH` has none. */
