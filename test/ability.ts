@@ -23,7 +23,8 @@ export function missingForContainers(): string | undefined {
   const right = missingRight();
   if (right !== undefined) return right;
   const missing = programs.filter(
-    (program) => !['peer', 'guests'].includes(program.use) && isNeeded(program) && findProgram(program.name) === undefined,
+    (program) =>
+      !['peer', 'guests'].includes(program.use) && isNeeded(program) && findProgram(program.name) === undefined,
   );
   return missing.length === 0 ? undefined : missing.map(({ name }) => name).join(', ');
 }
