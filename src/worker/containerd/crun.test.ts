@@ -7,9 +7,10 @@ import { tryCrun } from './crun.ts';
 import { OciRuntimes } from './runtimes.ts';
 
 test.each([
-  ['runs a container', '1.8.1', 0, 'crun'],
-  ['cannot run a container', '1.8.1', 1, 'runc'],
-  ['is too old', '0.17', 0, 'runc'],
+  ['runs a container', '1.8.1 +CAP +SECCOMP', 0, 'crun'],
+  ['cannot run a container', '1.8.1 +CAP +SECCOMP', 1, 'runc'],
+  ['would ignore the system call filter', '1.8.1 +CAP', 0, 'runc'],
+  ['is too old', '0.17 +CAP +SECCOMP', 0, 'runc'],
 ])('with a crun that %s (%s, exit code %d), the default runtime is %s', async (_, version, code, expected) => {
   const directory = mkdtempSync(join(tmpdir(), 'crun-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));

@@ -22,9 +22,13 @@ const limitMs = 10_000;
 
 /** Runs the host's `true` in a container. Rejects with the reason why crun cannot. */
 export async function tryCrun(binary: string, trial: Trial): Promise<void> {
-  const version = /^crun version (\S+)/.exec(await run(binary, ['--version']))?.[1] ?? '';
+  const about = await run(binary, ['--version']);
+  const version = /^crun version (\S+)/.exec(about)?.[1] ?? '';
   // Old versions ignore mount options that they lack, such as recursive read-only.
   if (!isAtLeast(version, 1, 8)) throw new ClusterError('failed_precondition', `crun ${version} is older than 1.8`);
+  // Built without these libraries, it starts containers all the same, unprotected.
+  const lacking = ['SECCOMP', 'CAP'].filter((feature) => !about.split(/\s/).includes(`+${feature}`));
+  if (lacking.length > 0) throw new ClusterError('failed_precondition', `crun was built without ${lacking.join(', ')}`);
   const { directory } = trial;
   await mkdir(join(directory, 'rootfs'), { recursive: true });
   await writeFile(join(directory, 'config.json'), JSON.stringify(trialSpec(trial)));

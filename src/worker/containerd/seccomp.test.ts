@@ -9,13 +9,26 @@ const allowed = (profile: ReturnType<typeof defaultSeccomp>, name: string) =>
   );
 
 describe('the system call filter', () => {
-  test('refuses by default, and lists the native architecture only', () => {
+  test('a call that it does not know is "not implemented", so that programs fall back', () => {
     const profile = defaultSeccomp(context);
-    expect([profile.defaultAction, profile.defaultErrnoRet, profile.architectures]).toEqual([
-      'SCMP_ACT_ERRNO',
-      1,
-      ['SCMP_ARCH_X86_64'],
-    ]);
+    expect([profile.defaultAction, profile.defaultErrnoRet]).toEqual(['SCMP_ACT_ERRNO', 38]);
+    expect(profile.syscalls.flatMap((rule) => rule.names)).not.toContain('clone3');
+  });
+
+  test('a call that it forbids is "not permitted", unless a capability opens it', () => {
+    const refused = (capabilities: readonly string[]) =>
+      defaultSeccomp({ ...context, capabilities }).syscalls.flatMap((rule) =>
+        rule.errnoRet === 1 && rule.args === undefined ? rule.names : [],
+      );
+    expect(refused([])).toEqual(expect.arrayContaining(['mount', 'keyctl', 'io_uring_setup', 'chroot']));
+    expect(refused(['CAP_SYS_ADMIN']).filter((name) => ['mount', 'keyctl'].includes(name))).toEqual(['keyctl']);
+  });
+
+  test.each([
+    ['x64', ['SCMP_ARCH_X86_64', 'SCMP_ARCH_X86', 'SCMP_ARCH_X32']],
+    ['arm64', ['SCMP_ARCH_AARCH64', 'SCMP_ARCH_ARM']],
+  ])('on %s it covers 32-bit programs', (arch, expected) => {
+    expect(defaultSeccomp({ ...context, arch }).architectures).toEqual(expected);
   });
 
   test('default capabilities do not open dangerous calls', () => {
@@ -52,14 +65,6 @@ describe('the system call filter', () => {
   test('old kernels keep ptrace closed', () => {
     expect(allowed(defaultSeccomp({ ...context, kernel: '4.7.9' }), 'ptrace')).toBe(false);
     expect(allowed(defaultSeccomp({ ...context, kernel: '4.8' }), 'ptrace')).toBe(true);
-  });
-
-  test('clone3 answers "not implemented", so that C libraries fall back', () => {
-    expect(defaultSeccomp(context).syscalls).toContainEqual({
-      names: ['clone3'],
-      action: 'SCMP_ACT_ERRNO',
-      errnoRet: 38,
-    });
   });
 });
 

@@ -1,8 +1,6 @@
 /**
  * Docker's default system call filter as data, resolved for one container: the base list, then the
- * groups its capabilities, architecture and kernel allow. Only the native architecture is listed,
- * which makes runc's filter three times cheaper to load; 32-bit programs on a 64-bit kernel are
- * refused by it. Pure.
+ * groups its capabilities, architecture and kernel allow. Pure.
  */
 
 import { BoundedCache } from '../../lib/bounded-cache.ts';
@@ -28,6 +26,8 @@ export interface Seccomp {
 
 const eperm = 1;
 const enosys = 38;
+const allow = { action: 'SCMP_ACT_ALLOW' };
+const refuse = { action: 'SCMP_ACT_ERRNO', errnoRet: eperm };
 
 const base = `accept accept4 access adjtimex alarm bind brk cachestat capget capset chdir chmod chown chown32
 clock_adjtime clock_adjtime64 clock_getres clock_getres_time64 clock_gettime clock_gettime64 clock_nanosleep
@@ -66,8 +66,9 @@ waitid waitpid write writev`;
 /** Allowed when the container has the capability. */
 const byCapability: Readonly<Record<string, string>> = {
   CAP_DAC_READ_SEARCH: 'open_by_handle_at',
-  CAP_SYS_ADMIN: `bpf clone clone3 fanotify_init fsconfig fsmount fsopen fspick lookup_dcookie mount mount_setattr move_mount
-    open_tree perf_event_open quotactl quotactl_fd setdomainname sethostname setns syslog umount umount2 unshare`,
+  CAP_SYS_ADMIN: `bpf clone clone3 fanotify_init fsconfig fsmount fsopen fspick lookup_dcookie lsm_get_self_attr
+    lsm_list_modules lsm_set_self_attr mount mount_setattr move_mount open_tree perf_event_open quotactl quotactl_fd
+    setdomainname sethostname setns syslog umount umount2 unshare`,
   CAP_SYS_BOOT: 'reboot',
   CAP_SYS_CHROOT: 'chroot',
   CAP_SYS_MODULE: 'delete_module init_module finit_module',
@@ -82,30 +83,35 @@ const byCapability: Readonly<Record<string, string>> = {
   CAP_PERFMON: 'perf_event_open',
 };
 
+/** Allowed with no capability. Calls that the kernel has dropped need no entry. */
+const forbidden = `add_key io_uring_enter io_uring_register io_uring_setup kexec_file_load kexec_load keyctl migrate_pages
+move_pages pivot_root request_key swapoff swapon sysfs uselib userfaultfd ustat vm86 vm86old`;
+
 const byArchitecture: Readonly<Record<string, string>> = {
   arm: 'arm_fadvise64_64 arm_sync_file_range sync_file_range2 breakpoint cacheflush set_tls',
   arm64: 'arm_fadvise64_64 arm_sync_file_range sync_file_range2 breakpoint cacheflush set_tls',
   x64: 'arch_prctl modify_ldt',
   ia32: 'modify_ldt',
   s390x: 's390_pci_mmio_read s390_pci_mmio_write s390_runtime_instr',
-  riscv64: 'riscv_flush_icache',
+  riscv64: 'riscv_flush_icache riscv_hwprobe',
   ppc64: 'sync_file_range2 swapcontext',
 };
 
+/** The kernel kills a program of an architecture that the filter does not list. */
 const architectures: Readonly<Record<string, string>> = {
-  x64: 'SCMP_ARCH_X86_64',
+  x64: 'SCMP_ARCH_X86_64 SCMP_ARCH_X86 SCMP_ARCH_X32',
   ia32: 'SCMP_ARCH_X86',
-  arm64: 'SCMP_ARCH_AARCH64',
+  arm64: 'SCMP_ARCH_AARCH64 SCMP_ARCH_ARM',
   arm: 'SCMP_ARCH_ARM',
   ppc64: 'SCMP_ARCH_PPC64LE',
-  s390x: 'SCMP_ARCH_S390X',
+  s390x: 'SCMP_ARCH_S390X SCMP_ARCH_S390',
   riscv64: 'SCMP_ARCH_RISCV64',
 };
 
 /** personality(2) values that change nothing an attacker could use. */
 const personalities = [0x0, 0x0008, 0x20000, 0x20008, 0xffffffff];
 /** CLONE_NEW*: new namespaces need CAP_SYS_ADMIN. */
-const cloneNamespaceFlags = 0x7e020000;
+const cloneNamespaceFlags = [0x20000, 0x2000000, 0x4000000, 0x8000000, 0x10000000, 0x20000000, 0x40000000];
 const addressFamilies = { alg: 38, vsock: 40 } as const;
 
 export interface SeccompContext {
@@ -137,39 +143,48 @@ function resolveFilter(context: SeccompContext): Seccomp {
   if (isAtLeast(context.kernel, 4, 8)) {
     for (const name of ['ptrace', 'process_vm_readv', 'process_vm_writev']) names.add(name);
   }
-  const architecture = architectures[arch];
+  // clone has rules for its flags. ENOSYS from clone3 makes C libraries fall back to clone.
+  const known = new Set([forbidden, ...Object.values(byCapability)].flatMap(words));
+  const refused = [...known].filter((name) => !names.has(name) && !name.startsWith('clone'));
   return {
+    // A call that is newer than this list, or than the host's libseccomp, must look unimplemented,
+    // or programs do not fall back to an older one. runc sees to that by itself, crun does not.
     defaultAction: 'SCMP_ACT_ERRNO',
-    defaultErrnoRet: eperm,
-    architectures: architecture === undefined ? [] : [architecture],
-    syscalls: [{ names: [...names].sort(), action: 'SCMP_ACT_ALLOW' }, ...argumentRules(arch, has('CAP_SYS_ADMIN'))],
+    defaultErrnoRet: enosys,
+    architectures: words(architectures[arch] ?? ''),
+    syscalls: [
+      { names: [...names].sort(), ...allow },
+      { names: refused.sort(), ...refuse },
+      ...argumentRules(arch, has('CAP_SYS_ADMIN')),
+    ],
   };
 }
 
+/** One rule per value or range: libseccomp takes at most one comparison per argument and rule. */
 function argumentRules(arch: string, admin: boolean): readonly SeccompRule[] {
-  const rules: SeccompRule[] = personalities.map((value) => ({
-    names: ['personality'],
-    action: 'SCMP_ACT_ALLOW',
-    args: [{ index: 0, value, op: 'SCMP_CMP_EQ' }],
-  }));
+  const first = (name: string, op: string, value: number) => ({ names: [name], args: [{ index: 0, value, op }] });
   const { alg, vsock } = addressFamilies;
-  // One rule per range: libseccomp takes at most one comparison per argument and rule.
-  rules.push(
-    { names: ['socket'], action: 'SCMP_ACT_ALLOW', args: [{ index: 0, value: alg, op: 'SCMP_CMP_LT' }] },
-    { names: ['socket'], action: 'SCMP_ACT_ALLOW', args: [{ index: 0, value: alg + 1, op: 'SCMP_CMP_EQ' }] },
-    { names: ['socket'], action: 'SCMP_ACT_ALLOW', args: [{ index: 0, value: vsock, op: 'SCMP_CMP_GT' }] },
-  );
+  const rules = [
+    ...personalities.map((value) => ({ ...first('personality', 'SCMP_CMP_EQ', value), ...allow })),
+    { ...first('socket', 'SCMP_CMP_LT', alg), ...allow },
+    { ...first('socket', 'SCMP_CMP_EQ', alg), ...refuse },
+    { ...first('socket', 'SCMP_CMP_EQ', alg + 1), ...allow },
+    { ...first('socket', 'SCMP_CMP_EQ', vsock), ...refuse },
+    { ...first('socket', 'SCMP_CMP_GT', vsock), ...allow },
+  ];
   if (admin) return rules;
   // s390 has clone's flags in its second argument.
   const index = arch === 's390x' ? 1 : 0;
-  rules.push({
+  const clone = (mask: number, flags: number) => ({
     names: ['clone'],
-    action: 'SCMP_ACT_ALLOW',
-    args: [{ index, value: cloneNamespaceFlags, valueTwo: 0, op: 'SCMP_CMP_MASKED_EQ' }],
+    args: [{ index, value: mask, valueTwo: flags, op: 'SCMP_CMP_MASKED_EQ' }],
   });
-  // ENOSYS makes C libraries fall back to clone, whose flags can be checked.
-  rules.push({ names: ['clone3'], action: 'SCMP_ACT_ERRNO', errnoRet: enosys });
-  return rules;
+  const all = cloneNamespaceFlags.reduce((mask, flag) => mask | flag);
+  return [
+    ...rules,
+    { ...clone(all, 0), ...allow },
+    ...cloneNamespaceFlags.map((flag) => ({ ...clone(flag, flag), ...refuse })),
+  ];
 }
 
 function words(text: string): readonly string[] {
