@@ -7,6 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { deferred } from '../../lib/deferred.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { Containerd } from './client.ts';
+import { VersionService } from './gen/containerd/version.ts';
 
 type ServerCall = ServerDuplexStream<Buffer, Buffer>;
 
@@ -26,7 +27,7 @@ function world() {
   });
   const serve = async (handle: (call: ServerCall) => void) => {
     const server = new Server({ 'grpc.max_receive_message_length': -1 });
-    server.register(method.path, handle, same, same, 'bidi');
+    for (const path of [method.path, VersionService.version.path]) server.register(path, handle, same, same, 'bidi');
     onTestFinished(() => server.forceShutdown());
     await new Promise((resolve) => server.bindAsync(address, ServerCredentials.createInsecure(), resolve));
     return server;
@@ -138,4 +139,17 @@ test('a thousand calls can wait at a time', async () => {
   const requests = Array.from({ length: 1_000 }, (_, at) => `${at}`);
   const answers = await Promise.all(requests.map((text) => client.call(method, Buffer.from(text))));
   expect(answers.map(String)).toEqual(requests);
+});
+
+test('a containerd that is slow to answer is not said to be missing', async () => {
+  const { client, clock, serve } = world();
+  const { handle, asked } = silence();
+  await serve(handle);
+  const probed = client.probe().catch((error: unknown) => error);
+  await asked;
+  await clock.advance(60_000);
+  expect(await probed).toMatchObject({
+    kind: 'unavailable',
+    message: expect.stringMatching(/runs, but gave no answer in 60 s. Its log may say why: journalctl -u containerd$/),
+  });
 });

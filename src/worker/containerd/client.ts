@@ -4,7 +4,7 @@
  * containerd stops, and callers reopen them.
  */
 import type { Clock } from '../../lib/clock.ts';
-import { ClusterError, toClusterError } from '../../lib/errors.ts';
+import { ClusterError, isKind } from '../../lib/errors.ts';
 import { Signal } from '../../lib/signal.ts';
 import { type Call, type CallHandlers, Channel } from './channel.ts';
 import { VersionService } from './gen/containerd/version.ts';
@@ -117,11 +117,12 @@ export class Containerd {
   /** Returns containerd's version. Throws with advice if it is unreachable. */
   async probe(): Promise<string> {
     try {
-      const answer = await this.call(VersionService.version, {}, { timeoutMs: 3_000 });
-      return answer.version;
-    } catch (error) {
-      const { kind } = toClusterError(error);
-      throw kind === 'unavailable' || kind === 'deadline' ? unreachableDaemon(this.address, error) : error;
+      return (await this.call(VersionService.version, {})).version;
+    } catch (cause) {
+      if (isKind(cause, 'unavailable')) throw unreachableDaemon(this.address, cause);
+      if (!isKind(cause, 'deadline')) throw cause;
+      const text = `containerd at unix://${this.address} runs, but gave no answer in ${defaultTimeoutMs / 1000} s`;
+      throw new ClusterError('unavailable', `${text}. Its log may say why: journalctl -u containerd`, { cause });
     }
   }
 
