@@ -1,6 +1,6 @@
-/** Inspects the host: resources, limits, cgroups and namespaces. */
+/** Inspects the host: resources, limits and namespaces. */
 
-import { existsSync, readdirSync, readFileSync, readlinkSync, rmdirSync } from 'node:fs';
+import { readFileSync, readlinkSync } from 'node:fs';
 import { arch, availableParallelism, machine, release, totalmem } from 'node:os';
 import { allCapabilities } from '../../model/capabilities.ts';
 import { logDrivers } from '../../model/log-targets.ts';
@@ -8,13 +8,12 @@ import { encryptionPlugin } from '../../model/network-options.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { findProgram, initPrograms } from '../programs.ts';
 import { run } from '../run.ts';
+import { canLimitSwap, isCgroupV2 } from './cgroups.ts';
 import { isAtLeast } from './seccomp.ts';
 import type { HostFacts } from './spec.ts';
 
 /** Docker's default. */
 const nofileMax = 1024 * 1024;
-/** `ip netns exec` remounts /sys. The host's is still reachable through pid 1. */
-const cgroupRoots = ['/sys/fs/cgroup', '/proc/1/root/sys/fs/cgroup'];
 
 export function hostFacts(hostname: string): HostFacts {
   return {
@@ -22,9 +21,9 @@ export function hostFacts(hostname: string): HostFacts {
     arch: arch(),
     kernel: release(),
     capabilities: knownCapabilities(),
-    swapAccounting: cgroupRoots.some((root) => existsSync(`${root}/memory/memory.memsw.limit_in_bytes`)),
+    swapAccounting: canLimitSwap(),
     nofile: Math.min(nofileMax, nofileLimit()),
-    cgroupV2: cgroupRoots.some((root) => existsSync(`${root}/cgroup.controllers`)),
+    cgroupV2: isCgroupV2(),
   };
 }
 
@@ -42,50 +41,6 @@ export async function runcVersion(): Promise<string | undefined> {
 /** Whether recursive read-only mounts are supported. False if the runc version is unknown. */
 export function canProtectSubmounts(kernel: string, runc: string | undefined): boolean {
   return isAtLeast(kernel, 5, 12) && isAtLeast(runc ?? '', 1, 1);
-}
-
-/** Whether the kernel killed a process of this cgroup for memory. */
-export function outOfMemory(cgroupsPath: string): boolean {
-  const events = readCgroup(cgroupsPath, 'memory', 'memory.oom_control', 'memory.events');
-  return Number(/^oom_kill (\d+)$/m.exec(events)?.[1] ?? 0) > 0;
-}
-
-/** The first process of a cgroup. */
-export function processIn(cgroupsPath: string): number | undefined {
-  return Number.parseInt(readCgroup(cgroupsPath, 'memory', 'cgroup.procs'), 10) || undefined;
-}
-
-/** Reads a cgroup file, named `one` in cgroup v1 and `two` in v2. Empty if it does not exist. */
-export function readCgroup(cgroupsPath: string, controller: string, one: string, two = one): string {
-  for (const root of cgroupRoots) {
-    for (const path of [`${root}/${controller}${cgroupsPath}/${one}`, `${root}${cgroupsPath}/${two}`]) {
-      try {
-        return readFileSync(path, 'utf8');
-      } catch {} // not of this version of cgroups, or gone
-    }
-  }
-  return '';
-}
-
-/** Removes the containers' parent cgroup, which runc creates but never removes. */
-export function removeEmptyCgroup(parent: string): void {
-  for (const root of cgroupRoots) {
-    for (const directory of [root, ...subdirectories(root)]) {
-      try {
-        rmdirSync(`${directory}${parent}`);
-      } catch {
-        // Not there, or still in use.
-      }
-    }
-  }
-}
-
-function subdirectories(root: string): readonly string[] {
-  try {
-    return readdirSync(root).map((name) => `${root}/${name}`);
-  } catch {
-    return [];
-  }
 }
 
 /** `encrypts`: its kernel can encrypt networks. */
@@ -121,10 +76,13 @@ function nofileLimit(): number {
   }
 }
 
-/** This process's bounding set, assumed to equal containerd's. `ALL` expands to it. */
+/**
+ * What `ALL` expands to: the bounding set of pid 1, which containerd inherits. The daemon's own is
+ * narrowed by its unit.
+ */
 function knownCapabilities(): readonly string[] {
   try {
-    const mask = /^CapBnd:\s+([0-9a-f]+)$/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1];
+    const mask = /^CapBnd:\s+([0-9a-f]+)$/m.exec(readFileSync('/proc/1/status', 'utf8'))?.[1];
     if (mask === undefined) return allCapabilities;
     return allCapabilities.filter((_name, at) => ((BigInt(`0x${mask}`) >> BigInt(at)) & 1n) === 1n);
   } catch {
@@ -144,3 +102,5 @@ export function hostNetns(): string | undefined {
     return own; // not even root may ask everywhere
   }
 }
+
+export { processIn, removeEmptyCgroup } from './cgroups.ts';

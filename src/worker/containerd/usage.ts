@@ -6,14 +6,14 @@ import { readFileSync, statSync } from 'node:fs';
 import { availableParallelism, freemem, totalmem } from 'node:os';
 import { type ProcessInfo, processesMax, type Usage } from '../../model/node-stream.ts';
 import type { Meter } from '../executor/port.ts';
-import { readCgroup } from './host.ts';
+import { processesIn, processIn, readCgroup } from './cgroups.ts';
 
 /** USER_HZ is 100. */
 const tickMs = 10;
 const commandCharsMax = 1_000;
 
 export function processesOf(cgroupsPath: string): readonly ProcessInfo[] {
-  const pids = readCgroup(cgroupsPath, 'memory', 'cgroup.procs').split('\n').filter(Boolean).map(Number);
+  const pids = processesIn(cgroupsPath);
   const bootedAt = Number(/^btime (\d+)$/m.exec(read('/proc/stat'))?.[1] ?? 0) * 1_000;
   return pids.slice(0, processesMax).flatMap((pid) => {
     try {
@@ -91,8 +91,8 @@ export function cgroupMeter(pathOf: (taskId: string) => string): Meter {
 }
 
 function countersOf(cgroupsPath: string) {
-  const [pid] = readCgroup(cgroupsPath, 'memory', 'cgroup.procs').split('\n');
-  if (!pid) return undefined;
+  const pid = processIn(cgroupsPath);
+  if (pid === undefined) return undefined;
   const cpu = readCgroup(cgroupsPath, 'cpuacct', 'cpuacct.usage', 'cpu.stat');
   const cpuUs = last(cpu, /^usage_usec (\d+)$/gm);
   return {

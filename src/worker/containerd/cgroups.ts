@@ -1,0 +1,91 @@
+/** The host's cgroups, of version 1 or 2. */
+import { existsSync, readdirSync, readFileSync, rmdirSync } from 'node:fs';
+
+/** `ip netns exec` remounts /sys. The host's is still reachable through pid 1. */
+const hostRoots = ['/sys/fs/cgroup', '/proc/1/root/sys/fs/cgroup'];
+/** A container that may make cgroups must not keep the daemon busy with them. */
+const subgroupsMax = 1_000;
+
+export function isCgroupV2(roots = hostRoots): boolean {
+  return roots.some((root) => existsSync(`${root}/cgroup.controllers`));
+}
+
+/** Whether a cgroup can limit swap. Where it cannot, runtimes refuse such a limit. */
+export function canLimitSwap(roots = hostRoots): boolean {
+  if (!isCgroupV2(roots)) return roots.some((root) => existsSync(`${root}/memory/memory.memsw.limit_in_bytes`));
+  // The root has no limits, so only a group with the memory controller shows it. Before there is
+  // one, the kernel's default holds: it accounts for swap if it can swap.
+  const group = roots.flatMap((root) => [root, ...subgroups(root)]).find((one) => existsSync(`${one}/memory.max`));
+  return existsSync(group === undefined ? '/proc/swaps' : `${group}/memory.swap.max`);
+}
+
+/** Whether the kernel killed a process of this cgroup for memory. */
+export function outOfMemory(cgroupsPath: string): boolean {
+  const events = readCgroup(cgroupsPath, 'memory', 'memory.oom_control', 'memory.events');
+  return Number(/^oom_kill (\d+)$/m.exec(events)?.[1] ?? 0) > 0;
+}
+
+/**
+ * The processes of a cgroup and of those below it, upper ones first. systemd and Docker in a
+ * container move all of theirs into sub-groups.
+ */
+export function processesIn(cgroupsPath: string, roots = hostRoots): readonly number[] {
+  // Version 1 may lack the memory controller, but no container starts without that of devices.
+  const top = roots.flatMap((root) => [`${root}/devices${cgroupsPath}`, `${root}${cgroupsPath}`]).find(existsSync);
+  const groups = top === undefined ? [] : [top];
+  for (const group of groups) groups.push(...subgroups(group).slice(0, subgroupsMax - groups.length));
+  const lines = groups.flatMap((group) => (read(`${group}/cgroup.procs`) ?? '').split('\n'));
+  // 0 stands for a process of another pid namespace.
+  return lines.map(Number).filter(Boolean);
+}
+
+/**
+ * A process with the container's own files and network. In sub-groups, those of containers inside
+ * it have others, so the one is taken that the runtime started: its parent is outside.
+ */
+export function processIn(cgroupsPath: string): number | undefined {
+  const pids = new Set(processesIn(cgroupsPath));
+  for (const pid of pids) {
+    const parent = /^PPid:\s+(\d+)$/m.exec(read(`/proc/${pid}/status`) ?? '')?.[1];
+    if (parent !== undefined && !pids.has(Number(parent))) return pid;
+  }
+  return undefined;
+}
+
+/** Reads a cgroup file, named `one` in cgroup v1 and `two` in v2. Empty if it does not exist. */
+export function readCgroup(cgroupsPath: string, controller: string, one: string, two = one): string {
+  for (const root of hostRoots) {
+    const text = read(`${root}/${controller}${cgroupsPath}/${one}`) ?? read(`${root}${cgroupsPath}/${two}`);
+    if (text !== undefined) return text;
+  }
+  return '';
+}
+
+/** Removes the containers' parent cgroup, which runc creates but never removes. */
+export function removeEmptyCgroup(parent: string): void {
+  for (const directory of hostRoots.flatMap((root) => [root, ...subgroups(root)])) {
+    try {
+      rmdirSync(`${directory}${parent}`);
+    } catch {
+      // Not there, or still in use.
+    }
+  }
+}
+
+function subgroups(group: string): readonly string[] {
+  try {
+    const entries = readdirSync(group, { withFileTypes: true });
+    return entries.filter((entry) => entry.isDirectory()).map(({ name }) => `${group}/${name}`);
+  } catch {
+    return [];
+  }
+}
+
+/** Undefined: not of this version of cgroups, or gone. */
+function read(path: string): string | undefined {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch {
+    return undefined;
+  }
+}
