@@ -42,8 +42,9 @@ export async function taskMounts(context: MountContext): Promise<readonly OciMou
   for (const [at, mount] of wanted.entries()) mounts.push(await mountOf(context, mount, at));
   const covered = new Set(mounts.map((mount) => mount.destination));
   for (const [at, path] of image.volumes.entries()) {
-    const target = cleanTarget(path);
+    const target = cleanTarget(`/${path}`); // an image may name a relative one
     if (covered.has(target)) continue;
+    covered.add(target);
     mounts.push(await volumeMount(context, { Type: 'volume', Source: '', Target: target }, wanted.length + at));
   }
   const files = await context.taskFiles.write(task.id, filesOf(context));

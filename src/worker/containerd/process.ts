@@ -6,6 +6,7 @@ import type { Random } from '../../lib/random.ts';
 import type { Containerd } from './client.ts';
 import { ContainersService } from './gen/containerd/containers.ts';
 import { TasksService } from './gen/containerd/tasks.ts';
+import { encodeSpec } from './spec.ts';
 
 /** The fields of the OCI process spec that exec overrides. */
 export interface OciProcess {
@@ -66,6 +67,5 @@ export async function processSpec(containerd: Containerd, id: string, change: (o
   const { container } = await containerd.call(ContainersService.get, { id });
   if (container?.spec === undefined) throw new ClusterError('not_found', `container ${id} has no spec`);
   const spec = JSON.parse(Buffer.from(container.spec.value).toString('utf8')) as { process: OciProcess };
-  const value = Buffer.from(JSON.stringify(change(spec.process)));
-  return { typeUrl: processType, value };
+  return { typeUrl: processType, value: encodeSpec(change(spec.process)) };
 }

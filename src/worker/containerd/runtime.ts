@@ -11,6 +11,7 @@ import { type Process, Status } from './gen/containerd/task.ts';
 import { TasksService } from './gen/containerd/tasks.ts';
 import type { Mount } from './gen/containerd/types.ts';
 import { type OciRuntime, runtimeField } from './runtimes.ts';
+import { encodeSpec } from './spec.ts';
 
 export interface NewContainer {
   readonly id: string;
@@ -173,7 +174,7 @@ export class Runtime {
       labels: { ...wanted.labels },
       image: wanted.image,
       runtime: runtimeField(wanted.runtime),
-      spec: { typeUrl: specType, value: Buffer.from(JSON.stringify(wanted.spec)) },
+      spec: { typeUrl: specType, value: encodeSpec(wanted.spec) },
       snapshotter: wanted.snapshotter,
       snapshotKey: wanted.id,
     };

@@ -5,7 +5,7 @@ import type { ContainerSpec, TaskSpec } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { defaultCapabilities } from './capabilities.ts';
 import type { ImageConfig } from './registry/manifest.ts';
-import { containerSpec, type SpecInput } from './spec.ts';
+import { containerSpec, encodeSpec, type SpecInput } from './spec.ts';
 
 const image: ImageConfig = {
   os: 'linux',
@@ -119,6 +119,25 @@ describe('the runtime spec', () => {
         },
       }
     `);
+  });
+
+  test.each([
+    ['', '/srv', '/srv'],
+    ['', '', '/'],
+    ['', 'app', '/app'],
+    ['/work', '/srv', '/work'],
+  ])('Dir "%s" and the image\'s directory "%s" give %s', (Dir, workingDir, expected) => {
+    expect(specOf({ Dir }, {}, { image: { ...image, workingDir } }).process['cwd']).toBe(expected);
+  });
+
+  test('a ulimit of -1 is RLIM_INFINITY, also when the spec is read and written again', () => {
+    const Ulimits = ['stack', 'nofile'].map((Name) => ({ Name, Soft: -1, Hard: -1 }));
+    const Env = ['A="soft":18446744073709552000'];
+    const text = String(encodeSpec(specOf({ Ulimits, Env })));
+    expect(text).toContain('"RLIMIT_STACK","soft":18446744073709551615,"hard":18446744073709551615}');
+    expect(text).toContain('"RLIMIT_NOFILE","soft":4096,"hard":4096}');
+    expect(JSON.parse(text).process.env).toContain(Env[0]);
+    expect(String(encodeSpec(JSON.parse(text)))).toBe(text);
   });
 
   test('limits become cgroup settings, swap twice the memory', () => {

@@ -2,6 +2,7 @@
  * An OCI runtime spec with Docker's defaults, from a task that passed `taskRules`, its image and
  * what the node prepared for it. Pure.
  */
+import { posix } from 'node:path';
 import { defined, nonEmpty } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import type { AssignedTask } from '../../model/assignment.ts';
@@ -123,23 +124,24 @@ export function containerSpec(input: SpecInput): Record<string, unknown> {
 function processOf(input: SpecInput, capabilities: readonly string[]): Record<string, unknown> {
   const { task, image, user, appArmorProfile, access, parts = noParts } = input;
   const container = task.spec.ContainerSpec;
-  const isUnconfined = access?.isPrivileged === true || access?.unconfined.has('apparmor') === true;
   const args = argumentsOf(container, image);
-  const first = container.Dir ?? image.workingDir;
   return {
     terminal: container.TTY ?? false,
     user: { uid: user.uid, gid: user.gid, additionalGids: [...user.additionalGids, ...parts.gids] },
     args: input.initPath === undefined ? args : [initTarget, '--', ...args],
     env: environmentOf(input),
-    cwd: first === '' ? '/' : first,
+    cwd: posix.resolve('/', container.Dir || image.workingDir),
     capabilities: { bounding: capabilities, effective: capabilities, permitted: capabilities },
     rlimits: rlimitsOf(container.Ulimits ?? [], input.host.nofile),
     noNewPrivileges: container.Privileges?.NoNewPrivileges ?? access?.hasNoNewPrivileges ?? false,
     oomScoreAdj: container.OomScoreAdj ?? 0,
-    ...(appArmorProfile === undefined || isUnconfined || container.Privileges?.AppArmor?.Mode === 'disabled'
-      ? {}
-      : { apparmorProfile: appArmorProfile }),
+    ...(wantsAppArmor(container, access) ? defined({ apparmorProfile: appArmorProfile }) : {}),
   };
+}
+
+export function wantsAppArmor(container: ContainerSpec, access: HostAccess | undefined): boolean {
+  const isUnconfined = access?.isPrivileged === true || access?.unconfined.has('apparmor') === true;
+  return !isUnconfined && container.Privileges?.AppArmor?.Mode !== 'disabled';
 }
 
 /** Docker's rule: a new entrypoint drops the image's command. */
@@ -292,16 +294,26 @@ function resourcesOf(task: AssignedTask, host: HostFacts, rules: readonly OciDev
   };
 }
 
+/** What JavaScript makes of RLIM_INFINITY, which is 2^64 − 1. */
+const unlimited = 2 ** 64;
+
 /**
- * Stands for unlimited: JSON numbers from here cannot represent RLIM_INFINITY (2^64 − 1), and
- * nothing reaches this either.
+ * A spec, or its process, as the runtime reads it. Only the exact RLIM_INFINITY is unlimited: glibc
+ * takes any other value as the size of each thread's stack. Inside strings, quotes are escaped, so
+ * a user's text cannot match.
  */
-const unlimited = 2 ** 63;
+export function encodeSpec(spec: unknown): Buffer {
+  const rounded = new RegExp(`("(?:soft|hard)":)${unlimited}`, 'g');
+  return Buffer.from(JSON.stringify(spec).replace(rounded, (_, key: string) => `${key}${2n ** 64n - 1n}`));
+}
 
 function rlimitsOf(ulimits: readonly Ulimit[], nofile: number): readonly Record<string, unknown>[] {
   const given = ulimits.map((ulimit) => {
-    const value = (number: number) => (number < 0 ? unlimited : number);
-    return { type: `RLIMIT_${ulimit.Name.toUpperCase()}`, soft: value(ulimit.Soft), hard: value(ulimit.Hard) };
+    const type = `RLIMIT_${ulimit.Name.toUpperCase()}`;
+    // The kernel refuses an unlimited number of open files.
+    const most = type === 'RLIMIT_NOFILE' ? nofile : unlimited;
+    const value = (number: number) => (number < 0 ? most : number);
+    return { type, soft: value(ulimit.Soft), hard: value(ulimit.Hard) };
   });
   if (given.some((limit) => limit.type === 'RLIMIT_NOFILE')) return given;
   // containerd's own limit is often unlimited, which makes programs that close every descriptor
