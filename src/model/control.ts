@@ -325,6 +325,10 @@ export interface NodeInfo {
     readonly runc?: string;
     /** AppArmor confines the containers. */
     readonly appArmor?: boolean;
+    /** A memory limit also limits swap. */
+    readonly swapLimit?: boolean;
+    /** The protections that could not be set up when the daemon started. */
+    readonly warnings?: readonly string[];
   };
   readonly containers: { readonly running: number; readonly stopped: number };
   readonly registryMirrors: readonly string[];

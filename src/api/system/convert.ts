@@ -42,6 +42,7 @@ export function convertInfo(context: ApiContext, info: NodeInfo, backend: Manage
   const certificates = backend === undefined ? [] : certificateWarnings(backend.view, context.clock.now());
   const problems = backend === undefined ? [] : problemWarnings(backend.view);
   const warnings = [...info.warnings, ...natWarnings(info), ...managerWarnings(backend), ...certificates, ...problems];
+  warnings.push(...(info.runtime.warnings ?? []));
   const { defaultRuntime = 'runc' } = info.runtime;
   return {
     ID: info.nodeId,
@@ -99,7 +100,7 @@ function managerWarnings(backend: ManagerBackend | undefined): readonly string[]
 function hostFacts(info: NodeInfo) {
   return {
     MemoryLimit: true,
-    SwapLimit: false,
+    SwapLimit: info.runtime.swapLimit ?? false,
     CpuCfsPeriod: true,
     CpuCfsQuota: true,
     CPUShares: true,

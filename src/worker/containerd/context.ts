@@ -8,6 +8,7 @@ import type { LogLimits } from '../../model/log-options.ts';
 import type { NetworkDriver } from '../network/network-driver.ts';
 import type { TaskFiles } from '../storage/task-files.ts';
 import type { Volumes } from '../storage/volumes.ts';
+import type { AppArmor } from './apparmor.ts';
 import type { Containerd } from './client.ts';
 import type { DeviceOptions } from './devices.ts';
 import type { ImageStore } from './image-store.ts';
@@ -45,8 +46,7 @@ export interface ExecutorContext {
   initProgram(): string | undefined;
   /** Whether the kernel and the runtime know recursively read-only mounts. */
   canProtectSubmounts(): Promise<boolean>;
-  /** Undefined: containers run without AppArmor. */
-  appArmorProfile(): Promise<string | undefined>;
+  readonly appArmor: AppArmor;
   /** Aborts when the agent stops. */
   readonly stopped: AbortSignal;
   snapshotter(): Promise<string>;

@@ -15,6 +15,7 @@ import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../../model/assignment.ts';
+import type { NodeInfo } from '../../model/control.ts';
 import { type LogLimits, logLimits } from '../../model/log-options.ts';
 import { logTarget } from '../../model/log-targets.ts';
 import type { ProcessInfo, Usage } from '../../model/node-stream.ts';
@@ -34,7 +35,8 @@ import type { NetworkDriver } from '../network/network-driver.ts';
 import { readOrUndefined } from '../storage/files.ts';
 import { TaskFiles } from '../storage/task-files.ts';
 import { Volumes } from '../storage/volumes.ts';
-import { appArmorProfile } from './apparmor.ts';
+import { AppArmor } from './apparmor.ts';
+import { processIn, removeEmptyCgroup } from './cgroups.ts';
 import { Containerd } from './client.ts';
 import { Commands } from './commands.ts';
 import { Connections } from './connections.ts';
@@ -42,15 +44,7 @@ import type { Accounts, ExecutorContext } from './context.ts';
 import { ContainerController } from './controller.ts';
 import { tryCrun } from './crun.ts';
 import { describeNode, watchNode } from './description.ts';
-import {
-  canProtectSubmounts,
-  describeHost,
-  hostFacts,
-  initProgram,
-  processIn,
-  removeEmptyCgroup,
-  runcVersion,
-} from './host.ts';
+import { canProtectSubmounts, describeHost, hostFacts, initProgram, runcVersion } from './host.ts';
 import { ImageStore, type ResolvedImage } from './image-store.ts';
 import { readLog } from './logs/reader.ts';
 import { LogForwarding } from './logs/send/index.ts';
@@ -103,8 +97,8 @@ export interface ContainerdExecutor extends Executor {
   readonly meter: Meter;
   /** containerd's version; an error with advice when none answers. */
   probe(): Promise<string>;
-  /** Chooses the default OCI runtime. Also returns the runc version and whether AppArmor is on. */
-  isolation(): Promise<{ readonly runc?: string; readonly appArmor: boolean; readonly defaultRuntime: string }>;
+  /** Chooses the default OCI runtime, and says which protections this host has and lacks. */
+  isolation(): Promise<Omit<NodeInfo['runtime'], 'name' | 'version' | 'snapshotter'>>;
   /**
    * The snapshotter in use. Errors: `failed_precondition` when containerd has none that works here.
    */
@@ -196,7 +190,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
       initProgram,
       canProtectSubmounts: () =>
         (this.#canProtectSubmounts ??= runcVersion().then((runc) => canProtectSubmounts(host.kernel, runc))),
-      appArmorProfile: () => appArmorProfile(log),
+      appArmor: new AppArmor(log),
       stopped: this.#stopped.signal,
       logOf: (taskId, limits) => this.#logOf(taskId, limits),
       forwardLog: (task) => this.#forwardLog(task),
@@ -208,11 +202,12 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
   }
 
   async isolation() {
-    const [runc, profile] = await Promise.all([runcVersion(), appArmorProfile(this.#options.log)]);
+    const [runc, { appArmor, warnings }] = await Promise.all([runcVersion(), this.#context.appArmor.start()]);
+    for (const warning of warnings) this.#options.log.warn(warning);
     const { ociRuntimes, cgroupParent, host, log } = this.#context;
     const trial = { directory: join(this.#options.stateDir, 'crun-trial'), cgroupParent, host };
     const defaultRuntime = await ociRuntimes.preferCrun((binary) => tryCrun(binary, trial), log);
-    return { ...defined({ runc }), defaultRuntime, appArmor: profile !== undefined };
+    return { ...defined({ runc }), defaultRuntime, appArmor, swapLimit: host.swapAccounting, warnings };
   }
 
   probe(): Promise<string> {

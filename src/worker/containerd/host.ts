@@ -102,5 +102,3 @@ export function hostNetns(): string | undefined {
     return own; // not even root may ask everywhere
   }
 }
-
-export { processIn, removeEmptyCgroup } from './cgroups.ts';

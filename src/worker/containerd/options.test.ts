@@ -181,7 +181,7 @@ async function carriedOut(spec: TaskSpec): Promise<string> {
     accounts: { of: () => ({ passwd: '', group: '' }) },
     initProgram: () => '/tini',
     canProtectSubmounts: async () => true,
-    appArmorProfile: () => 'some-profile',
+    appArmor: { profile: () => 'some-profile' },
     snapshotter: () => 'overlayfs',
     logOf: (_id: string, limits: unknown) => port({ limits: calls.push(limits) }),
     forwardLog() {},

@@ -21,7 +21,7 @@ import type { LocalImage } from './image-store.ts';
 import type { TaskLog } from './logs/task-log.ts';
 import { taskMounts } from './mounts.ts';
 import type { NewContainer } from './runtime.ts';
-import { containerSpec, type OciMount } from './spec.ts';
+import { containerSpec, type OciMount, wantsAppArmor } from './spec.ts';
 import type { ContainerRecord } from './task-state.ts';
 import { type ProcessUser, resolveUser } from './user.ts';
 
@@ -100,7 +100,7 @@ export class Preparation {
     const own = { hostname: this.#hostname(), initPath: this.#initPath(), netnsPath, isHostNetwork };
     const access = hostAccess(this.#task.serviceLabels);
     const parts = await hostPartsOf(this.#task, access, this.#context.devices);
-    const appArmorProfile = await this.#context.appArmorProfile();
+    const appArmorProfile = wantsAppArmor(container, access) ? await this.#context.appArmor.profile() : undefined;
     const ociSpec = containerSpec({
       ...common,
       ...own,
@@ -112,7 +112,7 @@ export class Preparation {
     const record = {
       snapshotter,
       cgroupsPath,
-      stopSignal: signalNumber(container.StopSignal ?? image.config.stopSignal),
+      stopSignal: signalNumber(container.StopSignal || image.config.stopSignal),
       ports: [],
       ...nonEmpty({ volumes: this.#context.volumes.usedBy(id) }),
       ...defined({ gateway: sandbox.gateway, health }),
