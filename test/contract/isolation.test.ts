@@ -1,0 +1,133 @@
+/** What confines and limits a container, under real runc and crun. Needs root. */
+import { execFileSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import type { ContainerSpec } from '../../src/model/spec.ts';
+import type { ContainerdExecutor } from '../../src/worker/containerd/executor.ts';
+import { hostFacts } from '../../src/worker/containerd/host.ts';
+import { buildImage, busyboxFiles, programFiles, pushImage } from '../fixtures/images.ts';
+import { type ContainerdHost, makeTask, startContainerdHost } from './containerd-host.ts';
+
+const never = new AbortController().signal;
+const isX64 = process.arch === 'x64';
+let host: ContainerdHost;
+let executor: ContainerdExecutor;
+
+/** An i386 program that makes one system call without arguments, and exits with its errno. */
+function i386(call: number) {
+  const words = (...values: number[]) => Buffer.from(Uint32Array.from(values).buffer);
+  // mov eax, call; int 0x80; neg eax; mov ebx, eax; mov eax, 1 (exit); int 0x80
+  const code = Buffer.from(`b8${words(call).toString('hex')}cd80f7d889c3b801000000cd80`, 'hex');
+  const [base, start] = [0x8048000, 52 + 32];
+  const header = words(0x464c457f, 0x010101, 0, 0, 0x30002, 1, base + start, 52, 0, 0, 0x200034, 1, 0);
+  const segment = words(1, 0, base, base, start + code.length, start + code.length, 5, 0x1000);
+  return { file: Buffer.concat([header, segment, code]), mode: 0o755 };
+}
+
+beforeAll(async () => {
+  host = await startContainerdHost();
+  const programs = { '/sched_yield32': i386(158), '/keyctl32': i386(288), '/unknown32': i386(999) };
+  const files = { ...busyboxFiles(), ...programFiles('/usr/bin/perl'), ...programs };
+  const config = { WorkingDir: '/tmp', StopSignal: 'SIGUSR1', Volumes: { data: {}, '/data/': {} } };
+  await pushImage(`http://${host.registry}`, 'library/busybox:latest', buildImage({ files, config }));
+  // crun refuses a host that mixes both versions of cgroups, so it gets to see only one.
+  const crun = join(host.directory, 'crun');
+  const script = 'umount /sys/fs/cgroup/unified 2>/dev/null; exec crun "$@"';
+  writeFileSync(crun, `#!/bin/sh\nexec unshare --mount sh -c '${script}' sh "$@"\n`, { mode: 0o755 });
+  executor = host.executor({ runtimes: { crun }, allows: ['privileged'] });
+});
+
+afterAll(() => host.close());
+
+async function started(script: string, container: Partial<ContainerSpec>, serviceLabels: Record<string, string>) {
+  const task = { ...makeTask({ Command: ['sh', '-c', script], ...container }), serviceLabels };
+  const controller = executor.controller(task, { secret: () => undefined, config: () => undefined });
+  onTestFinished(() => controller.remove());
+  await controller.prepare(never);
+  await controller.start(never);
+  const lines = (follow: boolean) =>
+    executor.logs(task.id, { stdout: true, stderr: true, follow, tail: -1, since: 0, until: 0 }, never);
+  return {
+    id: task.id,
+    controller,
+    async firstLine() {
+      for await (const { text } of lines(true)) return text;
+      return '';
+    },
+    async output() {
+      await controller.wait(never);
+      let all = '';
+      for await (const { text } of lines(false)) all += text;
+      return all;
+    },
+    async exec(command: string, user = '') {
+      const plain = { env: [], directory: '', privileged: false, terminal: false, input: false, output: true };
+      const { stdout } = await executor.exec(task.id, { ...plain, user, args: ['sh', '-c', command] });
+      let all = '';
+      for await (const bytes of stdout) all += Buffer.from(bytes).toString();
+      return all;
+    },
+  };
+}
+
+describe.each(['runc', 'crun'])('under %s', (runtime) => {
+  const start = (script: string, container = {}) => started(script, container, { 'tscluster.runtime': runtime });
+
+  test.runIf(isX64)('32-bit programs run, behind the same filter', async () => {
+    const { output } = await start('for one in sched_yield keyctl unknown; do /${one}32; echo $?; done');
+    expect(await output()).toBe('0\n1\n38\n');
+  });
+
+  test.runIf(isX64)('forbidden system calls are not permitted, and new ones are not implemented', async () => {
+    const calls = { keyctl: '250', userNamespace: '56,0x10000011', alg: '41,38,5', clone3: '435', new: '999' };
+    const lines = Object.entries(calls).map(([name, args]) => `syscall(${args},0,0,0); print "${name} $!\\n";`);
+    const { output } = await start(`perl -e '${lines.join('')}'`);
+    expect((await output()).trim().split('\n')).toEqual([
+      'keyctl Operation not permitted',
+      'userNamespace Operation not permitted',
+      'alg Operation not permitted',
+      'clone3 Function not implemented',
+      'new Function not implemented',
+    ]);
+  });
+
+  test('a ulimit of -1 is unlimited, also for commands', async () => {
+    const script = 'echo $(ulimit -s) $(ulimit -f) $(ulimit -n) >/tmp/limits && cat /tmp/limits';
+    const Ulimits = ['stack', 'fsize', 'nofile'].map((Name) => ({ Name, Soft: -1, Hard: -1 }));
+    const { firstLine, exec } = await start(`${script} || echo failed; exec sleep 1000`, { Ulimits });
+    const expected = `unlimited unlimited ${hostFacts('').nofile}\n`;
+    expect([await firstLine(), await exec(script)]).toEqual([expected, expected]);
+  });
+});
+
+test('a container that moves its processes into a sub-group still counts as running', async () => {
+  const script = `for top in $(find /sys/fs/cgroup/ -maxdepth 2 -name cgroup.procs | grep -v -e cpuset -e unified); do
+    mkdir \${top%/*}/init && echo $$ >\${top%/*}/init/cgroup.procs; done; echo moved; exec sleep 1000`;
+  const { id, controller, firstLine, exec } = await started(script, {}, { 'tscluster.privileged': 'true' });
+  expect(await firstLine()).toBe('moved\n');
+  const { pid } = (await controller.status()) ?? {};
+  expect(readFileSync(`/proc/${pid}/cgroup`, 'utf8')).toContain(`${id}/init\n`);
+  expect(executor.processOf(id)).toBe(pid);
+  expect(await executor.processes(id)).toMatchObject([{ pid }]);
+  expect(await executor.usage(id)).toMatchObject({ processes: 1 });
+  expect(executor.meter.task(id)).toBeDefined();
+  expect(await exec('id -u', 'www-data')).toBe('33\n');
+});
+
+test("empty fields leave the image's directory and stop signal, and a relative VOLUME starts at /", async () => {
+  const script = 'trap "exit 7" USR1; echo $PWD $(grep -c " /data " /proc/mounts); while :; do sleep 0.05; done';
+  const { controller, firstLine } = await started(script, { Dir: '', StopSignal: '' }, {});
+  expect(await firstLine()).toBe('/tmp 1\n');
+  await controller.shutdown();
+  expect(await controller.wait(never)).toMatchObject({ exitCode: 7 });
+});
+
+test("what the daemon's unit takes from its capabilities stays available to containers", () => {
+  const module = new URL('../../src/worker/containerd/host.ts', import.meta.url);
+  const script = `import('${module}').then((host) => console.log(host.hostFacts('').capabilities.join()))`;
+  const node = [process.execPath, '-C', 'source', '--import', 'tsx', '-e', script];
+  const found = execFileSync('setpriv', ['--bounding-set', '-mknod,-sys_time', ...node], { encoding: 'utf8' });
+  expect(found.trim().split(',')).toEqual(hostFacts('').capabilities);
+  expect(found).toContain('CAP_MKNOD');
+});
