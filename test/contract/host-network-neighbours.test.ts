@@ -284,7 +284,7 @@ test('destroy leaves nothing of ours and everything of others', async () => {
     links: (JSON.parse(await on(where, 'ip', '-j', 'link')) as { ifname: string }[])
       .map(({ ifname }) => ifname)
       .filter((name) => /^(tscg|ing0)/.test(name)),
-    routes: await on(where, 'ip', 'route', 'show', 'table', 'all', 'proto', '84'),
+    routes: await on(where, 'ip', 'route', 'show', 'table', 'all', 'proto', '116'),
     rules: (await on(where, 'ip', 'rule')).split('\n').length,
     tables: await on(where, 'nft', 'list', 'tables'),
     loopback: await on(where, 'ip', '-br', 'addr', 'show', 'lo', 'label', 'lo:tsc'),

@@ -201,7 +201,7 @@ describe('sync', () => {
       'ip link set ing0 down',
       'bridge fdb flush dev ing0 self permanent',
       'ip neigh flush dev ing0 nud permanent',
-      'ip route flush proto 84',
+      'ip route flush proto 116',
       'ip rule del pref 5451',
       'ip rule del pref 5452',
       `ip link set ${link} down`,

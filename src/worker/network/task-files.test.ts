@@ -52,6 +52,17 @@ describe('/etc/resolv.conf', () => {
   });
 });
 
+test.each([
+  ['domain corp.example\n', 'search corp.example\n'],
+  ['search a.example b.example\nsearch c.example\n', 'search c.example\n'],
+  ['search a.example\ndomain corp.example other.example\n', 'search corp.example\n'],
+  ['domain corp.example\r\nsearch a.example\tb.example\r\nsearch\r\n', 'search a.example b.example\n'],
+  ['nameserver 10.0.0.2 # office\nsearch a.example ; old\n#search b\n', 'nameserver 10.0.0.2\nsearch a.example\n'],
+  ['options rotate\noptions timeout:1 # fast', 'options rotate timeout:1\n'],
+])("the host's resolv.conf %j gives its last search list, without comments", (resolvConf, expected) => {
+  expect(taskFiles(request('t', { mode: 'none' }), { hosts: '', resolvConf }, undefined).resolvConf).toBe(expected);
+});
+
 describe('/etc/hosts', () => {
   test('host-gateway is the node', () => {
     const extraHosts = ['host-gateway host.docker.internal'];

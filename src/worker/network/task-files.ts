@@ -1,6 +1,7 @@
 /** Files of a task: /etc/hosts, /etc/resolv.conf and /etc/hostname. Pure. */
 import { withoutPrefix } from '../../model/ip.ts';
 import { hostGateway } from '../../model/parse.ts';
+import { resolversOf } from './dns/resolvers.ts';
 import type { SandboxRequest } from './network-driver.ts';
 
 /**
@@ -31,7 +32,7 @@ export function taskFiles(request: SandboxRequest, host: HostFiles, gateway: str
   if (request.mode === 'host') {
     const given = Object.values(request.dns).some((values) => values.length > 0);
     const { nameservers } = request.dns;
-    const servers = nameservers.length > 0 ? nameservers : valuesOf(host.resolvConf, 'nameserver');
+    const servers = nameservers.length > 0 ? nameservers : resolversOf(host.resolvConf);
     const resolv = given ? conf(host.resolvConf, servers, request.dns, []) : host.resolvConf;
     return { hosts: withExtra(host.hosts, extraHosts), resolvConf: resolv, hostname };
   }
@@ -74,7 +75,7 @@ export function resolvConf(hostFile: string, dns: SandboxRequest['dns']): string
   const nameservers =
     dns.nameservers.length > 0
       ? dns.nameservers
-      : valuesOf(hostFile, 'nameserver').filter((server) => !/^(127\.|::1$)/.test(server));
+      : resolversOf(hostFile).filter((server) => !/^(127\.|::1$)/.test(server));
   return conf(hostFile, nameservers, dns, []);
 }
 
@@ -84,8 +85,8 @@ function conf(
   dns: SandboxRequest['dns'],
   more: readonly string[],
 ): string {
-  const search = dns.search.length > 0 ? dns.search : valuesOf(hostFile, 'search');
-  const given = dns.options.length > 0 ? dns.options : valuesOf(hostFile, 'options');
+  const search = dns.search.length > 0 ? dns.search : searchOf(hostFile);
+  const given = dns.options.length > 0 ? dns.options : linesOf(hostFile, 'options').flatMap(([, ...values]) => values);
   // The last `ndots` counts.
   const options = [...(more.length > 0 ? given.filter((option) => !option.startsWith('ndots:')) : given), ...more];
   return [
@@ -96,7 +97,19 @@ function conf(
   ].join('\n');
 }
 
-function valuesOf(file: string, keyword: string): readonly string[] {
-  const lines = file.split('\n').map((line) => line.trim().split(/\s+/));
-  return lines.filter(([word]) => word === keyword).flatMap(([, ...values]) => values);
+/** `domain` is a search list of one name, and the last list counts (resolv.conf(5)). */
+function searchOf(file: string): readonly string[] {
+  const [keyword, ...names] = linesOf(file, 'search', 'domain').at(-1) ?? [];
+  return keyword === 'domain' ? names.slice(0, 1) : names;
+}
+
+/** The words of the lines that give one of these keywords a value. */
+function linesOf(file: string, ...keywords: readonly string[]): readonly (readonly string[])[] {
+  const lines = file.split('\n').map((line) =>
+    line
+      .replace(/\s[#;].*/, '')
+      .trim()
+      .split(/\s+/),
+  );
+  return lines.filter(([word = '', value]) => keywords.includes(word) && value !== undefined);
 }

@@ -131,7 +131,7 @@ function containerLines({ address, gateway, internal }: GatewayLink): readonly s
     'link set lo up',
     `addr replace ${address}/32 dev ${containerLink}`,
     `link set ${containerLink} up`,
-    `route replace ${gateway} dev ${containerLink} scope link`,
+    `route replace ${gateway} dev ${containerLink}`,
     ...(internal ? [] : [`route replace default via ${gateway} dev ${containerLink}`]),
     `route replace table local 127.0.0.11/32 via ${gateway} dev ${containerLink} src ${address}`,
   ];

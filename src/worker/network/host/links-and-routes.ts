@@ -6,12 +6,11 @@ import { defined } from '../../../lib/defined.ts';
 import { formatBlock, macOf, overlaps, parseBlock } from '../../../model/ip.ts';
 import { ingressVni, type PeerRecord, publishedAddress, type SelfRecord } from '../../../model/network.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
-import { loopbackLabel, routeProtocol } from '../kernel/names.ts';
-import type { RouteJson, Underlay } from '../kernel/read.ts';
+import { loopbackLabel } from '../kernel/names.ts';
+import { type RouteJson, sourceOf, type Underlay } from '../kernel/read.ts';
 import {
   addressEntry,
   type Entry,
-  emptyNamespace,
   type NamespaceState,
   neighbourEntry,
   nodeEntry,
@@ -45,8 +44,8 @@ export interface HostContext {
 }
 
 export function planHost(self: SelfRecord, { desired, internal, underlay }: HostContext): HostPlan {
-  const { underlay: local, dataPathPort: port, ingressPool, gatewaySubnet } = self;
-  const { isLocal, innerMtu: mtu } = underlay;
+  const { dataPathPort: port, ingressPool, gatewaySubnet } = self;
+  const { innerMtu: mtu } = underlay;
   const gateway = gatewayAddress(gatewaySubnet);
   const links = [...desired.sandboxes.values()].flatMap((sandbox) => gatewayLink(sandbox, gateway, internal) ?? []);
   const states = links.map((link) => linkState(link, mtu));
@@ -57,8 +56,8 @@ export function planHost(self: SelfRecord, { desired, internal, underlay }: Host
       return mark === undefined ? [] : [[nodeId, mark] as const];
     }),
   );
-  const ingress = { id: ingressVni, port, local };
-  const between = isLocal ? ingressState(self, { ingress, peers, marks, mtu }) : emptyNamespace;
+  const ingress = { id: ingressVni, port, ...sourceOf(underlay) };
+  const between = ingressState(self, { ingress, peers, marks, mtu });
   const macs = new Map(peers.map(({ nodeId, ingressAddress }) => [nodeId, macOf(ingressAddress)]));
   return { links, ingress, mtu, marks, macs, state: together([nodeState(self), between, ...states]) };
 }
@@ -120,6 +119,8 @@ function peerEntries(peer: PeerRecord, mark: number | undefined): readonly Entry
   ];
 }
 
+const mainTable = 254;
+
 function routingRules(marks: readonly number[], gatewaySubnet: string): readonly Entry[] {
   const hex = (value: number) => `0x${value.toString(16)}`;
   const { skip, own, peers, end } = rulePreference;
@@ -128,19 +129,19 @@ function routingRules(marks: readonly number[], gatewaySubnet: string): readonly
     `pref ${skip} not fwmark ${hex(entryMark)}/${hex(entryMarkMask)} goto ${end}`,
     // With `src_valid_mark`, the reverse-path check uses marks and must still find local
     // containers.
-    `pref ${own} to ${gatewaySubnet} lookup main`,
+    `pref ${own} to ${gatewaySubnet} lookup ${mainTable}`,
     ...marks.map((mark) => `pref ${peers} fwmark ${hex(mark)} lookup ${mark}`),
     `pref ${end} nop`,
-  ].map(ruleEntry);
+  ].map((rule) => ruleEntry(rule));
 }
 
-/** Reports host routes that overlap the cluster's pools or subnets. */
+/** Reports the routes of others that overlap the cluster's pools or subnets. */
 export function overlapProblems({ state }: Desired, routes: readonly RouteJson[]): readonly NetworkProblem[] {
   const { self } = state;
   if (self === undefined) return [];
-  const foreign = routes.flatMap(({ dst, dev: device = '', protocol, table }) => {
+  const foreign = routes.flatMap(({ dst, dev: device = '', table }) => {
     const block = parseBlock(dst.includes('/') ? dst : `${dst}/32`);
-    const isOurs = protocol === routeProtocol || device === ingressLink || device.startsWith(linkPrefix);
+    const isOurs = device === ingressLink || device.startsWith(linkPrefix);
     return block === undefined || isOurs || table !== undefined || device === 'lo' ? [] : [{ block, device }];
   });
   const problems: NetworkProblem[] = [];

@@ -207,17 +207,17 @@ describe('the plan of the namespace', () => {
     const lines = (noun: string) =>
       [...entries].filter(([key]) => key.startsWith(noun)).map(([key, value]) => `${key} ${value}`.trimEnd());
     expect(lines('route')).toEqual([
-      'route unreachable 172.28.1.0/24 proto 84',
-      'route 10.255.0.2 proto 84 dev ing0',
-      'route 172.28.2.0/24 proto 84 via 10.255.0.2 dev ing0 onlink',
-      'route default table 1414529026 proto 84 via 10.255.0.2 dev ing0 onlink',
-      expect.stringMatching(/^route 172\.28\.1\.5 proto 84 dev tscg[0-9a-f]{8}$/),
+      'route unreachable 172.28.1.0/24 proto 116',
+      'route 10.255.0.2 proto 116 dev ing0',
+      'route 172.28.2.0/24 proto 116 via 10.255.0.2 dev ing0 onlink',
+      'route default table 1414529026 proto 116 via 10.255.0.2 dev ing0 onlink',
+      expect.stringMatching(/^route 172\.28\.1\.5 proto 116 dev tscg[0-9a-f]{8}$/),
     ]);
     expect(lines('rule')).toEqual([
-      'rule pref 5450 not fwmark 0x54500000/0xfff00000 goto 5453 protocol 84',
-      'rule pref 5451 to 172.28.1.0/24 lookup main protocol 84',
-      'rule pref 5452 fwmark 0x54500002 lookup 1414529026 protocol 84',
-      'rule pref 5453 nop protocol 84',
+      'rule pref 5450 not fwmark 0x54500000/0xfff00000 goto 5453 protocol 116',
+      'rule pref 5451 to 172.28.1.0/24 lookup 254 protocol 116',
+      'rule pref 5452 fwmark 0x54500002 lookup 1414529026 protocol 116',
+      'rule pref 5453 nop protocol 116',
     ]);
   });
 
@@ -226,9 +226,9 @@ describe('the plan of the namespace', () => {
     expect([...planOf({ self: { ...self, ingressPool: '10.0.0.0/8' }, peers: [far] }).marks]).toEqual([]);
   });
 
-  test('has no link between nodes where the underlay address is not of this host', () => {
+  test('leaves the source address of the link between nodes to routing behind NAT', () => {
     const context = { desired: desiredOf({}), internal: new Set<string>(), underlay: { ...underlay, isLocal: false } };
-    expect(planHost(self, context).state.links.size).toBe(0);
+    expect(planHost(self, context).state.links.get('ing0')?.identity).toMatch(/dstport 4789 nolearning$/);
   });
 
   test('makes no gateway link anew that an earlier version has made', () => {
@@ -268,7 +268,7 @@ test("the host's own routes are found in the way, ours are not", () => {
   const check = (...routes: ReturnType<typeof route>[]) =>
     overlapProblems(desiredOf({}), routes).map(({ message }) => message);
   expect(
-    check(route('172.28.2.0/24', 'ing0', '84'), route('172.28.1.5', 'tscg12345678'), route('192.168.0.0/16', 'eth0')),
+    check(route('172.28.2.0/24', 'ing0', '116'), route('172.28.1.5', 'tscg12345678'), route('192.168.0.0/16', 'eth0')),
   ).toEqual([]);
   expect(check(route('172.16.0.0/12', 'vpn0'))).toEqual([
     "the gateway pool 172.28.0.0/14 overlaps this host's route to 172.16.0.0/12 of vpn0: hosts there may be out of reach; choose another with --gateway-pool at init",

@@ -9,7 +9,7 @@ import { type RouteJson, readNamespace, readRoutes, readUnderlay, type Underlay 
 import { emptyNamespace, type NamespaceState, together } from '../kernel/state.ts';
 import type { Desired } from '../parts.ts';
 import { overlapProblems } from './links-and-routes.ts';
-import { dnsPort, ingressLink, isGatewayLink } from './names.ts';
+import { dnsPort, ingressLink, isGatewayLink, rulePreference } from './names.ts';
 import { syncFirewalls } from './other-firewalls.ts';
 import { listenersOf } from './port-claims.ts';
 
@@ -26,7 +26,7 @@ export async function readHost(kernel: Kernel, self: SelfRecord, desired: Desire
     syncFirewalls(kernel),
     namesProblems(kernel),
   ]);
-  const problems = [...underlayProblems(self, underlay), ...firewalls, ...overlapProblems(desired, routes), ...names];
+  const problems = [...firewalls, ...overlapProblems(desired, routes), ...names];
   return { observed, underlay, problems };
 }
 
@@ -34,21 +34,18 @@ export async function readObserved(
   kernel: Kernel,
 ): Promise<{ readonly observed: NamespaceState; readonly routes: readonly RouteJson[] }> {
   const ingress = `vxlan id ${ingressVni} `;
-  const [state, { entries, all: routes }] = await Promise.all([
+  const [state, { entries, foreign: routes }] = await Promise.all([
     readNamespace(
       kernel,
       undefined,
       (name, { identity }) => isGatewayLink(name) || (name === ingressLink && identity.startsWith(ingress)),
     ),
-    readRoutes(kernel),
+    readRoutes(kernel, {
+      isLink: (name) => isGatewayLink(name) || name === ingressLink,
+      preferences: Object.values(rulePreference),
+    }),
   ]);
   return { observed: together([state, { ...emptyNamespace, entries }]), routes };
-}
-
-function underlayProblems({ underlay }: SelfRecord, { isLocal }: Underlay): readonly NetworkProblem[] {
-  if (isLocal) return [];
-  const message = `published ports: ${underlay}, where other nodes reach this one, is not an address of this host: join with --data-path-addr`;
-  return [{ message }];
 }
 
 /** Reports a wildcard listener on the DNS port, which would block our bind. */

@@ -3,8 +3,10 @@ import { createHash } from 'node:crypto';
 
 /** Our table in each nftables family. */
 export const tableName = 'tsc';
-/** Our routes and routing rules have this `protocol` (free in iproute2's list). */
-export const routeProtocol = '84';
+/** Our routes and routing rules have this `protocol`. The kernel reserves no number for us. */
+export const routeProtocol = '116';
+/** Earlier versions used 84, which has since become OVN's. */
+export const routeProtocols = [routeProtocol, '84'];
 /** Our addresses on a loopback device have this label. */
 export const loopbackLabel = 'lo:tsc';
 

@@ -1,10 +1,14 @@
-/** Reads our objects in a network namespace from the tools' JSON. */
+/**
+ * Reads our objects in a network namespace from the tools' JSON. `ip` prints numbers (`-N`): its
+ * names for protocols, tables and scopes come from files that differ between hosts.
+ */
 import { defined } from '../../../lib/defined.ts';
 import { canonicalAddress } from '../../../model/ip.ts';
 import { type Kernel, type Netns, type Settings, within } from './kernel.ts';
-import { loopbackLabel, routeProtocol } from './names.ts';
+import { loopbackLabel, routeProtocols } from './names.ts';
 import {
   addressEntry,
+  anyIpv6,
   bridgePort,
   type Entries,
   type Entry,
@@ -15,6 +19,7 @@ import {
   portEntry,
   routeEntry,
   ruleEntry,
+  type Vxlan,
   vxlanIdentity,
 } from './state.ts';
 
@@ -40,7 +45,7 @@ interface LinkJson {
   readonly addr_info?: readonly {
     readonly local: string;
     readonly prefixlen: number;
-    readonly scope: string;
+    readonly scope: string | number;
     readonly label?: string;
   }[];
 }
@@ -60,16 +65,21 @@ interface ForwardingJson {
 
 export interface RouteJson {
   readonly dst: string;
-  readonly type?: string;
+  /** Absent: `unicast`. */
+  readonly type?: string | number;
   readonly gateway?: string;
   readonly dev?: string;
   /** Absent: `main`. */
-  readonly table?: string;
-  readonly protocol?: string;
+  readonly table?: string | number;
+  readonly protocol?: string | number;
   readonly flags?: readonly string[];
 }
 
 type RuleJson = Readonly<Record<string, string | number | undefined>>;
+
+/** The kernel's numbers. */
+const globalScope = '0';
+const unreachableType = '7';
 
 /**
  * Links that are ours, with their addresses, neighbours and forwarding entries; and our addresses
@@ -82,8 +92,8 @@ export async function readNamespace(
 ): Promise<NamespaceState> {
   const [all, neighbours, forwarding] = await Promise.all([
     readLinks(kernel, netns),
-    readList<NeighbourJson>(kernel, netns, 'ip', ['-j', 'neigh', 'show', 'nud', 'permanent']),
-    readList<ForwardingJson>(kernel, netns, 'bridge', ['-j', 'fdb', 'show']),
+    readList<NeighbourJson>(kernel, netns, 'ip', ['neigh', 'show', 'nud', 'permanent']),
+    readList<ForwardingJson>(kernel, netns, 'bridge', ['fdb', 'show']),
   ]);
   const links = new Map(all.map((link) => [link.ifname, linkOf(link)] as const).filter((one) => isOurs(...one)));
   const entries = [
@@ -96,20 +106,31 @@ export async function readNamespace(
   return { links, entries: new Map(entries), settings: new Map() };
 }
 
-/** Our routes and routing rules, which are IPv4 only; and everybody's routes. */
+/**
+ * Our routes and routing rules, which are IPv4 only; and the routes of others. Another program may
+ * use the same protocol number, so ours must also have one of our links or preferences.
+ */
 export async function readRoutes(
   kernel: Kernel,
-): Promise<{ readonly entries: Entries; readonly all: readonly RouteJson[] }> {
+  ours: { readonly isLink: (name: string) => boolean; readonly preferences: readonly number[] },
+): Promise<{ readonly entries: Entries; readonly foreign: readonly RouteJson[] }> {
   const [all, rules] = await Promise.all([
-    readList<RouteJson>(kernel, undefined, 'ip', ['-j', '-4', 'route', 'show', 'table', 'all']),
-    readList<RuleJson>(kernel, undefined, 'ip', ['-j', '-4', 'rule', 'show']),
+    readList<RouteJson>(kernel, undefined, 'ip', ['-4', 'route', 'show', 'table', 'all']),
+    readList<RuleJson>(kernel, undefined, 'ip', ['-4', 'rule', 'show']),
   ]);
-  const isOurs = ({ protocol }: { readonly protocol?: string | number | undefined }) => protocol === routeProtocol;
-  return { all, entries: new Map([...all.filter(isOurs).map(routeOf), ...rules.filter(isOurs).map(ruleOf)]) };
+  const isOurRoute = ({ protocol, type, dev = '', table }: RouteJson) =>
+    routeProtocols.includes(`${protocol}`) &&
+    (type === undefined ? ours.isLink(dev) : `${type}` === unreachableType && table === undefined);
+  const isOurRule = ({ protocol, priority }: RuleJson) =>
+    routeProtocols.includes(`${protocol}`) && ours.preferences.includes(Number(priority));
+  return {
+    entries: new Map([...all.filter(isOurRoute).map(routeOf), ...rules.filter(isOurRule).map(ruleOf)]),
+    foreign: all.filter((route) => !isOurRoute(route)),
+  };
 }
 
 export function readLinks(kernel: Kernel, netns: Netns): Promise<readonly LinkJson[]> {
-  return readList<LinkJson>(kernel, netns, 'ip', ['-j', '-d', 'addr', 'show']);
+  return readList<LinkJson>(kernel, netns, 'ip', ['-d', 'addr', 'show']);
 }
 
 /** Settings of a namespace that is not this process's. */
@@ -121,10 +142,16 @@ export async function readSettings(kernel: Kernel, netns: Netns, paths: Iterable
 
 export interface Underlay {
   readonly address: string;
-  /** The address is on an interface here. */
+  /** The address is on an interface here. False: the node is behind NAT. */
   readonly isLocal: boolean;
   /** The largest packet that fits into VXLAN on the way to other nodes. */
   readonly innerMtu: number;
+}
+
+/** The source address of VXLAN packets. Behind NAT, routing chooses it. */
+export function sourceOf({ address, isLocal }: Underlay): Pick<Vxlan, 'local'> {
+  if (isLocal) return { local: address };
+  return address.includes(':') ? { local: anyIpv6 } : {};
 }
 
 /** Outer IP and UDP headers, VXLAN's own, and the inner Ethernet header. */
@@ -135,7 +162,7 @@ const mtuMax = 65_535;
 export async function readUnderlay(kernel: Kernel, address: string): Promise<Underlay> {
   const [links, routes] = await Promise.all([
     readLinks(kernel, undefined),
-    readList<RouteJson>(kernel, undefined, 'ip', ['-j', 'route', 'show', 'default']),
+    readList<RouteJson>(kernel, undefined, 'ip', [address.includes(':') ? '-6' : '-4', 'route', 'show', 'default']),
   ]);
   const wanted = canonicalAddress(address);
   const own = links.find(({ addr_info = [] }) => addr_info.some(({ local }) => local === wanted));
@@ -162,7 +189,7 @@ function linkOf({ flags, mtu, address = '', master, ifalias = '', linkinfo = {} 
 
 function addressesOf({ ifname, addr_info = [] }: LinkJson, isOurs: boolean): readonly Entry[] {
   return addr_info
-    .filter(({ scope, label }) => scope === 'global' && (isOurs || label === loopbackLabel))
+    .filter(({ scope, label }) => `${scope}` === globalScope && (isOurs || label === loopbackLabel))
     .map(({ local, prefixlen, label }) =>
       addressEntry(`${local}/${prefixlen}`, ifname, label === ifname ? undefined : label),
     );
@@ -173,13 +200,13 @@ function forwardingEntry({ mac, ifname, dst, state }: ForwardingJson): readonly 
   return state === 'static' ? [portEntry(mac, ifname)] : [];
 }
 
-function routeOf({ type, dst, gateway, dev, table, flags = [] }: RouteJson): Entry {
+function routeOf({ type, dst, gateway, dev, table, protocol, flags = [] }: RouteJson): Entry {
   const way = [gateway && `via ${gateway}`, dev && `dev ${dev}`, flags.includes('onlink') && 'onlink'];
-  return routeEntry(words([type, dst, table && `table ${table}`]), words(way));
+  return routeEntry(words([type && 'unreachable', dst, table && `table ${table}`]), words(way), `${protocol}`);
 }
 
 function ruleOf(rule: RuleJson): Entry {
-  const { priority, dst, dstlen = 32, fwmark, fwmask, table } = rule;
+  const { priority, dst, dstlen = 32, fwmark, fwmask, table, protocol } = rule;
   return ruleEntry(
     words([
       `pref ${priority}`,
@@ -190,6 +217,7 @@ function ruleOf(rule: RuleJson): Entry {
       'nop' in rule && 'nop',
       table && `lookup ${table}`,
     ]),
+    `${protocol}`,
   );
 }
 
@@ -201,9 +229,10 @@ function words(parts: readonly (string | number | false | undefined)[]): string 
 async function readList<T>(
   kernel: Kernel,
   netns: Netns,
-  program: string,
+  program: 'ip' | 'bridge',
   args: readonly string[],
 ): Promise<readonly T[]> {
-  const text = (await kernel.read(...within(netns, program, args))).trim();
+  const options = program === 'ip' ? ['-j', '-N'] : ['-j'];
+  const text = (await kernel.read(...within(netns, program, [...options, ...args]))).trim();
   return text === '' ? [] : (JSON.parse(text) as readonly T[]);
 }

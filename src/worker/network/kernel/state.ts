@@ -76,12 +76,12 @@ export function bridgePort(flags: Readonly<Record<'hairpin' | 'learning' | 'floo
 /**
  * `to`: a destination, and a table other than `main`; `way`: e.g. `via 10.255.0.2 dev ing0 onlink`.
  */
-export function routeEntry(to: string, way: string): Entry {
-  return [`route ${to} proto ${routeProtocol}`, way];
+export function routeEntry(to: string, way: string, protocol = routeProtocol): Entry {
+  return [`route ${to} proto ${protocol}`, way];
 }
 
-export function ruleEntry(rule: string): Entry {
-  return [`rule ${rule} protocol ${routeProtocol}`, ''];
+export function ruleEntry(rule: string, protocol = routeProtocol): Entry {
+  return [`rule ${rule} protocol ${protocol}`, ''];
 }
 
 export interface Vxlan {
@@ -95,9 +95,12 @@ export interface Vxlan {
   readonly proxy?: boolean;
 }
 
+/** As `local`, it leaves the choice to routing and still makes a device for IPv6. */
+export const anyIpv6 = '::';
+
 /** The identity doubles as the arguments after `ip link add … type`. */
 export function vxlanIdentity({ id, port, local, learning = false, proxy = false }: Vxlan): string {
-  const from = local === undefined ? '' : ` local ${canonicalAddress(local)}`;
+  const from = local === undefined || local === anyIpv6 ? '' : ` local ${canonicalAddress(local)}`;
   return `vxlan id ${id} dstport ${port}${from} ${learning ? 'learning' : 'nolearning'}${proxy ? ' proxy' : ''}`;
 }
 

@@ -78,7 +78,8 @@ export class Tables {
 
   async #read(family: TableFamily): Promise<TableView | undefined> {
     try {
-      const args = ['-j', 'list', 'table', family, tableName];
+      // Numbers, because the names of protocols and marks come from the host's files.
+      const args = ['-j', '-n', 'list', 'table', family, tableName];
       return parseTable(await this.#kernel.read(...within(this.#netns, 'nft', args)));
     } catch (error) {
       if (isMissing(error)) return undefined;
@@ -198,7 +199,7 @@ function ruleCounts(plan: TablePlan): ReadonlyMap<string, number> {
   ]);
 }
 
-/** Reads `nft -j list table`. */
+/** Reads `nft -j -n list table`. */
 export function parseTable(json: string): TableView {
   const sets = new Map<string, Map<string, string>>();
   const rules = new Map<string, number>();
@@ -207,7 +208,7 @@ export function parseTable(json: string): TableView {
     const set = field(item, 'set') ?? field(item, 'map');
     const chain = field(item, 'chain');
     const rule = field(item, 'rule');
-    if (set !== undefined) sets.set(text(set['name']), parseElements(set['elem']));
+    if (set !== undefined) sets.set(text(set['name']), parseElements(set));
     if (chain !== undefined) rules.set(text(chain['name']), 0);
     if (rule === undefined) continue;
     const owner = text(rule['chain']);
@@ -239,11 +240,17 @@ export function text(value: unknown): string {
   return typeof value === 'string' || typeof value === 'number' ? String(value) : '';
 }
 
-function parseElements(list: unknown): Map<string, string> {
+/** These are keywords of `nft`, so it accepts them on every host. */
+export const protocolNames: Readonly<Record<string, string>> = { 6: 'tcp', 17: 'udp', 50: 'esp', 132: 'sctp' };
+
+function parseElements({ type, elem: list }: Fields): Map<string, string> {
+  const types = [type].flat();
+  const named = (part: string, at: number) => (types[at] === 'inet_proto' ? (protocolNames[part] ?? part) : part);
+  const key = (value: unknown) => operand(value).split(' . ').map(named).join(' . ');
   const elements = new Map<string, string>();
   for (const item of Array.isArray(list) ? list : []) {
-    if (Array.isArray(item)) elements.set(operand(item[0]), operand(item[1]));
-    else elements.set(operand(item), '');
+    if (Array.isArray(item)) elements.set(key(item[0]), operand(item[1]));
+    else elements.set(key(item), '');
   }
   return elements;
 }

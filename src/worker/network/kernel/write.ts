@@ -1,7 +1,7 @@
 /** Applies the difference between the desired and the observed state of a namespace. */
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
 import { batch, batchAll, deleteAll, type Kernel, type Netns, setUp, within, writeSettings } from './kernel.ts';
-import { type Changes, type Vxlan, vxlanIdentity } from './state.ts';
+import { anyIpv6, type Changes, type Vxlan, vxlanIdentity } from './state.ts';
 
 export function deleteLinks(kernel: Kernel, netns: Netns, names: readonly string[]): Promise<void> {
   return deleteAll(
@@ -22,8 +22,9 @@ export async function addVxlan(
   { name, ...device }: Vxlan & { readonly name: string },
 ): Promise<void> {
   const where = netns === undefined ? [] : ['netns', netns];
+  const type = [...vxlanIdentity(device).split(' '), ...(device.local === anyIpv6 ? ['local', anyIpv6] : [])];
   try {
-    await kernel.change('ip', ['link', 'add', name, ...where, 'type', ...vxlanIdentity(device).split(' ')]);
+    await kernel.change('ip', ['link', 'add', name, ...where, 'type', ...type]);
   } catch (cause) {
     if (!/exists/.test(messageOf(cause))) throw cause;
     const message = `VXLAN id ${device.id} on port ${device.port} is in use on this node; if another program (such as Docker's swarm mode) has it, choose another --data-path-port at init`;

@@ -10,14 +10,19 @@ export function aead(key: string): string {
   return `aead rfc4106(gcm(aes)) 0x${key} 128`;
 }
 
+/** Requires ESP for a UDP port. `ip` knows the name of protocol 17 from /etc/protocols only. */
+export function policyEntry(ends: string, port: number, way: string): Entry {
+  return [`policy ${ends} proto 17 dport ${port} dir ${way}`, `tmpl proto esp ${ours}`];
+}
+
 /** Reads what `ip xfrm state` and `ip xfrm policy` print. */
 export function parseEncryption(text: string): Entries {
   const blocks = text.split(/\n(?=src )/).map((block) => block.replaceAll(/\s+/g, ' '));
   return new Map(
     blocks.flatMap((block): readonly Entry[] => {
       if (!block.includes(ours)) return [];
-      const [, selector, way] = /^(src \S+ dst \S+ proto udp dport \d+) .*?dir (\w+) /.exec(block) ?? [];
-      if (selector !== undefined) return [[`policy ${selector} dir ${way}`, `tmpl proto esp ${ours}`]];
+      const [, ends, port, way = ''] = /^(src \S+ dst \S+) proto \S+ dport (\d+) .*?dir (\w+) /.exec(block) ?? [];
+      if (ends !== undefined) return [policyEntry(ends, Number(port), way)];
       const [, source, id, key] = /^src (\S+) (dst \S+ proto esp spi \S+) .*?(aead \S+ \S+ \d+) /.exec(block) ?? [];
       // An SA has 2^32 sequence numbers. Recreate it once half are used.
       const isWorn = /oseq 0x[89a-f]\w{7}\b/.test(block);

@@ -30,7 +30,7 @@ function stateOf(at: number, keys?: readonly NetworkKey[]): NetworkState {
 
 const policies = ['out', 'in'].map(
   (way) =>
-    `xfrm policy add src 0.0.0.0/0 dst 0.0.0.0/0 proto udp dport 4790 dir ${way} tmpl proto esp reqid 54500084 mode transport`,
+    `xfrm policy add src 0.0.0.0/0 dst 0.0.0.0/0 proto 17 dport 4790 dir ${way} tmpl proto esp reqid 54500084 mode transport`,
 );
 
 test('of each new state only the difference is written, and new keys come before old ones go', async () => {
@@ -93,7 +93,7 @@ src 0.0.0.0/0 dst 0.0.0.0/0 proto udp dport 4790
 test('the kernel is read in the words that it was written in; what is of others is left alone', () => {
   const value =
     'src 192.168.0.1 reqid 54500084 mode transport aead rfc4106(gcm(aes)) 0xabababababababababababababababababababab 128';
-  const policy = 'policy src 0.0.0.0/0 dst 0.0.0.0/0 proto udp dport 4790 dir out';
+  const policy = 'policy src 0.0.0.0/0 dst 0.0.0.0/0 proto 17 dport 4790 dir out';
   expect([...parseEncryption(printed('0x5'))]).toEqual([
     ['state dst 192.168.0.2 proto esp spi 0x00200001', value],
     [policy, 'tmpl proto esp reqid 54500084 mode transport'],

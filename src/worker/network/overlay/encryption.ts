@@ -10,7 +10,7 @@ import { encryptedPort, type NetworkState, type PeerRecord, type SelfRecord } fr
 import type { NetworkKey } from '../../../model/objects.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { Entries, Entry } from '../kernel/state.ts';
-import { aead, canEncrypt, ours, Xfrm } from '../kernel/xfrm.ts';
+import { aead, canEncrypt, ours, policyEntry, Xfrm } from '../kernel/xfrm.ts';
 
 /** ESP overhead: header, IV, trailer and authentication tag. */
 const espBytes = 34;
@@ -24,10 +24,7 @@ export function encryptedMtu(innerMtu: number): number {
 /** The desired policies and SAs, in `ip xfrm` syntax. Existing SAs stay until the keys arrive. */
 export function encryptionEntries(self: SelfRecord, state: NetworkState, observed: Entries): Entries {
   const any = self.underlay.includes(':') ? '::/0' : '0.0.0.0/0';
-  const policy = (way: string): Entry => [
-    `policy src ${any} dst ${any} proto udp dport ${encryptedPort(self)} dir ${way}`,
-    `tmpl proto esp ${ours}`,
-  ];
+  const policy = (way: string) => policyEntry(`src ${any} dst ${any}`, encryptedPort(self), way);
   const keys = [...state.networks.values()].find((network) => network.keys !== undefined)?.keys;
   const peers = [...state.peers.values()].filter(({ nodeId }) => nodeId !== self.nodeId);
   const states =

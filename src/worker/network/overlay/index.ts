@@ -287,7 +287,7 @@ function selfOf({ state }: Desired): SelfRecord {
 
 /** Our IPsec does not traverse NAT. */
 function notLocal({ underlay }: SelfRecord): ClusterError {
-  const message = `encrypted networks do not work on this node: other nodes reach it at ${underlay}, which is not an address of this host; join with another --advertise-addr`;
+  const message = `encrypted networks do not work on this node: other nodes reach it at ${underlay}, which is not an address of this host, and encryption does not pass NAT; connect the nodes by a VPN, and join with its address as --data-path-addr`;
   return new ClusterError('failed_precondition', message);
 }
 

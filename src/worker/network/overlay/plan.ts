@@ -6,7 +6,7 @@ import { macOf, parseAddress, withoutPrefix } from '../../../model/ip.ts';
 import { encryptedPort, type NetworkRecord, type NetworkState, type SelfRecord } from '../../../model/network.ts';
 import { chosenMtu, isEncrypted } from '../../../model/network-options.ts';
 import type { Settings } from '../kernel/kernel.ts';
-import type { Underlay } from '../kernel/read.ts';
+import { sourceOf, type Underlay } from '../kernel/read.ts';
 import {
   addressEntry,
   bridgePort,
@@ -50,9 +50,8 @@ export function planNetwork(network: NetworkRecord, self: SelfRecord, context: N
   const ports = [...desired.sandboxes.values()].flatMap((sandbox) => portsOf(sandbox, network));
   const vips = vipTables({ network, self, state: desired.state, ports });
   const ipv6 = network.subnets.some(({ subnet }) => subnet.includes(':'));
-  const local = underlay.isLocal ? { local: self.underlay } : {};
   const port = isEncrypted(network.options) ? encryptedPort(self) : self.dataPathPort;
-  const vxlan = { name: vxlanName(network.vni), id: network.vni, port, ...local, proxy: true };
+  const vxlan = { name: vxlanName(network.vni), id: network.vni, port, ...sourceOf(underlay), proxy: true };
   const gateways = network.subnets.map(({ subnet, gateway }) => `${gateway}/${subnet.split('/')[1] ?? ''}`);
   return {
     netns: networkNetns(prefix, network.id),
