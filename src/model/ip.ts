@@ -34,10 +34,14 @@ export function parseAddress(text: string): { readonly family: 4 | 6; readonly v
   return { family: parsed.kind() === 'ipv4' ? 4 : 6, value };
 }
 
+/** `unicast`, `loopback`, `multicast` and so on. Empty for text that is no address. */
+export function rangeOf(text: string): string {
+  return parseAddress(text) === undefined ? '' : ipaddr.parse(text).range();
+}
+
 /** Undefined for loopback and other special addresses, and for text that is no address. */
 export function scopeOf(text: string): 'public' | 'private' | undefined {
-  if (parseAddress(text) === undefined) return undefined;
-  const range = ipaddr.parse(text).range();
+  const range = rangeOf(text);
   if (range === 'unicast') return 'public';
   return ['private', 'carrierGradeNat', 'uniqueLocal'].includes(range) ? 'private' : undefined;
 }

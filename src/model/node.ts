@@ -82,6 +82,11 @@ export interface NodeDescription {
   readonly runtimes?: readonly string[];
   /** e.g. `nvidia.com/gpu=0`. Absent: the node's version does not report them. */
   readonly cdiDevices?: readonly string[];
+  /**
+   * The IP address for traffic between containers. Absent: `status.addr`. An older leader stores
+   * it, but uses `status.addr` for all nodes.
+   */
+  readonly dataPathAddr?: string;
   /** The certificate in use. Absent: the node's version does not report it. */
   readonly certificate?: NodeCertificate;
 }

@@ -12,24 +12,38 @@ function isOwnLink(name: string): boolean {
   return name === ingressLink || (name.startsWith(linkPrefix) && /^[0-9a-f]{8}$/.test(name.slice(linkPrefix.length)));
 }
 
-/**
- * The IPv4 addresses of this host that others may reach, by interface; `cidr` with the length of
- * the network.
- */
-export function hostAddresses(): readonly { readonly name: string; readonly address: string; readonly cidr: string }[] {
-  return Object.entries(networkInterfaces()).flatMap(([name, addresses]) =>
-    (addresses ?? [])
-      .filter((one) => one.family === 'IPv4' && !one.internal && !isOwnLink(name))
-      .map((one) => ({ name, address: one.address, cidr: one.cidr ?? `${one.address}/32` })),
+export interface HostAddress {
+  /** Of the interface. */
+  readonly name: string;
+  readonly address: string;
+  /** With the length of its network. */
+  readonly cidr: string;
+}
+
+/** The addresses of this host's interfaces that are up, without IPv6's link-local ones. */
+export function interfaceAddresses(): readonly HostAddress[] {
+  return Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
+    addresses
+      .filter(({ scopeid = 0 }) => scopeid === 0 && !isOwnLink(name))
+      .map(({ address, cidr }) => ({ name, address, cidr: cidr ?? `${address}/32` })),
   );
+}
+
+/** Whether others may reach this host there. */
+export function isReachable({ name }: HostAddress): boolean {
+  return name.split(':')[0] !== 'lo';
+}
+
+/** The IPv4 addresses of this host that others may reach. */
+export function hostAddresses(): readonly HostAddress[] {
+  return interfaceAddresses().filter((one) => isReachable(one) && isIP(one.address) === 4);
 }
 
 /** The addresses of both families that others may reach this host at. */
 export function ownAddresses(): readonly string[] {
-  const global = Object.values(networkInterfaces())
-    .flatMap((addresses) => addresses ?? [])
-    .filter((one) => one.family === 'IPv6' && !one.internal && one.scopeid === 0);
-  return [...hostAddresses(), ...global].map(({ address }) => address);
+  return interfaceAddresses()
+    .filter(isReachable)
+    .map(({ address }) => address);
 }
 
 /** A larger routing table, such as an Internet router's, is not read. */
@@ -75,7 +89,7 @@ function listOf(output: string): readonly unknown[] {
 export function advertiseAddress(advertise: string, listen: string): string {
   const port = portOf(advertise) ?? portOf(listen) ?? 2377;
   const host = hostOf(advertise) || specific(hostOf(listen));
-  if (isIP(host) !== 0) return join(host, port);
+  if (isIP(host) !== 0) return joinAddress(host, port);
   const addresses = hostAddresses();
   if (host !== '') {
     const found = addresses.find((one) => one.name === host);
@@ -84,7 +98,7 @@ export function advertiseAddress(advertise: string, listen: string): string {
         'invalid',
         `advertise address must be a non-zero IP address or network interface: ${advertise}`,
       );
-    return join(found.address, port);
+    return joinAddress(found.address, port);
   }
   const [only, ...others] = addresses;
   if (only === undefined)
@@ -96,12 +110,12 @@ export function advertiseAddress(advertise: string, listen: string): string {
       `could not choose an IP address to advertise since this system has multiple addresses (${list})`,
     );
   }
-  return join(only.address, port);
+  return joinAddress(only.address, port);
 }
 
 /** `host`, `:port`, `host:port` or empty, completed to what gRPC binds to. */
 export function listenAddress(listen: string): string {
-  return join(hostOf(listen) || '0.0.0.0', portOf(listen) ?? 2377);
+  return joinAddress(hostOf(listen) || '0.0.0.0', portOf(listen) ?? 2377);
 }
 
 /** A remote `host` or `host:port`, with the default port. Errors: `invalid`. */
@@ -109,7 +123,7 @@ export function remoteAddress(remote: string): string {
   const host = hostOf(remote);
   if (host === '' || /[\s/]/.test(remote))
     throw new ClusterError('invalid', `invalid remote address ${JSON.stringify(remote)}: expected HOST:PORT`);
-  return join(host, portOf(remote) ?? 2377);
+  return joinAddress(host, portOf(remote) ?? 2377);
 }
 
 /** Errors: `failed_precondition` when no program can listen on `addr`. */
@@ -124,7 +138,7 @@ export function assertFree(addr: string): Promise<void> {
 }
 
 export function hostOf(addr: string): string {
-  return addr.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
+  return isIP(addr) === 6 ? addr : addr.replace(/:\d+$/, '').replace(/^\[|\]$/g, '');
 }
 
 export function portOf(addr: string): number | undefined {
@@ -136,6 +150,6 @@ function specific(host: string): string {
   return host === '0.0.0.0' || host === '::' ? '' : host;
 }
 
-function join(host: string, port: number): string {
+export function joinAddress(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }

@@ -19,6 +19,8 @@ export interface StoredIdentity {
   readonly unlock?: UnlockKey;
   readonly listenAddr: string;
   readonly advertiseAddr: string;
+  /** The IP address for traffic between containers. Absent: the advertised one. */
+  readonly dataPathAddr?: string;
   /**
    * Present on a manager: its Raft id, the members at the time it joined, and the keys of its log
    * and snapshots, newest first. There are several keys while files with an older key are being

@@ -62,7 +62,7 @@ export class NetworkInbox {
     const unreachable = this.#unreachable().map(({ nodeId, underlay }) =>
       leftOut(
         `node ${quote(nodeId)}`,
-        `${underlay} is of another address family than this node's own ${this.#self?.underlay}: one of the two must join with another --advertise-addr`,
+        `${underlay} is of another address family than this node's own ${this.#self?.underlay}: one of the two must join with another --advertise-addr or --data-path-addr`,
       ),
     );
     return [...this.#selfProblem, ...all, ...unreachable].map((message) => ({ message }));

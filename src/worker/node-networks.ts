@@ -24,6 +24,12 @@ export interface NodeNetworksOptions {
   readonly send: (message: AgentMessage) => void;
 }
 
+/** The networks of this node as it last applied them. */
+export interface AppliedNetworks {
+  readonly state: NetworkState;
+  readonly problems: readonly NetworkProblem[];
+}
+
 /** A state whose `apply` threw is tried again after this. */
 const retryMs = 1_000;
 
@@ -40,6 +46,7 @@ export class NodeNetworks {
   #applied = 0;
   #stopped = false;
   #problems: readonly NetworkProblem[] = [];
+  #latest: AppliedNetworks | undefined;
 
   constructor(options: NodeNetworksOptions) {
     this.#options = options;
@@ -50,6 +57,11 @@ export class NodeNetworks {
     );
     options.driver?.onProblems((problems) => this.#acknowledge(problems));
     for (const other of options.others ?? []) other.onProblems(() => this.#acknowledge(this.#problems));
+  }
+
+  /** Undefined until the driver has had a state. It outlasts the session. */
+  get latest(): AppliedNetworks | undefined {
+    return this.#latest;
   }
 
   /** A new session begins, with a full set. */
@@ -103,12 +115,11 @@ export class NodeNetworks {
   #acknowledge(problems: readonly NetworkProblem[]): void {
     this.#problems = problems;
     if (this.#handedOver !== undefined && this.#isInPlace(this.#handedOver)) this.#applied = this.#handedOver.version;
-    if (this.#applied === 0 || this.#stopped) return; // nothing of this session is in place
     const others = (this.#options.others ?? []).flatMap((other) => other.problems());
-    this.#options.send({
-      kind: 'networkAck',
-      version: this.#applied,
-      problems: boundedProblems([...this.#inbox.problems(), ...problems, ...others]),
-    });
+    const all = boundedProblems([...this.#inbox.problems(), ...problems, ...others]);
+    const state = this.#handedOver ?? this.#latest?.state;
+    this.#latest = state && { state, problems: all };
+    if (this.#applied === 0 || this.#stopped) return; // nothing of this session is in place
+    this.#options.send({ kind: 'networkAck', version: this.#applied, problems: all });
   }
 }

@@ -183,8 +183,8 @@ function factsOf(node: Node | undefined): unknown {
   if (node === undefined) return undefined;
   const { network, status, description, manager } = node;
   const alive = status.state === 'ready' || status.state === 'disconnected';
-  const { hostname, platform } = description ?? {};
-  return [network, status.addr, manager?.addr, alive, status.state === 'down', hostname, platform];
+  const { hostname, platform, dataPathAddr } = description ?? {};
+  return [network, status.addr, dataPathAddr, manager?.addr, alive, status.state === 'down', hostname, platform];
 }
 
 function drain(ids: Set<string>): readonly string[] {

@@ -21,12 +21,20 @@ import { isRunningOn } from '../../../tasks/task.ts';
 
 export function peerRecord(node: Node): PeerRecord | undefined {
   const { network, status, manager } = node;
-  if (network === undefined || parseAddress(status.addr) === undefined) return undefined;
+  const underlay = underlayOf(node);
+  if (network === undefined || underlay === undefined) return undefined;
   const { gatewaySubnet, ingressAddress } = network;
   const down = status.state === 'down' ? { down: true } : {};
   const [, port] = /:(\d+)$/.exec(manager?.addr ?? '') ?? [];
   const managerPort = port === undefined ? {} : { managerPort: Number(port) };
-  return { nodeId: node.id, underlay: status.addr, gatewaySubnet, ingressAddress, ...managerPort, ...down };
+  return { nodeId: node.id, underlay, gatewaySubnet, ingressAddress, ...managerPort, ...down };
+}
+
+/** An older leader stores a data path address without checking it. */
+function underlayOf({ description, status }: Node): string | undefined {
+  return [description?.dataPathAddr, status.addr].find(
+    (addr) => typeof addr === 'string' && parseAddress(addr) !== undefined,
+  );
 }
 
 export function selfRecord(peer: PeerRecord, cluster: Cluster | undefined): SelfRecord {
