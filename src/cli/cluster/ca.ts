@@ -34,7 +34,7 @@ export function define(command: Command, ctx: Context): void {
     .option('--ca-key <file>', 'Key of that certificate (PEM); not needed for the present one')
     .option('--cert-expiry <duration>', 'Validity period for node certificates (ns|us|ms|s|m|h)', duration)
     .option('-d, --detach', 'Exit immediately instead of waiting for the root rotation to converge')
-    .option('--external-ca <spec>', 'Specifications of one or more certificate signing endpoints', collect)
+    .option('--external-ca <spec>', 'Not supported: the managers sign all certificates', collect)
     .option('-q, --quiet', 'Suppress progress output')
     .option('--rotate', 'Replace the root certificate, by default with a new one')
     .action((options: Options) => (options.rotate === true ? rotate(ctx, options) : show(ctx, options)));

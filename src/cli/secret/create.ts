@@ -16,7 +16,7 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS] SECRET [file|-]')
     .argument('<name>')
     .argument('[file]')
-    .option('-d, --driver <driver>', 'Secret driver')
+    .option('-d, --driver <driver>', 'Not supported: the cluster stores every secret itself')
     .option('-l, --label <label>', 'Secret labels', collectLabel)
     .option('--template-driver <driver>', 'Template driver')
     .action((name: string, file: string | undefined, options: Options) => createSecret(ctx, name, file, options));

@@ -98,7 +98,7 @@ function addContainerFlags(command: Command): void {
   command
     .option('--cap-add <capability>', 'Add Linux capabilities', collect)
     .option('--cap-drop <capability>', 'Drop Linux capabilities', collect)
-    .option('--credential-spec <spec>', 'Credential spec for managed service account (Windows only)')
+    .option('--credential-spec <spec>', 'Not supported: credential specs are for Windows containers')
     .option('--entrypoint <command>', 'Overwrite the default ENTRYPOINT of the image')
     .option('--health-cmd <command>', 'Command to run to check health')
     .option('--health-interval <duration>', 'Time between running the check (ms|s|m|h)', duration)
