@@ -160,6 +160,7 @@ export interface ApiNode extends ApiObject {
   readonly TsCluster?: {
     readonly GatewaySubnet?: string;
     readonly IngressAddress?: string;
+    readonly DataPathAddr?: string;
     readonly Certificate?: { readonly ValidFrom: string; readonly ValidTo: string };
     readonly Allows?: readonly string[];
     readonly Runtimes?: readonly string[];
@@ -271,6 +272,8 @@ export interface ApiInfo {
     readonly Nodes?: number;
     readonly Managers?: number;
     readonly Cluster?: ApiCluster | null;
+    /** A tscluster extension. */
+    readonly TsCluster?: { readonly DataPathAddr?: string; readonly AddressNotes?: readonly string[] };
   };
   readonly Warnings?: readonly string[] | null;
   readonly [key: string]: unknown;

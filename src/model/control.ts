@@ -10,8 +10,9 @@ import type { ClusterChanges } from './cluster-spec.ts';
 import type { AuditRecord, EventSource } from './event.ts';
 import type { Forecast } from './explain.ts';
 import type { ImageList } from './image.ts';
+import type { NetworkState } from './network.ts';
 import type { NodeStream } from './node-stream.ts';
-import type { ClusterNetwork } from './objects.ts';
+import type { ClusterNetwork, NetworkProblem } from './objects.ts';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -276,6 +277,8 @@ export interface ResolvedImage {
 export interface AddressRequest {
   readonly listenAddr: string;
   readonly advertiseAddr: string;
+  /** For traffic between containers. Empty or absent: as before, else the advertised address. */
+  readonly dataPathAddr?: string;
 }
 
 export interface InitRequest extends AddressRequest {
@@ -294,6 +297,12 @@ export interface JoinRequest extends AddressRequest {
 export interface NodeInfo {
   readonly nodeId: string;
   readonly nodeAddr: string;
+  /** Absent: traffic between containers uses `nodeAddr`. */
+  readonly dataPathAddr?: string;
+  /** What is unusual about this node's addresses, but may be intended. */
+  readonly addressNotes?: readonly string[];
+  /** As this node last applied them. Absent: it has not yet. */
+  readonly networks?: { readonly state: NetworkState; readonly problems: readonly NetworkProblem[] };
   /** Where this node serves the API to other machines: `HOST:PORT`, or `:PORT` at `nodeAddr`. */
   readonly apiAddr?: string | undefined;
   readonly state: 'inactive' | 'pending' | 'active' | 'error' | 'locked';

@@ -25,6 +25,7 @@ export interface LocalWorkerOptions {
   readonly parts: WorkerParts;
   readonly nodeId: string;
   readonly addr: string;
+  readonly dataPathAddr?: () => string | undefined;
   readonly dialer: Dialer;
   readonly managers: readonly ManagerPeer[];
   readonly clock: Clock;
@@ -77,6 +78,10 @@ export class LocalWorker {
     return this.#agent.connected();
   }
 
+  networks(): ReturnType<Agent['networks']> {
+    return this.#agent.networks();
+  }
+
   setManagers(peers: readonly ManagerPeer[]): void {
     this.#agent.setManagers(peers);
   }
@@ -86,7 +91,7 @@ export class LocalWorker {
     this.#agent.reconnect();
   }
 
-  /** Reports changed trust roots, for which the managers wait. */
+  /** Reports a changed data path, or changed trust roots, for which the managers wait. */
   describe(): Promise<void> {
     return this.#agent.describe();
   }

@@ -10,6 +10,7 @@
  */
 
 import { type Clock, deadline } from '../lib/clock.ts';
+import { defined } from '../lib/defined.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
@@ -32,7 +33,7 @@ import { ImageCollector } from './image-collector.ts';
 import { LogSubscriptions } from './log-subscriptions.ts';
 import { ManagerStreams } from './manager-streams.ts';
 import type { NetworkStateDriver } from './network/network-driver.ts';
-import { NodeNetworks } from './node-networks.ts';
+import { type AppliedNetworks, NodeNetworks } from './node-networks.ts';
 import { replyTo } from './node-requests.ts';
 import { NodeTasks } from './node-tasks.ts';
 import { Reporter } from './reporter.ts';
@@ -45,6 +46,8 @@ export interface AgentOptions {
   readonly nodeId: string;
   /** This node's advertised address, with or without a port. */
   readonly addr: string;
+  /** This node's data path address, if it has one of its own. */
+  readonly dataPathAddr?: () => string | undefined;
   readonly dialer: Dialer;
   /** The managers known so far. */
   readonly managers: readonly ManagerPeer[];
@@ -94,6 +97,8 @@ export interface Agent {
   describe(): Promise<void>;
   /** Tasks on this node, with their status as observed here. */
   tasks(): readonly { readonly task: AssignedTask; readonly status: TaskStatus }[];
+  /** Undefined until this node has applied the managers' network records. */
+  networks(): AppliedNetworks | undefined;
   /** Counts the open streams to containers of this node. */
   streams(): Readonly<Record<'exec' | 'forward' | 'logs', number>>;
 }
@@ -150,7 +155,10 @@ class NodeAgent implements Agent {
       clock,
       random,
       log,
-      describe: () => executor.describe(),
+      describe: async () => ({
+        ...(await executor.describe()),
+        ...defined({ dataPathAddr: options.dataPathAddr?.() }),
+      }),
       certificate: () => options.certificate?.(),
       recoveredAt: options.recoveredAt ?? 0,
       recovered: (recoveredAt) => options.onRecovered?.(recoveredAt),
@@ -237,6 +245,10 @@ class NodeAgent implements Agent {
 
   tasks(): readonly { readonly task: AssignedTask; readonly status: TaskStatus }[] {
     return this.#tasks.list();
+  }
+
+  networks(): AppliedNetworks | undefined {
+    return this.#networks.latest;
   }
 
   streams(): ReturnType<Agent['streams']> {
