@@ -21,6 +21,7 @@ import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import type { Clock } from '../../src/lib/clock.ts';
 import { realClock } from '../../src/lib/real.ts';
 import { mountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
+import { memoryFolderName } from '../../src/worker/storage/task-files.ts';
 import { type VolumeRequest, Volumes } from '../../src/worker/storage/volumes.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'tsc-volumes-'));
@@ -55,8 +56,12 @@ const request = (name: string, taskId: string, more: Partial<VolumeRequest> = {}
   ...{ subpath: '', ...more },
 });
 const noImage = async () => {};
-/** What is left under /run. */
-const volumesMounted = async () => (await mountTable()).filter(({ path }) => path.startsWith('/run/tscluster-'));
+/** What these tests have left under /run. */
+async function volumesMounted() {
+  const own = Array.from({ length: number }, (_, at) => `/run/${memoryFolderName(join(directory, `${at + 1}`))}`);
+  const table = await mountTable();
+  return own.flatMap((folder) => mountsIn(folder, table));
+}
 const isMounted = async (path: string) => mountsIn(path, await mountTable()).length > 0;
 
 /** A folder with one file, as an image has it. */
@@ -120,6 +125,18 @@ describe('a volume with options', () => {
     const again = await volumes.use(request('disk', 'two', { fileSystem }), noImage);
     expect(readFileSync(join(again, 'x'), 'utf8')).toBe('kept');
     await volumes.release('two');
+  });
+
+  test('can have options and a device of over 255 bytes', async () => {
+    const folders = ['a', 'b'].map((letter) => join(directory, letter.repeat(200)));
+    for (const [at, folder] of folders.entries()) {
+      mkdirSync(folder);
+      writeFileSync(join(folder, `file-${at}`), '');
+    }
+    const fileSystem = { type: 'overlay', device: 'x'.repeat(300), options: `lowerdir=${folders.join(':')}` };
+    const path = await volumes.use(request('layers', 'one', { fileSystem }), noImage);
+    expect(readdirSync(path).sort()).toEqual(['file-0', 'file-1']);
+    await volumes.release('one');
   });
 
   test.each([
