@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { AssignedTask } from '../../model/assignment.ts';
+import { hostAccess } from '../../model/rules/host.ts';
 import { signalNumber } from '../../model/signal.ts';
 import type { ContainerSpec, TaskSpec } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
@@ -128,6 +129,16 @@ describe('the runtime spec', () => {
     ['/work', '/srv', '/work'],
   ])('Dir "%s" and the image\'s directory "%s" give %s', (Dir, workingDir, expected) => {
     expect(specOf({ Dir }, {}, { image: { ...image, workingDir } }).process['cwd']).toBe(expected);
+  });
+
+  test('an entrypoint of one empty word is none', () => {
+    expect(specOf({ Command: [''], Args: ['sh'] }).process['args']).toEqual(['sh']);
+    expect(specOf({}, {}, { image: { ...image, entrypoint: [''] } }).process['args']).toEqual(['serve']);
+  });
+
+  test("the false that Docker's clients send for NoNewPrivileges does not undo the label", () => {
+    const access = hostAccess({ 'tscluster.security-opt': 'no-new-privileges' });
+    expect(specOf({ Privileges: { NoNewPrivileges: false } }, {}, { access }).process['noNewPrivileges']).toBe(true);
   });
 
   test('a ulimit of -1 is RLIM_INFINITY, also when the spec is read and written again', () => {

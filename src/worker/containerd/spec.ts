@@ -133,7 +133,7 @@ function processOf(input: SpecInput, capabilities: readonly string[]): Record<st
     cwd: posix.resolve('/', container.Dir || image.workingDir),
     capabilities: { bounding: capabilities, effective: capabilities, permitted: capabilities },
     rlimits: rlimitsOf(container.Ulimits ?? [], input.host.nofile),
-    noNewPrivileges: container.Privileges?.NoNewPrivileges ?? access?.hasNoNewPrivileges ?? false,
+    noNewPrivileges: container.Privileges?.NoNewPrivileges === true || access?.hasNoNewPrivileges === true,
     oomScoreAdj: container.OomScoreAdj ?? 0,
     ...(wantsAppArmor(container, access) ? defined({ apparmorProfile: appArmorProfile }) : {}),
   };
@@ -144,14 +144,12 @@ export function wantsAppArmor(container: ContainerSpec, access: HostAccess | und
   return !isUnconfined && container.Privileges?.AppArmor?.Mode !== 'disabled';
 }
 
-/** Docker's rule: a new entrypoint drops the image's command. */
+/** Docker's rules: a new entrypoint drops the image's command, and `[""]` is no entrypoint. */
 export function argumentsOf(container: ContainerSpec, image: ImageConfig): readonly string[] {
-  const entrypoint = container.Command ?? [];
-  const args = container.Args ?? [];
-  const given =
-    entrypoint.length > 0
-      ? [...entrypoint, ...args]
-      : [...image.entrypoint, ...(args.length > 0 ? args : image.command)];
+  const { Command: own = [], Args: args = [] } = container;
+  const entrypoint = own.length > 0 ? own : image.entrypoint;
+  const command = own.length > 0 || args.length > 0 ? args : image.command;
+  const given = entrypoint.length === 1 && entrypoint[0] === '' ? command : [...entrypoint, ...command];
   if (given.length === 0) throw invalid('no command specified');
   return given;
 }
