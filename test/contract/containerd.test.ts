@@ -561,7 +561,9 @@ describe('restarts', () => {
       `Cannot connect to containerd at unix://${host.address}: is it running? Install it with: apt-get install containerd`,
     );
     await host.restartContainerd();
-    expect(await exit).toMatchObject({ exitCode: 6 });
+    // Only containerd 1.6 still asks a shim for the exit that it missed.
+    const forgotten = { exitCode: 137, reason: 'the container is gone, and its real exit code is unknown' };
+    expect(await exit).toMatchObject(/^v?1\.6\./.test(await executor.probe()) ? { exitCode: 6 } : forgotten);
     const lines = await collect(executor.logs(task.id, everything, never()));
     expect(lines.map((line) => line.text)).toEqual(['before\n', 'after\n']);
     await controller.remove();

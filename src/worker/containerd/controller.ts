@@ -23,6 +23,8 @@ import { Preparation, type Prepared } from './preparation.ts';
 import type { ContainerRecord, ExitRecord } from './task-state.ts';
 
 const lostExitCode = 137;
+/** Since 1.7, containerd also forgets a container that ends while containerd is down. */
+const lostReason = 'the container is gone, and its real exit code is unknown';
 const sigkill = 9;
 const retryMs = { firstMs: 100, maxMs: 5_000 };
 
@@ -242,7 +244,7 @@ export class ContainerController implements Controller {
     const end = await waiting;
     const exitCode = end?.exitStatus ?? lostExitCode;
     const unhealthy = this.#health.isUnhealthy ? 'unhealthy container' : undefined;
-    const reason = end === undefined ? 'the container is gone' : (unhealthy ?? killedBy(exitCode, this.#record));
+    const reason = end === undefined ? lostReason : (unhealthy ?? killedBy(exitCode, this.#record));
     const at = end?.at ?? this.#context.clock.now();
     const exit = { exitCode, at, pid: this.#pid, ...defined({ reason }) };
     const { states, runtime } = this.#context;
