@@ -1,0 +1,174 @@
+/** Makes findings of facts. Each cause is told once, and what follows from it is left out. Pure. */
+import { type DoctorReport, type Finding, groupNodesMax } from '../../model/doctor.ts';
+import { type ClusterFacts, type Examined, namesOf, on, restart } from './facts.ts';
+import { isProbed, packetFindings, pairsOf } from './packets.ts';
+
+/** Certificates and the order of events suffer before Raft does, which compares no clocks. */
+const skewLimitMs = 5_000;
+/** Every change waits for such a write on most managers. */
+const syncLimitMs = 100;
+
+export function reportOf(facts: ClusterFacts): DoctorReport {
+  const { nodes, members, manager } = facts;
+  if (!members.some(({ leader }) => leader)) {
+    const problem = `${manager} knows no leader, so nothing can be changed: ${Math.floor(members.length / 2) + 1} of the ${members.length} managers have to run and reach each other. Start the others. If they are lost for good, "tscluster recover" shows the way on`;
+    const others = members.map(({ nodeId }) => nameIn(nodes, nodeId)).filter((name) => name !== manager);
+    const remedy = others.flatMap((name) => on(name, 'systemctl start tscluster'));
+    return {
+      findings: [
+        { check: 'quorum', problem, remedy: [...remedy, ...on(manager, 'tscluster recover')] },
+        ...certificateFindings(facts),
+      ],
+      checked: ['quorum', 'certificates'],
+      unchecked: ['everything on the nodes: only a leader can ask them'],
+    };
+  }
+  const packets = packetFindings(nodes, manager);
+  const findings = [
+    ...quorumFindings(facts),
+    ...nodes.flatMap((one) => silenceFindings(one, manager)),
+    ...certificateFindings(facts),
+    ...clockFindings(nodes),
+    ...nodes.flatMap((one) => [...diskFindings(one, manager), ...reportedFindings(one, packets, manager)]),
+    ...packets,
+  ];
+  return { findings, ...coverageOf(nodes) };
+}
+
+function nameIn(nodes: readonly Examined[], nodeId: string): string {
+  return nodes.find(({ node }) => node.id === nodeId)?.name ?? nodeId;
+}
+
+function isSilent({ node, failure }: Examined): boolean {
+  return node.status.state === 'down' || failure !== undefined;
+}
+
+function quorumFindings({ members, nodes, manager }: ClusterFacts): readonly Finding[] {
+  const silentIds = nodes.filter(isSilent).map(({ node }) => node.id);
+  const cutOff = members
+    .filter(({ nodeId, reachability }) => reachability === 'unreachable' && !silentIds.includes(nodeId))
+    .map(({ nodeId, addr }): Finding => {
+      const node = nameIn(nodes, nodeId);
+      const problem = `manager ${node} runs, but the other managers do not reach it at ${addr}: open that TCP port, or make it a worker`;
+      return { check: 'quorum', node, problem, remedy: on(manager, `tscluster node demote ${nodeId}`) };
+    });
+  if (members.length !== 2) return cutOff;
+  const third = nodes.find((one) => one.node.role === 'worker' && !isSilent(one));
+  const follower = members.find(({ leader }) => !leader);
+  const command = third === undefined ? `demote ${follower?.nodeId}` : `promote ${third.node.id}`;
+  const problem = 'with two managers, nothing can be changed once either of them is lost';
+  return [...cutOff, { check: 'quorum', problem, remedy: on(manager, `tscluster node ${command}`) }];
+}
+
+function silenceFindings({ node, name, failure, networkError }: Examined, manager: string): readonly Finding[] {
+  const finding = (problem: string, remedy: Finding['remedy']) => [
+    { check: 'nodes' as const, node: name, problem, remedy },
+  ];
+  if (node.readmission?.askedAt !== undefined)
+    return finding(`the certificate of ${name} has expired`, on(manager, `tscluster node readmit ${node.id}`));
+  if (node.status.state === 'down') {
+    const removal = `${node.role === 'manager' ? 'demote it and ' : ''}remove it with "tscluster node rm ${node.id}"`;
+    return finding(`${name} is down. If it is gone for good, ${removal}`, on(name, 'systemctl start tscluster'));
+  }
+  if (failure?.isTooOld)
+    return finding(`${name} runs a version that cannot be checked`, on(name, 'apt-get install ./tscluster_*.deb'));
+  if (failure !== undefined)
+    return finding(
+      `${name} could not be checked: ${failure.message}. It has to reach the TCP port of ${manager}`,
+      on(name, restart),
+    );
+  return networkError === undefined
+    ? []
+    : finding(`${name} could not send test packets: ${networkError}`, on(name, restart));
+}
+
+/** The warning of a node that is down says nothing new. */
+function certificateFindings({ certificateWarnings, nodes, manager }: ClusterFacts): readonly Finding[] {
+  return certificateWarnings.flatMap((problem): readonly Finding[] => {
+    const owner = nodes.find(({ node }) => problem.includes(`readmit ${node.id}`));
+    if (owner === undefined) return [{ check: 'certificates', problem, remedy: on(manager, 'tscluster ca --rotate') }];
+    if (owner.node.status.state === 'down') return [];
+    return [{ check: 'certificates', node: owner.name, problem, remedy: on(owner.name, restart) }];
+  });
+}
+
+/** Compares with the middle clock, because that of the manager that asks may be the wrong one. */
+function clockFindings(nodes: readonly Examined[]): readonly Finding[] {
+  const clocks = nodes.flatMap(({ name, clock }) => (clock === undefined ? [] : [{ name, ...clock }]));
+  const sorted = clocks.toSorted((a, b) => a.aheadMs - b.aheadMs);
+  const [middle] = sorted
+    .slice(Math.floor((sorted.length - 1) / 2), Math.floor(sorted.length / 2) + 1)
+    .toSorted((a, b) => Math.abs(a.aheadMs) - Math.abs(b.aheadMs));
+  if (middle === undefined) return [];
+  return clocks.flatMap(({ name, aheadMs, errorMs }): readonly Finding[] => {
+    const skewMs = aheadMs - middle.aheadMs;
+    if (Math.abs(skewMs) - errorMs - middle.errorMs <= skewLimitMs) return [];
+    const problem = `the clock of ${name} is ${Math.round(Math.abs(skewMs) / 1000)} s ${skewMs > 0 ? 'ahead of' : 'behind'} that of ${middle.name}`;
+    const remedy = [name, middle.name].flatMap((host) => on(host, 'timedatectl set-ntp true'));
+    return [{ check: 'clock', node: name, problem, remedy }];
+  });
+}
+
+const prune = 'tscluster image prune --force';
+const isDiskWarning = (message: string) => message.startsWith('the disk of ');
+
+function diskFindings({ node, name, syncMs = 0, diskError }: Examined, manager: string): readonly Finding[] {
+  if (diskError !== undefined && !node.networkProblems?.some(({ message }) => isDiskWarning(message))) {
+    const problem = `${name} cannot write to its data directory: ${diskError}`;
+    return [{ check: 'disk', node: name, problem, remedy: on(manager, prune) }];
+  }
+  if (syncMs <= syncLimitMs || node.role !== 'manager') return [];
+  const problem = `the disk of manager ${name} takes ${Math.round(syncMs)} ms to sync a write, which slows every change: give it a faster one, or make another node a manager in its place`;
+  return [{ check: 'sync', node: name, problem, remedy: on(manager, `tscluster node demote ${node.id}`) }];
+}
+
+/** What the node has reported by itself. Its messages say what to do. */
+function reportedFindings(one: Examined, packets: readonly Finding[], manager: string): readonly Finding[] {
+  const { node, name, network } = one;
+  if (node.status.state === 'down') return [];
+  return (node.networkProblems ?? []).flatMap(({ message }): readonly Finding[] => {
+    const told = { node: name, problem: `${name} reports: ${message}` };
+    if (isDiskWarning(message)) return [{ check: 'disk', ...told, remedy: on(manager, prune) }];
+    if (!message.startsWith('firewall')) return [{ check: 'nodes', ...told, remedy: on(name, restart) }];
+    if (packets.some((finding) => finding.node === name && ['firewall', 'names'].includes(finding.check))) return [];
+    return [{ check: 'firewall', ...told, remedy: on(name, ...(network?.admit.forwarding ?? []), restart) }];
+  });
+}
+
+function coverageOf(nodes: readonly Examined[]): Pick<DoctorReport, 'checked' | 'unchecked'> {
+  const count = (amount: number, noun: string) => `${amount} ${noun}${amount === 1 ? '' : 's'}`;
+  const probed = nodes.filter(isProbed);
+  const answering = nodes.filter((one) => !isSilent(one));
+  const unreal = answering.filter((one) => (one.network ?? one.networkError) === undefined);
+  const vague = answering.filter(({ clock }) => (clock?.errorMs ?? 0) > skewLimitMs);
+  const [pairs, encrypted] = [pairsOf(probed, 'overlay').length / 2, pairsOf(probed, 'encrypted').length / 2];
+  const ports = new Set(probed.flatMap(({ probed: result }) => result.ports.map(({ port }) => port))).size;
+  const when = (isSo: boolean, line: string) => (isSo ? [line] : []);
+  return {
+    checked: [
+      'quorum and certificates',
+      `clocks and reported problems of ${count(answering.length, 'node')}`,
+      ...when(
+        answering.length > unreal.length,
+        `free disk and sync time of ${count(answering.length - unreal.length, 'node')}`,
+      ),
+      ...when(
+        probed.length > 0,
+        `names and the firewall, from a container's network on ${count(probed.length, 'node')}`,
+      ),
+      ...when(pairs > 0, `full-sized packets and the way of published ports between ${count(pairs, 'pair')} of nodes`),
+      ...when(encrypted > 0, `encrypted networks between ${count(encrypted, 'pair')} of nodes`),
+      ...when(ports > 0, `${count(ports, 'published port')}, through a node to a task on another`),
+    ],
+    unchecked: [
+      ...when(answering.length < nodes.length, `${namesOf(nodes.filter(isSilent))}: no answer`),
+      ...when(unreal.length > 0, `disks and networks of ${namesOf(unreal)}: they are simulated, as in "tscluster dev"`),
+      ...when(vague.length > 0, `the clock of ${namesOf(vague)}: the answers took too long`),
+      ...when(
+        pairs < (probed.length * (probed.length - 1)) / 2,
+        `other pairs: nodes are checked in groups of at most ${groupNodesMax}`,
+      ),
+      ...when(pairs > 0 && encrypted === 0, 'encrypted networks: no two nodes have a task on one'),
+    ],
+  };
+}
