@@ -21,6 +21,8 @@ import type { ClusterNode } from './cluster-node.ts';
 import { hostAddresses } from './system.ts';
 import { host, hurried, initRequest, until } from './testing/host.ts';
 
+type Host = Awaited<ReturnType<typeof host>>;
+
 // Many hosts have one for the Internet; the nodes are not there.
 beforeEach(() => vi.stubEnv('https_proxy', 'http://127.0.0.1:1'));
 afterEach(() => vi.unstubAllEnvs());
@@ -44,6 +46,19 @@ function raftIdOf(at: { node: ClusterNode }, nodeId: string): number | undefined
 
 function rootOf({ node }: { node: ClusterNode }): Authority {
   return node.manager()?.view.cluster()?.rootCa ?? expect.fail();
+}
+
+/** While a node is off: the last certificate that it reported has run out, too. */
+async function reportExpired({ identityPath }: Host, to: Host, nodeId: string): Promise<void> {
+  const stored = () => to.node.manager()?.view.get('node', nodeId) ?? expect.fail();
+  const known = stored().description ?? expect.fail();
+  const description = { ...known, certificate: { ...(known.certificate ?? expect.fail()), expiresAt: 1 } };
+  const peer = new GrpcDialer(JSON.parse(await readFile(identityPath, 'utf8')), realClock).dial(to.addr);
+  const session = peer.openSession();
+  session.onMessage(({ kind }) => kind === 'welcome' && session.send({ kind: 'leaving' }));
+  session.send({ kind: 'hello', description, addr: '' });
+  await until(() => stored().description?.certificate?.expiresAt === 1 && stored().status.state !== 'ready');
+  peer.close();
 }
 
 /** While a node is off: its certificate ended a minute ago. */
@@ -183,7 +198,10 @@ describe('a node', () => {
     const [one, two] = [await host(), await host()];
     await one.init();
     const { nodeId } = await two.join(one, 'worker');
-    await two.restart(realClock, () => expire(two, rootOf(one)));
+    await two.restart(realClock, async () => {
+      await reportExpired(two, one, nodeId);
+      await expire(two, rootOf(one));
+    });
     expect(two.node.info()).toMatchObject({
       state: 'error',
       error: expect.stringContaining('its containers continue'),

@@ -4,6 +4,7 @@
  * one after the other.
  */
 import { type Clock, sleep } from '../lib/clock.ts';
+import { defined } from '../lib/defined.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
@@ -15,12 +16,14 @@ import { GrpcDialer } from '../rpc/client.ts';
 import type { TlsIdentity } from '../rpc/credentials.ts';
 import type { Group, Route } from '../rpc/port.ts';
 import type { AgentActivity } from '../worker/agent.ts';
+import { addressDoubts, type Doubt, localAddress } from './addresses.ts';
 import type { LocalManager } from './local-manager.ts';
 import { LocalWorker, type WorkerParts } from './local-worker.ts';
 import { type Bootstrap, ManagerRole } from './manager-role.ts';
 import type { MemberIdentity } from './member-identity.ts';
 import { OwnCertificate } from './own-certificate.ts';
 import { Rediscovery } from './rediscovery.ts';
+import { hostOf, interfaceAddresses } from './system.ts';
 
 export interface MembershipOptions {
   readonly dataDir: string;
@@ -38,7 +41,17 @@ export interface MembershipOptions {
 
 export type MemberInfo = Pick<
   NodeInfo,
-  'nodeId' | 'nodeAddr' | 'role' | 'error' | 'warnings' | 'managers' | 'clusterId' | 'containers'
+  | 'nodeId'
+  | 'nodeAddr'
+  | 'role'
+  | 'error'
+  | 'warnings'
+  | 'managers'
+  | 'clusterId'
+  | 'containers'
+  | 'dataPathAddr'
+  | 'addressNotes'
+  | 'networks'
 >;
 
 export const noMember: MemberInfo = {
@@ -56,10 +69,15 @@ const removedMessage =
   'this node was removed from the cluster, its containers were stopped: run "tscluster leave --force" here, then join again with a join token';
 export const lockedMessage =
   'this manager is locked, but its containers continue: run "tscluster unlock" and give it the unlock key of the cluster';
+const noNetworksMessage =
+  'this node has not set up its networks yet, so it cannot tell whether they work: run "tscluster info" later, and see the daemon\'s log if this stays';
 const managerReadyMs = 15_000;
 const sessionLimitMs = 15_000;
-const sessionLookMs = 100;
+const networksLimitMs = 10_000;
+const lookMs = 25;
 const managerReturnMs = 3_000;
+/** Many requests ask for `info`, and listing a host's addresses reads every container's link. */
+const doubtsKeptMs = 5_000;
 
 export class Membership {
   readonly #options: MembershipOptions;
@@ -71,12 +89,15 @@ export class Membership {
   readonly #rediscovery: Rediscovery;
   readonly #changes = new SerialQueue();
   readonly #end = new AbortController();
+  #doubts: { readonly until: number; readonly list: readonly Doubt[] } | undefined;
+  /** `init` or `join` has waited for the first network sync in vain. */
+  #isLate = false;
 
   constructor(options: MembershipOptions, identity: MemberIdentity) {
-    const { clock, route } = options;
+    const { clock, route = (addr) => addr } = options;
     this.#options = options;
     this.identity = identity;
-    this.#dialer = new GrpcDialer(identity.current, clock, route);
+    this.#dialer = new GrpcDialer(identity.current, clock, (addr) => route(this.#target(addr)));
     this.#certificate = this.#newCertificate();
     this.#role = new ManagerRole({
       ...options,
@@ -109,13 +130,19 @@ export class Membership {
 
   info(): MemberInfo {
     const { nodeId, clusterId, role } = this.identity.subject;
+    const networks = this.#worker.networks();
+    const doubts = (isWrong: boolean) =>
+      this.#addressDoubts().flatMap(({ message, isLikelyWrong }) => (isLikelyWrong === isWrong ? message : []));
+    const late = this.#isLate && networks?.state.self === undefined ? [noNetworksMessage] : [];
     return {
       nodeId,
       clusterId,
       role,
       nodeAddr: this.#nodeAddr(),
+      ...defined({ dataPathAddr: this.identity.current.dataPathAddr, networks }),
+      addressNotes: doubts(false),
       error: this.#trouble(),
-      warnings: this.#role.warnings,
+      warnings: [...doubts(true), ...late, ...this.#role.warnings],
       managers: this.#managers(),
       containers: this.#worker.containers(),
     };
@@ -143,6 +170,8 @@ export class Membership {
     // serves what it can.
     if (!isNew) await this.manager?.ready(managerReturnMs).catch(() => {});
     if (isPromotion && this.#role.desired === undefined) this.#role.follow('manager');
+    // `init` and `join` show the problems that the first sync finds, a firewall for instance.
+    if (isNew) this.#isLate = !(await this.#networksSynced());
   }
 
   /**
@@ -150,19 +179,26 @@ export class Membership {
    * `unavailable`.
    */
   async lookFor(addrs: readonly string[]): Promise<void> {
-    const { clock } = this.#options;
     const known = this.#managers().filter(({ addr }) => !addrs.includes(addr));
     const managers = [...addrs.map((addr) => ({ nodeId: '', addr })), ...known];
     this.#worker.setManagers(managers);
     this.#rememberManagers(managers);
-    for (const end = clock.monotonic() + sessionLimitMs; !this.#worker.connected(); await sleep(clock, sessionLookMs)) {
-      if (clock.monotonic() < end) continue;
-      const where = addrs.join(', ');
-      throw new ClusterError(
-        'unavailable',
-        `This node belongs to the cluster, and its containers go on, but it finds no leader: does a manager at ${where} run, and can this node reach it?`,
-      );
-    }
+    if (await this.#within(sessionLimitMs, () => this.#worker.connected())) return;
+    throw new ClusterError(
+      'unavailable',
+      `This node belongs to the cluster, and its containers go on, but it finds no leader: does a manager at ${addrs.join(', ')} run, and can this node reach it?`,
+    );
+  }
+
+  /** Moves the traffic between containers to this IP address. Containers keep running. */
+  async useDataPath(dataPathAddr: string): Promise<void> {
+    await this.#changes.run(async () => {
+      this.#end.signal.throwIfAborted();
+      await this.identity.save({ ...this.identity.current, dataPathAddr });
+    });
+    this.#doubts = undefined;
+    await this.#worker.describe();
+    await this.#networksSynced();
   }
 
   /** Transfers leadership and ends the agent's session. Containers keep running. */
@@ -186,6 +222,33 @@ export class Membership {
     } finally {
       await this.#role.leave().catch((error) => this.#options.log.warn('leaving', { reason: messageOf(error) }));
     }
+  }
+
+  /** Waits until `isTrue`. False: the time is up, or the membership has ended. */
+  async #within(limitMs: number, isTrue: () => boolean): Promise<boolean> {
+    const { clock } = this.#options;
+    for (const end = clock.monotonic() + limitMs; !isTrue(); await sleep(clock, lookMs))
+      if (clock.monotonic() >= end || this.#end.signal.aborted) return false;
+    return true;
+  }
+
+  /** The first records may come before the managers have stored this node's address. */
+  #networksSynced(): Promise<boolean> {
+    const { advertiseAddr, dataPathAddr = hostOf(advertiseAddr) } = this.identity.current;
+    return this.#within(networksLimitMs, () => this.#worker.networks()?.state.self?.underlay === dataPathAddr);
+  }
+
+  /** A worker is left alone: behind one router, it may advertise the same address as a manager. */
+  #target(addr: string): string {
+    const { advertiseAddr, listenAddr } = this.identity.current;
+    return addr === advertiseAddr && this.manager !== undefined ? localAddress(listenAddr) : addr;
+  }
+
+  #addressDoubts(): readonly Doubt[] {
+    const now = this.#options.clock.monotonic();
+    if (this.#doubts === undefined || now >= this.#doubts.until)
+      this.#doubts = { until: now + doubtsKeptMs, list: addressDoubts(this.identity.current, interfaceAddresses()) };
+    return this.#doubts.list;
   }
 
   #finish(): void {
@@ -231,6 +294,7 @@ export class Membership {
       random,
       log,
       addr: this.#nodeAddr(),
+      dataPathAddr: () => this.identity.current.dataPathAddr,
       certificate: () => certificateFacts(this.identity.current),
       onRole: (role) => this.#role.follow(role),
       onCertificate: (desired) => this.#certificate.follow(desired),
