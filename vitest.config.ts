@@ -35,7 +35,9 @@ const more = {
     'test/{clients,crowd,demo}.test.ts',
   ],
   sim: ['test/sim/{seeds-*,networks,updates,recovery}.test.ts'],
-  contract: ['test/contract/{host-network*,overlay,encrypted-overlay,containerd-pull,nfs,volume-plugins}.test.ts'],
+  contract: [
+    'test/contract/{host-network*,overlay,encrypted-overlay,containerd-pull,mount-debian13,nfs,volume-plugins}.test.ts',
+  ],
   e2e: ['test/e2e/!(cluster).test.ts'],
 };
 

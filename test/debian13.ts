@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 
 const folder = fileURLToPath(new URL('../.cache/debian13', import.meta.url));
 export const debian13Root = join(folder, 'root');
-const packages = 'iproute2 nftables conntrack mount iptables ufw firewalld dbus';
+const packages = 'iproute2 nftables conntrack mount iptables ufw firewalld dbus apparmor';
 
 /** The programs that can stand in for the machine's. They see the machine's files. */
 const standIns = {

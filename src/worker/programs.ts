@@ -97,6 +97,7 @@ export const programs: readonly Program[] = [
   { name: 'zsh', package: 'zsh', use: 'peer', without: 'its completion is not tried' },
   { name: 'fish', package: 'fish', use: 'peer', without: 'its completion is not tried' },
   { name: 'mandoc', package: 'mandoc', use: 'peer', without: 'the man pages are not checked' },
+  { name: 'apparmor_parser', package: 'apparmor', use: 'peer', without: 'the profile of containers is not compiled' },
   { name: 'dockerd', package: 'docker.io', use: 'peer', without: 'nothing is compared with Docker Swarm' },
   { name: 'docker', package: 'docker.io', use: 'peer', without: 'nothing is compared with Docker Swarm' },
   { name: 'chromium', package: 'chromium', use: 'peer', without: 'the dashboard is not tried in a browser' },

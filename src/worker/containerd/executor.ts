@@ -44,7 +44,7 @@ import type { Accounts, ExecutorContext } from './context.ts';
 import { ContainerController } from './controller.ts';
 import { tryCrun } from './crun.ts';
 import { describeNode, watchNode } from './description.ts';
-import { canProtectSubmounts, describeHost, hostFacts, initProgram, runcVersion } from './host.ts';
+import { describeHost, hostFacts, initProgram, limitWarnings, Runc } from './host.ts';
 import { ImageStore, type ResolvedImage } from './image-store.ts';
 import { readLog } from './logs/reader.ts';
 import { LogForwarding } from './logs/send/index.ts';
@@ -143,7 +143,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
   readonly #stopped = new AbortController();
   readonly #registry: Registry;
   #snapshotter: Promise<string> | undefined;
-  #canProtectSubmounts: Promise<boolean> | undefined;
+  readonly #runc = new Runc();
 
   constructor(options: ContainerdExecutorOptions) {
     this.#options = options;
@@ -188,8 +188,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
       devices: { allowed: options.allows ?? [], broken: (path, reason) => this.#noteBroken(path, reason) },
       scratchDirectory: join(stateDir, 'scratch'),
       initProgram,
-      canProtectSubmounts: () =>
-        (this.#canProtectSubmounts ??= runcVersion().then((runc) => canProtectSubmounts(host.kernel, runc))),
+      canProtectSubmounts: () => this.#runc.canProtectSubmounts(host.kernel),
       appArmor: new AppArmor(log),
       stopped: this.#stopped.signal,
       logOf: (taskId, limits) => this.#logOf(taskId, limits),
@@ -202,9 +201,11 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
   }
 
   async isolation() {
-    const [runc, { appArmor, warnings }] = await Promise.all([runcVersion(), this.#context.appArmor.start()]);
-    for (const warning of warnings) this.#options.log.warn(warning);
     const { ociRuntimes, cgroupParent, host, log } = this.#context;
+    const version = this.#runc.version().catch(() => undefined);
+    const [runc, { appArmor, warnings: own }] = await Promise.all([version, this.#context.appArmor.start()]);
+    const warnings = [...own, ...limitWarnings(host)];
+    for (const warning of warnings) log.warn(warning);
     const trial = { directory: join(this.#options.stateDir, 'crun-trial'), cgroupParent, host };
     const defaultRuntime = await ociRuntimes.preferCrun((binary) => tryCrun(binary, trial), log);
     return { ...defined({ runc }), defaultRuntime, appArmor, swapLimit: host.swapAccounting, warnings };

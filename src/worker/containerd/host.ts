@@ -2,6 +2,7 @@
 
 import { readFileSync, readlinkSync } from 'node:fs';
 import { arch, availableParallelism, machine, release, totalmem } from 'node:os';
+import { toClusterError } from '../../lib/errors.ts';
 import { allCapabilities } from '../../model/capabilities.ts';
 import { logDrivers } from '../../model/log-targets.ts';
 import { encryptionPlugin } from '../../model/network-options.ts';
@@ -32,15 +33,36 @@ export function initProgram(): string | undefined {
   return initPrograms.map(findProgram).find((path) => path !== undefined);
 }
 
-/** Undefined if runc is not on our `PATH`. It may still be on containerd's. */
-export async function runcVersion(): Promise<string | undefined> {
-  const output = await run('runc', ['--version']).catch(() => '');
-  return /^runc version (\S+)/.exec(output)?.[1];
+/** Asks runc once. Only an answer is kept: a slow moment must not turn a protection off. */
+export class Runc {
+  #version: Promise<string | undefined> | undefined;
+
+  /** Undefined if runc is not on our `PATH`. It may still be on containerd's. Errors: retryable. */
+  version(): Promise<string | undefined> {
+    this.#version ??= run('runc', ['--version']).then(
+      (output) => /^runc version (\S+)/.exec(output)?.[1],
+      (error: unknown) => {
+        if (!toClusterError(error).retryable) return undefined;
+        this.#version = undefined;
+        throw error;
+      },
+    );
+    return this.#version;
+  }
+
+  /** Whether recursive read-only mounts are supported. False if runc's version is unknown. */
+  async canProtectSubmounts(kernel: string): Promise<boolean> {
+    return isAtLeast(kernel, 5, 12) && isAtLeast((await this.version()) ?? '', 1, 1);
+  }
 }
 
-/** Whether recursive read-only mounts are supported. False if the runc version is unknown. */
-export function canProtectSubmounts(kernel: string, runc: string | undefined): boolean {
-  return isAtLeast(kernel, 5, 12) && isAtLeast(runc ?? '', 1, 1);
+/** What limits cannot do on this host. */
+export function limitWarnings(
+  host: Pick<HostFacts, 'swapAccounting'>,
+  meminfo = readFileSync('/proc/meminfo', 'utf8'),
+): readonly string[] {
+  if (host.swapAccounting || !/^SwapTotal:\s+[1-9]/m.test(meminfo)) return [];
+  return ['memory limits do not limit swap on this host: boot with cgroup_enable=memory swapaccount=1'];
 }
 
 /** `encrypts`: its kernel can encrypt networks. */
