@@ -28,6 +28,7 @@ import { caDigest, parseJoinToken } from '../pki/join-token.ts';
 import type { StoredIdentity } from '../pki/stored-identity.ts';
 import { GrpcDialer } from '../rpc/client.ts';
 import type { AgentActivity } from '../worker/agent.ts';
+import { dataPathOf, nodeAddresses } from './addresses.ts';
 import { admission, withdraw } from './admission.ts';
 import { newCluster } from './founding.ts';
 import { type Bootstrap, raftPath, removeRaftFiles } from './manager-role.ts';
@@ -35,7 +36,7 @@ import { MemberIdentity } from './member-identity.ts';
 import { lockedMessage, type MemberInfo, Membership, type MembershipOptions, noMember } from './membership.ts';
 import { aloneIdentity, refuseLiveCluster, restoredManager } from './recovery.ts';
 import { refused } from './refusals.ts';
-import { advertiseAddress, assertFree, hostAddresses, hostRoutes, listenAddress, remoteAddress } from './system.ts';
+import { assertFree, hostAddresses, hostRoutes, interfaceAddresses, remoteAddress } from './system.ts';
 
 export interface ClusterNodeOptions extends MembershipOptions {
   readonly listenAddr: string;
@@ -108,7 +109,7 @@ export class ClusterNode implements NodeBackend {
     this.#assertNoMember();
     return this.#exclusively(async () => {
       const { clock, random } = this.#options;
-      const addresses = nodeAddresses(request, this.#options);
+      const addresses = nodeAddresses(request, this.#options, interfaceAddresses());
       const network = planAddresses(request.network ?? {}, hostAddresses(), await knownRoutes(this.#options));
       const { nodeId, identity, bootstrap } = newCluster(request, { clock, random, addresses, network });
       await this.#forget();
@@ -120,12 +121,15 @@ export class ClusterNode implements NodeBackend {
   async join(request: JoinRequest): Promise<{ nodeId: string }> {
     const member = this.#member;
     if (member === undefined || this.#isBusy) return this.#exclusively(() => this.#join(request));
-    // Users repeat `join` after a reboot, or when the managers' addresses have changed.
+    // Users repeat `join` after a reboot, when the managers' addresses have changed, or to
+    // change the data path.
     const { standing, current, subject } = member.identity;
     if (standing !== 'member') throw new ClusterError('unavailable', member.info().error || lockedMessage);
     const { caDigest: digest } = parseJoinToken(request.joinToken);
     if (!certificatesIn(current.caPem).some((root) => caDigest(root) === digest)) this.#assertNoMember();
+    const { dataPathAddr } = dataPathOf(request, interfaceAddresses());
     await member.lookFor(request.remoteAddrs.map(remoteAddress));
+    if (dataPathAddr !== undefined) await member.useDataPath(dataPathAddr);
     return { nodeId: subject.nodeId };
   }
 
@@ -140,7 +144,9 @@ export class ClusterNode implements NodeBackend {
     return this.#exclusively(async () => {
       // The node may have left or been demoted during the survey.
       if (member !== this.#member) throw refused('notMember');
-      const addresses = request.advertiseAddr === '' ? {} : nodeAddresses(request, this.#options);
+      const host = interfaceAddresses();
+      const addresses =
+        request.advertiseAddr === '' ? dataPathOf(request, host) : nodeAddresses(request, this.#options, host);
       await member.stop();
       const known = member.identity.current;
       const next = { ...known, ...addresses };
@@ -166,7 +172,7 @@ export class ClusterNode implements NodeBackend {
     return this.#exclusively(async () => {
       const { clock, random, dataDir, route } = this.#options;
       const backup = openBackup(file, secret);
-      const addresses = nodeAddresses(request, this.#options);
+      const addresses = nodeAddresses(request, this.#options, interfaceAddresses());
       await assertFree(addresses.listenAddr);
       await this.#forget();
       const directory = raftPath(dataDir);
@@ -216,7 +222,7 @@ export class ClusterNode implements NodeBackend {
   }
 
   async #join(request: JoinRequest): Promise<{ nodeId: string }> {
-    const addresses = nodeAddresses(request, this.#options);
+    const addresses = nodeAddresses(request, this.#options, interfaceAddresses());
     const token = parseJoinToken(request.joinToken);
     if (request.remoteAddrs.length === 0)
       throw new ClusterError('invalid', 'at least one RemoteAddr is required to join');
@@ -293,14 +299,4 @@ async function knownRoutes({ log }: ClusterNodeOptions): Promise<readonly HostNe
     log.warn('asking for the routes of this host', { reason: messageOf(error) });
     return [];
   }
-}
-
-function nodeAddresses(request: AddressRequest, { listenAddr, advertiseAddr }: ClusterNodeOptions): AddressRequest {
-  // Docker's client always sends its default listen address, so prefer the daemon's setting to
-  // that.
-  const asked = request.listenAddr === '' || request.listenAddr === '0.0.0.0:2377' ? listenAddr : request.listenAddr;
-  return {
-    listenAddr: listenAddress(asked),
-    advertiseAddr: advertiseAddress(request.advertiseAddr || advertiseAddr, asked),
-  };
 }

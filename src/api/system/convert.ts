@@ -5,7 +5,7 @@ import type { ApiContext } from '../context.ts';
 import { maskCluster } from '../passwords.ts';
 import { apiVersionMax, apiVersionMin } from '../respond.ts';
 import { convertCluster } from '../swarm/convert.ts';
-import { certificateWarnings, natWarnings, problemWarnings } from './warnings.ts';
+import { certificateWarnings, dataPathWarnings, problemWarnings } from './warnings.ts';
 
 /** The `Swarm` header of `/_ping`. */
 export function swarmHeader(info: NodeInfo): string {
@@ -40,8 +40,8 @@ export function convertVersion(info: NodeInfo, version: string) {
 export function convertInfo(context: ApiContext, info: NodeInfo, backend: ManagerBackend | undefined) {
   const { running, stopped } = info.containers;
   const certificates = backend === undefined ? [] : certificateWarnings(backend.view, context.clock.now());
-  const problems = backend === undefined ? [] : problemWarnings(backend.view);
-  const warnings = [...info.warnings, ...natWarnings(info), ...managerWarnings(backend), ...certificates, ...problems];
+  const problems = [...dataPathWarnings(info), ...problemWarnings(info, backend?.view)];
+  const warnings = [...info.warnings, ...managerWarnings(backend), ...certificates, ...problems];
   warnings.push(...(info.runtime.warnings ?? []));
   const { defaultRuntime = 'runc' } = info.runtime;
   return {
@@ -127,6 +127,7 @@ function hostFacts(info: NodeInfo) {
 }
 
 function convertSwarmInfo(info: NodeInfo, backend: ManagerBackend | undefined) {
+  const { dataPathAddr, addressNotes = [] } = info;
   const head = {
     NodeID: info.nodeId,
     NodeAddr: info.nodeAddr,
@@ -135,6 +136,9 @@ function convertSwarmInfo(info: NodeInfo, backend: ManagerBackend | undefined) {
     Error: info.error,
     RemoteManagers:
       info.managers.length === 0 ? null : info.managers.map(({ nodeId, addr }) => ({ NodeID: nodeId, Addr: addr })),
+    ...(dataPathAddr === undefined && addressNotes.length === 0
+      ? {}
+      : { TsCluster: { DataPathAddr: dataPathAddr, AddressNotes: addressNotes } }),
   };
   const cluster = backend?.view.cluster();
   if (backend === undefined || cluster === undefined) return head;

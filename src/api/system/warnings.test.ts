@@ -1,11 +1,38 @@
 import { expect, test } from 'vitest';
-import { natWarnings } from './warnings.ts';
+import { emptyNetworkState } from '../../model/network.ts';
+import type { NetworkProblem } from '../../model/objects.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { dataPathWarnings, problemWarnings } from './warnings.ts';
+
+function networks(own: string, other: string, problems: readonly NetworkProblem[] = []) {
+  const record = (nodeId: string, underlay: string) => ({ nodeId, underlay, gatewaySubnet: '', ingressAddress: '' });
+  const self = { ...record('a', own), dataPathPort: 4789, gatewayPools: [], ingressPool: '' };
+  return { state: { ...emptyNetworkState, self, peers: new Map([['b', record('b', other)]]) }, problems };
+}
 
 test.each([
-  ['192.168.1.5', '93.184.216.34:2377', 1],
-  ['192.168.1.5', '10.0.0.1:2377', 0],
-  ['93.184.216.35', '93.184.216.34:2377', 0],
-  ['192.168.1.5', 'manager.example:2377', 0],
-])('a node at %s with a manager at %s gets %i warnings about NAT', (nodeAddr, addr, count) => {
-  expect(natWarnings({ nodeAddr, managers: [{ nodeId: 'm', addr }] })).toHaveLength(count);
+  ['192.168.1.5', '93.184.216.34', 1],
+  ['192.168.1.5', '10.0.0.1', 0],
+  ['93.184.216.35', '93.184.216.34', 0],
+])('a data path from %s to %s gets %i warnings about NAT', (own, other, count) => {
+  expect(dataPathWarnings({ networks: networks(own, other) })).toHaveLength(count);
+});
+
+test('a node says when an older leader does not use its data path address', () => {
+  expect(dataPathWarnings({ dataPathAddr: '10.1.0.5', networks: networks('10.1.0.5', '10.1.0.6') })).toEqual([]);
+  expect(dataPathWarnings({ dataPathAddr: '10.1.0.5', networks: networks('10.0.0.5', '10.0.0.6') })).toEqual([
+    expect.stringMatching(/uses 10\.0\.0\.5 instead of the data path address 10\.1\.0\.5.*upgrade all managers/),
+  ]);
+});
+
+test('a node shows its own problems as they are now, and a manager also those that the others reported', () => {
+  const problems = [{ message: 'firewall' }, { message: 'port', serviceId: 's' }, { message: 'link', networkId: 'n' }];
+  const info = { nodeId: 'a', hostname: 'one', networks: networks('10.0.0.1', '10.0.0.2', problems) };
+  const stored = [
+    { id: 'a', description: { hostname: 'one' }, networkProblems: [{ message: 'mended' }] },
+    { id: 'b', description: { hostname: 'two' }, networkProblems: [{ message: 'disk' }] },
+  ];
+  const view = { list: () => stored } as unknown as ClusterView;
+  expect(problemWarnings(info, undefined)).toEqual(['node one: firewall']);
+  expect(problemWarnings(info, view)).toEqual(['node one: firewall', 'node two: disk']);
 });

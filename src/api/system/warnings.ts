@@ -1,7 +1,7 @@
 /** Warnings about expiring certificates, unreachable addresses and problems of whole nodes. */
 import type { NodeInfo } from '../../model/control.ts';
 import { scopeOf } from '../../model/ip.ts';
-import type { Node } from '../../model/objects.ts';
+import type { NetworkProblem, Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { validityOf } from '../../pki/renewal.ts';
 import { hostnameOf } from '../../tasks/name.ts';
@@ -21,13 +21,25 @@ export function certificateWarnings(view: ClusterView, now: number): readonly st
   return rootPem === undefined ? nodes : [...rootWarning(validityOf(rootPem), now), ...nodes];
 }
 
-/** Problems that concern no single service or network, such as a disk that is nearly full. */
-export function problemWarnings(view: ClusterView): readonly string[] {
-  return [...view.list('node')].flatMap((node) =>
-    (node.networkProblems ?? [])
-      .filter(({ serviceId, networkId }) => serviceId === undefined && networkId === undefined)
-      .map(({ message }) => `node ${hostnameOf(node)}: ${message}`),
-  );
+/**
+ * Problems that concern no single service or network, such as a firewall or a disk that is nearly
+ * full. A node knows its own before the store has them, and also as a worker.
+ */
+export function problemWarnings(
+  info: Pick<NodeInfo, 'nodeId' | 'hostname' | 'networks'>,
+  view: ClusterView | undefined,
+): readonly string[] {
+  const stored = [...(view?.list('node') ?? [])].filter(({ id }) => id !== info.nodeId || info.networks === undefined);
+  return [
+    ...generalProblems(info.hostname, info.networks?.problems),
+    ...stored.flatMap((node) => generalProblems(hostnameOf(node), node.networkProblems)),
+  ];
+}
+
+function generalProblems(hostname: string, problems: readonly NetworkProblem[] = []): readonly string[] {
+  return problems
+    .filter(({ serviceId, networkId }) => serviceId === undefined && networkId === undefined)
+    .map(({ message }) => `node ${hostname}: ${message}`);
 }
 
 function rootWarning({ from, until }: { readonly from: number; readonly until: number }, now: number): string[] {
@@ -50,11 +62,21 @@ function day(ms: number): string {
   return new Date(ms).toISOString().slice(0, 10);
 }
 
-/** A node behind NAT joins and looks healthy, because it dials the managers. Overlays then fail. */
-export function natWarnings({ nodeAddr, managers }: Pick<NodeInfo, 'nodeAddr' | 'managers'>): readonly string[] {
-  const hasPublicManager = managers.some(({ addr }) => scopeOf(addr.replace(/:\d+$/, '')) === 'public');
-  if (!hasPublicManager || scopeOf(nodeAddr) !== 'private') return [];
+/** Why the traffic between containers may not arrive, or not take the way that the user chose. */
+export function dataPathWarnings({
+  dataPathAddr,
+  networks,
+}: Pick<NodeInfo, 'dataPathAddr' | 'networks'>): readonly string[] {
+  if (networks?.state.self === undefined) return [];
+  const own = networks.state.self.underlay;
+  if (dataPathAddr !== undefined && dataPathAddr !== own)
+    return [
+      `traffic between containers uses ${own} instead of the data path address ${dataPathAddr}: the leader's version does not know data paths, so upgrade all managers`,
+    ];
+  // A node behind NAT joins and looks healthy, because it dials the managers. Overlays then fail.
+  const far = [...networks.state.peers.values()].find(({ underlay }) => scopeOf(underlay) === 'public');
+  if (far === undefined || scopeOf(own) !== 'private') return [];
   return [
-    `this node advertises the private address ${nodeAddr}, and a manager has a public one: overlay networks and published ports need UDP between the advertised addresses in both directions; behind NAT, connect the nodes with a VPN`,
+    `traffic between containers uses the private address ${own} on this node, and the public address ${far.underlay} on another: overlay networks and published ports need UDP between the two in both directions; behind 1:1 NAT, run the join command here with the public address as --data-path-addr; behind other NAT, connect the nodes with a VPN`,
   ];
 }
