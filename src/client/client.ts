@@ -4,6 +4,7 @@
  * ConnectionError. Ids may be full ids, exact names or unique id prefixes.
  */
 import type { PlanRequest } from '../model/control.ts';
+import type { DoctorReport } from '../model/doctor.ts';
 import type { ClusterUsage } from '../model/usage.ts';
 import { AccessClient } from './access.ts';
 import { type Address, type Endpoint, parseAddress } from './address.ts';
@@ -98,6 +99,13 @@ export class Client {
   /** Nodes take a sample every `usageStepMs`: asking more often gives the same answer. */
   usage(options: UsageOptions = {}, signal?: AbortSignal): Promise<ClusterUsage> {
     return this.#http.json('GET', '/tscluster/usage', { query: { ...options }, signal });
+  }
+
+  /** Has no time limit of its own: a large cluster with faults takes minutes. */
+  async doctor(): Promise<DoctorReport> {
+    const chunks: Buffer[] = [];
+    for await (const chunk of this.#http.stream('GET', `/v${apiVersion}/tscluster/doctor`)) chunks.push(chunk);
+    return JSON.parse(Buffer.concat(chunks).toString()) as DoctorReport;
   }
 
   /** Checks a whole stack. Throws the first error that deploying it would cause. Writes nothing. */

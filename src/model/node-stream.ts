@@ -6,6 +6,7 @@
  * stream in `hello`. The manager then sends its request.
  */
 import type { ByteStream } from '../lib/byte-stream.ts';
+import type { NodeFacts, ProbeResult } from './doctor.ts';
 import type { NodeUsage, UsageQuery } from './usage.ts';
 
 export interface TerminalSize {
@@ -80,6 +81,12 @@ export type ToNode =
   | { readonly kind: 'queryRates'; readonly query: UsageQuery }
   /** Forwards bytes to a container port, even one bound to the container's loopback. */
   | { readonly kind: 'forward'; readonly taskId: string; readonly port: number }
+  /** Answered with `facts`. The node then answers packets of these nodes until the stream ends. */
+  | { readonly kind: 'examine'; readonly nodeIds: readonly string[] }
+  /** After `examine`. Answered with `time`. */
+  | { readonly kind: 'queryTime' }
+  /** After `examine`. Answered with `probed`. Another one repeats only what has failed. */
+  | { readonly kind: 'probe'; readonly nodeIds: readonly string[]; readonly encryptedIds: readonly string[] }
   | ({ readonly kind: 'resize' } & TerminalSize)
   /** The client has left. The command keeps running, and nobody reads its output any more. */
   | { readonly kind: 'detach' };
@@ -94,6 +101,10 @@ export type FromNode =
   /** By task. Null: its container does not run. */
   | { readonly kind: 'usage'; readonly usages: Readonly<Record<string, Usage | null>> }
   | { readonly kind: 'rates'; readonly usage: NodeUsage }
+  | { readonly kind: 'facts'; readonly facts: NodeFacts }
+  /** Ms since the epoch. */
+  | { readonly kind: 'time'; readonly now: number }
+  | { readonly kind: 'probed'; readonly result: ProbeResult }
   /** The port of the container has accepted the connection. */
   | { readonly kind: 'connected' };
 

@@ -8,6 +8,7 @@ import { channels, type Frame } from '../lib/byte-stream.ts';
 import { ClusterError, errorKinds } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
 import { type AgentMessage, type ManagerMessage, networkProblemsMax } from '../model/assignment.ts';
+import { groupNodesMax, probedPortsMax } from '../model/doctor.ts';
 import { imageDetailsCharsMax, imagesMax } from '../model/image.ts';
 import { parseAddress } from '../model/ip.ts';
 import { type FromNode, processesMax, type ToNode } from '../model/node-stream.ts';
@@ -241,6 +242,22 @@ const usage = shape({
 const amount: Check = (value) => typeof value === 'number' && value >= 0 && value < 1e21;
 const rates = shape({ cpus: amount, memoryBytes: amount, receivedBytesPerS: amount, sentBytesPerS: amount });
 const history = list((value) => value === null || rates(value), usageStepsMax);
+const commands = list(short, 16);
+const networkFacts = shape({
+  ...{ underlay: address, device: optional(short), dataPathPort: portNumber, mtu: count, isEncrypted: flag },
+  peerIds: list(short, groupNodesMax),
+  admit: shape({ names: commands, forwarding: commands, overlay: commands, encrypted: commands }),
+});
+const nodeFacts = shape({
+  ...{ syncMs: optional(amount), diskError: optional(short) },
+  ...{ network: optional(networkFacts), networkError: optional(short) },
+});
+const probeResult = shape({
+  names: short,
+  echoes: list(shape({ path: short, nodeId: short, bytes: whole }), 3 * groupNodesMax),
+  heard: list(shape({ path: short, nodeId: short }), 3 * groupNodesMax),
+  ports: list(shape({ port: portNumber, isAnswered: flag }), probedPortsMax),
+});
 const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   hello: shape({ id: short, refusal: optional(short) }),
   started: shape({ pid: whole }),
@@ -248,6 +265,9 @@ const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   processes: shape({ processes: list(processInfo, processesMax) }),
   usage: shape({ usages: dictionary((value) => value === null || usage(value)) }),
   rates: shape({ usage: shape({ host: rates, tasks: dictionary(rates), history }) }),
+  facts: shape({ facts: nodeFacts }),
+  time: shape({ now: number }),
+  probed: shape({ result: probeResult }),
   connected: isRecord,
 };
 const isNodeMessage: Check = (value) => {

@@ -9,6 +9,8 @@ import { hash8 } from '../kernel/names.ts';
 export const dnsPort = 10_053;
 /** The host's end of a gateway link is this and 8 hex digits. */
 export const linkPrefix = 'tscg';
+/** The host's end of the link of `tscluster doctor`. Firewalls take it for a container's. */
+export const probeLink = `${linkPrefix}probe`;
 /** The container's end. */
 export const containerLink = 'gw0';
 /** The link between nodes that carries published ports. */

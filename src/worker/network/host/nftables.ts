@@ -12,7 +12,16 @@ import type { IngressPort } from '../../../model/ports.ts';
 import { branchName, type TablePlan, type TableView } from '../kernel/table.ts';
 import type { Desired } from '../parts.ts';
 import type { GatewayLink } from './gateway-link.ts';
-import { dnsPort, entryMark, entryMarkMask, gatewayAddress, ingressLink, linkPrefix, masqueradeMark } from './names.ts';
+import {
+  dnsPort,
+  entryMark,
+  entryMarkMask,
+  gatewayAddress,
+  ingressLink,
+  linkPrefix,
+  masqueradeMark,
+  probeLink,
+} from './names.ts';
 import { bindingOf, claimKey, type PortBinding, serviceOwner, taskOwner } from './port-binding.ts';
 
 export interface TableInput {
@@ -187,6 +196,9 @@ function forwardChain(): readonly string[] {
   return [
     'type filter hook forward priority filter;',
     'ct state established,related accept',
+    // The probes of `tscluster doctor` reach each other. Their link exists only while it runs.
+    `iifname "${probeLink}" oifname { "${probeLink}", "${ingressLink}" } accept`,
+    `iifname "${ingressLink}" oifname "${probeLink}" accept`,
     `iifname "${ingressLink}" ip daddr . ${proto} @admitted accept`,
     `iifname "${ingressLink}" drop`,
     `iifname ${links} ip saddr @internal reject with icmp type admin-prohibited`,
