@@ -87,7 +87,7 @@ describe('dockerode', () => {
     await expect(network.remove()).rejects.toMatchObject({ statusCode: 400 });
     await docker.getService((service as unknown as { id: string }).id).remove();
     expect(await docker.pruneNetworks()).toEqual({ NetworksDeleted: ['front'] });
-    expect(await docker.listNetworks({ filters: { driver: ['overlay'] } })).toEqual([]);
+    expect(await docker.listNetworks({ filters: { type: ['custom'] } })).toEqual([]);
   });
 
   test('carries a large config, though it repeats the body in the query', async () => {

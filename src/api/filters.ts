@@ -42,6 +42,33 @@ export class Filters {
   labels(key: string, labels: Readonly<Record<string, string>>): boolean {
     return this.get(key).every((wanted) => hasLabel(labels, wanted));
   }
+
+  /** True for what has all of `label`, unless it has all of `label!`. */
+  selectsLabels(labels: Readonly<Record<string, string>>): boolean {
+    return this.labels('label', labels) && !(this.has('label!') && this.labels('label!', labels));
+  }
+
+  /** Undefined when the key is absent. Errors: `invalid` unless it is either true or false. */
+  flag(key: string): boolean | undefined {
+    this.check(key, (value) => ['true', '1', 'false', '0'].includes(value));
+    const meant = new Set(this.get(key).map((value) => value === 'true' || value === '1'));
+    if (meant.size > 1) throw invalid(`invalid filter '${key}': it cannot be both true and false`);
+    return [...meant][0];
+  }
+
+  /** Errors: `invalid`, naming the first value that is not valid. */
+  check(key: string, isValid: (value: string) => boolean): void {
+    const wrong = this.get(key).find((value) => !isValid(value));
+    if (wrong !== undefined) throw invalid(`invalid filter '${key}=${wrong}'`);
+  }
+
+  /** Words that SwarmKit takes in any case. Errors: `invalid`, with its message. */
+  words(key: string, isKnown: (word: string) => boolean): (actual: string) => boolean {
+    const wrong = this.get(key).find((value) => value !== '' && !isKnown(value.toLowerCase()));
+    if (wrong !== undefined) throw invalid(`Invalid ${key} filter: '${wrong}'`);
+    const words = this.get(key).flatMap((value) => (value === '' ? [] : [value.toLowerCase()]));
+    return (actual) => words.length === 0 || words.includes(actual);
+  }
 }
 
 function hasLabel(labels: Readonly<Record<string, string>>, wanted: string): boolean {
@@ -76,6 +103,7 @@ function parseObject(text: string): object {
 }
 
 function valuesOf(given: unknown): readonly string[] {
+  if (given === null) return []; // Go's empty list
   if (Array.isArray(given) && given.every((value) => typeof value === 'string')) return given;
   if (isRecord(given)) return Object.keys(given);
   throw invalid('invalid filter: values must be a list or an object');

@@ -3,9 +3,13 @@ import { invalid } from '../lib/errors.ts';
 
 /** A query parameter. If it is repeated, the first one. */
 export function param(request: FastifyRequest, name: string): string {
+  return params(request, name)[0] ?? '';
+}
+
+/** Every value of a query parameter. */
+export function params(request: FastifyRequest, name: string): readonly string[] {
   const value = (request.query as Readonly<Record<string, unknown>>)[name];
-  const first: unknown = Array.isArray(value) ? value[0] : value;
-  return typeof first === 'string' ? first : '';
+  return [value].flat().filter((one) => typeof one === 'string');
 }
 
 /** Docker's rule for flags: everything but these is true. */

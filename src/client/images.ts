@@ -10,8 +10,8 @@ export class ImagesClient {
     this.#http = http;
   }
 
-  list(): Promise<ImageList> {
-    return this.#http.json('GET', '/tscluster/images');
+  list(filters?: Filters): Promise<ImageList> {
+    return this.#http.json('GET', '/tscluster/images', { query: { filters: filterText(filters) } });
   }
 
   prune(filters: Filters): Promise<PrunedImages> {

@@ -188,7 +188,7 @@ test('what is not built is refused by name, and nothing is made', async () => {
     /unrecognized update order sideways/,
   );
   expect(await first.ok(['service', 'ls', '-q'])).toBe('');
-  expect(await first.ok(['network', 'ls', '-q', '--filter', 'driver=overlay'])).toBe('');
+  expect(await first.ok(['network', 'ls', '-q', '--filter', 'type=custom'])).toBe('');
 });
 
 describe('stack files', () => {

@@ -152,7 +152,8 @@ describe('rights', () => {
       const [method = '', url = ''] = route.split(' ');
       expect([route, world.api.app.hasRoute({ method: method as 'GET', url })]).toEqual([route, true]);
       const noun = /(\w+)\/:id/.exec(url)?.[1] ?? '';
-      const path = url.replace(':id', ids[noun] ?? 'thing').replace('*', 'registry.test/a/json');
+      const image = url.startsWith('/images') ? 'busybox' : 'registry.test/a';
+      const path = url.replace(':id', ids[noun] ?? 'thing').replace('*', `${image}/json`);
       const query = url === '/events' ? '?until=1' : url.endsWith('/logs') ? '?stdout=1' : '';
       const payload = { Name: 'other', TaskTemplate: { ContainerSpec: { Image: 'nginx' } } };
       const answer = await world.ask(reader, `${method} ${path}${query}`, method === 'POST' ? payload : undefined);

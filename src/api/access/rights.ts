@@ -44,6 +44,7 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'POST /exec/:id/resize': 'full',
   'POST /exec/:id/start': 'full',
   'GET /images/json': 'read',
+  'GET /images/*': 'read',
   'GET /tscluster/images': 'read',
   'POST /images/prune': 'full',
   'GET /info': 'read',

@@ -11,7 +11,7 @@ import { param, pathId, versionParam } from '../query.ts';
 import { configSpec } from '../schemas.ts';
 import { convertConfig } from './convert.ts';
 
-const filterKeys = new Set(['id', 'name', 'label']);
+const filterKeys = new Set(['id', 'name', 'names', 'label']);
 const configJson: (config: Config) => string = memoJson(convertConfig);
 
 export function configRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -57,7 +57,11 @@ function listConfigs(view: ClusterView, text: string): string {
   const items: string[] = [];
   for (const config of view.list('config')) {
     const { Name, Labels } = config.spec;
-    const matches = filters.prefix('id', config.id) && filters.prefix('name', Name) && filters.labels('label', Labels);
+    const matches =
+      filters.prefix('id', config.id) &&
+      filters.prefix('name', Name) &&
+      filters.exact('names', Name) &&
+      filters.labels('label', Labels);
     if (matches) items.push(configJson(config));
   }
   return jsonArray(items);

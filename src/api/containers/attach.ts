@@ -4,11 +4,12 @@
  * client.
  */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { ClusterError, invalid, messageOf } from '../../lib/errors.ts';
 import { writeTo } from '../../lib/write-to.ts';
 import type { ManagerBackend } from '../../model/control.ts';
 import type { Task } from '../../model/objects.ts';
 import { isTerminal } from '../../model/task-state.ts';
+import { isRemnant } from '../../tasks/task.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { frame, streamType } from '../logs/frame.ts';
 import { flag, param, pathId } from '../query.ts';
@@ -61,12 +62,13 @@ export function attachRoutes(app: FastifyInstance, context: ApiContext): void {
 
   app.post('/containers/:id/wait', (request, reply) => {
     const task = findContainer(freshView(context), pathId(request));
+    const isOver = conditionOf(request, task);
     const headers = { ...context.respond.common, 'content-type': 'application/json' };
     return asClient(task, (leave) =>
       streamReply(reply, headers, {
         make: async function* (signal) {
           signal.addEventListener('abort', () => leave.abort());
-          const StatusCode = await exitCodeOf(manager(context), task, leave.signal);
+          const StatusCode = await exitCodeOf(manager(context), task, { isOver, leave: leave.signal });
           yield Buffer.from(`${JSON.stringify({ StatusCode })}\n`);
         },
         failure: (Message) => Buffer.from(`${JSON.stringify({ StatusCode: -1, Error: { Message } })}\n`),
@@ -98,16 +100,30 @@ function queryOf(request: FastifyRequest) {
   return { stdout, stderr, follow: flag(request, 'stream'), tail: flag(request, 'logs') ? -1 : 0, since: 0, until: 0 };
 }
 
-/** Resolves when the task has ended, or when the client leaves. */
-function exitCodeOf(backend: ManagerBackend, task: Task, leave: AbortSignal): Promise<number> {
+/** A task never starts again, so the next exit of one that has ended comes with its removal. */
+function conditionOf(request: FastifyRequest, task: Task): (task: Task) => boolean {
+  const condition = param(request, 'condition') || 'not-running';
+  if (!['not-running', 'next-exit', 'removed'].includes(condition)) throw invalid(`invalid condition: "${condition}"`);
+  const hasEnded = ({ status }: Task) => isTerminal(status.state);
+  return condition === 'removed' || (condition === 'next-exit' && hasEnded(task)) ? isRemnant : hasEnded;
+}
+
+/** Resolves when the wait is over or the task is gone, or when the client leaves. */
+function exitCodeOf(
+  backend: ManagerBackend,
+  task: Task,
+  { isOver, leave }: { readonly isOver: (task: Task) => boolean; readonly leave: AbortSignal },
+): Promise<number> {
   return new Promise((resolve) => {
+    let last = task;
     const end = (code: number) => {
       unsubscribe();
       resolve(code);
     };
     const look = () => {
       const now = backend.view.get('task', task.id);
-      if (now === undefined || isTerminal(now.status.state)) end(now?.status.container?.exitCode ?? 0);
+      last = now ?? last;
+      if (now === undefined || isOver(now)) end(last.status.container?.exitCode ?? 0);
     };
     const unsubscribe = backend.onCommit((events) => {
       if (events.some(({ table, before }) => table === 'task' && before?.id === task.id)) look();

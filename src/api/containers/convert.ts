@@ -119,7 +119,7 @@ function startedAt({ runningSince, status }: Task): number {
 }
 
 /** Undefined: the service's spec has no health check. That of the image is not known here. */
-function healthOf({ spec, status }: Task): 'starting' | 'healthy' | 'unhealthy' | undefined {
+export function healthOf({ spec, status }: Task): 'starting' | 'healthy' | 'unhealthy' | undefined {
   const [test = 'NONE'] = spec.ContainerSpec.Healthcheck?.Test ?? [];
   if (test === 'NONE') return undefined;
   if (isTerminal(status.state)) return 'unhealthy';
@@ -158,7 +158,7 @@ function convertConfig(view: ClusterView, task: Task) {
 }
 
 /** The container's host-mode ports, and the ingress ports of its service. */
-function portsOf(view: ClusterView, task: Task): readonly PortConfig[] {
+export function portsOf(view: ClusterView, task: Task): readonly PortConfig[] {
   if (stateOf(task) !== 'running') return [];
   const ofService = view.get('service', task.serviceId)?.endpoint?.ports ?? [];
   return [...(task.status.ports ?? []), ...ofService.filter(({ PublishMode }) => PublishMode !== 'host')];
@@ -173,7 +173,7 @@ function portMap(ports: readonly PortConfig[]) {
   return map;
 }
 
-function networkMode({ spec }: Task): string {
+export function networkMode({ spec }: Task): string {
   const [first = 'default'] = (spec.Networks ?? []).map(({ Target }) => Target);
   return first === 'host' || first === 'none' ? first : 'default';
 }
@@ -181,7 +181,7 @@ function networkMode({ spec }: Task): string {
 /**
  * Attachments by network name. A task without any shows its gateway address as Docker's `bridge`.
  */
-function networksOf(view: ClusterView, task: Task) {
+export function networksOf(view: ClusterView, task: Task) {
   const gateway = task.status.container?.gateway;
   const own: readonly NetworkAddresses[] = task.attachments ?? [];
   const attached = own.length > 0 || gateway === undefined ? own : [{ networkId: 'bridge', addresses: [gateway] }];

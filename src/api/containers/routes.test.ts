@@ -145,14 +145,11 @@ describe('docker ps', () => {
     expect(await listed(`filters=${filters(filter)}`)).toHaveLength(count);
   });
 
-  test.each([{ name: ['(a+)+$'] }, { status: ['up'] }, { health: ['healthy'] }])(
-    'filter %j is refused',
-    async (filter) => {
-      const { api } = await webApi();
-      const { status, body } = await api.get(`/containers/json?filters=${filters(filter)}`);
-      expect([status, body['message']]).toEqual([400, expect.stringMatching(/^invalid filter /)]);
-    },
-  );
+  test.each([{ colour: ['red'] }, { status: ['up'] }, { health: ['well'] }])('filter %j is refused', async (filter) => {
+    const { api } = await webApi();
+    const { status, body } = await api.get(`/containers/json?filters=${filters(filter)}`);
+    expect([status, body['message']]).toEqual([400, expect.stringMatching(/^invalid filter /)]);
+  });
 });
 
 describe('docker inspect', () => {

@@ -1,13 +1,18 @@
 /** Endpoints for one engine that a cluster can answer: `docker login` and `docker system df`. */
 import type { FastifyInstance } from 'fastify';
+import { invalid } from '../../lib/errors.ts';
 import { registryOfAddress } from '../../model/registry-auth.ts';
 import { object, string } from '../../model/rules/types.ts';
 import { decodeBody } from '../body.ts';
+import { listedContainer } from '../containers/convert.ts';
+import { allContainers } from '../containers/select.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { imageDocuments } from '../images/convert.ts';
+import { params } from '../query.ts';
 import { readVolumes } from '../volumes/routes.ts';
 
 const loginBody = object({ serveraddress: string }, { zero: { serveraddress: '' } });
+const usageTypes = ['container', 'image', 'volume', 'build-cache'];
 
 export function engineRoutes(app: FastifyInstance, context: ApiContext): void {
   const { respond, node } = context;
@@ -21,10 +26,20 @@ export function engineRoutes(app: FastifyInstance, context: ApiContext): void {
   /** Lists managed plugins only, as in Docker. There are none here. */
   app.get('/plugins', (_request, reply) => respond.json(reply, []));
 
-  app.get('/system/df', async (_request, reply) => {
-    const { volumes: Volumes } = await readVolumes(context, true);
-    const list = await manager(context).call('image.list', {});
-    const Images = imageDocuments(freshView(context), list);
-    return respond.json(reply, { LayersSize: list.totalBytes, Images, Containers: [], Volumes, BuildCache: [] });
+  app.get('/system/df', async (request, reply) => {
+    const types = params(request, 'type');
+    const wrong = types.find((type) => !usageTypes.includes(type));
+    if (wrong !== undefined) throw invalid(`unknown object type: ${wrong}`);
+    const wants = (type: string) => types.length === 0 || types.includes(type);
+    const volumes = wants('volume') ? (await readVolumes(context, true)).volumes : null;
+    const list = wants('image') ? await manager(context).call('image.list', {}) : undefined;
+    const [view, now] = [freshView(context), context.clock.now()];
+    return respond.json(reply, {
+      LayersSize: list?.totalBytes ?? 0,
+      Images: list === undefined ? null : imageDocuments(view, list),
+      Containers: wants('container') ? allContainers(view).map((task) => listedContainer(view, task, now)) : null,
+      Volumes: volumes,
+      BuildCache: wants('build-cache') ? [] : null,
+    });
   });
 }

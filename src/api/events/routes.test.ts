@@ -195,7 +195,8 @@ describe('GET /events', () => {
       at: 1,
       attributes: { by: 'access:ci' },
     } as const;
-    const select = (given: object) => selector(parseFilters(JSON.stringify(given), filterKeys), true);
+    const select = (given: object) =>
+      selector(parseFilters(JSON.stringify(given), filterKeys), true, { get: () => undefined });
     expect(select({})(exec)).toEqual({ ...exec, action: 'exec_start', attributes: { by: 'access' } });
     expect(select({ event: [exec.action] })(exec)).toBeUndefined();
     expect(select({ type: ['access'] })({ ...exec, type: 'access' })).toBeUndefined();

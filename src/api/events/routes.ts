@@ -44,7 +44,8 @@ export function eventRoutes(app: FastifyInstance, context: ApiContext): void {
 }
 
 function queryOf(context: ApiContext, request: FastifyRequest): Query {
-  const select = selector(parseFilters(param(request, 'filters'), filterKeys), isReadOnly(context, request));
+  const filters = parseFilters(param(request, 'filters'), filterKeys);
+  const select = selector(filters, isReadOnly(context, request), manager(context).view);
   const [since, until] = [timeParam(request, 'since'), timeParam(request, 'until')];
   if (until !== 0 && since > until)
     throw invalid(

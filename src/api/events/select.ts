@@ -1,17 +1,20 @@
 /** Which events a client gets, and in which form. Pure. */
 import { defined } from '../../lib/defined.ts';
 import { type ClusterEvent, dockerEventTypes, type EventType, eventTypes } from '../../model/event.ts';
+import { shownImageName } from '../../model/image-reference.ts';
+import type { ClusterView } from '../../model/view.ts';
 import { containerId } from '../../tasks/container-id.ts';
+import { containerLabels } from '../../tasks/name.ts';
 import type { Filters } from '../filters.ts';
 
 /** Docker knows these types, too, but a cluster has no events of them. */
-const otherTypes = ['image', 'daemon', 'plugin'];
-export const filterKeys = new Set([...eventTypes, ...otherTypes, 'type', 'event', 'scope', 'label']);
+const otherTypes = ['daemon', 'plugin'];
+export const filterKeys = new Set([...eventTypes, ...otherTypes, 'image', 'type', 'event', 'scope', 'label']);
 
 /** The event as the client gets it. Undefined: it does not. */
 export type Selector = (event: ClusterEvent) => ClusterEvent | undefined;
 
-export function selector(filters: Filters, isReadOnly: boolean): Selector {
+export function selector(filters: Filters, isReadOnly: boolean, view: Pick<ClusterView, 'get'>): Selector {
   if (otherTypes.some((type) => filters.has(type))) return () => undefined;
   const objects = eventTypes.filter((type) => filters.has(type));
   const types = new Set(filters.has('type') ? filters.get('type') : [...dockerEventTypes, ...objects]);
@@ -22,7 +25,7 @@ export function selector(filters: Filters, isReadOnly: boolean): Selector {
     if (whole === undefined || !types.has(whole.type)) return undefined;
     if (whole.action === 'gap') return whole; // any filter might have matched the missing events
     // Before the filters, which would otherwise confirm a guess.
-    const event = isReadOnly ? redacted(whole) : whole;
+    const event = withContainer(isReadOnly ? redacted(whole) : whole, view);
     return matches(event, filters) && objects.every((type) => concerns(event, type, filters)) ? event : undefined;
   };
 }
@@ -36,6 +39,14 @@ function containerEvent({ id, at, attributes }: ClusterEvent): ClusterEvent | un
     ...{ type: 'container', action: to === 'running' ? 'start' : 'die', id: containerId(id), at },
     attributes: { ...owners, 'task.id': id, ...defined({ name, by, exitCode }) },
   };
+}
+
+/** Docker's events of containers carry their labels and image. The log keeps neither: tasks do. */
+function withContainer(event: ClusterEvent, view: Pick<ClusterView, 'get'>): ClusterEvent {
+  const task = event.type === 'container' ? view.get('task', event.attributes['task.id'] ?? '') : undefined;
+  if (task === undefined) return event;
+  const image = task.spec.ContainerSpec.Image;
+  return { ...event, attributes: { ...containerLabels(task), image, ...event.attributes } };
 }
 
 /** Read-only access sees neither command lines nor the names of accesses, as on other routes. */
@@ -57,8 +68,16 @@ function matches(event: ClusterEvent, filters: Filters): boolean {
   return (
     filters.any('event', (wanted) => wanted === event.action || wanted === verbOf(event)) &&
     filters.exact('scope', scopeOf(event)) &&
+    filters.any('image', (wanted) => imageNames(event).includes(wanted)) &&
     filters.labels('label', event.attributes)
   );
+}
+
+/** As the spec has it, without the digest, and without the tag too. */
+function imageNames({ attributes: { image } }: ClusterEvent): readonly string[] {
+  if (image === undefined) return [];
+  const { repository, tag } = shownImageName(image);
+  return [image, repository, ...(tag === undefined ? [] : [`${repository}:${tag}`])];
 }
 
 /** Events of tasks and containers also match filters for their service and node. */

@@ -1,12 +1,13 @@
 /** Docker's clients see each image once, however many nodes have it. */
-import type { ImageList } from '../../model/image.ts';
+import type { ImageDetails, ImageList, StoredImage } from '../../model/image.ts';
 import { shownImageName } from '../../model/image-reference.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { imageNameOf } from '../../tasks/images.ts';
+import { time } from '../common.ts';
 import { unknown } from '../volumes/convert.ts';
 
-interface ImageDocument {
+interface Gathered {
   readonly RepoTags: string[];
   readonly RepoDigests: string[];
   /** When the last node got it, or else its service, in seconds since the epoch. */
@@ -15,9 +16,19 @@ interface ImageDocument {
   Containers: number;
 }
 
+export interface ImageDocument extends Readonly<Gathered> {
+  readonly Id: string;
+  readonly Labels: Readonly<Record<string, string>>;
+}
+
+/** The `Id` of the document that stands for it. */
+export function imageIdOf({ name, digest }: StoredImage): string {
+  return shownImageName(name).digest ?? digest;
+}
+
 /** The images on the nodes, and those of services that no node has pulled yet. */
-export function imageDocuments(view: ClusterView, { images }: ImageList) {
-  const byId = new Map<string, ImageDocument>();
+export function imageDocuments(view: ClusterView, { images, details = [] }: ImageList): readonly ImageDocument[] {
+  const byId = new Map<string, Gathered>();
   const documentOf = (name: string, known: string | undefined) => {
     const { repository, tag, digest = known } = shownImageName(name);
     const document = byId.get(digest ?? name) ?? { RepoTags: [], RepoDigests: [], Created: 0, Size: 0, Containers: 0 };
@@ -39,7 +50,29 @@ export function imageDocuments(view: ClusterView, { images }: ImageList) {
     document.Created ||= Math.floor(meta.updatedAt / 1000);
     document.Containers += running.length;
   }
-  return [...byId].map(([Id, document]) => ({ Id, ParentId: '', ...document, SharedSize: unknown, Labels: {} }));
+  const labels = new Map(details.map((one) => [one.digest, one.labels]));
+  return [...byId].map(([Id, document]) => ({
+    ...{ Id, ParentId: '', ...document },
+    ...{ SharedSize: unknown, Labels: labels.get(Id) ?? {} },
+  }));
+}
+
+/** The answer to `docker image inspect`. Without `details`, no node has told what is in it. */
+export function inspectedImage(image: ImageDocument, details: ImageDetails | undefined) {
+  const { Id, RepoTags, RepoDigests, Created, Size, Labels } = image;
+  const listed = { Id, RepoTags, RepoDigests, Created: time(Created * 1000), Size };
+  if (details === undefined) return { ...listed, Config: { Labels } };
+  const setOf = (keys: readonly string[]) => Object.fromEntries(keys.map((key) => [key, {}]));
+  return {
+    ...listed,
+    ...{ Os: details.os, Architecture: details.architecture, Variant: details.variant },
+    Config: {
+      ...{ User: details.user, Env: details.env, Entrypoint: details.entrypoint, Cmd: details.command },
+      ...{ WorkingDir: details.workingDir, StopSignal: details.stopSignal, Labels: details.labels },
+      ...{ ExposedPorts: setOf(details.exposedPorts), Volumes: setOf(details.volumes) },
+    },
+    RootFS: { Type: 'layers', Layers: details.diffIds },
+  };
 }
 
 function add(list: string[], text: string): void {

@@ -1,43 +1,89 @@
 /** The images of all nodes. */
-import type { FastifyInstance } from 'fastify';
-import { controlOf } from '../access/rights.ts';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { ClusterError, invalid } from '../../lib/errors.ts';
+import type { ImageDetails, ImageList } from '../../model/image.ts';
+import { object, string } from '../../model/rules/types.ts';
+import { controlOf, isReadOnly } from '../access/rights.ts';
+import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
-import { parseFilters, untilFilter } from '../filters.ts';
-import { param } from '../query.ts';
-import { imageDocuments } from './convert.ts';
+import { type Filters, parseFilters, untilFilter } from '../filters.ts';
+import { flag, param } from '../query.ts';
+import { imageDocuments, imageIdOf, inspectedImage } from './convert.ts';
+import { filterKeys, findImage, isListedAs, selectImages } from './select.ts';
 
-const isFalse = (value: string) => value === 'false' || value === '0';
-const listKeys = new Set(['dangling', 'reference']);
-const pruneKeys = new Set(['dangling', 'until']);
+const pruneKeys = new Set(['dangling', 'label', 'label!', 'until']);
+const platformParam = object(
+  { os: string, architecture: string, variant: string },
+  { zero: { os: '', architecture: '', variant: '' } },
+);
 
 export function imageRoutes(app: FastifyInstance, context: ApiContext): void {
   const { respond, clock } = context;
   const list = () => manager(context).call('image.list', {});
 
   app.get('/images/json', async (request, reply) => {
-    const filters = parseFilters(param(request, 'filters'), listKeys);
-    const images = imageDocuments(freshView(context), await list()).filter(
-      ({ RepoTags: tags, RepoDigests: digests }) =>
-        filters.any('dangling', (value) => isFalse(value) === tags.length > 0) &&
-        filters.any('reference', (wanted) => [...tags, ...digests].some((name) => matchesReference(name, wanted))),
-    );
-    return respond.json(reply, images);
+    const filters = parseFilters(param(request, 'filters'), filterKeys);
+    const images = await list();
+    return respond.json(reply, selectImages(imageDocuments(freshView(context), images), filters, clock));
   });
 
-  app.get('/tscluster/images', async (_request, reply) => respond.json(reply, await list()));
+  app.get('/tscluster/images', async (request, reply) => {
+    const filters = parseFilters(param(request, 'filters'), filterKeys);
+    return respond.json(reply, narrowed(context, await list(), filters));
+  });
+
+  // Names contain slashes.
+  app.get('/images/*', async (request, reply) => {
+    const path = (request.params as Readonly<Record<string, string>>)['*'] ?? '';
+    if (!path.endsWith('/json') || context.node.manager() === undefined) return reply.callNotFound();
+    const images = await list();
+    const image = findImage(imageDocuments(freshView(context), images), path.slice(0, -'/json'.length));
+    const details = detailsFor(request, images.details?.filter(({ digest }) => digest === image.Id) ?? []);
+    const inspected = inspectedImage(image, details);
+    // Images may have passwords built in.
+    const masked = isReadOnly(context, request) ? { Config: { Labels: inspected.Config.Labels } } : {};
+    return respond.json(reply, { ...inspected, ...masked });
+  });
 
   app.post('/images/prune', async (request, reply) => {
     const filters = parseFilters(param(request, 'filters'), pruneKeys);
-    // Docker's client sends `--all` as `dangling=false`.
-    const all = filters.get('dangling').some(isFalse);
-    const until = filters.has('until') ? { until: untilFilter(filters, clock.now()) } : {};
-    const { images, totalBytes, warnings } = await controlOf(context, request).call('image.prune', { all, ...until });
+    const { images, totalBytes, warnings } = await controlOf(context, request).call('image.prune', {
+      // Docker's client sends `--all` as `dangling=false`.
+      all: filters.flag('dangling') === false,
+      ...(filters.has('until') && { until: untilFilter(filters, clock.now()) }),
+      ...((filters.has('label') || filters.has('label!')) && { digests: labelled(await list(), filters) }),
+    });
     const ImagesDeleted = images.map(({ name, hostname }) => ({ Deleted: name, Node: hostname }));
     return respond.json(reply, { ImagesDeleted, SpaceReclaimed: totalBytes, Warnings: warnings });
   });
 }
 
-/** `wanted` is a repository, a whole name, or the start of one followed by `*`. */
-function matchesReference(name: string, wanted: string): boolean {
-  return wanted.endsWith('*') ? name.startsWith(wanted.slice(0, -1)) : name === wanted || name.startsWith(`${wanted}:`);
+/** Without the details, which only `inspect` shows. */
+function narrowed(context: ApiContext, list: ImageList, filters: Filters): ImageList {
+  const selected = selectImages(imageDocuments(freshView(context), list), filters, context.clock);
+  const byId = new Map(selected.map((image) => [image.Id, image]));
+  const images = list.images.filter((image) => {
+    const document = byId.get(imageIdOf(image));
+    return document !== undefined && isListedAs(document, image.name);
+  });
+  return { images, totalBytes: list.totalBytes, warnings: list.warnings };
+}
+
+/** Those of the platform that the client names, else of any. */
+function detailsFor(request: FastifyRequest, known: readonly ImageDetails[]): ImageDetails | undefined {
+  if (param(request, 'platform') === '') return known[0];
+  if (flag(request, 'manifests')) throw invalid('conflicting options: manifests and platform cannot both be set');
+  const { os, architecture, variant } = decodeBody(Buffer.from(param(request, 'platform')), platformParam);
+  const hasVariant = (one: ImageDetails) => variant === '' || one.variant === '' || one.variant === variant;
+  const found = known.find((one) => one.os === os && one.architecture === architecture && hasVariant(one));
+  if (found === undefined) throw new ClusterError('not_found', `no node has the image for ${os}/${architecture}`);
+  return found;
+}
+
+/** Digests of the images that the label filters select. One whose labels are not known stays. */
+function labelled({ details }: ImageList, filters: Filters): readonly string[] {
+  if (details === undefined) {
+    throw new ClusterError('unimplemented', 'the leader is of an older version and knows no labels: upgrade it first');
+  }
+  return details.filter(({ labels }) => filters.selectsLabels(labels)).map(({ digest }) => digest);
 }

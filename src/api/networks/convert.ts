@@ -1,8 +1,10 @@
 /** Networks as Docker shows them: the spec, completed with the allocated addresses. */
 import { defined } from '../../lib/defined.ts';
+import { clusterNetworkOf } from '../../model/cluster-labels.ts';
 import { formatBlock, parseBlock } from '../../model/ip.ts';
+import { ingressVni } from '../../model/network.ts';
 import { vxlanIdOption } from '../../model/network-options.ts';
-import type { Network, NetworkSubnet } from '../../model/objects.ts';
+import type { Cluster, Network, NetworkSubnet } from '../../model/objects.ts';
 import type { IpamConfig, NetworkSpec } from '../../model/spec.ts';
 import { head, time } from '../common.ts';
 
@@ -96,10 +98,20 @@ function optionsOf({ spec, allocation }: Network): Readonly<Record<string, strin
   return { ...(vni === 0 ? {} : { [vxlanIdOption]: String(vni) }), ...spec.Options };
 }
 
+/** Name and id. */
+export const ingressNetwork = 'ingress';
 const predefinedNames = ['bridge', 'host', 'none'];
 
 export function isPredefined(network: NetworkDocument): boolean {
-  return predefinedNames.includes(network.Id);
+  return predefinedNames.includes(network.Id) || network.Ingress;
+}
+
+/** The link for published ports. It is no object of the store, and no network can take its name. */
+export function convertIngress(cluster: Cluster): NetworkDocument {
+  const IPAM = { Config: [{ Subnet: clusterNetworkOf(cluster).ingressPool }] };
+  const Options = { [vxlanIdOption]: String(ingressVni) };
+  const spec = { Name: ingressNetwork, Labels: {}, Driver: 'overlay', IPAM, Options };
+  return { ...convertNetwork({ id: ingressNetwork, meta: cluster.meta, spec }), Ingress: true };
 }
 
 /**

@@ -106,7 +106,7 @@ describe('networks', () => {
     const api = await TestApi.make();
     const names = async (given: object) =>
       (await api.get(`/networks?filters=${filters(given)}`)).body.map((network) => network['Name']);
-    expect(await names({})).toEqual(['bridge', 'host', 'none']);
+    expect(await names({})).toEqual(['bridge', 'host', 'none', 'ingress']);
     expect(await names({ type: ['custom'] })).toEqual([]);
     expect((await api.get('/networks/host')).body).toMatchObject({ Scope: 'local', Labels: {} });
     const swarm = (await api.get('/networks/host?scope=swarm')).body;
@@ -127,20 +127,19 @@ describe('networks', () => {
     ]);
   });
 
-  test('there is no network of the routing mesh: published ports need none', async () => {
+  test('a service cannot be attached to the network of published ports', async () => {
     const api = await TestApi.make();
-    expect((await api.get('/networks/ingress')).status).toBe(404);
     const refused = await api.post('/services/create', on([{ Target: 'ingress' }]));
     expect(refused.status).toBe(400);
   });
 
   test.each([
-    [{ driver: ['overlay'] }, ['a', 'b']],
+    [{ driver: ['overlay'] }, ['a', 'b', 'ingress']],
     [{ name: ['a'] }, ['a']],
-    [{ scope: ['swarm'] }, ['a', 'b']],
+    [{ scope: ['swarm'] }, ['a', 'b', 'ingress']],
     [{ label: ['l=1'] }, ['b']],
     [{ dangling: ['true'] }, ['b']],
-    [{ dangling: ['false'] }, ['a']],
+    [{ dangling: ['false'] }, ['bridge', 'host', 'none', 'a', 'ingress']],
     [{ type: ['builtin'], name: ['o'] }, ['host', 'none']],
   ])('with filters %j lists %j', async (given, names) => {
     const api = await TestApi.make();

@@ -1,4 +1,5 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { find } from '../../model/lookup.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -6,9 +7,17 @@ import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { type Filters, parseFilters, untilFilter } from '../filters.ts';
+import { patternMatcher } from '../patterns.ts';
 import { flag, param, pathId } from '../query.ts';
 import { networkSpec } from '../schemas.ts';
-import { convertNetwork, isPredefined, type NetworkDocument, predefinedNetworks } from './convert.ts';
+import {
+  convertIngress,
+  convertNetwork,
+  ingressNetwork,
+  isPredefined,
+  type NetworkDocument,
+  predefinedNetworks,
+} from './convert.ts';
 import { containersHere, networkDetails } from './verbose.ts';
 
 const filterKeys = new Set(['id', 'name', 'label', 'driver', 'scope', 'type', 'dangling']);
@@ -20,7 +29,7 @@ export function networkRoutes(app: FastifyInstance, context: ApiContext): void {
   app.get('/networks', (request, reply) => {
     const filters = parseFilters(param(request, 'filters'), filterKeys);
     const view = viewIfManager(context);
-    return respond.json(reply, listNetworks(view, filters));
+    return respond.json(reply, listNetworks(view, filters, context.clock));
   });
 
   app.get('/networks/:id', (request, reply) => {
@@ -65,25 +74,27 @@ function viewIfManager(context: ApiContext): ClusterView | undefined {
   return context.node.manager() === undefined ? undefined : freshView(context);
 }
 
-function listNetworks(view: ClusterView | undefined, filters: Filters): readonly NetworkDocument[] {
-  const networks = view === undefined ? [] : [...view.list('network')];
-  const all = [...predefinedNetworks('local'), ...networks.map(convertNetwork)];
-  return all.filter((network) => matches(view, network, filters));
+function listNetworks(view: ClusterView | undefined, filters: Filters, clock: Clock): readonly NetworkDocument[] {
+  filters.check('type', (type) => type === 'builtin' || type === 'custom');
+  const [hasId, isNamed] = [patternMatcher(filters.get('id'), clock), patternMatcher(filters.get('name'), clock)];
+  const dangling = filters.flag('dangling');
+  const stored = view === undefined ? [] : [...view.list('network')];
+  return [...predefinedNetworks('local'), ...stored.map(convertNetwork), ...ingressNetworks(view)].filter(
+    (network) =>
+      hasId(network.Id) &&
+      isNamed(network.Name) &&
+      filters.labels('label', network.Labels) &&
+      filters.exact('driver', network.Driver) &&
+      filters.exact('scope', network.Scope) &&
+      filters.exact('type', isPredefined(network) ? 'builtin' : 'custom') &&
+      (dangling === undefined || dangling === (!isPredefined(network) && !isUsed(view, network.Id))),
+  );
 }
 
-function matches(view: ClusterView | undefined, network: NetworkDocument, filters: Filters): boolean {
-  const type = isPredefined(network) ? 'builtin' : 'custom';
-  return (
-    filters.prefix('id', network.Id) &&
-    filters.any('name', (name) => network.Name.includes(name)) &&
-    filters.labels('label', network.Labels) &&
-    filters.exact('driver', network.Driver) &&
-    filters.exact('scope', network.Scope) &&
-    filters.exact('type', type) &&
-    filters.any('dangling', (wanted) => {
-      return type === 'custom' && (wanted === 'true' || wanted === '1') === !isUsed(view, network.Id);
-    })
-  );
+/** None until there is a cluster. */
+function ingressNetworks(view: ClusterView | undefined): readonly NetworkDocument[] {
+  const cluster = view?.cluster();
+  return cluster === undefined ? [] : [convertIngress(cluster)];
 }
 
 function isUsed(view: ClusterView | undefined, id: string): boolean {
@@ -99,9 +110,10 @@ interface Look {
 function findNetwork(context: ApiContext, reference: string, { scope, verbose }: Look): object | undefined {
   const predefined = predefinedNetworks(scope === 'swarm' ? 'swarm' : 'local');
   const known = predefined.find((network) => network.Name === reference);
-  if (known !== undefined) return known;
-  const view = viewIfManager(context);
-  const network = view === undefined || scope === 'local' ? undefined : find(view, 'network', reference);
+  if (known !== undefined && (scope === '' || scope === known.Scope)) return known;
+  const view = scope === '' || scope === 'swarm' ? viewIfManager(context) : undefined;
+  if (reference === ingressNetwork) return ingressNetworks(view)[0];
+  const network = view && find(view, 'network', reference);
   if (view === undefined || network === undefined) return undefined;
   return {
     ...convertNetwork(network),
@@ -114,10 +126,9 @@ function findNetwork(context: ApiContext, reference: string, { scope, verbose }:
 async function prune(context: ApiContext, request: FastifyRequest, filters: Filters): Promise<readonly string[]> {
   const view = freshView(context);
   const until = untilFilter(filters, context.clock.now());
-  const unused = [...view.list('network')].filter(({ id, meta, spec }) => {
-    const excluded = filters.has('label!') && filters.labels('label!', spec.Labels);
-    return filters.labels('label', spec.Labels) && !excluded && meta.createdAt <= until && !isUsed(view, id);
-  });
+  const unused = [...view.list('network')].filter(
+    ({ id, meta, spec }) => filters.selectsLabels(spec.Labels) && meta.createdAt <= until && !isUsed(view, id),
+  );
   const removed: string[] = [];
   for (const network of unused) {
     try {

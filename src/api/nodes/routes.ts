@@ -1,5 +1,4 @@
 import type { FastifyInstance } from 'fastify';
-import { invalid } from '../../lib/errors.ts';
 import type { RaftMemberInfo } from '../../model/control.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Node } from '../../model/objects.ts';
@@ -71,18 +70,14 @@ function render(node: Node, members: readonly RaftMemberInfo[]): string {
 
 function listNodes(view: ClusterView, members: readonly RaftMemberInfo[], text: string): string {
   const filters = parseFilters(text, filterKeys);
-  checkValues(filters, 'role', ['manager', 'worker']);
-  checkValues(filters, 'membership', ['accepted', 'pending']);
+  const hasRole = filters.words('role', (role) => ['manager', 'worker'].includes(role));
+  const hasMembership = filters.words('membership', (membership) => ['accepted', 'pending'].includes(membership));
   const items: string[] = [];
   for (const node of view.list('node')) {
-    if (matches(node, filters)) items.push(render(node, members));
+    if (hasRole(node.spec.Role) && hasMembership('accepted') && matches(node, filters))
+      items.push(render(node, members));
   }
   return jsonArray(items);
-}
-
-function checkValues(filters: Filters, key: string, allowed: readonly string[]): void {
-  const wrong = filters.get(key).find((value) => !allowed.includes(value));
-  if (wrong !== undefined) throw invalid(`Invalid ${key} filter: '${wrong}'`);
 }
 
 function matches(node: Node, filters: Filters): boolean {
@@ -90,8 +85,6 @@ function matches(node: Node, filters: Filters): boolean {
     filters.prefix('id', node.id) &&
     filters.prefix('name', node.description?.hostname ?? '') &&
     filters.labels('label', node.description?.engine.labels ?? {}) &&
-    filters.labels('node.label', node.spec.Labels) &&
-    filters.exact('role', node.spec.Role) &&
-    filters.exact('membership', 'accepted')
+    filters.labels('node.label', node.spec.Labels)
   );
 }

@@ -1,5 +1,4 @@
 import type { FastifyInstance } from 'fastify';
-import { invalid } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Node, Service, Task } from '../../model/objects.ts';
 import { stateName, stateOf } from '../../model/task-state.ts';
@@ -68,12 +67,12 @@ function listTasks(view: ClusterView, text: string, withOutput: boolean): string
   const filters = parseFilters(text, filterKeys);
   const services = resolve(view, filters, 'service');
   const nodes = resolve(view, filters, 'node');
-  const states = new Set(filters.get('desired-state').map(checkedState));
+  const isDesired = filters.words('desired-state', (state) => stateOf(state) !== undefined);
   const items: string[] = [];
   for (const task of candidates(view, services, nodes)) {
     if (services !== undefined && !services.has(task.serviceId)) continue;
     if (nodes !== undefined && !nodes.has(task.nodeId)) continue;
-    if (states.size > 0 && !states.has(stateName(task.desired))) continue;
+    if (!isDesired(stateName(task.desired))) continue;
     if (!isRemnant(task) && matches(view, task, filters)) items.push(taskJson(view, task, withOutput));
   }
   return jsonArray(items);
@@ -83,11 +82,6 @@ function listTasks(view: ClusterView, text: string, withOutput: boolean): string
 function resolve(view: ClusterView, filters: Filters, key: 'service' | 'node'): ReadonlySet<string> | undefined {
   if (!filters.has(key)) return undefined;
   return new Set(filters.get(key).map((reference) => lookup(view, key, reference).id));
-}
-
-function checkedState(state: string): string {
-  if (stateOf(state) === undefined) throw invalid(`Invalid desired-state filter: '${state}'`);
-  return state;
 }
 
 function candidates(

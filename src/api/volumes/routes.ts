@@ -8,6 +8,7 @@ import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { type Filters, parseFilters } from '../filters.ts';
+import { patternMatcher } from '../patterns.ts';
 import { flag, param, pathId } from '../query.ts';
 import { type VolumeDocument, volumeDocuments } from './convert.ts';
 
@@ -26,7 +27,7 @@ export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
   app.get('/volumes', async (request, reply) => {
     const filters = parseFilters(param(request, 'filters'), filterKeys);
     const { volumes, silent } = await readVolumes(context, flag(request, 'size'));
-    const Volumes = volumes.filter((volume) => matches(context, volume, filters));
+    const Volumes = volumes.filter(matcher(context, filters));
     return respond.json(reply, { Volumes, Warnings: silent.length === 0 ? null : silent.map(silence) });
   });
 
@@ -73,16 +74,15 @@ async function findVolume(context: ApiContext, name: string): Promise<VolumeDocu
   return found;
 }
 
-function matches(context: ApiContext, volume: VolumeDocument, filters: Filters): boolean {
-  return (
-    filters.any('name', (name) => volume.Name.includes(name)) &&
+function matcher(context: ApiContext, filters: Filters): (volume: VolumeDocument) => boolean {
+  const isNamed = patternMatcher(filters.get('name'), context.clock);
+  const dangling = filters.flag('dangling');
+  return (volume) =>
+    isNamed(volume.Name) &&
     filters.exact('driver', volume.Driver) &&
     filters.labels('label', volume.Labels) &&
-    filters.any('dangling', (wanted) => isTrue(wanted) === isUnused(context, volume))
-  );
+    (dangling === undefined || dangling === isUnused(context, volume));
 }
-
-const isTrue = (text: string) => text === 'true' || text === '1';
 
 /** A service scaled to zero still counts as a user of its volumes. */
 function isUnused(context: ApiContext, { Name: name, UsageData: { RefCount: count } }: VolumeDocument): boolean {
@@ -96,13 +96,12 @@ function isUnused(context: ApiContext, { Name: name, UsageData: { RefCount: coun
  */
 async function prune(context: ApiContext, request: FastifyRequest, filters: Filters) {
   const minor = /^\/v1\.(\d+)\//.exec(request.originalUrl)?.[1];
-  const isAll = filters.get('all').some(isTrue) || (minor !== undefined && Number(minor) < 42);
+  const isAll = filters.flag('all') === true || (minor !== undefined && Number(minor) < 42);
   const unused = (await readVolumes(context, true)).volumes.filter((volume) => {
     const { Labels: own, Options: options } = volume;
     const isMeant = isAll || Object.hasOwn(own, anonymousLabel);
-    const isExcluded = filters.has('label!') && filters.labels('label!', own);
     const isPlain = volume.Driver === 'local' && Object.keys(options).length === 0;
-    return isMeant && isPlain && !isExcluded && filters.labels('label', own) && isUnused(context, volume);
+    return isMeant && isPlain && filters.selectsLabels(own) && isUnused(context, volume);
   });
   const removed: VolumeDocument[] = [];
   for (const volume of unused) {

@@ -25,7 +25,11 @@ export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS]')
     .option('-a, --all', 'Show all containers (default shows just running)')
-    .option('-f, --filter <filter>', 'Filter output: id, label, name, network, node, status and others', collectFilter)
+    .option(
+      '-f, --filter <filter>',
+      'Filter output: ancestor, before, exited, expose, health, id, label, name, network, node, publish, since, status, volume',
+      collectFilter,
+    )
     .option('--format <format>', formatHelp)
     .option('-n, --last <count>', 'Show the last created containers (includes all states)', integer)
     .option('-l, --latest', 'Show the latest created container (includes all states)')

@@ -1,13 +1,15 @@
 import type { Command } from 'commander';
+import type { Filters } from '../../client/index.ts';
 import { humanDuration } from '../../model/duration.ts';
 import type { ImageOnNode } from '../../model/image.ts';
 import { shownImageName } from '../../model/image-reference.ts';
 import type { Context } from '../context.ts';
-import { formatHelp } from '../options.ts';
+import { collectFilter, formatHelp } from '../options.ts';
 import { type Column, printList } from '../output/table.ts';
 import { humanSize, naturally } from '../output/text.ts';
 
 interface Options {
+  readonly filter?: Filters;
   readonly format?: string;
   readonly quiet?: true;
 }
@@ -15,10 +17,11 @@ interface Options {
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS]')
+    .option('-f, --filter <filter>', 'Filter output: before, dangling, label, reference, since, until', collectFilter)
     .option('--format <format>', formatHelp)
     .option('-q, --quiet', 'Only display image IDs')
-    .action(async ({ format, quiet }: Options) => {
-      const { images, warnings } = await (await ctx.client()).images.list();
+    .action(async ({ filter, format, quiet }: Options) => {
+      const { images, warnings } = await (await ctx.client()).images.list(filter);
       for (const warning of warnings) ctx.stderr.write(`WARNING: ${warning}\n`);
       const rows = images.toSorted((a, b) => naturally(a.name, b.name) || naturally(a.hostname, b.hostname));
       if (quiet !== true || format !== undefined) return printList(ctx, columns(ctx.clock.now()), rows, { format });

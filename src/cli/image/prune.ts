@@ -15,7 +15,11 @@ export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS]')
     .option('-a, --all', 'Also imported images, which no registry may have')
-    .option('--filter <filter>', 'Only those unused for so long: until=24h', collectFilter)
+    .option(
+      '--filter <filter>',
+      'Only these: until=24h (unused for so long), label=KEY[=VALUE], label!=KEY',
+      collectFilter,
+    )
     .option('-f, --force', 'Do not ask')
     .action((options: Options) => prune(ctx, options));
 }

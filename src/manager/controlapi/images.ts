@@ -1,5 +1,5 @@
 /** The images of all nodes. The store does not have them, so each call asks the nodes. */
-import type { ImageList } from '../../model/image.ts';
+import { detailsToSend, type ImageList } from '../../model/image.ts';
 import type { NodeReply } from '../../model/node-request.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -10,11 +10,15 @@ import type { Handler } from './context.ts';
 export const listImages: Handler<'image.list'> = ({ store, ask }) =>
   fromAllNodes(store.view, async ({ id }) => ask?.(id, { kind: 'listImages' }));
 
-export const pruneImages: Handler<'image.prune'> = async (options, { all, until = Number.POSITIVE_INFINITY }) => {
+export const pruneImages: Handler<'image.prune'> = async (options, request) => {
+  const { all, until = Number.POSITIVE_INFINITY, digests } = request;
   const { images, warnings } = await listImages(options, {});
   const unneeded = images.filter(
-    ({ neededBy, usedAt, storedAt }) =>
-      neededBy.length === 0 && (all || usedAt !== undefined) && (usedAt ?? storedAt) <= until,
+    ({ neededBy, usedAt, storedAt, digest }) =>
+      neededBy.length === 0 &&
+      (digests?.includes(digest) ?? true) &&
+      (all || usedAt !== undefined) &&
+      (usedAt ?? storedAt) <= until,
   );
   const removed = await fromAllNodes(options.store.view, async ({ id }) => {
     const names = unneeded.filter(({ nodeId }) => nodeId === id).map(({ name }) => name);
@@ -44,5 +48,6 @@ async function fromAllNodes(
     reply.error === undefined ? [] : [`the images of node ${hostnameOf(node)} are left out: ${reply.error}`],
   );
   const totalBytes = replies.reduce((sum, { reply }) => sum + (reply?.inventory?.totalBytes ?? 0), 0);
-  return { images, totalBytes, warnings };
+  const details = detailsToSend(replies.flatMap(({ reply }) => reply?.inventory?.details ?? []));
+  return { images, details, totalBytes, warnings };
 }
