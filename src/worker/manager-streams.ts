@@ -10,12 +10,15 @@ import type { Log } from '../lib/log.ts';
 import { type ExecRequest, type ManagerStream, nodeStreamsMax, type ToNode, type Usage } from '../model/node-stream.ts';
 import type { UsageQuery } from '../model/usage.ts';
 import type { Dialer, Peer } from '../rpc/port.ts';
+import type { Examiner } from './examiner.ts';
 import type { Execution, Executor } from './executor/port.ts';
 import type { UsageHistory } from './usage-history.ts';
 
 export interface ManagerStreamsOptions {
   readonly executor: Pick<Executor, 'exec' | 'processes' | 'usage' | 'connect'>;
   readonly history?: UsageHistory | undefined;
+  /** Absent: this node has no real disk or network to examine. */
+  readonly examiner?: Examiner | undefined;
   readonly dialer: Dialer;
   readonly clock: Clock;
   readonly log: Log;
@@ -38,6 +41,7 @@ const abandonedMax = 64;
  * A new connection stays this long even without streams: `cp` and scripts open several in a row.
  */
 const reuseMs = 5_000;
+const examineLimitMs = 300_000;
 
 interface SharedConnection {
   readonly peer: Peer;
@@ -138,6 +142,10 @@ export class ManagerStreams {
         return this.#rates(stream, request.query);
       case 'forward':
         return this.#forward(stream, request);
+      case 'examine':
+        return this.#examine(stream, request.nodeIds);
+      case 'queryTime':
+      case 'probe':
       case 'resize':
       case 'detach':
         throw new ClusterError('invalid', 'the stream has no request');
@@ -182,6 +190,20 @@ export class ManagerStreams {
     stream.send({ kind: 'rates', usage: await history.query(first) });
     for await (const message of stream.messages())
       if (message.kind === 'queryRates') stream.send({ kind: 'rates', usage: await history.query(message.query) });
+  }
+
+  async #examine(stream: ManagerStream, nodeIds: readonly string[]): Promise<void> {
+    const { examiner, clock } = this.#options;
+    // A manager that hangs must not keep the probe.
+    const cancel = clock.timer(examineLimitMs, () => stream.close());
+    stream.ended.addEventListener('abort', cancel);
+    const { facts = {}, probe } = (await examiner?.(nodeIds, stream.ended)) ?? {};
+    stream.send({ kind: 'facts', facts });
+    for await (const message of stream.messages()) {
+      if (message.kind === 'queryTime') stream.send({ kind: 'time', now: clock.now() });
+      if (message.kind === 'probe' && probe !== undefined)
+        stream.send({ kind: 'probed', result: await probe(message) });
+    }
   }
 
   async #forward(stream: ManagerStream, request: Extract<ToNode, { kind: 'forward' }>): Promise<void> {

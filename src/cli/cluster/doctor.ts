@@ -1,0 +1,34 @@
+import { type Command, Option } from 'commander';
+import { printableLines } from '../../lib/text.ts';
+import { type DoctorReport, type Finding, groupNodesMax } from '../../model/doctor.ts';
+import type { Context } from '../context.ts';
+import { CliError } from '../failure.ts';
+
+export function define(command: Command, ctx: Context): void {
+  command
+    .usage('[OPTIONS]')
+    .addOption(new Option('--format <format>', 'Format of the output').choices(['text', 'json']).default('text'))
+    .addHelpText(
+      'after',
+      `
+Run it on a manager. It sends real packets between each pair of up to ${groupNodesMax} nodes, needs no image,
+and changes nothing. It exits with 1 if it finds a fault.`,
+    )
+    .action(async ({ format }: { readonly format: string }) => {
+      const report = await (await ctx.client()).doctor();
+      ctx.stdout.write(format === 'json' ? `${JSON.stringify(report)}\n` : printableLines(reportText(report)));
+      const { length } = report.findings;
+      if (length > 0) throw new CliError(`${length} ${length === 1 ? 'fault' : 'faults'} found.`);
+    });
+}
+
+function reportText({ findings, checked, unchecked }: DoctorReport): string {
+  const list = (title: string, lines: readonly string[]) =>
+    lines.length === 0 ? [] : [`${title}:\n${lines.map((line) => `  ${line}\n`).join('')}`];
+  const faults = findings.length === 0 ? ['No faults found.\n'] : findings.map(findingText);
+  return [...list('Checked', checked), ...list('Not checked', unchecked), ...faults].join('\n');
+}
+
+function findingText({ check, problem, remedy }: Finding): string {
+  return `[${check}] ${problem}\n${remedy.map(({ on, run }) => `  ${on}# ${run}\n`).join('')}`;
+}
