@@ -20,6 +20,7 @@ import { attachRoutes } from './containers/attach.ts';
 import { liveRoutes } from './containers/live.ts';
 import { containerRoutes } from './containers/routes.ts';
 import type { ApiContext } from './context.ts';
+import { doctorRoutes } from './doctor/routes.ts';
 import { engineRoutes } from './engine/routes.ts';
 import { eventRoutes } from './events/routes.ts';
 import { execRoutes } from './exec/routes.ts';
@@ -78,6 +79,7 @@ const nouns = [
   networkRoutes,
   planRoutes,
   recoveryRoutes,
+  doctorRoutes,
   engineRoutes,
   volumeRoutes,
   imageRoutes,

@@ -141,6 +141,12 @@ export const topVerbs: readonly TopVerb[] = [
     load: () => import('./cluster/update.ts'),
   },
   {
+    name: 'doctor',
+    group: 'Cluster',
+    summary: 'Check all nodes and the network between them, and say how to mend each fault',
+    load: () => import('./cluster/doctor.ts'),
+  },
+  {
     name: 'backup',
     group: 'Cluster',
     summary: 'Write an encrypted backup of the cluster, or prove that one can be restored',

@@ -18,6 +18,7 @@ import { MetricsServer } from '../metrics/server.ts';
 import type { NodeInfo } from '../model/control.ts';
 import { parseRegistryAuth } from '../model/registry-auth.ts';
 import { type ContainerdExecutor, createContainerdExecutor } from '../worker/containerd/executor.ts';
+import { createExaminer } from '../worker/host-examiner.ts';
 import { createNetworkDriver } from '../worker/network/driver.ts';
 import type { NetworkDriver } from '../worker/network/network-driver.ts';
 import { favourCommits } from '../worker/priority.ts';
@@ -110,6 +111,12 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
     worker: {
       executor: runtime,
       network,
+      examiner: createExaminer({
+        dataDir: options.dataDir,
+        prefix: options.containerdNamespace,
+        network,
+        clock: realClock,
+      }),
       openTaskDb: () => createFileTaskDb({ path: join(options.dataDir, 'tasks') }),
     },
     machine: machineFacts(options, facts),

@@ -8,6 +8,7 @@ import type { NodeRole } from '../model/spec.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
 import type { Dialer } from '../rpc/port.ts';
 import { type Agent, type AgentActivity, createAgent } from '../worker/agent.ts';
+import type { Examiner } from '../worker/examiner.ts';
 import type { Executor } from '../worker/executor/port.ts';
 import type { NetworkStateDriver } from '../worker/network/network-driver.ts';
 import type { TaskDb } from '../worker/task-db.ts';
@@ -17,6 +18,8 @@ export interface WorkerParts {
   readonly executor: Executor;
   /** Absent: this node has no networks. */
   readonly network?: NetworkStateDriver | undefined;
+  /** Absent: this node has no real disk or network to examine. */
+  readonly examiner?: Examiner | undefined;
   /** A fresh handle on the tasks kept on disk. */
   openTaskDb(): TaskDb;
 }
@@ -47,9 +50,9 @@ export class LocalWorker {
 
   constructor(options: LocalWorkerOptions) {
     const { parts, log, ...rest } = options;
-    const { executor, network, openTaskDb } = parts;
+    const { executor, network, examiner, openTaskDb } = parts;
     this.#network = network;
-    this.#agent = createAgent({ ...rest, executor, network, db: openTaskDb(), log: log.part('agent') });
+    this.#agent = createAgent({ ...rest, executor, network, examiner, db: openTaskDb(), log: log.part('agent') });
   }
 
   get agent(): AgentActivity {

@@ -28,6 +28,7 @@ import type { NodeRole } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { Dialer } from '../rpc/port.ts';
 import { AssignmentInbox } from './assignments.ts';
+import type { Examiner } from './examiner.ts';
 import type { Executor } from './executor/port.ts';
 import { ImageCollector } from './image-collector.ts';
 import { LogSubscriptions } from './log-subscriptions.ts';
@@ -54,6 +55,7 @@ export interface AgentOptions {
   readonly executor: Executor;
   /** Absent: this node has no networks. */
   readonly network?: NetworkStateDriver | undefined;
+  readonly examiner?: Examiner | undefined;
   /** Facts of this node's certificate, for the managers. */
   readonly certificate?: () => NodeCertificate;
   /** Closed by `stop` and `leave`. */
@@ -135,14 +137,14 @@ class NodeAgent implements Agent {
 
   constructor(options: AgentOptions) {
     this.#options = options;
-    const { clock, random, log, executor, db, dialer, addr, managers } = options;
+    const { clock, random, log, executor, examiner, db, dialer, addr, managers } = options;
     this.#reporter = new Reporter(clock, (error) => log.error('reporting task statuses', { error }));
     this.#tasks = new NodeTasks({ executor, db, reporter: this.#reporter, clock, random, log });
     const send = (message: AgentMessage) => this.#session.send(message);
     this.#logs = new LogSubscriptions({ executor, clock, send });
     const running = () => this.tasks().flatMap(({ task, status }) => (status.state === TaskState.running ? task : []));
     this.#usage = executor.meter && new UsageHistory({ meter: executor.meter, clock, running });
-    this.#streams = new ManagerStreams({ executor, history: this.#usage, dialer, clock, log });
+    this.#streams = new ManagerStreams({ executor, history: this.#usage, examiner, dialer, clock, log });
     this.#volumes = new VolumeReports({ volumes: executor.volumes, clock, log, send });
     const { images, forwarding } = executor;
     this.#images = images && new ImageCollector({ images, tasks: this.#tasks, clock, log, send });

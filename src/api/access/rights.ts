@@ -85,6 +85,7 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'DELETE /tscluster/access/:id': 'full',
   'POST /tscluster/containers/:id/forward': 'full',
   'GET /tscluster/backup': 'full',
+  'GET /tscluster/doctor': 'full', // starts programs on every node
   'GET /tscluster/health': 'read',
   'GET /tscluster/members': 'read',
   'POST /tscluster/nodes/:id/readmit': 'full',
