@@ -61,9 +61,13 @@ export class SwarmClient {
   async restore(
     file: Buffer,
     secret: string,
-    addresses: Pick<InitBody, 'ListenAddr' | 'AdvertiseAddr'>,
+    addresses: Pick<InitBody, 'ListenAddr' | 'AdvertiseAddr'> & { readonly DataPathAddr?: string | undefined },
   ): Promise<string> {
-    const query = { listenAddr: addresses.ListenAddr, advertiseAddr: addresses.AdvertiseAddr };
+    const query = {
+      listenAddr: addresses.ListenAddr,
+      advertiseAddr: addresses.AdvertiseAddr,
+      dataPathAddr: addresses.DataPathAddr,
+    };
     const headers = { 'Content-Type': 'application/octet-stream', 'X-Backup-Secret': enc(secret) };
     return this.#http.json('POST', '/tscluster/restore', { query, headers, upload: Readable.from([file]) });
   }

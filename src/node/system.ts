@@ -82,37 +82,6 @@ function listOf(output: string): readonly unknown[] {
   }
 }
 
-/**
- * `advertise` as `ip:port`: an address, an interface's name, or the only address of this host.
- * Errors: `invalid`, with Docker's message if ambiguous.
- */
-export function advertiseAddress(advertise: string, listen: string): string {
-  const port = portOf(advertise) ?? portOf(listen) ?? 2377;
-  const host = hostOf(advertise) || specific(hostOf(listen));
-  if (isIP(host) !== 0) return joinAddress(host, port);
-  const addresses = hostAddresses();
-  if (host !== '') {
-    const found = addresses.find((one) => one.name === host);
-    if (found === undefined)
-      throw new ClusterError(
-        'invalid',
-        `advertise address must be a non-zero IP address or network interface: ${advertise}`,
-      );
-    return joinAddress(found.address, port);
-  }
-  const [only, ...others] = addresses;
-  if (only === undefined)
-    throw new ClusterError('invalid', 'could not choose an IP address to advertise since this system has none');
-  if (others.length > 0) {
-    const list = addresses.map((one) => `${one.address} on interface ${one.name}`).join(' and ');
-    throw new ClusterError(
-      'invalid',
-      `could not choose an IP address to advertise since this system has multiple addresses (${list})`,
-    );
-  }
-  return joinAddress(only.address, port);
-}
-
 /** `host`, `:port`, `host:port` or empty, completed to what gRPC binds to. */
 export function listenAddress(listen: string): string {
   return joinAddress(hostOf(listen) || '0.0.0.0', portOf(listen) ?? 2377);
@@ -144,10 +113,6 @@ export function hostOf(addr: string): string {
 export function portOf(addr: string): number | undefined {
   const match = /:(\d+)$/.exec(addr);
   return match === null || isIP(addr) === 6 ? undefined : Number(match[1]);
-}
-
-function specific(host: string): string {
-  return host === '0.0.0.0' || host === '::' ? '' : host;
 }
 
 export function joinAddress(host: string, port: number): string {

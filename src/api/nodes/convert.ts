@@ -53,6 +53,7 @@ function ownFacts({ network, description, networkProblems = [], readmission }: N
       ...(certificate === undefined
         ? {}
         : { Certificate: { ValidFrom: time(certificate.validFrom), ValidTo: time(certificate.expiresAt) } }),
+      ...defined({ DataPathAddr: description?.dataPathAddr }),
       NetworkProblems: problems,
       ...defined({ Allows: description?.allows, Runtimes: description?.runtimes, CDIDevices: description?.cdiDevices }),
       ...defined({ Readmission: readmission && convertReadmission(readmission) }),

@@ -28,7 +28,7 @@ test('restore takes a file of any size below its limit, on a node that is in no 
   const restore = () =>
     api.send({
       method: 'POST',
-      url: '/v1.50/tscluster/restore?advertiseAddr=10.0.0.7',
+      url: '/v1.50/tscluster/restore?advertiseAddr=10.0.0.7&dataPathAddr=eth1',
       headers: { 'content-type': 'application/octet-stream', 'x-backup-secret': 'a%20b' },
       payload,
     });
@@ -37,5 +37,5 @@ test('restore takes a file of any size below its limit, on a node that is in no 
   expect((await restore()).status).toBe(200);
   const [{ file, ...rest } = { file: undefined }] = api.node.restores;
   expect(file !== undefined && payload.equals(file)).toBe(true);
-  expect(rest).toEqual({ secret: 'a b', listenAddr: '', advertiseAddr: '10.0.0.7' });
+  expect(rest).toEqual({ secret: 'a b', listenAddr: '', advertiseAddr: '10.0.0.7', dataPathAddr: 'eth1' });
 });

@@ -32,7 +32,8 @@ export function recoveryRoutes(app: FastifyInstance, context: ApiContext): void 
     const file = request.body;
     if (!Buffer.isBuffer(file)) throw invalid('the backup is missing');
     const [listenAddr, advertiseAddr] = [param(request, 'listenAddr'), param(request, 'advertiseAddr')];
-    const { nodeId } = await node.restore({ file, secret: secretOf(request), listenAddr, advertiseAddr });
+    const addresses = { listenAddr, advertiseAddr, dataPathAddr: param(request, 'dataPathAddr') };
+    const { nodeId } = await node.restore({ file, secret: secretOf(request), ...addresses });
     return respond.json(reply, nodeId);
   });
 }

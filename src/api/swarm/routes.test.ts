@@ -150,6 +150,7 @@ describe('init, join, leave', () => {
   const init = {
     ListenAddr: '0.0.0.0:2377',
     AdvertiseAddr: 'eth0',
+    DataPathAddr: 'eth1',
     SubnetSize: 24,
     DefaultAddrPool: null,
     Spec: { Raft: { ElectionTick: 0 } },
@@ -164,6 +165,7 @@ describe('init, join, leave', () => {
       {
         listenAddr: '0.0.0.0:2377',
         advertiseAddr: 'eth0',
+        dataPathAddr: 'eth1',
         availability: 'active',
         spec: { CAConfig: {}, Raft: { ElectionTick: 0 } },
         network: { subnetSize: 24 },
@@ -212,10 +214,14 @@ describe('init, join, leave', () => {
     const text =
       'This node is already part of a swarm. It keeps running in it, and nothing was changed. "tscluster info" shows its cluster and its role.';
     expect(await api.post('/swarm/init', init)).toMatchObject({ status: 503, body: { message: text } });
-    const join = { RemoteAddrs: ['10.0.0.1:2377'], JoinToken: 'SWMTKN-1-x-y' };
+    const join = { RemoteAddrs: ['10.0.0.1:2377'], JoinToken: 'SWMTKN-1-x-y', DataPathAddr: 'eth1' };
     api.node.state = 'inactive';
     expect((await api.post('/swarm/join', join)).status).toBe(200);
-    expect(api.node.joins[0]).toMatchObject({ remoteAddrs: ['10.0.0.1:2377'], joinToken: 'SWMTKN-1-x-y' });
+    expect(api.node.joins[0]).toMatchObject({
+      remoteAddrs: ['10.0.0.1:2377'],
+      joinToken: 'SWMTKN-1-x-y',
+      dataPathAddr: 'eth1',
+    });
     expect((await api.post('/swarm/leave')).body).toEqual({ message: 'This node is not part of a swarm' });
   });
 
@@ -231,11 +237,6 @@ describe('init, join, leave', () => {
   });
 
   test.each([
-    [
-      501,
-      { DataPathAddr: 'eth1' },
-      'a data path address of its own is not supported yet: traffic between containers uses the advertised address',
-    ],
     [400, { DataPathPort: 53 }, 'VXLAN UDP port number is not in valid range (1024-49151): 53'],
     [400, { DefaultAddrPool: ['10.0.0.0/25'] }, 'invalid CIDR: "10.0.0.0/25". Subnet size is too small: 24'],
     [400, { SubnetSize: 33 }, 'subnet size is out of range: 33'],

@@ -2,7 +2,7 @@ import type { FastifyInstance } from 'fastify';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { checkAddressPlan } from '../../model/address-plan.ts';
 import { type ClusterChanges, mergeClusterSpec } from '../../model/cluster-spec.ts';
-import type { RaftMemberInfo } from '../../model/control.ts';
+import type { AddressRequest, RaftMemberInfo } from '../../model/control.ts';
 import type { Cluster, ClusterNetwork } from '../../model/objects.ts';
 import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
@@ -27,14 +27,13 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
   app.post('/swarm/init', async (request, reply) => {
     const body = decodeBody(request.body, swarmInitBody);
     if (body.ForceNewCluster && node.info().state !== 'inactive') {
-      const { nodeId } = await node.recover({ listenAddr: body.ListenAddr, advertiseAddr: body.AdvertiseAddr });
+      const { nodeId } = await node.recover(addressesOf(body));
       return respond.json(reply, nodeId);
     }
     const network = checkInit(body);
     refuseMember(context);
     const { nodeId } = await node.init({
-      listenAddr: body.ListenAddr,
-      advertiseAddr: body.AdvertiseAddr,
+      ...addressesOf(body),
       availability: checkAvailability(body.Availability),
       spec: initialSpec(body),
       network,
@@ -46,8 +45,7 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
     const body = decodeBody(request.body, swarmJoinBody);
     checkJoin(body);
     await node.join({
-      listenAddr: body.ListenAddr,
-      advertiseAddr: body.AdvertiseAddr,
+      ...addressesOf(body),
       remoteAddrs: body.RemoteAddrs,
       joinToken: body.JoinToken,
       availability: checkAvailability(body.Availability),
@@ -98,7 +96,6 @@ function requireCluster(context: ApiContext): Cluster {
 
 /** The given part of the address plan. */
 function checkInit(body: SwarmInitBody): Partial<ClusterNetwork> {
-  refuseDataPathAddress(body.DataPathAddr);
   if (body.Spec.CAConfig?.SigningCACert || body.Spec.CAConfig?.SigningCAKey)
     throw new ClusterError(
       'unimplemented',
@@ -128,16 +125,11 @@ function askedNetwork({
   };
 }
 
-function refuseDataPathAddress(addr: string): void {
-  if (addr === '') return;
-  throw new ClusterError(
-    'unimplemented',
-    'a data path address of its own is not supported yet: traffic between containers uses the advertised address',
-  );
+function addressesOf(body: SwarmInitBody | SwarmJoinBody): AddressRequest {
+  return { listenAddr: body.ListenAddr, advertiseAddr: body.AdvertiseAddr, dataPathAddr: body.DataPathAddr };
 }
 
 function checkJoin(body: SwarmJoinBody): void {
-  refuseDataPathAddress(body.DataPathAddr);
   if (body.RemoteAddrs.length === 0) throw invalid('at least 1 RemoteAddr is required to join');
   if (body.JoinToken === '') throw invalid('a join token is required to join');
 }

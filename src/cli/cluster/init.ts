@@ -5,6 +5,7 @@ import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
 import { CliError } from '../failure.ts';
 import { collect, collectList, duration, uint } from '../options.ts';
+import { printFirstWarnings } from '../output/warnings.ts';
 import { withDaemon } from './ensure-daemon.ts';
 import { adoptSocket } from './host-of.ts';
 import { joinCommands } from './join-token.ts';
@@ -30,18 +31,20 @@ interface Options {
   readonly taskHistoryLimit?: number;
 }
 
+export const dataPathHelp = 'Address for traffic between containers (ip|interface; default: the advertised one)';
+
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS]')
     .option('--autolock', 'Enable manager autolocking (requiring an unlock key to start a stopped manager)')
     .option('--availability <availability>', 'Availability of the node ("active", "pause", "drain")')
     .option('--cert-expiry <duration>', 'Validity period for node certificates (ns|us|ms|s|m|h)', duration)
-    .option('--data-path-addr <addr>', 'Address or interface to use for data path traffic')
+    .option('--data-path-addr <addr>', dataPathHelp)
     .option('--data-path-port <port>', 'Port number to use for data path traffic (1024 - 49151, default 4789)', uint)
     .option('--default-addr-pool <cidr>', 'Default address pool in CIDR format (default 10.0.0.0/8)', collectList)
     .option('--default-addr-pool-mask-length <bits>', 'Default address pool subnet mask length (default 24)', uint)
     .option('--dispatcher-heartbeat <duration>', 'Dispatcher heartbeat period (ns|us|ms|s|m|h)', duration)
-    .option('--external-ca <spec>', 'Specifications of one or more certificate signing endpoints', collect)
+    .option('--external-ca <spec>', 'Not supported: the managers sign all certificates', collect)
     .option('--force-new-cluster', 'Force create a new cluster from current state')
     .option(
       '--gateway-pool <cidr>',
@@ -52,7 +55,7 @@ export function define(command: Command, ctx: Context): void {
       '--ingress-pool <cidr>',
       'Pool for the network that carries published ports between nodes (default 10.255.0.0/16)',
     )
-    .option('--max-snapshots <count>', 'Number of additional Raft snapshots to retain', uint)
+    .option('--max-snapshots <count>', 'Not supported, except 0: each Raft snapshot replaces the one before it', uint)
     .option('--snapshot-interval <count>', 'Number of log entries between Raft snapshots', uint)
     .option('--task-history-limit <count>', 'Task history retention limit', uint);
   addDaemonFlags(command, []);
@@ -87,6 +90,7 @@ async function init(ctx: Context, options: Options): Promise<void> {
     `Cluster initialized: current node (${nodeId}) is now a manager.\n\n${await joinCommands(client, nodeId)}`,
   );
   if (options.autolock === true) ctx.stdout.write(unlockAdvice(await client.swarm.unlockKey()));
+  printFirstWarnings(ctx, await client.info());
 }
 
 function ownPools({ gatewayPool, ingressPool }: Options): Pick<InitBody, 'TsCluster'> {

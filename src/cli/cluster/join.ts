@@ -1,11 +1,13 @@
 import type { Command } from 'commander';
+import { parseAddress } from '../../model/ip.ts';
+import { hostOf } from '../../node/system.ts';
 import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
 import { CliError } from '../failure.ts';
-import { printWarnings } from '../output/warnings.ts';
+import { printFirstWarnings } from '../output/warnings.ts';
 import { withDaemon } from './ensure-daemon.ts';
 import { adoptSocket } from './host-of.ts';
-import { checkAvailability } from './init.ts';
+import { checkAvailability, dataPathHelp } from './init.ts';
 
 interface Options {
   readonly advertiseAddr?: string;
@@ -20,7 +22,7 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS] HOST:PORT')
     .argument('<address>')
     .option('--availability <availability>', 'Availability of the node ("active", "pause", "drain")')
-    .option('--data-path-addr <addr>', 'Address or interface to use for data path traffic')
+    .option('--data-path-addr <addr>', dataPathHelp)
     .option('--token <token>', 'Token for entry into the cluster');
   addDaemonFlags(command, []);
   command.action(async (address: string, options: Options) => {
@@ -63,5 +65,15 @@ async function join(ctx: Context, address: string, options: Options & { readonly
   ctx.stdout.write(
     wasMember ? `This node is back in its cluster, as a ${role}.\n` : `This node joined the cluster as a ${role}.\n`,
   );
-  printWarnings(ctx, info);
+  if (wasMember && isOtherAddress(options.advertiseAddr, Swarm.NodeAddr))
+    ctx.stderr.write(
+      `WARNING: --advertise-addr has no effect on a member, which stays at ${Swarm.NodeAddr}: to change it, leave and join again\n`,
+    );
+  printFirstWarnings(ctx, info);
+}
+
+/** Only the daemon knows what the name of an interface means. */
+function isOtherAddress(given = '', current = ''): boolean {
+  const [asked, own] = [given, current].map((addr) => parseAddress(hostOf(addr)));
+  return asked !== undefined && asked.value !== own?.value;
 }

@@ -105,15 +105,19 @@ test('restore sends the backup and the secret that opens it, and prints the ways
   writeFileSync(join(daemon.dir, 'a.backup'), Buffer.concat(chunks));
   daemon
     .on('GET', '/_ping', () => ({}))
+    .on('GET', '/info', () => ({ Swarm: { TsCluster: { AddressNotes: ['it is behind NAT'] } } }))
     .on('POST', '/tscluster/restore', () => '"n1"' as unknown)
     .on('GET', '/swarm', () => ({ JoinTokens: { Worker: 'SWMTKN-1-w', Manager: 'SWMTKN-1-m' } }))
     .on('GET', /^\/nodes/, () => ({ ManagerStatus: { Addr: '10.0.0.9:2377' } }));
   expect((await daemon.run(['restore', 'a.backup'], { stdin: 'SWMTKN-1-wrong' })).stderr).toContain('copied whole?');
   expect(daemon.requests).toEqual([]);
-  const line = ['restore', '--advertise-addr', '10.0.0.9', 'a.backup'];
-  const { code, stdout } = await daemon.run(line, { stdin: `${token}\n` });
+  const line = ['restore', '--advertise-addr', '10.0.0.9', '--data-path-addr', 'eth1', 'a.backup'];
+  const { code, stdout, stderr } = await daemon.run(line, { stdin: `${token}\n` });
   expect([code, stdout]).toEqual([0, expect.stringContaining('tscluster join --token SWMTKN-1-w 10.0.0.9:2377')]);
-  expect(daemon.posts()).toMatchObject([{ path: '/tscluster/restore', query: { advertiseAddr: '10.0.0.9' } }]);
+  expect(daemon.posts()).toMatchObject([
+    { path: '/tscluster/restore', query: { advertiseAddr: '10.0.0.9', dataPathAddr: 'eth1' } },
+  ]);
+  expect(stderr).toBe('WARNING: it is behind NAT\n');
 });
 
 test.each([[['restore']], [['backup', 'verify']]])('%j refuses another file before it asks for a key', async (line) => {

@@ -60,7 +60,8 @@ function prettyNode(node: ApiNode): string {
     heading('Engine Labels', labelLines(description.Engine?.Labels)),
     heading(
       'Network',
-      line('Gateway Subnet', node.TsCluster?.GatewaySubnet, 1) +
+      line('Data Path Address', node.TsCluster?.DataPathAddr, 1) +
+        line('Gateway Subnet', node.TsCluster?.GatewaySubnet, 1) +
         line('Ingress Address', node.TsCluster?.IngressAddress, 1),
     ),
     heading('Problems', (node.TsCluster?.NetworkProblems ?? []).map(({ Message }) => ` - ${Message}\n`).join('')),

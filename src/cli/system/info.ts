@@ -79,6 +79,8 @@ function clusterText(swarm: ApiInfo['Swarm']): string {
       : '',
     swarm.ControlAvailable ? addressText(swarm.Cluster ?? {}) : '',
     active ? row('Node address', swarm.NodeAddr, 1) : '',
+    row('Data path address', swarm.TsCluster?.DataPathAddr, 1),
+    ...(swarm.TsCluster?.AddressNotes ?? []).map((note) => row('Note', note, 1)),
     active && managers.length > 0 ? ` Manager addresses:\n${managers.join('')}` : '',
   ].join('');
 }
