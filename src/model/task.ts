@@ -103,6 +103,11 @@ export interface TaskStatus {
   readonly container?: ContainerStatus;
   /** Host-mode ports in use. */
   readonly ports?: readonly PortConfig[];
+  /**
+   * Its container was stopped because the host shuts down. The task has not ended: it starts again
+   * after the boot, unless it is replaced.
+   */
+  readonly halted?: true;
   /** Only in an agent's report. The store has it in `Task.output`, which no assignment carries. */
   readonly output?: TaskOutput;
 }

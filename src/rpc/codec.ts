@@ -44,6 +44,7 @@ const portNumber: Check = (value) => whole(value) && (value as number) >= 0 && (
 const base64: Check = (value) => short(value) && Buffer.from(value as string, 'base64').toString('base64') === value;
 const count: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 1;
 const flag: Check = (value) => typeof value === 'boolean';
+const set: Check = (value) => value === true;
 const address: Check = (value) => typeof value === 'string' && parseAddress(value) !== undefined;
 /** `IP:port`, where others dial a manager. */
 const endpoint: Check = (value) => {
@@ -97,6 +98,7 @@ const status = shape({
   err: text,
   container: optional(shape({ containerId: short, pid: whole, exitCode: whole, gateway: optional(address) })),
   ports: optional(list(port, 1000)),
+  halted: optional(set),
   output: optional(shape({ log: text, healthCheck: optional(text) })),
 });
 const genericResource = shown({
@@ -117,6 +119,7 @@ const description = bounded(
       labels: dictionary(text),
       plugins: list(shape({ type: short, name: short }), 1000),
     }),
+    halting: optional(set),
     allows: optional(list(short, 100)),
     cdiDevices: optional(list(short, 1000)),
     runtimes: optional(list(short, 1000)),

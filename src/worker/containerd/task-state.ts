@@ -20,6 +20,8 @@ export interface ContainerRecord {
   readonly health?: HealthPlan;
   /** Names of its volumes. */
   readonly volumes?: readonly string[];
+  /** It was told to stop because the host shuts down, so its exit does not end the task. */
+  readonly halted?: true;
 }
 
 export interface ExitRecord extends Exit {
