@@ -1,0 +1,38 @@
+/** What the daemon reads from cgroups of version 2, on user-mode Linux. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, resolve } from 'node:path';
+import { expect, test } from 'vitest';
+import { findProgram } from '../../src/worker/programs.ts';
+import { lacks } from '../ability.ts';
+import { runOnUml } from './user-mode-linux.ts';
+
+/** Loads the built code, because compiling the sources takes minutes on that kernel. */
+const guest = `
+import { execSync } from 'node:child_process';
+import { hostFacts } from '${resolve('dist/worker/containerd/host.js')}';
+import { processesOf, usageOf } from '${resolve('dist/worker/containerd/usage.js')}';
+const atFirst = hostFacts('guest');
+execSync(\`set -e; cd /sys/fs/cgroup; mkdir -p ours/task/init
+  for group in . ours ours/task; do echo +memory +pids >$group/cgroup.subtree_control; done
+  echo 32M >ours/task/memory.max; echo \${process.argv[2]} >ours/task/init/cgroup.procs\`);
+const seen = { atFirst, later: hostFacts('guest'), usage: usageOf('/ours/task', 0), top: processesOf('/ours/task') };
+console.log('= ' + JSON.stringify(seen));
+`;
+
+test.skipIf(lacks('linux.uml'))('swap can be limited, and a process in a sub-group is counted', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'tsc-cgroups-'));
+  writeFileSync(join(directory, 'guest.mjs'), guest);
+  const script = `mount -t cgroup2 none /sys/fs/cgroup; sleep 1000 &
+'${process.execPath}' --jitless ${directory}/guest.mjs $!`;
+  writeFileSync(join(directory, 'script'), script);
+  const output = await runOnUml(findProgram('linux.uml') ?? '', join(directory, 'script'));
+  rmSync(directory, { recursive: true });
+  const facts = { cgroupV2: true, swapAccounting: true };
+  expect(JSON.parse(/^= (.*)$/m.exec(output)?.[1] ?? '{}'), output).toMatchObject({
+    atFirst: facts,
+    later: facts,
+    usage: { processes: 1, memoryLimitBytes: 32 * 1024 * 1024 },
+    top: [{ command: 'sleep 1000' }],
+  });
+});
