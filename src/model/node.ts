@@ -89,6 +89,8 @@ export interface NodeDescription {
   readonly dataPathAddr?: string;
   /** The certificate in use. Absent: the node's version does not report it. */
   readonly certificate?: NodeCertificate;
+  /** Its host shuts down, so it stops its containers. */
+  readonly halting?: true;
 }
 
 export interface NodeCertificate {

@@ -70,7 +70,7 @@ export class ContainerController implements Controller {
     // A failed attempt may have created the container and then released its network. Such a
     // container is recreated.
     const isWhole = process !== undefined && (await network.list()).includes(id);
-    if (isWhole && known !== undefined) return this.#adopt(known, process.pid);
+    if (isWhole && known !== undefined && known.halted !== true) return this.#adopt(known, process.pid);
     taskRules.check(this.#task.spec);
     try {
       const preparation = new Preparation(this.#context, this.#task, this.#dependencies);
@@ -126,6 +126,21 @@ export class ContainerController implements Controller {
     if (this.#exit !== undefined) return;
     await runtime.kill(id, sigkill, true);
     await this.#watchExit();
+  }
+
+  async halt(): Promise<Exit | undefined> {
+    const { runtime, states } = this.#context;
+    const { id } = this.#task;
+    await this.#load();
+    if (this.#record !== undefined && this.#record.halted !== true) {
+      const hasEnded = (await runtime.process(id))?.status === Status.STOPPED;
+      if (hasEnded || (await this.#exited()) !== undefined) return this.wait(this.#stop.signal);
+      this.#record = { ...this.#record, halted: true };
+      // A full disk must not cost the container its stop signal.
+      await states.saveContainer(id, this.#record).catch(() => {});
+    }
+    await this.shutdown();
+    return undefined;
   }
 
   async remove(): Promise<void> {
@@ -248,7 +263,7 @@ export class ContainerController implements Controller {
     const at = end?.at ?? this.#context.clock.now();
     const exit = { exitCode, at, pid: this.#pid, ...defined({ reason }) };
     const { states, runtime } = this.#context;
-    await states.saveExit(this.#task.id, exit);
+    if (this.#record?.halted !== true) await states.saveExit(this.#task.id, exit);
     this.#exit = exit;
     // Frees the shim's memory, and returns only when all output is in the files.
     await runtime.deleteTask(this.#task.id).catch((error: unknown) => {

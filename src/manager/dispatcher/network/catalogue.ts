@@ -183,8 +183,9 @@ function factsOf(node: Node | undefined): unknown {
   if (node === undefined) return undefined;
   const { network, status, description, manager } = node;
   const alive = status.state === 'ready' || status.state === 'disconnected';
-  const { hostname, platform, dataPathAddr } = description ?? {};
-  return [network, status.addr, dataPathAddr, manager?.addr, alive, status.state === 'down', hostname, platform];
+  const { hostname, platform, dataPathAddr, halting } = description ?? {};
+  const isDown = status.state === 'down';
+  return [network, status.addr, dataPathAddr, manager?.addr, alive, isDown, hostname, platform, halting];
 }
 
 function drain(ids: Set<string>): readonly string[] {

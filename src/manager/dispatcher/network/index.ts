@@ -138,7 +138,7 @@ export class Networks {
 
   /** The store no longer says whether a removed service had published ports. */
   #mayBeRouted({ status, attachments = [], serviceId }: Task): boolean {
-    if (status.state !== TaskState.running) return false;
+    if (status.state !== TaskState.running || status.halted === true) return false;
     const isRemoved = this.#options.view.get('service', serviceId) === undefined;
     return attachments.length > 0 || isRemoved || this.#feed.isPublished(serviceId);
   }

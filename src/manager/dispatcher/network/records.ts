@@ -91,6 +91,7 @@ function ingressPort(port: PortConfig): readonly IngressPort[] {
 
 /** The task is a backend of its service. The task of a job is one until it completes. */
 export function isActive(task: Task, node: Node | undefined): boolean {
+  if (node?.description?.halting === true) return false;
   return isRunningOn(task, node) && (node?.status.state === 'ready' || node?.status.state === 'disconnected');
 }
 
