@@ -90,7 +90,7 @@ module.exports = {
       from: {
         path: '^src/',
         pathNot:
-          '^src/(worker/spawner|cli/daemon/start|cli/daemon/systemd|cli/world|cli/container/cp)\\.ts$|\\.test\\.ts$',
+          '^src/(worker/spawner|cli/daemon/start|cli/daemon/systemd|cli/world|cli/container/cp|cli/service/credential-helper)\\.ts$|\\.test\\.ts$',
       },
       to: { dependencyTypes: ['core'], path: '^(node:)?child_process$' },
     },
