@@ -50,11 +50,10 @@ function unpinnedWarning(image: string, error: unknown): string {
 }
 
 /**
- * Docker does not record the architecture of ARM images: their names are too vague to match nodes
- * by.
+ * As in Docker, `arm` is not recorded: the nodes that run it call themselves `armv7l` or `aarch64`.
  */
 function platform(found: { readonly architecture?: string; readonly os?: string }): Platform {
-  const architecture = /^(arm|aarch)/.test(found.architecture ?? '') ? '' : (found.architecture ?? '');
+  const architecture = found.architecture?.toLowerCase() === 'arm' ? '' : (found.architecture ?? '');
   return {
     ...(architecture === '' ? {} : { Architecture: architecture }),
     ...defined({ OS: found.os }),

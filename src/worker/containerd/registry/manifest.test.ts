@@ -22,6 +22,23 @@ describe('platforms', () => {
     expect(choosePlatform(entries, linux('arm', 'v7')).digest).toBe('v6');
   });
 
+  test.each([
+    ['amd64', 'amd64/v3 amd64/v2 amd64/v1', 'amd64/v1'],
+    ['amd64', 'amd64/v3 386 amd64', 'amd64'],
+    ['amd64', 'amd64/v4 amd64/v2 amd64/v3', 'amd64/v2'],
+    ['amd64', 'arm64 386', '386'],
+    ['amd64', 'arm64 x86_64', 'x86_64'],
+    ['arm64/v8', 'arm64/v9 arm/v7 arm64/v8.0', 'arm64/v8.0'],
+    ['arm64/v8', 'arm/v7 aarch64/8', 'aarch64/8'],
+    ['arm64/v8', 'amd64 arm/v6 arm/v7', 'arm/v7'],
+    ['arm64/v8', 'amd64 arm64/v9 arm64/v8.2', 'arm64/v8.2'],
+    ['arm/v7', 'arm64 arm/v8 arm/v6 arm', 'arm'],
+  ])('a host of %s takes from %s the entry %s', (host, offered, expected) => {
+    const platform = (name: string) => linux(...(name.split('/') as [string, string?]));
+    const entries = offered.split(' ').map((name) => entry(name, platform(name)));
+    expect(choosePlatform(entries, platform(host)).digest).toBe(expected);
+  });
+
   test('attestations and other systems are never taken', () => {
     const entries = [
       entry('a', { os: 'unknown', architecture: 'unknown', variant: '' }),

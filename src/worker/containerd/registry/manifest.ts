@@ -5,6 +5,7 @@
 import { createHash } from 'node:crypto';
 import { ClusterError } from '../../../lib/errors.ts';
 import { isRecord } from '../../../lib/record.ts';
+import { canonicalArchitecture } from '../../../model/platform.ts';
 
 export interface Descriptor {
   readonly mediaType: string;
@@ -113,8 +114,9 @@ export function hostPlatform(arch: string): ImagePlatform {
 }
 
 /**
- * The entry for this host: exact variant first, then older ones, then entries that do not say their
- * platform.
+ * The entry for this host, in containerd's order: its own variant, older ones, its 32-bit relative,
+ * entries without a platform. A newer variant comes last, since the processor may lack its
+ * instructions.
  */
 export function choosePlatform(entries: readonly IndexEntry[], host: ImagePlatform): IndexEntry {
   const ranked = entries
@@ -127,16 +129,31 @@ export function choosePlatform(entries: readonly IndexEntry[], host: ImagePlatfo
   throw new ClusterError('failed_precondition', `no matching manifest for ${name} in the manifest list entries`);
 }
 
+const arm32 = ['arm/8', 'arm/7', 'arm/6', 'arm/5'];
+/** What a host runs besides its own platform, best first. */
+const fallbacks: Readonly<Record<string, readonly string[]>> = {
+  'amd64/1': ['386/0'],
+  'arm64/8': arm32,
+  'arm/7': arm32.slice(2),
+};
+
 /** Lower is better, −1 = does not run here. */
 function rank(candidate: ImagePlatform | undefined, host: ImagePlatform): number {
   if (candidate === undefined) return 100;
-  if (candidate.os !== host.os || candidate.architecture !== host.architecture) return -1;
-  if (candidate.architecture === 'arm64') return ['', 'v8'].includes(candidate.variant) ? 0 : -1;
-  if (candidate.architecture !== 'arm') return candidate.variant === host.variant ? 0 : 1;
-  const fallback = ['v7', 'v6', 'v5'];
-  const from = fallback.indexOf(host.variant);
-  const at = fallback.indexOf(candidate.variant === '' ? 'v7' : candidate.variant);
-  return at < from ? -1 : at - from;
+  if (candidate.os.toLowerCase() !== host.os) return -1;
+  const [own, other] = [normalized(host), normalized(candidate)];
+  const at = [own.name, ...(fallbacks[own.name] ?? [])].indexOf(other.name);
+  if (at >= 0 || other.architecture !== own.architecture || own.architecture === 'arm') return at;
+  return 200 + (other.level || 100);
+}
+
+/** `arm64`, `aarch64/v8` and `arm64/v8.0` are all `arm64/8`. */
+function normalized(platform: ImagePlatform): { architecture: string; level: number; name: string } {
+  const given = canonicalArchitecture(platform.architecture);
+  const architecture = given === 'i386' ? '386' : given;
+  const baseline = { amd64: 1, arm64: 8, arm: 7 }[architecture] ?? 0;
+  const level = platform.variant === '' ? baseline : Number(platform.variant.replace(/^v/i, ''));
+  return { architecture, level, name: `${architecture}/${level}` };
 }
 
 /** The name of the snapshot that the first n layers make (OCI image spec, "ChainID"). */
