@@ -23,7 +23,11 @@ const headerLengthMax = 12 * 1024;
 export function parseRegistryAuth(header: string): RegistryCredentials | undefined {
   if (header === '') return undefined;
   if (header.length > headerLengthMax) throw malformed('too long');
-  const given = readJson(header);
+  return credentialsIn(readJson(header));
+}
+
+/** From the header's document, or from an entry of Docker's `config.json`, which has its form. */
+export function credentialsIn(given: object): RegistryCredentials | undefined {
   const text = (key: string): string => {
     const value = Object.entries(given).find(([name]) => name.toLowerCase() === key)?.[1];
     return typeof value === 'string' ? value : '';
@@ -77,7 +81,8 @@ export function registryAuthFor(service: WithAuth, image: string): string | unde
   return previous !== undefined && registry === registryOf(previous) ? service.previousRegistryAuth : undefined;
 }
 
-function registryOf(image: string): string {
+/** Empty for text that is no image reference. */
+export function registryOf(image: string): string {
   try {
     return parseImageReference(image).registry;
   } catch {
