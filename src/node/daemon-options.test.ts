@@ -57,6 +57,8 @@ describe('daemon options', () => {
     [{ apiNames: ['swarm-manager'] }, '--api-name'],
     [{ apiNames: ['host:2376'] }, '--api-name'],
     [{ registryMirrors: ['ftp://x'] }, '--registry-mirror'],
+    [{ insecureRegistries: ['registry.example/24'] }, 'must be host[:port], or a network'],
+    [{ insecureRegistries: ['*.example'] }, '--insecure-registry'],
     [{ labels: ['=x'] }, 'must be key=value'],
     [{ allows: ['everything'] }, '--allow'],
     [{ genericResources: ['GPU'] }, '--node-generic-resource'],
@@ -67,4 +69,12 @@ describe('daemon options', () => {
   ])('%j is refused', (flags, message) => {
     expect(() => parseDaemonOptions(flags, {})).toThrow(message);
   });
+});
+
+test('an insecure registry is a host, with or without a scheme, or a network', () => {
+  const insecureRegistries = ['http://r.example:5000/', '[fd00::1]:5000', '10.0.0.0/8', 'fd00::/8'];
+  expect(parseDaemonOptions({ insecureRegistries }, {}).insecureRegistries).toEqual([
+    'r.example:5000',
+    ...insecureRegistries.slice(1),
+  ]);
 });

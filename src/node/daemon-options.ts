@@ -5,7 +5,7 @@
  */
 import { hostname as machineName } from 'node:os';
 import { ClusterError } from '../lib/errors.ts';
-import { parseAddress } from '../model/ip.ts';
+import { parseAddress, parseBlock } from '../model/ip.ts';
 import { allowPattern, runtimePattern } from '../model/rules/host.ts';
 import type { GenericResource } from '../model/spec.ts';
 import { isNodeName } from '../pki/node-names.ts';
@@ -120,7 +120,7 @@ export const daemonFlags = {
     '--insecure-registry <host>',
     'TSCLUSTER_INSECURE_REGISTRIES',
     '',
-    'Registry to reach over plain HTTP',
+    'Registry that may use plain HTTP or any certificate (host[:port], or a network like 10.0.0.0/8)',
     true,
   ),
   snapshotter: flag(
@@ -203,9 +203,7 @@ export function parseDaemonOptions(flags: DaemonFlagValues, env: Environment): D
       /^[A-Za-z0-9]+(?:[-_.][A-Za-z0-9]+)*$/,
     ),
     registryMirrors: many('registryMirrors').map(mirror),
-    insecureRegistries: many('insecureRegistries').map((host) =>
-      matching('insecureRegistries', host, /^[^/\s]+(\/\d+)?$/),
-    ),
+    insecureRegistries: many('insecureRegistries').map(insecureRegistry),
     snapshotter: matching('snapshotter', one('snapshotter'), /^[A-Za-z0-9._-]*$/) || undefined,
     runtimes: Object.fromEntries(many('runtimes').map(runtime)),
     hostname: matching('hostname', one('hostname') || machineName(), /^[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?$/),
@@ -273,6 +271,14 @@ function mirror(url: string): string {
   const text = url.includes('://') ? url : `https://${url}`;
   if (!/^https?:\/\/[^/\s]+(\/\S*)?$/.test(text)) throw refuse('registryMirrors', url, 'must be http(s)://host[:port]');
   return text.replace(/\/+$/, '');
+}
+
+/** Like dockerd, it passes over a scheme. */
+function insecureRegistry(text: string): string {
+  const host = text.replace(/^https?:\/\/|\/$/gi, '');
+  const isHost = /^[^/\s@*?#\\]+$/.test(host) && URL.canParse(`https://${host}`);
+  if (isHost || parseBlock(host) !== undefined) return host;
+  throw refuse('insecureRegistries', text, 'must be host[:port], or a network like 10.0.0.0/8');
 }
 
 function labels(pairs: readonly string[]): Record<string, string> {

@@ -1,6 +1,10 @@
 /** Pulling: what registries do, good and bad, against a real containerd. Needs root. */
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import type { Clock } from '../../src/lib/clock.ts';
 import { seededRandom } from '../../src/lib/random.ts';
+import { realClock } from '../../src/lib/real.ts';
 import type { ContainerdExecutor } from '../../src/worker/containerd/executor.ts';
 import { buildImage, busyboxImage, type Image } from '../fixtures/images.ts';
 import { type ContainerdHost, makeTask, startContainerdHost } from './containerd-host.ts';
@@ -24,6 +28,13 @@ afterAll(() => host.close());
 function freshImage(sizeBytes = 10): Image {
   const noise = seededRandom(++count).bytes(sizeBytes);
   return buildImage({ files: { [`/file-${count}`]: { file: noise } }, config: { Cmd: ['/x'] } });
+}
+
+/** containerd collects before it confirms the synchronous deletion of a lease. */
+async function collectGarbage(): Promise<void> {
+  const leases = ['--address', host.address, '--namespace', host.namespace, 'leases'];
+  await promisify(execFile)('ctr', [...leases, 'create', '--id', 'sweep']);
+  await promisify(execFile)('ctr', [...leases, 'delete', '--sync', 'sweep']);
 }
 
 async function withRegistry(
@@ -69,7 +80,7 @@ test.each([true, false])('a registry is asked whether it takes a login (token: %
     await executor.login(address, { username: 'me', password: 'secret' });
     await expect(executor.login(address, { username: 'me', password: 'wrong' })).rejects.toMatchObject({
       kind: 'unauthenticated',
-      message: `login attempt to http://${address}/v2/ failed with status: 401`,
+      message: `login attempt to http://${address}/v2/ failed with status: 401: ${token ? 'wrong password' : 'unauthorized: authentication required'}`,
     });
   }),
 );
@@ -155,6 +166,51 @@ describe('pulling', () => {
       expect(layer.length).toBeLessThan(6);
     }));
 
+  test('a transfer may break any number of times, as long as it gets further', () =>
+    withRegistry({ breakAfterBytes: 100_000 }, async (registry) => {
+      const digest = registry.add('app', '1', freshImage(1_000_000));
+      expect(await executor.pullImage(`${registry.address}/app:1`, undefined, never())).toMatchObject({ digest });
+    }));
+
+  test('a transfer that gets no further fails, and the next pull goes on with what it fetched', () =>
+    withRegistry({ breakAfterBytes: 300_000 }, async (registry) => {
+      const reference = `${registry.address}/app:1`;
+      registry.add('app', '1', freshImage(500_000));
+      registry.interfere = ({ headers }, response) =>
+        headers.range !== undefined && !!response.writeHead(502).end('down');
+      await expect(executor.pullImage(reference, undefined, never())).rejects.toMatchObject({
+        retryable: true,
+        message: expect.stringMatching(/answered 502 for .*: down$/),
+      });
+      await collectGarbage();
+      const ranges: unknown[] = [];
+      registry.interfere = ({ headers }) => ranges.push(headers.range) < 0;
+      await executor.pullImage(reference, undefined, never());
+      expect(ranges).toEqual([expect.stringMatching(/^bytes=[1-9]/)]);
+    }));
+
+  test('a download waits for as long as Retry-After says, beyond its own tries', () =>
+    withRegistry({}, async (registry) => {
+      const digest = registry.add('app', '1', freshImage());
+      let aheadMs = 0;
+      const clock: Clock = {
+        ...realClock,
+        monotonic: () => realClock.monotonic() + aheadMs,
+        timer(ms, run) {
+          // The wait for the registry passes at once. No other timer has its length.
+          if (ms <= 15_000 || ms >= 30_000) return realClock.timer(ms, run);
+          aheadMs += ms;
+          return realClock.timer(0, run);
+        },
+      };
+      let refusals = 0;
+      registry.interfere = (_request, response) =>
+        aheadMs === 0 && !!response.writeHead(429, { 'retry-after': 29 }).end(String(++refusals));
+      const patient = host.executor({ mirrors: [], clock });
+      expect(await patient.pullImage(`${registry.address}/app:1`, undefined, never())).toMatchObject({ digest });
+      expect(refusals).toBe(1);
+    }));
+
   test('a registry without ranges is read over what is there already', () =>
     withRegistry({ ranges: false }, async (registry) => {
       registry.add('app', '1', freshImage(800_000));
@@ -191,6 +247,15 @@ describe('credentials', () => {
       }));
   }
 });
+
+test('pulls at the same time with different passwords of one user each get their own answer', () =>
+  withRegistry({ credentials: 'AWS:new' }, async (registry) => {
+    registry.add('app', '1', freshImage());
+    const pull = (password: string) =>
+      executor.pullImage(`${registry.address}/app:1`, { username: 'AWS', password }, never());
+    const results = await Promise.allSettled([pull('old'), pull('new')]);
+    expect(results.map(({ status }) => status)).toEqual(['rejected', 'fulfilled']);
+  }));
 
 describe('what cannot be had', () => {
   test('an unknown image is named as Docker does, and is final', () =>

@@ -24,6 +24,8 @@ export class FakeRegistry {
   readonly #manifests = new Map<string, { readonly body: Buffer; readonly mediaType: string }>();
   /** Blobs served with wrong bytes. */
   readonly corrupt = new Set<string>();
+  /** Answers blob requests in place of the registry, if it returns true. */
+  interfere = (_request: IncomingMessage, _response: ServerResponse) => false;
   address = '';
 
   constructor(options: FakeRegistryOptions = {}) {
@@ -83,12 +85,13 @@ export class FakeRegistry {
   }
 
   #blob(request: IncomingMessage, response: ServerResponse, bytes: Buffer): void {
+    if (this.interfere(request, response)) return;
     const from =
       this.#options.ranges === false ? 0 : Number(/^bytes=(\d+)-/.exec(request.headers.range ?? '')?.[1] ?? 0);
     const limit = this.#options.breakAfterBytes ?? Number.MAX_SAFE_INTEGER;
     response.writeHead(from > 0 ? 206 : 200, { 'content-length': bytes.length - from });
     if (bytes.length - from <= limit) return void response.end(bytes.subarray(from));
-    response.write(bytes.subarray(from, from + limit), () => response.destroy());
+    response.write(bytes.subarray(from, from + limit), () => response.socket?.end());
   }
 
   #allowed(request: IncomingMessage): boolean {
@@ -108,6 +111,8 @@ export class FakeRegistry {
   #token(request: IncomingMessage, url: URL, response: ServerResponse): void {
     const expected = `Basic ${Buffer.from(this.#options.credentials ?? '').toString('base64')}`;
     const good = request.headers.authorization === expected && url.searchParams.get('service') === 'fake';
-    response.writeHead(good ? 200 : 401).end(JSON.stringify(good ? { token: 'good', expires_in: 300 } : {}));
+    response
+      .writeHead(good ? 200 : 401)
+      .end(JSON.stringify(good ? { token: 'good', expires_in: 300 } : { details: 'wrong password' }));
   }
 }

@@ -9,17 +9,17 @@ import { FluentServer } from '@fluent-org/logger';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { realClock, realRandom } from '../../src/lib/real.ts';
 import { logTarget } from '../../src/model/log-targets.ts';
-import { Addresses } from '../../src/worker/containerd/logs/send/connection.ts';
 import { factsOf } from '../../src/worker/containerd/logs/send/index.ts';
 import { journalSender } from '../../src/worker/containerd/logs/send/node-senders.ts';
 import { createSender } from '../../src/worker/containerd/logs/send/senders.ts';
+import { Outbound } from '../../src/worker/outbound/outbound.ts';
 import { findProgram } from '../../src/worker/programs.ts';
 import { assignedTask } from '../../src/worker/testing/tasks.ts';
 import { lacks } from '../ability.ts';
 import { execute, until } from '../e2e/hosts.ts';
 
 const facts = factsOf(assignedTask('t1'), { hostname: 'node-7', platform: { architecture: 'x86_64', os: 'linux' } });
-const options = { facts, variables: [], addresses: new Addresses(realClock), random: realRandom };
+const options = { facts, variables: [], outbound: new Outbound({ clock: realClock }), random: realRandom };
 const senderOf = (Name: string, Options: Record<string, string>) =>
   createSender(logTarget({ Name, Options }) ?? expect.fail(), options);
 const time = '2026-03-04T05:06:07.123456789Z';

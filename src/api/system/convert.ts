@@ -83,9 +83,11 @@ export function convertInfo(context: ApiContext, info: NodeInfo, backend: Manage
     Warnings: warnings.length > 0 ? warnings : null,
     RegistryConfig: {
       Mirrors: info.registryMirrors,
-      InsecureRegistryCIDRs: [],
+      InsecureRegistryCIDRs: info.insecureRegistries.filter((name) => name.includes('/')),
       IndexConfigs: Object.fromEntries(
-        info.insecureRegistries.map((name) => [name, { Name: name, Mirrors: [], Secure: false, Official: false }]),
+        info.insecureRegistries
+          .filter((name) => !name.includes('/'))
+          .map((name) => [name, { Name: name, Mirrors: [], Secure: false, Official: false }]),
       ),
     },
   };

@@ -73,9 +73,15 @@ export class ContentStore {
 
   async #writeWithRetries(blob: Blob, options: WriteOptions): Promise<void> {
     const backoff = new Backoff(retryMs);
+    let furthest = 0;
+    // Only failures without progress count: some proxies cut every long transfer.
+    const onStored = (offset: number) => {
+      if (offset > furthest) backoff.reset();
+      furthest = Math.max(furthest, offset);
+    };
     for (;;) {
       try {
-        return await this.#writeOnce(blob, options);
+        return await this.#writeOnce(blob, options, onStored);
       } catch (error) {
         if (isKind(error, 'already_exists')) return this.label(blob.digest, blob.labels, options.lease);
         await this.#afterFailure(blob, error, backoff, options);
@@ -92,24 +98,28 @@ export class ContentStore {
     await sleep(this.#clock, backoff.nextMs(), options.signal);
   }
 
-  async #writeOnce(blob: Blob, options: WriteOptions): Promise<void> {
+  async #writeOnce(blob: Blob, options: WriteOptions, onStored: (offset: number) => void): Promise<void> {
     const writer = new Writer(this.#containerd, options);
     const base = { ref: blob.ref, total: blob.size, expected: blob.digest };
     try {
       writer.send(message({ ...base, action: WriteAction.STAT }));
       let offset = (await writer.reply()).offset;
-      if (offset < blob.size) {
-        for await (const data of blob.open(offset)) {
+      try {
+        for await (const data of offset < blob.size ? blob.open(offset) : []) {
+          if (offset + data.length > blob.size)
+            throw new ClusterError('failed_precondition', `${blob.digest}: got more than its ${blob.size} bytes`);
           writer.send(message({ ...base, action: WriteAction.WRITE, offset, data: Buffer.from(data) }));
           offset += data.length;
           if (writer.inFlight >= inFlightMax) await writer.reply();
         }
+      } finally {
+        // What has arrived is kept for the next try.
+        onStored(await writer.drain());
       }
       if (offset !== blob.size) {
         const text = `${blob.digest}: got ${offset} of ${blob.size} bytes`;
         throw new ClusterError('unavailable', text);
       }
-      while (writer.inFlight > 0) await writer.reply();
       writer.send(message({ ...base, action: WriteAction.COMMIT, offset, labels: { ...blob.labels } }));
       await writer.reply();
     } finally {
@@ -127,6 +137,7 @@ function message(
 /** The write stream as requests and their replies, which come in order. */
 class Writer {
   readonly #call: Exchange<WriteContentRequest, WriteContentResponse>;
+  #storedBytes = 0;
   inFlight = 0;
 
   constructor(containerd: Containerd, options: WriteOptions) {
@@ -142,7 +153,14 @@ class Writer {
     const reply = await this.#call.next();
     if (reply === undefined) throw new ClusterError('unavailable', 'containerd ended the write');
     this.inFlight -= 1;
+    this.#storedBytes = reply.offset;
     return reply;
+  }
+
+  /** Waits for all replies. Returns how many bytes of the blob containerd has. */
+  async drain(): Promise<number> {
+    while (this.inFlight > 0) await this.reply();
+    return this.#storedBytes;
   }
 
   close(): void {

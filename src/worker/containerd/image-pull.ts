@@ -152,8 +152,11 @@ export class ImagePull {
     const { registry, content } = this.#options;
     const { reference, auth, lease } = this.#request;
     const { digest, size, kind, labels } = blob;
-    const open = (offset: number) =>
-      body === undefined ? registry.blob(reference, digest, offset, auth, signal) : once(body.subarray(offset));
+    async function* download(offset: number) {
+      await registry.waitForTurn(reference, auth, signal);
+      yield* registry.blob(reference, digest, offset, auth, signal);
+    }
+    const open = (offset: number) => (body === undefined ? download(offset) : once(body.subarray(offset)));
     await addToLease(this.#options.containerd, lease, { id: digest, type: 'content' });
     await content.write({ digest, size, ref: `${kind}-${digest}`, labels, open }, { lease, signal });
   }

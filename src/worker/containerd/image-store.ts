@@ -19,7 +19,7 @@ import type { Mount } from './gen/containerd/types.ts';
 import { ImagePull, type UnpackedImage } from './image-pull.ts';
 import { Layers } from './layers.ts';
 import { withLease } from './lease.ts';
-import type { RegistryAuth } from './registry/auth.ts';
+import { credentialsKey, type RegistryAuth } from './registry/auth.ts';
 import {
   chainIds,
   choosePlatform,
@@ -60,6 +60,8 @@ interface Pull {
 
 const cachedMax = 256;
 const resolveTimeoutMs = 10_000;
+/** So long the next try can continue with what a failed pull has fetched. */
+const unfinishedKeptMs = 5 * 60_000;
 
 export class ImageStore {
   readonly #options: ImageStoreOptions;
@@ -82,7 +84,7 @@ export class ImageStore {
    */
   async ensure(image: string, auth: RegistryAuth | undefined, signal: AbortSignal): Promise<LocalImage> {
     const reference = parseImageReference(image);
-    const key = `${canonicalName(reference)} ${auth?.username ?? ''}`;
+    const key = `${canonicalName(reference)} ${credentialsKey(auth)}`;
     const pull = this.#pulls.get(key) ?? this.#begin(key, reference, auth);
     pull.waiting += 1;
     try {
@@ -129,6 +131,7 @@ export class ImageStore {
     await this.#removals.idle();
     const local = await this.#local(reference);
     if (local !== undefined && reference.digest === local.digest) return local;
+    if (local === undefined) await this.#options.registry.waitForTurn(reference, auth, signal);
     if (reference.digest !== undefined) return this.#pull(reference, reference.digest, auth, signal);
     let target: Descriptor;
     try {
@@ -202,7 +205,7 @@ export class ImageStore {
     signal: AbortSignal,
   ): Promise<LocalImage> {
     this.#options.log.info('pulling image', { image: familiarName(reference), digest });
-    return withLease(this.#options, async (lease) => {
+    return withLease({ ...this.#options, lingerMs: unfinishedKeptMs }, async (lease) => {
       const parts = { ...this.#options, content: this.#content, layers: this.#layers };
       try {
         const image = await new ImagePull(parts, { reference, auth, lease, signal }).run(digest);

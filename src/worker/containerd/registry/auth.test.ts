@@ -38,6 +38,7 @@ describe('authentication challenges', () => {
   test('both names of a token are read; without a lifetime it lives a minute', () => {
     expect(parseToken('{"token":"t"}')).toEqual({ value: 't', lifetimeMs: 60_000 });
     expect(parseToken('{"access_token":"t","expires_in":300}')).toEqual({ value: 't', lifetimeMs: 300_000 });
+    expect(parseToken('{"token":"","access_token":"t"}')).toMatchObject({ value: 't' });
     for (const bad of ['', 'null', '[]', '{"token":""}', '{"token":5}']) expect(parseToken(bad)).toBeUndefined();
   });
 

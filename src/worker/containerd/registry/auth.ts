@@ -1,8 +1,9 @@
 /**
  * Registry authentication: reading challenges and making Authorization headers. Pure; the token
- * request is in `registry.ts`.
+ * request is in `access.ts`.
  */
 import type { RegistryCredentials } from '../../../model/registry-auth.ts';
+import { sha256 } from './manifest.ts';
 
 export type RegistryAuth = RegistryCredentials;
 
@@ -32,6 +33,11 @@ export function parseChallenges(header: string): readonly Challenge[] {
   }
 }
 
+/** Equal only for equal credentials. A user name is not enough: all of ECR's users are `AWS`. */
+export function credentialsKey(auth: RegistryAuth | undefined): string {
+  return sha256(JSON.stringify([auth?.username, auth?.password, auth?.identityToken, auth?.registryToken]));
+}
+
 export function basicHeader(auth: RegistryAuth): string | undefined {
   if (auth.username === undefined || auth.username === '') return undefined;
   return `Basic ${Buffer.from(`${auth.username}:${auth.password ?? ''}`).toString('base64')}`;
@@ -48,6 +54,18 @@ export function tokenUrl(challenge: Challenge, scope: string, username: string |
   for (const part of scopes) url.searchParams.append('scope', part);
   if (username !== undefined && username !== '') url.searchParams.set('account', username);
   return url;
+}
+
+/** The same request as OAuth's form, which trades an identity token for a token. */
+export function refreshForm(url: URL, token: string): { url: URL; headers: Record<string, string>; body: string } {
+  const form = new URLSearchParams({ grant_type: 'refresh_token', refresh_token: token, client_id: 'tscluster' });
+  for (const name of ['service', 'scope']) {
+    const values = url.searchParams.getAll(name);
+    if (values.length > 0) form.set(name, values.join(' '));
+  }
+  const target = new URL(url);
+  target.search = '';
+  return { url: target, headers: { 'Content-Type': 'application/x-www-form-urlencoded' }, body: form.toString() };
 }
 
 export interface Token {
@@ -67,7 +85,7 @@ export function parseToken(body: string): Token | undefined {
   }
   if (typeof answer !== 'object' || answer === null) return undefined;
   const fields = answer as Record<string, unknown>;
-  const value = fields['token'] ?? fields['access_token'];
+  const value = fields['token'] || fields['access_token'];
   if (typeof value !== 'string' || value === '') return undefined;
   const seconds = fields['expires_in'];
   const lifetime = typeof seconds === 'number' && seconds > 0 ? seconds : defaultLifetimeSeconds;

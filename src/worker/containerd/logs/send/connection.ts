@@ -1,12 +1,10 @@
 /** Connections to log servers. A failure surfaces in the next call; calls reconnect as needed. */
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
-import { lookup } from 'node:dns/promises';
-import { readFile } from 'node:fs/promises';
-import { createConnection, isIP, type Socket } from 'node:net';
-import { connect as connectTls } from 'node:tls';
+import { isIP, type Socket } from 'node:net';
 import type { Clock } from '../../../../lib/clock.ts';
 import { ClusterError } from '../../../../lib/errors.ts';
 import type { LogAddress, LogTls } from '../../../../model/log-targets.ts';
+import { type Lookup, type Outbound, systemLookup } from '../../../outbound/outbound.ts';
 
 /**
  * DNS cache lifetime. Docker resolves only at container start, and loses logs if the server moves.
@@ -15,34 +13,22 @@ const freshMs = 60_000;
 /** An acknowledgement is about 40 bytes. */
 const answerBytesMax = 4096;
 
-interface Known {
-  readonly address: Promise<string>;
-  readonly until: number;
-}
-
 /**
  * Caches DNS lookups of log servers. A lookup blocks a libuv pool thread, so all containers share
  * one per name.
  */
-export class Addresses {
-  readonly #clock: Clock;
-  readonly #known = new Map<string, Known>();
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  of(host: string): Promise<string> {
-    if (isIP(host) !== 0) return Promise.resolve(host);
-    const now = this.#clock.monotonic();
-    const known = this.#known.get(host);
-    if (known !== undefined && known.until > now) return known.address;
-    const address = lookup(host).then((found) => found.address);
+export function cachedLookup(clock: Clock): Lookup {
+  const known = new Map<string, { readonly addresses: ReturnType<Lookup>; readonly until: number }>();
+  return (host) => {
+    const now = clock.monotonic();
+    const before = known.get(host);
+    if (before !== undefined && before.until > now) return before.addresses;
+    const addresses = systemLookup(host);
     // Failures are cached too, for one second.
-    this.#known.set(host, { address, until: now + freshMs });
-    address.catch(() => this.#clock.timer(1_000, () => this.#known.delete(host)));
-    return address;
-  }
+    known.set(host, { addresses, until: now + freshMs });
+    addresses.catch(() => clock.timer(1_000, () => known.delete(host)));
+    return addresses;
+  };
 }
 
 export interface Connection {
@@ -56,16 +42,18 @@ const closed = () => new ClusterError('unavailable', 'the connection was closed'
 /** Sends datagrams, which are lost if no server listens. */
 export class UdpConnection implements Connection {
   readonly #to: LogAddress;
-  readonly #addresses: Addresses;
+  readonly #outbound: Outbound;
   #socket: UdpSocket | undefined;
 
-  constructor(to: LogAddress, addresses: Addresses) {
+  constructor(to: LogAddress, outbound: Outbound) {
     this.#to = to;
-    this.#addresses = addresses;
+    this.#outbound = outbound;
   }
 
   async write(data: Buffer, signal: AbortSignal): Promise<void> {
-    const address = await this.#addresses.of(this.#to.host);
+    const addresses = await this.#outbound.addresses(this.#to.host);
+    // Nothing tells which address works. Published ports, and most servers, listen on IPv4.
+    const address = addresses.find((one) => isIP(one) === 4) ?? addresses[0] ?? '';
     signal.throwIfAborted();
     const type = isIP(address) === 6 ? 'udp6' : 'udp4';
     this.#socket ??= createSocket(type)
@@ -88,7 +76,7 @@ export interface StreamOptions {
   readonly tls?: LogTls;
   /** For a server that only reads: it is sent first, and the server may close its own side. */
   readonly header?: string;
-  readonly addresses: Addresses;
+  readonly outbound: Outbound;
 }
 
 export class StreamConnection implements Connection {
@@ -136,41 +124,24 @@ export class StreamConnection implements Connection {
   }
 
   async #connect(signal: AbortSignal): Promise<void> {
-    const { to, tls, addresses, header } = this.#options;
-    const where = to.transport === 'unix' ? { path: to.host } : { host: await addresses.of(to.host), port: to.port };
-    const secure = to.transport === 'tls' ? await tlsOptions(to, tls) : undefined;
-    signal.throwIfAborted();
-    const allowHalfOpen = header !== undefined;
-    const socket =
-      secure === undefined ? createConnection({ ...where, allowHalfOpen }) : connectTls({ ...where, ...secure });
+    const { header } = this.#options;
+    const socket = await this.#open(signal);
     this.#socket = socket;
+    socket.allowHalfOpen = header !== undefined;
     socket.on('data', (chunk: Buffer) => {
       this.#answers = Buffer.concat([this.#answers, chunk]).subarray(-answerBytesMax);
       this.#answered();
     });
+    // Errors are handled through `close`.
+    socket.on('close', () => this.#socket === socket && this.close());
     if (header !== undefined) socket.write(header);
     socket.setKeepAlive(true, freshMs);
     socket.unref();
-    await new Promise<void>((resolve, reject) => {
-      socket.once(secure === undefined ? 'connect' : 'secureConnect', resolve);
-      // After the connect, errors are handled through `close`.
-      socket.on('error', reject);
-      socket.on('close', () => {
-        reject(closed());
-        if (this.#socket === socket) this.close();
-      });
-    });
   }
-}
 
-async function tlsOptions(
-  { host }: LogAddress,
-  { caFile, certFile, keyFile, isUnverified = false }: Partial<LogTls> = {},
-) {
-  const read = async (path: string | undefined) => (path === undefined ? undefined : readFile(path));
-  const [ca, cert, key] = await Promise.all([caFile, certFile, keyFile].map(read));
-  return {
-    ...(isIP(host) === 0 ? { servername: host } : {}),
-    ...{ ca, cert, key, rejectUnauthorized: !isUnverified },
-  };
+  #open(signal: AbortSignal): Promise<Socket> {
+    const { to, tls = {}, outbound } = this.#options;
+    if (to.transport === 'unix') return outbound.connectLocal(to.host, signal);
+    return outbound.connect({ host: to.host, port: to.port, tls: to.transport === 'tls' ? tls : undefined }, signal);
+  }
 }

@@ -7,8 +7,9 @@ import { type LogFacts, logTarget } from '../../../../model/log-targets.ts';
 import type { NetworkProblem, NodeDescription } from '../../../../model/objects.ts';
 import { containerId } from '../../../../tasks/container-id.ts';
 import { containerLabels, taskName, templateContext } from '../../../../tasks/name.ts';
+import { Outbound } from '../../../outbound/outbound.ts';
 import type { TaskLog } from '../task-log.ts';
-import { Addresses } from './connection.ts';
+import { cachedLookup } from './connection.ts';
 import { Forwarder } from './forwarder.ts';
 import { createSender } from './senders.ts';
 
@@ -27,7 +28,7 @@ const lossesMax = 20;
 
 export class LogForwarding {
   readonly #options: LogForwardingOptions;
-  readonly #addresses: Addresses;
+  readonly #outbound: Outbound;
   readonly #forwarders = new Map<string, { readonly task: AssignedTask; readonly forwarder: Forwarder }>();
   /** By service id. */
   readonly #losses = new Map<string, { readonly bytes: number; readonly cancel: Cancel }>();
@@ -36,7 +37,7 @@ export class LogForwarding {
 
   constructor(options: LogForwardingOptions) {
     this.#options = options;
-    this.#addresses = new Addresses(options.clock);
+    this.#outbound = new Outbound({ clock: options.clock, lookup: cachedLookup(options.clock) });
   }
 
   /**
@@ -47,7 +48,7 @@ export class LogForwarding {
     if (target === undefined || this.#forwarders.has(task.id)) return;
     const { clock, random, node } = this.#options;
     const { Env: variables = [] } = task.spec.ContainerSpec;
-    const sender = createSender(target, { facts: factsOf(task, node), variables, addresses: this.#addresses, random });
+    const sender = createSender(target, { facts: factsOf(task, node), variables, outbound: this.#outbound, random });
     const forwarder = new Forwarder({
       ...{ log, sender, path, clock, random, driver: target.driver },
       warn: (text, facts) => this.#options.log.warn(text, { task: task.id, ...facts }),

@@ -41,12 +41,12 @@ export function localSyslogSender(target: TargetOf<'syslog'>, { facts }: SenderO
 /** Over the stream socket that systemd gives to its services. It has no room for further fields. */
 export function journalSender(
   target: TargetOf<'journald'>,
-  { facts, addresses }: SenderOptions,
+  { facts, outbound }: SenderOptions,
   path = '/run/systemd/journal/stdout',
 ): LogSender {
   // Identifier, unit, default priority, "lines have a priority", and three kinds of forwarding.
   const header = `${[oneLine(expandTag(target.tag, facts)).slice(0, 200), '', 6, 1, 0, 0, 0].join('\n')}\n`;
-  const connection = new StreamConnection({ to: { transport: 'unix', host: path, port: 0 }, addresses, header });
+  const connection = new StreamConnection({ to: { transport: 'unix', host: path, port: 0 }, outbound, header });
   return {
     close: () => connection.close(),
     send: (lines, signal) => connection.write(Buffer.from(prefixed(lines, 0)), signal),

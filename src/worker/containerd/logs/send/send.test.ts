@@ -5,6 +5,7 @@ import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createServer as createTlsServer } from 'node:tls';
 import { gunzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import type { Clock } from '../../../../lib/clock.ts';
@@ -12,10 +13,11 @@ import { ClusterError } from '../../../../lib/errors.ts';
 import { silentLog } from '../../../../lib/log.ts';
 import { realClock, realRandom } from '../../../../lib/real.ts';
 import { expandTag, type LogFacts, logTarget } from '../../../../model/log-targets.ts';
+import { Outbound } from '../../../outbound/outbound.ts';
+import { localhost, serve, startProxy, testCa } from '../../../outbound/testing/servers.ts';
 import { assignedTask } from '../../../testing/tasks.ts';
 import type { StoredLine } from '../line.ts';
 import { TaskLog } from '../task-log.ts';
-import { Addresses } from './connection.ts';
 import { Forwarder } from './forwarder.ts';
 import { LogForwarding } from './index.ts';
 import type { LogSender } from './sender.ts';
@@ -33,11 +35,15 @@ const line = (log: string, stream: StoredLine['stream'] = 'stdout'): StoredLine 
 });
 
 /** Sends the lines to 127.0.0.1:`port`. */
-async function deliver(name: string, Options: Record<string, string>, lines: readonly StoredLine[]): Promise<void> {
+async function deliver(
+  name: string,
+  Options: Record<string, string>,
+  lines: readonly StoredLine[],
+  outbound = new Outbound({ clock: realClock }),
+): Promise<void> {
   const target = logTarget({ Name: name, Options });
   if (target === undefined) throw new Error('no target');
-  const addresses = new Addresses(realClock);
-  const sender = createSender(target, { facts, variables: ['MODE=a=b'], addresses, random: realRandom });
+  const sender = createSender(target, { facts, variables: ['MODE=a=b'], outbound, random: realRandom });
   await sender.send(lines, new AbortController().signal).finally(() => sender.close());
 }
 
@@ -185,6 +191,53 @@ describe('what arrives at a log server', () => {
     const gone = deliver('fluentd', { 'fluentd-address': '127.0.0.1:2' }, [line('one\n')]);
     await expect(gone).rejects.toThrow('ECONNREFUSED');
     await expect(deliver('loki', { 'loki-url': 'http://127.0.0.1:2' }, [line('one\n')])).rejects.toThrow('127.0.0.1:2');
+  });
+});
+
+describe('reaching a log server', () => {
+  const lines = [line('one\n')];
+  const dualStack = new Outbound({ clock: realClock, lookup: async () => ['::1', '127.0.0.1'] });
+
+  test('a name whose first address is IPv6 reaches a server that listens on IPv4', async () => {
+    const [tcp, udp] = [await tcpServer(), await udpServer(1)];
+    await deliver('fluentd', { 'fluentd-address': `localhost:${tcp.port}` }, lines, dualStack);
+    expect(String(await tcp.received)).toContain('one');
+    await deliver('syslog', { 'syslog-address': `udp://localhost:${udp.port}` }, lines, dualStack);
+    expect(String(await udp.received)).toContain('one');
+  });
+
+  test.each([
+    ['syslog', 'syslog-address', 'tcp+tls'],
+    ['fluentd', 'fluentd-address', 'tls'],
+  ])("%s over TLS trusts the system's CAs, and uses no proxy", async (driver, option, scheme) => {
+    const [ca, proxy] = [testCa(), await startProxy()];
+    let got = '';
+    const server = createTlsServer(ca.issue('logs.test'), (socket) => {
+      socket.on('error', () => {}).on('data', (data) => (got += data));
+    }).listen(0, '127.0.0.1');
+    await once(server, 'listening');
+    onTestFinished(() => void server.close());
+    const options = { [option]: `${scheme}://logs.test:${(server.address() as AddressInfo).port}` };
+    const env = { SSL_CERT_FILE: ca.systemFile, HTTPS_PROXY: proxy.url };
+    const outbound = new Outbound({ clock: realClock, lookup: localhost, env });
+    await expect(deliver(driver, options, lines, outbound)).rejects.toThrow('unable to verify');
+    ca.install();
+    await deliver(driver, options, lines, outbound);
+    await expect.poll(() => got).toContain('one');
+    expect(proxy.seen).toEqual([]);
+  });
+
+  test("loki goes through the proxy and trusts the system's CAs; its password follows no redirect away", async () => {
+    const [ca, proxy] = [testCa(), await startProxy()];
+    ca.install();
+    const other = await serve('other.test', () => [204], ca.issue('other.test'));
+    const loki = await serve('loki.test', () => [307, '', { location: other.url }], ca.issue('loki.test'));
+    const env = { SSL_CERT_FILE: ca.systemFile, HTTPS_PROXY: proxy.url };
+    const outbound = new Outbound({ clock: realClock, lookup: localhost, env });
+    await deliver('loki', { 'loki-url': `https://me:pw@${loki.host}/push` }, lines, outbound);
+    expect(proxy.seen).toEqual([`CONNECT ${loki.host}`, `CONNECT ${other.host}`]);
+    expect(loki.seen).toMatchObject([{ authorization: `Basic ${btoa('me:pw')}` }]);
+    expect(other.seen).toMatchObject([{ authorization: undefined, body: expect.stringContaining('"one"') }]);
   });
 });
 

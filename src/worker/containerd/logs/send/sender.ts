@@ -1,8 +1,8 @@
 /** What the senders of all log drivers share. */
 import type { Random } from '../../../../lib/random.ts';
 import type { LogFacts, LogTarget } from '../../../../model/log-targets.ts';
+import type { Outbound } from '../../../outbound/outbound.ts';
 import type { StoredLine } from '../line.ts';
-import type { Addresses } from './connection.ts';
 
 export interface LogSender {
   /**
@@ -17,7 +17,7 @@ export interface SenderOptions {
   readonly facts: LogFacts;
   /** The container's variables, `K=V`. */
   readonly variables: readonly string[];
-  readonly addresses: Addresses;
+  readonly outbound: Outbound;
   readonly random: Random;
 }
 

@@ -1,15 +1,16 @@
 /** The wire formats of log servers, following Docker's log drivers. */
 
-import { unescape as percentDecoded } from 'node:querystring';
 import { deflateSync, gzipSync } from 'node:zlib';
 import { unreachable } from '../../../../lib/assert.ts';
 import { defined } from '../../../../lib/defined.ts';
-import { ClusterError, messageOf } from '../../../../lib/errors.ts';
+import { ClusterError } from '../../../../lib/errors.ts';
 import type { Random } from '../../../../lib/random.ts';
 import { expandTag, type LogTarget } from '../../../../model/log-targets.ts';
 import type { Labels } from '../../../../model/spec.ts';
+import { followRedirects, type HttpResponse, redirectsWithBody } from '../../../outbound/http.ts';
+import type { Outbound } from '../../../outbound/outbound.ts';
 import type { StoredLine } from '../line.ts';
-import { type Addresses, type Connection, StreamConnection, UdpConnection } from './connection.ts';
+import { type Connection, StreamConnection, UdpConnection } from './connection.ts';
 import { EventTime, pack } from './message-pack.ts';
 import { journalSender, localSyslogSender } from './node-senders.ts';
 import { hasText, type LogSender, type SenderOptions, severityOf, type TargetOf, textOf } from './sender.ts';
@@ -43,14 +44,14 @@ function extrasOf({ labelNames, variableNames }: LogTarget, { facts, variables }
   ]) as Labels;
 }
 
-function connectionTo(target: TargetOf<'syslog' | 'gelf'>, addresses: Addresses): Connection {
+function connectionTo(target: TargetOf<'syslog' | 'gelf'>, outbound: Outbound): Connection {
   const { address: to } = target;
-  if (to.transport === 'udp') return new UdpConnection(to, addresses);
-  return new StreamConnection({ to, addresses, ...(target.driver === 'syslog' ? { tls: target.tls } : {}) });
+  if (to.transport === 'udp') return new UdpConnection(to, outbound);
+  return new StreamConnection({ to, outbound, ...(target.driver === 'syslog' ? { tls: target.tls } : {}) });
 }
 
-function syslogSender(target: TargetOf<'syslog'>, { facts, addresses }: SenderOptions): LogSender {
-  const connection = connectionTo(target, addresses);
+function syslogSender(target: TargetOf<'syslog'>, { facts, outbound }: SenderOptions): LogSender {
+  const connection = connectionTo(target, outbound);
   const tag = expandTag(target.tag, facts);
   const isCounted = target.address.transport === 'tls' && target.format.startsWith('rfc5424');
   const frame = (line: StoredLine) => {
@@ -94,8 +95,8 @@ const datagramBytesMax = 1_420;
 const chunkBytes = 1_408;
 const chunksMax = 128;
 
-function gelfSender(target: TargetOf<'gelf'>, { facts, addresses, random }: SenderOptions, extras: Labels): LogSender {
-  const connection = connectionTo(target, addresses);
+function gelfSender(target: TargetOf<'gelf'>, { facts, outbound, random }: SenderOptions, extras: Labels): LogSender {
+  const connection = connectionTo(target, outbound);
   const fields = {
     _container_id: facts.FullID,
     _container_name: facts.Name,
@@ -153,10 +154,10 @@ export function datagrams(data: Buffer, random: Random): readonly Buffer[] {
 
 function fluentdSender(
   target: TargetOf<'fluentd'>,
-  { facts, addresses, random }: SenderOptions,
+  { facts, outbound, random }: SenderOptions,
   extras: Labels,
 ): LogSender {
-  const connection = new StreamConnection({ to: target.address, addresses });
+  const connection = new StreamConnection({ to: target.address, outbound });
   const tag = expandTag(target.tag, facts);
   const entry = (line: StoredLine) => {
     const ms = Date.parse(line.time);
@@ -185,7 +186,7 @@ function fluentdSender(
  * Each label set creates a costly Loki stream, so no label may vary per task. The slot serves as
  * the container name.
  */
-function lokiSender(target: TargetOf<'loki'>, { facts }: SenderOptions, extras: Labels): LogSender {
+function lokiSender(target: TargetOf<'loki'>, { facts, outbound }: SenderOptions, extras: Labels): LogSender {
   const { 'com.docker.stack.namespace': stack } = facts.ContainerLabels;
   const named = Object.entries(extras).map(([name, value]) => [name.replace(/\W/g, '_'), value] as const);
   const labels = {
@@ -196,7 +197,14 @@ function lokiSender(target: TargetOf<'loki'>, { facts }: SenderOptions, extras: 
     ...Object.fromEntries(named),
     ...Object.fromEntries(Object.entries(target.labels).map(([name, value]) => [name, expandTag(value, facts)])),
   };
-  const { url, headers } = lokiEndpoint(target);
+  const headers = { 'Content-Type': 'application/json', ...defined({ 'X-Scope-OrgID': target.tenant || undefined }) };
+  // The user and password are part of the URL, so a redirect to another host goes without them.
+  const push = (body: string, signal: AbortSignal) =>
+    followRedirects(
+      new URL(target.url),
+      (url) => outbound.send({ method: 'POST', url, headers, body, signal }),
+      redirectsWithBody,
+    );
   const values = (lines: readonly StoredLine[]) => lines.map((line) => [nanosOf(line.time), textOf(line)]);
   return {
     close() {},
@@ -205,39 +213,22 @@ function lokiSender(target: TargetOf<'loki'>, { facts }: SenderOptions, extras: 
         .map((source) => ({ source, own: lines.filter(({ stream }) => stream === source) }))
         .filter(({ own }) => own.length > 0)
         .map(({ source, own }) => ({ stream: { ...labels, source }, values: values(own) }));
-      const request = { method: 'POST', body: JSON.stringify({ streams }), headers, signal };
-      const answer = await fetch(url, request).catch((error: unknown) => {
-        // `fetch` puts the real reason in `cause`.
-        throw new ClusterError('unavailable', messageOf((error as Error).cause ?? error));
-      });
-      const text = await startOf(answer);
-      if (answer.ok) return;
+      const answer = await push(JSON.stringify({ streams }), signal);
+      if (answer.status >= 200 && answer.status < 300) return answer.discard();
       // Only these are about the lines. After a 401 or a proxy's 404, the lines can still arrive.
       const isRetryable = ![400, 413, 422].includes(answer.status);
-      throw new ClusterError(isRetryable ? 'unavailable' : 'invalid', `${answer.status} ${text}`);
+      throw new ClusterError(isRetryable ? 'unavailable' : 'invalid', `${answer.status} ${await startOf(answer)}`);
     },
   };
 }
 
 /** Reads only the first chunk, because a server could answer without end. */
-async function startOf({ body }: Response): Promise<string> {
-  for await (const chunk of body ?? []) return Buffer.from(chunk).toString('utf8', 0, 200).trim();
+async function startOf(answer: HttpResponse): Promise<string> {
+  for await (const chunk of answer.stream()) return chunk.toString('utf8', 0, 200).trim();
   return '';
 }
 
 /** Since the epoch, from RFC 3339 with nine digits. */
 function nanosOf(time: string): string {
   return `${Math.floor(Date.parse(time) / 1000)}${time.slice(20, 29)}`;
-}
-
-/** `fetch` refuses a URL with credentials, and quotes them in its error. */
-function lokiEndpoint({ url, tenant }: TargetOf<'loki'>) {
-  const { username, password, origin, pathname, search } = new URL(url);
-  const credentials = Buffer.from(percentDecoded(`${username}:${password}`)).toString('base64');
-  const headers = {
-    'content-type': 'application/json',
-    ...(username + password === '' ? {} : { authorization: `Basic ${credentials}` }),
-    ...(tenant === '' ? {} : { 'x-scope-orgid': tenant }),
-  };
-  return { url: origin + pathname + search, headers };
 }

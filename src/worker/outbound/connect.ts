@@ -1,0 +1,101 @@
+/** The steps that open a connection: TCP to one of several addresses, a proxy's tunnel, TLS. */
+import { once } from 'node:events';
+import { type IncomingMessage, request } from 'node:http';
+import { isIP, type Socket } from 'node:net';
+import { type ConnectionOptions, connect as connectTls } from 'node:tls';
+import type { Cancel, Clock } from '../../lib/clock.ts';
+
+/** RFC 8305's delay between attempts. */
+const headStartMs = 250;
+const addressesMax = 16;
+
+/**
+ * Tries the addresses in turn, and keeps earlier attempts open meanwhile. Node.js gives each up
+ * after 250 ms, which never reaches a host that is further away.
+ */
+export function connectToAny(
+  clock: Clock,
+  addresses: readonly string[],
+  open: (address: string) => Socket,
+  signal: AbortSignal,
+): Promise<Socket> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    const waiting = alternating(addresses).slice(0, addressesMax);
+    const attempts = new Set<Socket>();
+    const reasons: string[] = [];
+    let cancel: Cancel = () => {};
+    const end = (settle: () => void) => {
+      cancel();
+      signal.removeEventListener('abort', onAbort);
+      for (const socket of attempts) socket.destroy();
+      attempts.clear();
+      settle();
+    };
+    const onAbort = () => end(() => reject(signal.reason));
+    const next = () => {
+      cancel();
+      const address = waiting.shift();
+      if (address === undefined) {
+        if (attempts.size === 0) end(() => reject(new Error(reasons.join('; '))));
+        return;
+      }
+      const socket = open(address);
+      attempts.add(socket);
+      socket.on('error', ({ message }) => {
+        if (!attempts.delete(socket)) return;
+        reasons.push(message);
+        next();
+      });
+      socket.once('connect', () => attempts.delete(socket) && end(() => resolve(socket)));
+      cancel = clock.timer(headStartMs, next);
+    };
+    signal.addEventListener('abort', onAbort);
+    next();
+  });
+}
+
+/** IPv4 and IPv6 take turns, so that a family that does not work costs one delay only. */
+function alternating(addresses: readonly string[]): string[] {
+  const family = isIP(addresses[0] ?? '');
+  const first = addresses.filter((address) => isIP(address) === family);
+  const second = addresses.filter((address) => isIP(address) !== family);
+  return addresses.flatMap((_, at) => [first[at], second[at]]).filter((address) => address !== undefined);
+}
+
+/** Asks the proxy at the other end of `socket` for a tunnel to `HOST:PORT`. */
+export function tunnel(
+  socket: Socket,
+  to: string,
+  headers: Readonly<Record<string, string>>,
+  signal: AbortSignal,
+): Promise<Socket> {
+  return orDestroy(socket, async () => {
+    const options = { method: 'CONNECT', path: to, headers: { ...headers, Host: to, Connection: 'keep-alive' } };
+    const asked = request({ ...options, createConnection: () => socket }).end();
+    asked.on('error', () => {}); // after an abort, nothing else listens
+    const [{ statusCode = 0, statusMessage }] = (await once(asked, 'connect', { signal })) as [IncomingMessage];
+    if (statusCode < 200 || statusCode > 299) throw new Error(`answered ${statusCode} ${statusMessage}`);
+    return socket;
+  });
+}
+
+export function startTls(
+  socket: Socket,
+  host: string,
+  options: ConnectionOptions,
+  signal: AbortSignal,
+): Promise<Socket> {
+  const secure = connectTls({ ...options, socket, host, ...(isIP(host) === 0 ? { servername: host } : {}) });
+  secure.on('error', () => {}); // its next user may not listen yet
+  return orDestroy(secure, () => once(secure, 'secureConnect', { signal }).then(() => secure));
+}
+
+async function orDestroy(socket: Socket, work: () => Promise<Socket>): Promise<Socket> {
+  try {
+    return await work();
+  } catch (error) {
+    socket.destroy();
+    throw error;
+  }
+}

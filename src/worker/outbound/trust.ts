@@ -1,0 +1,95 @@
+/**
+ * Which CAs a node trusts outside its cluster, and which client certificate it shows there. The
+ * files are read for each connection, so a new certificate needs no restart.
+ */
+import { createHash, X509Certificate } from 'node:crypto';
+import { readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { createSecureContext, rootCertificates, type SecureContext } from 'node:tls';
+import { BoundedCache } from '../../lib/bounded-cache.ts';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
+import type { Environment } from './proxy.ts';
+
+/** Debian and Ubuntu, Fedora and RHEL, SUSE, Alpine. */
+const systemBundles = [
+  '/etc/ssl/certs/ca-certificates.crt',
+  '/etc/pki/tls/certs/ca-bundle.crt',
+  '/etc/ssl/ca-bundle.pem',
+  '/etc/ssl/cert.pem',
+];
+
+/** Parsing all CAs blocks the daemon, so equal files share one context. */
+const contexts = new BoundedCache<string, SecureContext>(16);
+
+export interface TlsFiles {
+  /** Trusted instead of the system's CAs. */
+  readonly caFile?: string | undefined;
+  /** Trusted besides the system's CAs. */
+  readonly moreCaFiles?: readonly string[];
+  readonly certFile?: string | undefined;
+  readonly keyFile?: string | undefined;
+}
+
+/** Errors: `failed_precondition`, naming the file. */
+export async function secureContext(files: TlsFiles, env: Environment = process.env): Promise<SecureContext> {
+  const { caFile, moreCaFiles = [], certFile, keyFile } = files;
+  const [cert, key] = await Promise.all([certFile, keyFile].map(async (path) => (path ? read(path) : undefined)));
+  const trusted = caFile ? [await readCas(caFile)] : await systemCas(env);
+  const all = [...trusted, ...(await Promise.all(moreCaFiles.map(readCas)))].join('\n');
+  const id = createHash('sha256').update(`${all}\0${cert}\0${key}`).digest('hex');
+  try {
+    const context = contexts.get(id) ?? createSecureContext({ ca: certificatesIn(all), cert, key });
+    contexts.set(id, context);
+    return context;
+  } catch (error) {
+    throw unusable(`cannot use the client certificate ${certFile} with ${keyFile}: ${messageOf(error)}`);
+  }
+}
+
+/** A folder of Docker's `certs.d`: CAs in `*.crt`, a client certificate in `N.cert`, `N.key`. */
+export async function filesIn(folder: string): Promise<TlsFiles> {
+  const names = await readdir(folder).catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return [];
+    throw unusable(messageOf(error));
+  });
+  const paths = names.toSorted().map((name) => join(folder, name));
+  const certFile = paths.find((path) => path.endsWith('.cert'));
+  const keyFile = certFile?.replace(/cert$/, 'key');
+  if (keyFile !== undefined && !paths.includes(keyFile))
+    throw unusable(`the client certificate ${certFile} lacks ${keyFile}; the file of a CA ends in .crt`);
+  return { moreCaFiles: paths.filter((path) => path.endsWith('.crt')), certFile, keyFile };
+}
+
+/** Naming any CA turns off those of Node.js, so they are named too. */
+async function systemCas(env: Environment): Promise<readonly string[]> {
+  const paths = [...systemBundles, env['SSL_CERT_FILE'], env['NODE_EXTRA_CA_CERTS']];
+  const texts = paths.map(async (path) => (path ? readFile(path, 'latin1').catch(() => '') : ''));
+  return [...rootCertificates, ...(await Promise.all(texts))];
+}
+
+/** One by one, since OpenSSL stops reading a bundle at a damaged entry, and each only once. */
+function certificatesIn(text: string): string[] {
+  const found = text.match(/-----BEGIN [A-Z\d ]*CERTIFICATE-----[^-]+-----END [A-Z\d ]*CERTIFICATE-----/g) ?? [];
+  return [...new Map(found.map((pem) => [pem.replace(/\s/g, ''), pem])).values()];
+}
+
+/** Windows exports a `.crt` as DER. A file without a certificate adds nothing, as in Docker. */
+async function readCas(path: string): Promise<string> {
+  const text = await read(path);
+  try {
+    return text.includes('-----BEGIN') ? text : new X509Certificate(Buffer.from(text, 'latin1')).toString();
+  } catch {
+    return '';
+  }
+}
+
+function read(path: string): Promise<string> {
+  return readFile(path, 'latin1').catch((error: NodeJS.ErrnoException) => {
+    throw unusable(`cannot read ${path}: ${error.code}`);
+  });
+}
+
+/** Retryable, because the files may be in the middle of their renewal. */
+function unusable(text: string): ClusterError {
+  return new ClusterError('failed_precondition', text, { retryable: true });
+}
