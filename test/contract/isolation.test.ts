@@ -29,8 +29,10 @@ beforeAll(async () => {
   host = await startContainerdHost();
   const programs = { '/sched_yield32': i386(158), '/keyctl32': i386(288), '/unknown32': i386(999) };
   const files = { ...busyboxFiles(), ...programFiles('/usr/bin/perl'), ...programs };
-  const config = { WorkingDir: '/tmp', StopSignal: 'SIGUSR1', Volumes: { data: {}, '/data/': {} } };
+  const config = { WorkingDir: '/tmp', StopSignal: 'SIGUSR1' };
   await pushImage(`http://${host.registry}`, 'library/busybox:latest', buildImage({ files, config }));
+  const relative = buildImage({ files: busyboxFiles(), config: { Volumes: { data: {}, '/data/': {} } } });
+  await pushImage(`http://${host.registry}`, 'library/relative:latest', relative);
   // crun refuses a host that mixes both versions of cgroups, so it gets to see only one.
   const crun = join(host.directory, 'crun');
   const script = 'umount /sys/fs/cgroup/unified 2>/dev/null; exec crun "$@"';
@@ -115,12 +117,17 @@ test('a container that moves its processes into a sub-group still counts as runn
   expect(await exec('id -u', 'www-data')).toBe('33\n');
 });
 
-test("empty fields leave the image's directory and stop signal, and a relative VOLUME starts at /", async () => {
-  const script = 'trap "exit 7" USR1; echo $PWD $(grep -c " /data " /proc/mounts); while :; do sleep 0.05; done';
+test("empty fields leave the image's directory and stop signal", async () => {
+  const script = 'trap "exit 7" USR1; echo $PWD; while :; do sleep 0.05; done';
   const { controller, firstLine } = await started(script, { Dir: '', StopSignal: '' }, {});
-  expect(await firstLine()).toBe('/tmp 1\n');
+  expect(await firstLine()).toBe('/tmp\n');
   await controller.shutdown();
   expect(await controller.wait(never)).toMatchObject({ exitCode: 7 });
+});
+
+test("an image's relative VOLUME starts at /", async () => {
+  const { output } = await started('grep -c " /data " /proc/mounts', { Image: 'relative' }, {});
+  expect(await output()).toBe('1\n');
 });
 
 test("what the daemon's unit takes from its capabilities stays available to containers", () => {
