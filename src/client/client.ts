@@ -88,6 +88,11 @@ export class Client {
     await this.#http.send('GET', '/_ping');
   }
 
+  /** Stops the node's containers for a shutdown. Unlike other calls, a stream has no time limit. */
+  async halt(): Promise<void> {
+    await this.#http.stream('POST', '/tscluster/halt').next();
+  }
+
   info(): Promise<ApiInfo> {
     return this.#http.json('GET', '/info');
   }

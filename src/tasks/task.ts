@@ -13,7 +13,7 @@ export interface TaskFacts {
   readonly pinned?: true;
   readonly nodeId: string;
   readonly desired: TaskState;
-  readonly status: { readonly state: TaskState };
+  readonly status: { readonly state: TaskState; readonly halted?: true };
 }
 
 export interface NodeFacts {
@@ -47,9 +47,14 @@ export function hasContainer({ nodeId, status: { state } }: Task): boolean {
   return nodeId !== '' && state >= TaskState.starting && state !== TaskState.rejected;
 }
 
-/** The task's node is down or removed. `unknown` and `disconnected` do not count. */
-export function isLost({ nodeId }: Pick<TaskFacts, 'nodeId'>, node: NodeFacts | undefined): boolean {
-  return nodeId !== '' && (node === undefined || node.status.state === 'down');
+/**
+ * The task's node is down or removed, or has stopped the task for a shutdown and is not back yet.
+ * Otherwise `unknown` and `disconnected` do not count.
+ */
+export function isLost({ nodeId, status }: Pick<TaskFacts, 'nodeId' | 'status'>, node: NodeFacts | undefined): boolean {
+  if (nodeId === '') return false;
+  const state = node?.status.state ?? 'down';
+  return state === 'down' || (state === 'disconnected' && status.halted === true);
 }
 
 /** `isOnNode` and not lost. Nothing waits for a lost task to stop. */
@@ -63,7 +68,7 @@ export function isLiveOn(task: TaskFacts, node: NodeFacts | undefined): boolean 
 }
 
 export function isRunningOn(task: Task, node: Node | undefined): boolean {
-  return task.status.state === TaskState.running && isLiveOn(task, node);
+  return task.status.state === TaskState.running && task.status.halted !== true && isLiveOn(task, node);
 }
 
 /** Its container exited or could not start. A task that was shut down, evicted or lost did not. */

@@ -4,9 +4,11 @@
  * has sent the full set of assignments.
  */
 
+import { abortable } from '../lib/abortable.ts';
 import { assert } from '../lib/assert.ts';
-import type { Cancel, Clock } from '../lib/clock.ts';
-import { messageOf } from '../lib/errors.ts';
+import { type Cancel, type Clock, deadline } from '../lib/clock.ts';
+import { deferred } from '../lib/deferred.ts';
+import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
 import { Semaphore } from '../lib/semaphore.ts';
@@ -41,6 +43,10 @@ const preparingMax = 16;
  * agent repeats the task's steps, which finds the container.
  */
 const statusDelayMs = 500;
+/** How long `halt` waits beyond the stop grace period, in case containerd is down. */
+const haltLimitMs = 20_000;
+/** How long a halted task waits to hear whether it was replaced, before it starts again. */
+const newsLimitMs = 10_000;
 
 export class NodeTasks {
   readonly #options: NodeTasksOptions;
@@ -58,6 +64,9 @@ export class NodeTasks {
   /** Leftovers of unknown tasks are removed once per run, after the first full set. */
   #isReconciled = false;
   #isDbClosed = false;
+  #isHalting = false;
+  /** Resolves after the first full set. */
+  readonly #news = deferred<void>();
 
   constructor(options: NodeTasksOptions) {
     this.#options = options;
@@ -76,12 +85,13 @@ export class NodeTasks {
     return Math.max(0, ...[...this.#tasks.values()].map(({ task }) => stopGraceMs(task.spec)));
   }
 
-  /** Continues with the tasks on disk. */
-  async resume(): Promise<void> {
+  /** Continues with the tasks on disk. With `halts`, none starts: call `halt` next. */
+  async resume({ halts = false } = {}): Promise<void> {
     const { executor, db, reporter } = this.#options;
     this.#bootId = (await executor.bootId?.()) ?? '';
-    for (const entry of await db.load()) {
-      if (!this.#hasId(entry.task)) continue;
+    const entries = (await db.load()).filter(({ task }) => this.#hasId(task));
+    if (halts) await this.#beginHalt(entries);
+    for (const entry of entries) {
       this.#manage(entry, { isResumed: true });
       if (entry.status.state > TaskState.assigned) reporter.put(entry.task.id, entry.status);
     }
@@ -112,6 +122,31 @@ export class NodeTasks {
     while (this.#tasks.size > 0) await this.#taskGone.next();
     await this.#discardUnknown();
     this.#dependencies.clear();
+  }
+
+  /**
+   * The host shuts down: stops all containers at once, each with its own signal and grace period.
+   * The next agent starts them again. Errors: `deadline`.
+   */
+  async halt(): Promise<void> {
+    this.ignoreAssignments();
+    await this.#applying.idle();
+    await this.#beginHalt(this.list());
+    const halted = Promise.all([...this.#tasks.values()].map((task) => task.halt()));
+    await deadline(this.#options.clock, this.stopGraceMs + haltLimitMs, halted, () => {
+      const left = this.list().filter(({ status }) => !isTerminal(status.state) && status.halted !== true);
+      const names = left.map(({ task }) => task.id).join(', ');
+      return new ClusterError('deadline', `these tasks did not stop in time (is containerd running?): ${names}`);
+    });
+    await this.#write([]);
+  }
+
+  /** The mark of an earlier boot lets the next agent start the tasks, also if no boot follows. */
+  #beginHalt(tasks: readonly Pick<StoredTask, 'task' | 'status'>[]): Promise<void> {
+    this.#isHalting = true;
+    return this.#write(
+      tasks.map(({ task, status }) => ({ kind: 'status', taskId: task.id, status, bootId: 'earlier' })),
+    );
   }
 
   /** Stops managing the tasks. Their containers keep running. */
@@ -151,6 +186,7 @@ export class NodeTasks {
     }
     if (set.kind === 'full' && !this.#isReconciled) {
       this.#isReconciled = true;
+      this.#news.resolve();
       await this.#discardUnknown();
     }
   }
@@ -197,8 +233,10 @@ export class NodeTasks {
     if (manager === undefined) return;
     manager.update(task);
     const { reporter } = this.#options;
+    const { state, halted } = manager.status;
     // The managers already have this status.
-    if (task.status.state >= manager.status.state) reporter.forget(task.id);
+    if (task.status.state > state || (task.status.state === state && task.status.halted === halted))
+      reporter.forget(task.id);
     // The managers lost this status in a recovery from older state.
     else if (!reporter.has(task.id)) reporter.put(task.id, manager.status);
   }
@@ -233,13 +271,23 @@ export class NodeTasks {
       clock,
       random,
       preparing: this.#preparing,
-      dependencies: (needing, signal) => this.#dependencies.ready(needing, signal),
+      dependencies: async (needing, signal) => {
+        if (status.halted === true) await this.#untilNews(signal);
+        await this.#dependencies.ready(needing, signal);
+      },
       observed: (taskId, observed) => this.#observed(taskId, observed),
       removed: (taskId) => this.#removed(taskId),
     });
     this.#tasks.set(task.id, manager);
     if (this.#mode === 'removing') manager.unassign(); // before its first step, which could start the container
+    if (this.#isHalting) void manager.halt();
     manager.start();
+  }
+
+  async #untilNews(signal: AbortSignal): Promise<void> {
+    const cancel = this.#options.clock.timer(newsLimitMs, this.#news.resolve);
+    await abortable(this.#news.promise, signal).finally(cancel);
+    signal.throwIfAborted();
   }
 
   #observed(taskId: string, status: TaskStatus): void {
@@ -256,7 +304,7 @@ export class NodeTasks {
 
   /** A task interrupted by a reboot stays marked with an earlier boot until it runs again. */
   #bootOf(manager: TaskManager): string {
-    return manager.lost ? 'earlier' : this.#bootId;
+    return manager.lost || this.#isHalting ? 'earlier' : this.#bootId;
   }
 
   #removed(taskId: string): void {

@@ -71,6 +71,18 @@ export class ObservedStatus {
     });
   }
 
+  /** Its container has stopped for a shutdown. The state stays, until the next step sets it. */
+  halt(): void {
+    this.#set({
+      ...defined({ container: this.#current.container }),
+      state: this.state < TaskState.accepted ? TaskState.accepted : this.state,
+      timestamp: this.#options.clock.now(),
+      message: 'halted',
+      err: 'stopped for the shutdown of its host',
+      halted: true,
+    });
+  }
+
   /** Says why the task stays in its state. */
   explain(err: string): void {
     if (isTerminal(this.state) || this.#current.err === err) return;

@@ -1,5 +1,6 @@
 import type { Cancel, Clock } from '../lib/clock.ts';
 import { Loop } from '../lib/loop.ts';
+import { Signal } from '../lib/signal.ts';
 import { reportsPerMessageMax, type TaskReport } from '../model/assignment.ts';
 import type { TaskStatus } from '../model/objects.ts';
 import { TaskState } from '../model/task-state.ts';
@@ -36,6 +37,8 @@ export class Reporter {
   readonly #clock: Clock;
   readonly #loop: Loop;
   readonly #releases = new Map<Delay, Cancel>();
+  /** Fires after an acknowledgement, and when a session starts or ends. */
+  readonly #progress = new Signal();
   #send: ((reports: readonly TaskReport[]) => void) | undefined;
 
   constructor(clock: Clock, onError: (error: unknown) => void) {
@@ -50,6 +53,11 @@ export class Reporter {
   /** Whether a status of the task waits for its acknowledgement. */
   has(taskId: string): boolean {
     return this.#entries.has(taskId);
+  }
+
+  /** Resolves when the managers have stored every status, or there is no session. */
+  async delivered(): Promise<void> {
+    while (this.#entries.size > 0 && this.#send !== undefined) await this.#progress.next();
   }
 
   put(taskId: string, status: TaskStatus): void {
@@ -81,6 +89,7 @@ export class Reporter {
       }
     }
     this.#loop.trigger();
+    this.#progress.notify();
   }
 
   /** Starts a session, or ends it if `send` is undefined. Unacknowledged reports will be resent. */
@@ -91,6 +100,7 @@ export class Reporter {
       entry.changed = false;
     }
     if (send !== undefined) this.#loop.trigger();
+    this.#progress.notify();
   }
 
   stop(): Promise<void> {
@@ -146,6 +156,7 @@ function isTransient({ state, err }: TaskStatus): boolean {
 }
 
 function delayOf(status: TaskStatus): Delay | undefined {
+  if (status.halted === true) return undefined;
   if (status.state === TaskState.running) return 'running';
   return isTransient(status) ? 'transient' : undefined;
 }

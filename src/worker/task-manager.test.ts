@@ -28,6 +28,7 @@ test('a task has not failed as long as what is left of it cannot be stopped', as
       start: fail,
       wait: fail,
       shutdown: () => (isBroken ? fail() : Promise.resolve()),
+      halt: () => Promise.resolve(undefined),
       remove: () => Promise.resolve(),
       status: () => Promise.resolve(undefined),
       ports: () => [],
@@ -61,7 +62,7 @@ test('a task that waits for its storage lets other tasks prepare', async () => {
         return storage.promise;
       },
       ...{ start: done, wait: async () => ({ exitCode: 0, at: 0 }), shutdown: done, remove: done, status: done },
-      ports: () => [],
+      ...{ halt: done, ports: () => [] },
     },
     ...{ lastOutput: done, dependencies: done, removed: () => {} },
     observed: (_, { state }) => states.push(state),

@@ -17,9 +17,9 @@ import type { TaskStatus } from '../model/objects.ts';
 import type { TaskOutput } from '../model/task.ts';
 import { type DesiredState, isTerminal, TaskState } from '../model/task-state.ts';
 import { isWanted } from '../tasks/task.ts';
-import type { Controller } from './executor/port.ts';
+import type { Controller, Exit } from './executor/port.ts';
 import { ObservedStatus } from './observed-status.ts';
-import { nextStep, outcome, type Step } from './task-step.ts';
+import { isStopping, nextStep, outcome, type Situation, type Step } from './task-step.ts';
 
 export interface TaskManagerOptions {
   readonly task: AssignedTask;
@@ -55,6 +55,9 @@ export class TaskManager {
   readonly #status: ObservedStatus;
   #desired: DesiredState;
   #lost: boolean;
+  #halt: Situation['halt'];
+  /** Resolves when the loop has nothing left to do after `halt`. */
+  readonly #halted = deferred<void>();
   #unassigned = false;
   #detached = false;
   #step: Step = 'idle';
@@ -89,7 +92,7 @@ export class TaskManager {
 
   start(): void {
     assert(this.#done === undefined, `task ${this.task.id} is managed twice: its steps would overlap`);
-    this.#done = this.#run();
+    this.#done = this.#run().finally(this.#halted.resolve);
   }
 
   /** The desired state only grows. */
@@ -109,12 +112,19 @@ export class TaskManager {
     this.#changed.notify();
   }
 
+  /** The host shuts down: stops the container for good in this run, but does not end the task. */
+  halt(): Promise<void> {
+    this.#halt ??= 'due';
+    this.#abort();
+    return this.#halted.promise;
+  }
+
   /** Stops managing. Does not wait for a stop or removal under way: the next agent repeats it. */
   async stop(): Promise<void> {
     this.#detached = true;
     this.#interrupt.abort();
     this.#changed.notify();
-    if (this.#step !== 'shutdown' && this.#step !== 'remove') await this.#done;
+    if (!isStopping(this.#step)) await this.#done;
   }
 
   /**
@@ -122,7 +132,7 @@ export class TaskManager {
    * account.
    */
   #abort(): void {
-    if (this.#step !== 'shutdown' && this.#step !== 'remove') this.#interrupt.abort();
+    if (!isStopping(this.#step)) this.#interrupt.abort();
   }
 
   async #run(): Promise<void> {
@@ -132,7 +142,9 @@ export class TaskManager {
         desired: this.#desired,
         unassigned: this.#unassigned,
         lost: this.#lost,
+        halt: this.#halt,
       });
+      if (this.#halt !== undefined && this.#step === 'idle') this.#halted.resolve();
       this.#interrupt = new AbortController();
       const { signal } = this.#interrupt;
       const step = this.#step;
@@ -160,6 +172,8 @@ export class TaskManager {
         return this.#wait(signal);
       case 'shutdown':
         return this.#shutdown();
+      case 'halt':
+        return this.#haltContainer();
       case 'remove':
         return this.#remove();
     }
@@ -201,7 +215,7 @@ export class TaskManager {
       return;
     }
     this.#lost = false;
-    if (this.#status.state < TaskState.ready) this.#status.reach(TaskState.ready, 'prepared');
+    if (this.#status.state <= TaskState.ready) this.#status.reach(TaskState.ready, 'prepared');
   }
 
   async #start(signal: AbortSignal): Promise<void> {
@@ -215,7 +229,17 @@ export class TaskManager {
   }
 
   async #wait(signal: AbortSignal): Promise<void> {
-    const exit = await this.#options.controller.wait(signal);
+    await this.#ended(await this.#options.controller.wait(signal));
+  }
+
+  async #haltContainer(): Promise<void> {
+    const exit = await this.#options.controller.halt();
+    if (exit === undefined) this.#status.halt();
+    else await this.#ended(exit);
+    this.#halt = 'done';
+  }
+
+  async #ended(exit: Exit): Promise<void> {
     const { state, message, err } = outcome(exit);
     await this.#status.reachWithContainer(state, { message, err, at: exit.at, exitCode: exit.exitCode });
   }
@@ -237,7 +261,7 @@ export class TaskManager {
     { error, signal }: { readonly error: unknown; readonly signal: AbortSignal },
   ): Promise<void> {
     const { retryable, message } = toClusterError(error);
-    const stopping = step === 'shutdown' || step === 'remove';
+    const stopping = isStopping(step);
     const last = step !== 'wait' && !stopping && this.#backoff.failures >= attemptsMax - 1;
     if (stopping || (retryable && !last)) {
       if (!this.#unassigned) this.#status.explain(stopping ? `stopping container: ${message}` : message);

@@ -5,7 +5,7 @@ import { type DesiredState, isTerminal, TaskState } from '../model/task-state.ts
 import { isWanted } from '../tasks/task.ts';
 import type { Exit } from './executor/port.ts';
 
-export type Step = 'accept' | 'prepare' | 'start' | 'wait' | 'shutdown' | 'remove' | 'idle';
+export type Step = 'accept' | 'prepare' | 'start' | 'wait' | 'shutdown' | 'halt' | 'remove' | 'idle';
 
 export interface Situation {
   readonly state: TaskState;
@@ -14,17 +14,25 @@ export interface Situation {
   readonly unassigned: boolean;
   /** It was running, but the host restarted since. */
   readonly lost: boolean;
+  /** The host shuts down. `done`: the container has stopped for that. */
+  readonly halt?: 'due' | 'done' | undefined;
 }
 
-export function nextStep({ state, desired, unassigned, lost }: Situation): Step {
+export function nextStep({ state, desired, unassigned, lost, halt }: Situation): Step {
   if (unassigned) return 'remove';
   if (isTerminal(state)) return 'idle';
   if (!isWanted({ desired })) return 'shutdown';
+  if (halt !== undefined) return halt === 'due' ? 'halt' : 'idle';
   if (lost) return 'prepare';
   if (state < TaskState.accepted) return 'accept';
   if (state < TaskState.ready) return 'prepare';
   if (state === TaskState.ready) return desired === TaskState.ready ? 'idle' : 'start';
   return state === TaskState.starting ? 'start' : 'wait';
+}
+
+/** Nothing interrupts these steps, and they are repeated until they succeed. */
+export function isStopping(step: Step): boolean {
+  return step === 'shutdown' || step === 'halt' || step === 'remove';
 }
 
 /** Asserts that states are monotonic and terminal states are final. */

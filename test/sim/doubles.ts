@@ -1,6 +1,7 @@
 /**
  * Checks that a task starts only after earlier tasks of its slot have stopped. Exempt are
- * start-first tasks, and tasks released while their predecessor's node was down.
+ * start-first tasks, and tasks released while their predecessor's node was down, or while it was
+ * halted.
  */
 import type { Task } from '../../src/model/objects.ts';
 import { TaskState } from '../../src/model/task-state.ts';
@@ -27,7 +28,7 @@ interface Known {
 export class Doubles {
   readonly #world: World;
   readonly #tasks = new Map<string, Known>();
-  /** Nodes that are down, or were, and until when by the world's clock. */
+  /** Nodes that are down and tasks that are halted, or were, and until when by the world's clock. */
   readonly #downUntil = new Map<string, number>();
 
   constructor(world: World) {
@@ -38,15 +39,19 @@ export class Doubles {
   committed(events: readonly ChangeEvent[]): void {
     for (const { table, before, after } of events) {
       if (table !== 'node') continue;
-      const id = (after ?? before)?.id ?? '';
-      const now = this.#world.clock.monotonic();
-      if (after === undefined || after.status.state === 'down') this.#downUntil.set(id, Number.POSITIVE_INFINITY);
-      else if (this.#downUntil.get(id) === Number.POSITIVE_INFINITY) this.#downUntil.set(id, now);
+      this.#setDown((after ?? before)?.id ?? '', after === undefined || after.status.state === 'down');
     }
     for (const { table, after } of events) if (table === 'task' && after !== undefined) this.#note(after);
   }
 
+  #setDown(id: string, isDown: boolean): void {
+    if (isDown) this.#downUntil.set(id, Number.POSITIVE_INFINITY);
+    else if (this.#downUntil.get(id) === Number.POSITIVE_INFINITY)
+      this.#downUntil.set(id, this.#world.clock.monotonic());
+  }
+
   #note(task: Task): void {
+    this.#setDown(task.id, task.status.halted === true);
     const { id, nodeId, serviceId, desired, handover } = task;
     const known = this.#tasks.get(id);
     const slot = `${serviceId} ${slotOf(task)}`;
@@ -61,8 +66,8 @@ export class Doubles {
 
   #lostAt(slot: string): ReadonlySet<string> {
     const decidedAt = this.#world.clock.monotonic() - decisionMs;
-    const wasDown = (nodeId: string) => (this.#downUntil.get(nodeId) ?? Number.NEGATIVE_INFINITY) > decidedAt;
-    const lost = [...this.#tasks.values()].filter((task) => task.slot === slot && wasDown(task.nodeId));
+    const wasDown = (id: string) => (this.#downUntil.get(id) ?? Number.NEGATIVE_INFINITY) > decidedAt;
+    const lost = [...this.#tasks.values()].filter((task) => task.slot === slot && [task.nodeId, task.id].some(wasDown));
     return new Set(lost.map(({ id }) => id));
   }
 

@@ -5,7 +5,7 @@ import type { Node, Task } from '../../model/objects.ts';
 import { stateName } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { containerId } from '../../tasks/container-id.ts';
-import { isLost, isOnNode } from '../../tasks/task.ts';
+import { isOnNode } from '../../tasks/task.ts';
 import { memoJson } from '../cache.ts';
 import { head, time } from '../common.ts';
 import { convertAttachedNetwork } from '../networks/convert.ts';
@@ -62,7 +62,7 @@ function ingressAttachment(view: ClusterView, task: Task): string {
 
 /** True when its node is down: the observed state may be outdated. */
 export function isUnknown(task: Task, node: Node | undefined): node is Node {
-  return node?.id === task.nodeId && isOnNode(task) && isLost(task, node);
+  return node?.id === task.nodeId && isOnNode(task) && node.status.state === 'down';
 }
 
 /** The state stays the one that was observed last. Clients show the error beside it. */

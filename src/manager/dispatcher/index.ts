@@ -40,7 +40,7 @@ import { StatusIntake } from './intake.ts';
 import { type DispatcherLimits, defaultDispatcherLimits } from './limits.ts';
 import { Liveness } from './liveness.ts';
 import { Networks } from './network/index.ts';
-import { NodeWriter } from './node-writer.ts';
+import { type NodeUpdate, NodeWriter } from './node-writer.ts';
 import { RegisteredNode } from './registered-node.ts';
 import { isRemovedNode, sendRemoved } from './removed-node.ts';
 import { NodeRequests } from './requests.ts';
@@ -188,7 +188,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#nodes
       .get(nodeId)
       ?.session.close(new ClusterError('cancelled', 'replaced by a newer session of the same node'));
-    this.#writer.write(nodeId, { state: 'ready', message: '', addr: nodeAddr, description });
+    this.#writer.write(nodeId, { ...described(description), addr: nodeAddr });
     this.#register(session, description);
     this.#sessionHandlers.emit({ kind: 'opened', nodeId });
     log.debug('node registered', { node: nodeId, addr: session.peerAddress });
@@ -203,8 +203,9 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     const sets = this.#networks.register(nodeId);
     const assignments = new Assignments(nodeId, (taskId) => this.#networks.delaysStop(taskId));
     const node = new RegisteredNode(session, { assignments, role, heartbeatMs });
+    if (description.halting === true) node.halt = 'announced';
     this.#nodes.set(nodeId, node);
-    this.#liveness.watch(nodeId, this.#graceMs(heartbeatMs));
+    this.#liveness.watch(nodeId, this.#graceMs(node));
     const recoveredAt = store.view.cluster()?.recoveredAt;
     session.send({ kind: 'welcome', session: newId(random), heartbeatMs, ...defined({ recoveredAt }) });
     session.send({ kind: 'managers', peers: managers() });
@@ -215,23 +216,28 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   }
 
   describe(session: Session, description: NodeDescription): void {
-    if (this.#alive(session) === undefined) return;
+    const node = this.#nodes.get(session.nodeId);
+    if (node?.session !== session) return;
+    if (description.halting === true) node.halt ??= 'announced';
+    this.#alive(session);
     this.#admission.charge(session.nodeId); // each may be an entry of the log
-    this.#writer.write(session.nodeId, { state: 'ready', message: '', description });
+    this.#writer.write(session.nodeId, described(description));
   }
 
   heartbeat(session: Session): void {
     const node = this.#nodes.get(session.nodeId);
     if (node?.session !== session) return;
     node.heartbeatMs = this.#periodMs(session.nodeId);
-    this.#liveness.touch(session.nodeId, this.#graceMs(node.heartbeatMs));
+    this.#liveness.touch(session.nodeId, this.#graceMs(node));
     session.send({ kind: 'beatAck', heartbeatMs: node.heartbeatMs });
   }
 
   leaving(session: Session): void {
-    if (this.#alive(session) === undefined) return;
+    const node = this.#alive(session);
+    if (node === undefined) return;
     this.#liveness.watch(session.nodeId, this.#limits.leaveGraceMs);
-    this.#writer.write(session.nodeId, { state: 'disconnected', message: 'the daemon was stopped' });
+    const message = node.halt === undefined ? 'the daemon was stopped' : 'the host was shut down';
+    this.#writer.write(session.nodeId, { state: 'disconnected', message });
     session.close();
   }
 
@@ -285,7 +291,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   #alive(session: Session): RegisteredNode | undefined {
     const node = this.#nodes.get(session.nodeId);
     if (node?.session !== session) return undefined;
-    this.#liveness.touch(session.nodeId, this.#graceMs(node.heartbeatMs));
+    this.#liveness.touch(session.nodeId, this.#graceMs(node));
     return node;
   }
 
@@ -294,8 +300,10 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     return nodeId === this.#options.nodeId ? Math.max(periodMs, ownPeriodMinMs) : periodMs;
   }
 
-  #graceMs(heartbeatMs: number): number {
-    return heartbeatGraceMs(this.#options.store.view, heartbeatMs, this.#limits);
+  /** A host that shuts down has the time of a stopped daemon, also if it cannot say `leaving`. */
+  #graceMs({ heartbeatMs, halt }: RegisteredNode): number {
+    const graceMs = heartbeatGraceMs(this.#options.store.view, heartbeatMs, this.#limits);
+    return halt === undefined ? graceMs : Math.max(graceMs, this.#limits.leaveGraceMs);
   }
 
   #silent(nodeId: string): void {
@@ -318,8 +326,14 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     if (rootsOf(before) !== rootsOf(after)) this.#certificates.changed(this.#nodes.keys());
     if (nodeGraceMs(before?.spec.Labels) === nodeGraceMs(after?.spec.Labels)) return;
     // Restart every connected node's deadline with the new grace period.
-    for (const [nodeId, { heartbeatMs }] of this.#nodes) this.#liveness.touch(nodeId, this.#graceMs(heartbeatMs));
+    for (const [nodeId, node] of this.#nodes) this.#liveness.touch(nodeId, this.#graceMs(node));
   }
+}
+
+/** A node whose host shuts down is not ready, so it gets no new tasks. */
+function described(description: NodeDescription): NodeUpdate {
+  if (description.halting === true) return { state: 'disconnected', message: 'the host shuts down', description };
+  return { state: 'ready', message: '', description };
 }
 
 /** Sends an agent away to look for the leader. */

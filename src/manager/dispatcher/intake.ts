@@ -121,10 +121,12 @@ function moves(view: ClusterView, { nodeId, report }: Item): boolean {
   return task !== undefined && task.nodeId === nodeId && isNews(task, report.status);
 }
 
-/** Whether to retry the report. After a successful batch, only state changes are retried. */
+/** Whether to retry the report. After a successful batch, only state changes and halts are. */
 function missing(view: ClusterView, item: Item, stored: boolean): boolean {
   if (!moves(view, item)) return false;
-  return !stored || view.get('task', item.report.taskId)?.status.state !== item.report.status.state;
+  const { state, halted } = item.report.status;
+  const known = view.get('task', item.report.taskId)?.status;
+  return !stored || known?.state !== state || known.halted !== halted;
 }
 
 function apply(tx: Transaction, item: Item): void {
@@ -139,10 +141,10 @@ function isNews(task: Task, status: TaskStatus): boolean {
   if (!states.has(state) || state < TaskState.accepted || state > TaskState.rejected) return false;
   if (state !== task.status.state) return state > task.status.state;
   if (isTerminal(state)) return false;
-  const { message, err, container, ports } = task.status;
+  const { message, err, container, ports, halted } = task.status;
   return (
-    JSON.stringify([message, err, container, ports]) !==
-    JSON.stringify([status.message, status.err, status.container, status.ports])
+    JSON.stringify([message, err, container, ports, halted]) !==
+    JSON.stringify([status.message, status.err, status.container, status.ports, status.halted])
   );
 }
 
@@ -150,14 +152,14 @@ const textMax = 4096;
 
 /** Only known fields of bounded length: every manager stores them. */
 function cleanStatus(status: TaskStatus): TaskStatus {
-  const { state, timestamp, message, err, container, ports, output } = status;
+  const { state, timestamp, message, err, container, ports, halted, output } = status;
   return {
     state,
     timestamp,
     message: message.slice(0, textMax),
     err: err.slice(0, textMax),
     ...defined({ container: container && cleanContainer(container), ports: ports?.map(cleanPort) }),
-    ...defined({ output: output && boundedOutput(output) }),
+    ...defined({ halted, output: output && boundedOutput(output) }),
   };
 }
 

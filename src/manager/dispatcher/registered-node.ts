@@ -11,6 +11,8 @@ export class RegisteredNode {
   #role: Node['role'];
   /** The period that the node was sent last. */
   heartbeatMs: number;
+  /** `announced`: its host shuts down. `answered`: it was told that no node routes to its tasks. */
+  halt: 'announced' | 'answered' | undefined;
 
   constructor(
     session: Session,

@@ -80,6 +80,7 @@ export class MemoryExecutor implements Executor {
       start: (signal) => this.#start(task, signal),
       wait: (signal) => this.#wait(task.id, signal),
       shutdown: () => this.#shutdown(task.id, stopGraceMs(task.spec)),
+      halt: () => this.#halt(task),
       remove: () => this.discard(task.id),
       status: async () => this.#status(task.id),
       ports: () => this.#ports(task),
@@ -248,13 +249,22 @@ export class MemoryExecutor implements Executor {
   }
 
   /** A runtime kills what has not stopped after `graceMs`. */
+  #stopping(graceMs: number): Promise<void> {
+    const [low, high] = this.#options.stopMs ?? [1, 1];
+    return this.#take([Math.min(low, graceMs), Math.min(high, graceMs)], new AbortController().signal);
+  }
+
+  async #halt({ id, spec }: AssignedTask): Promise<Exit | undefined> {
+    const container = this.#containers.get(id);
+    if (container?.state === 'running') await this.#stopping(stopGraceMs(spec));
+    if (container?.state === 'running' || container?.state === 'created') container.end();
+    return container?.exit;
+  }
+
   async #shutdown(taskId: string, graceMs = 0): Promise<void> {
     const container = this.#containers.get(taskId);
     if (container === undefined) return;
-    if (container.state === 'running') {
-      const [low, high] = this.#options.stopMs ?? [1, 1];
-      await this.#take([Math.min(low, graceMs), Math.min(high, graceMs)], new AbortController().signal);
-    }
+    if (container.state === 'running') await this.#stopping(graceMs);
     if (container.state === 'running') container.end({ exitCode: 143, at: this.#clock.now() });
     else if (container.state === 'created') container.state = 'exited';
   }

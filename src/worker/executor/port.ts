@@ -56,6 +56,11 @@ export interface Controller {
   wait(signal: AbortSignal): Promise<Exit>;
   /** Stop signal, grace, then kill. Idempotent; nothing to stop = fine. */
   shutdown(): Promise<void>;
+  /**
+   * Like `shutdown`, for a host that shuts down. It leaves no exit, so the next agent can prepare
+   * and start the task again. Returns the exit of a process that had ended by itself.
+   */
+  halt(): Promise<Exit | undefined>;
   /** Frees everything: container, network, files. Logs go too. Idempotent. */
   remove(): Promise<void>;
   /** The container's current status; undefined before `prepare`. */

@@ -111,6 +111,7 @@ function peer(node: Node): readonly Item[] {
 }
 
 function active({ status, desired }: Task, node: Node | undefined): boolean {
+  if (status.halted === true || node?.description?.halting === true) return false;
   return (
     status.state === running && desired <= complete && ['ready', 'disconnected'].includes(node?.status.state ?? '')
   );

@@ -6,13 +6,14 @@
  */
 import { defined } from '../../../lib/defined.ts';
 import { effectiveUpdateConfig, stopGraceMs } from '../../../model/defaults.ts';
-import type { Service, Task } from '../../../model/objects.ts';
-import { drainDelayMs, failoverDelayMs } from '../../../model/service-labels.ts';
+import type { Node, Service, Task } from '../../../model/objects.ts';
+import { drainDelayMs, failoverDelayMs, isSticky } from '../../../model/service-labels.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { endedByItself, isKept, isLost, isWanted, leavingSince, mayRunOn } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
+import { isDefined } from '../../../tasks/volumes.ts';
 import { failuresAfter, mayMove, restartDueAt, restartsAfter, shouldRestart } from '../restart-policy.ts';
 import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
@@ -106,7 +107,7 @@ function stopOthers(wanted: readonly Task[], chosen: Task, context: SlotContext)
 /** It ran when its node went down, and could continue if the node returned. */
 function mayReturn(task: Task, { service, nodeOf }: SlotContext): boolean {
   const node = nodeOf(task.nodeId);
-  if (node?.status.state !== 'down' || task.status.state !== TaskState.running) return false;
+  if (node === undefined || !isLost(task, node) || task.status.state !== TaskState.running) return false;
   return leavingSince(task, node) === undefined && !isOutdated(task, service, node);
 }
 
@@ -163,7 +164,8 @@ function replace(last: Task, context: SlotContext): SlotDecision {
   }
 
   if (isLost(last, node)) {
-    const dueAt = node === undefined ? now : node.status.since + failoverDelayMs(service.spec.Labels);
+    const dueAt = node === undefined ? now : failoverAt(last, node, service);
+    if (dueAt === undefined) return { actions: [] };
     if (dueAt > now) return { actions: [], wakeAt: dueAt };
     if (!mayMove(last)) return { actions: node === undefined ? [end] : [] };
     const next = successor(last, context, isDelayed ? { dueAt: notBefore } : {});
@@ -175,6 +177,18 @@ function replace(last: Task, context: SlotContext): SlotDecision {
   const next = successor(last, context, { after: last });
   if (last.status.state !== TaskState.running || isJob(service)) return { actions: [end, next] };
   return { actions: [beside(next, service)] };
+}
+
+/**
+ * When a lost task is replaced. Undefined: not before its node is down. A host that shuts down may
+ * be back soon, so a task that has a failover delay or may have data there waits for it.
+ */
+function failoverAt(task: Task, { status }: Node, { spec }: Service): number | undefined {
+  const delayMs = failoverDelayMs(spec.Labels);
+  if (status.state === 'down') return status.since + delayMs;
+  const { Mounts: mounts = [] } = task.spec.ContainerSpec;
+  const hasVolume = mounts.some((mount) => mount.Type === 'volume' && Boolean(mount.Source) && !isDefined(mount));
+  return delayMs > 0 || (hasVolume && isSticky(spec.Labels)) ? undefined : status.since;
 }
 
 /** Turns the creation into a handover that uses the service's update order. */
