@@ -159,6 +159,8 @@ export type ManagerMessage =
    * session.
    */
   | { readonly kind: 'removed' }
+  /** Answers a description with `halting`, once no node routes to the tasks of this one. */
+  | { readonly kind: 'withdrawn' }
   | { readonly kind: 'assignments'; readonly set: AssignmentSet }
   /** Sent before the assignments that need it. */
   | { readonly kind: 'network'; readonly set: NetworkSet }

@@ -257,6 +257,8 @@ export interface NodeBackend {
   ): Promise<{ nodeId: string }>;
   /** Errors: `unauthenticated` for a wrong key, `conflict` if the node is not locked. */
   unlock(key: string): Promise<void>;
+  /** Stops the containers, because the host shuts down. They start again with the next daemon. */
+  halt(): Promise<void>;
   /** Resolves an image on its registry, or undefined quickly when it cannot be reached. */
   resolveImage(reference: string, auth: string | undefined): Promise<ResolvedImage>;
   /**

@@ -79,6 +79,11 @@ export class ClusterNode implements NodeBackend {
     await member?.stop();
   }
 
+  /** Stops the containers, because the host shuts down. A manager goes on until `stop`. */
+  async halt(): Promise<void> {
+    await this.#member?.halt();
+  }
+
   manager(): ManagerBackend | undefined {
     return this.#member?.manager?.backend;
   }

@@ -32,6 +32,7 @@ import { ClusterNode } from './cluster-node.ts';
 import type { DaemonOptions } from './daemon-options.ts';
 import { lockDataDir } from './data-dir.ts';
 import { followLoad } from './engine-load.ts';
+import { haltAlone, haltByDaemon } from './halt.ts';
 import { listenOptionally } from './optional-listener.ts';
 import { type Parts, runParts } from './parts.ts';
 import { notifyReady, warnOfPrivateMounts } from './systemd.ts';
@@ -46,9 +47,9 @@ const logBytesMax = 64 * 1024 * 1024;
 /**
  * Resolves when the daemon has stopped. Errors: `permission_denied` (not root),
  * `failed_precondition` (containerd, address, socket, data directory in use), and whatever else
- * keeps it from starting; everything already started is then stopped.
+ * keeps it from starting; everything already started is then stopped. `halts`: see `halt.ts`.
  */
-export async function runDaemon(options: DaemonOptions): Promise<void> {
+export async function runDaemon(options: DaemonOptions, { halts = false } = {}): Promise<void> {
   const log = boundedLog(terminalLog(new Set(options.trace)), logBytesMax);
   if (process.getuid?.() !== 0) {
     throw new ClusterError(
@@ -56,9 +57,10 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
       'the daemon has to run as root: it makes containers and networks (try sudo)',
     );
   }
+  if (halts && (await haltByDaemon(options))) return;
   const ended = deferred<Error | undefined>();
   watchProcess(ended.resolve, log);
-  await runParts((parts) => startParts(options, { parts, log, onFatal: ended.resolve }), {
+  await runParts((parts) => startParts(options, { parts, log, halts, end: ended.resolve }), {
     ended: ended.promise,
     clock: realClock,
     log,
@@ -68,10 +70,11 @@ export async function runDaemon(options: DaemonOptions): Promise<void> {
 interface Start {
   readonly parts: Parts;
   readonly log: Log;
-  readonly onFatal: (error: Error) => void;
+  readonly halts: boolean;
+  readonly end: (failure: Error | undefined) => void;
 }
 
-async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start): Promise<void> {
+async function startParts(options: DaemonOptions, { parts, log, halts, end }: Start): Promise<void> {
   await assertUnused(options.socket); // before anything is touched that the other one uses
   await mkdir(options.dataDir, { recursive: true, mode: 0o711 });
   parts.add(await lockDataDir(options.dataDir));
@@ -101,6 +104,7 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
   log.info('containers are isolated by', isolation);
   const facts = { version: await runtime.probe(), snapshotter: await runtime.snapshotter(), ...isolation };
   await network.start();
+  if (halts) return haltAlone(runtime, options.dataDir, log).then(() => end(undefined));
   const node = new ClusterNode({
     dataDir: options.dataDir,
     listenAddr: options.listenAddr,
@@ -122,7 +126,7 @@ async function startParts(options: DaemonOptions, { parts, log, onFatal }: Start
     machine: machineFacts(options, facts),
     resolveImage: (reference, auth) => runtime.resolveImage(reference, parseRegistryAuth(auth ?? '')),
     login: (host, auth) => runtime.login(host, parseRegistryAuth(auth) ?? {}),
-    onFatal,
+    onFatal: end,
     onCommit: load.onCommit,
   });
   const api = createApi({ node, clock: realClock, log: log.part('api'), version });

@@ -77,6 +77,10 @@ export class LocalWorker {
     }
   }
 
+  halt(): Promise<void> {
+    return this.#agent.halt();
+  }
+
   connected(): boolean {
     return this.#agent.connected();
   }

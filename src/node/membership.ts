@@ -209,6 +209,10 @@ export class Membership {
     await this.#role.stop();
   }
 
+  halt(): Promise<void> {
+    return this.#worker.halt();
+  }
+
   finalBackup(): Promise<FinalBackup | undefined> {
     return this.#role.finalBackup();
   }

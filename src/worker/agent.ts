@@ -30,6 +30,7 @@ import type { Dialer } from '../rpc/port.ts';
 import { AssignmentInbox } from './assignments.ts';
 import type { Examiner } from './examiner.ts';
 import type { Executor } from './executor/port.ts';
+import { Halt } from './halt.ts';
 import { ImageCollector } from './image-collector.ts';
 import { LogSubscriptions } from './log-subscriptions.ts';
 import { ManagerStreams } from './manager-streams.ts';
@@ -90,6 +91,8 @@ export interface Agent {
    * not be removed in time. The next agent of this host removes those.
    */
   leave(): Promise<void>;
+  /** The host shuts down: see `Halt`. Errors: `deadline`. */
+  halt(): Promise<void>;
   /** True while the leader has this node in a session. */
   connected(): boolean;
   setManagers(peers: readonly ManagerPeer[]): void;
@@ -128,6 +131,7 @@ class NodeAgent implements Agent {
   readonly #tasks: NodeTasks;
   readonly #volumes: VolumeReports;
   readonly #images: ImageCollector | undefined;
+  readonly #halt: Halt;
   readonly #inbox = new AssignmentInbox();
   #role: NodeRole | undefined;
   #stopWatching: (() => void) | undefined;
@@ -157,10 +161,8 @@ class NodeAgent implements Agent {
       clock,
       random,
       log,
-      describe: async () => ({
-        ...(await executor.describe()),
-        ...defined({ dataPathAddr: options.dataPathAddr?.() }),
-      }),
+      describe: async () =>
+        this.#halt.describe({ ...(await executor.describe()), ...defined({ dataPathAddr: options.dataPathAddr?.() }) }),
       certificate: () => options.certificate?.(),
       recoveredAt: options.recoveredAt ?? 0,
       recovered: (recoveredAt) => options.onRecovered?.(recoveredAt),
@@ -169,6 +171,7 @@ class NodeAgent implements Agent {
       received: (message) => this.#receive(message),
       removed: () => void this.#removed(),
     });
+    this.#halt = new Halt({ tasks: this.#tasks, session: this.#session, reporter: this.#reporter, clock, log });
   }
 
   async start(): Promise<void> {
@@ -207,6 +210,10 @@ class NodeAgent implements Agent {
       void this.#tasks.detach();
       await this.#bounded(this.#tasks.close());
     }
+  }
+
+  halt(): Promise<void> {
+    return this.#halt.run();
   }
 
   #leftBehind(): ClusterError {
@@ -290,6 +297,7 @@ class NodeAgent implements Agent {
 
   #closed(): void {
     this.#reporter.session(undefined);
+    this.#halt.proceed();
     this.#logs.closeAll();
   }
 
@@ -300,6 +308,8 @@ class NodeAgent implements Agent {
       case 'network':
         if (!this.#networks.add(message.set)) this.#session.restart('network records are missing');
         return;
+      case 'withdrawn':
+        return this.#halt.proceed();
       case 'statusAck':
         return this.#reporter.acknowledged(message.reports);
       case 'managers':

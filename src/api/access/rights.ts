@@ -86,6 +86,7 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'POST /tscluster/containers/:id/forward': 'full',
   'GET /tscluster/backup': 'full',
   'GET /tscluster/doctor': 'full', // starts programs on every node
+  'POST /tscluster/halt': 'full',
   'GET /tscluster/health': 'read',
   'GET /tscluster/members': 'read',
   'POST /tscluster/nodes/:id/readmit': 'full',

@@ -31,6 +31,11 @@ export function systemRoutes(app: FastifyInstance, context: ApiContext): void {
     return respond.json(reply, answer, healthy ? 200 : 503);
   });
 
+  app.post('/tscluster/halt', async (_request, reply) => {
+    await node.halt();
+    return respond.empty(reply);
+  });
+
   app.get('/tscluster/members', (_request, reply) => respond.json(reply, manager(context).members()));
 }
 

@@ -122,6 +122,8 @@ export class FakeNode implements NodeBackend {
     return undefined;
   }
 
+  async halt() {}
+
   async unlock(key: string) {
     this.unlocks.push(key);
   }

@@ -82,7 +82,8 @@ export class Updates {
     } else if (event.table === 'node') {
       if (event.before?.manager?.addr !== event.after?.manager?.addr) this.#managersChanged = true;
       if (event.after === undefined) nodeRemoved(id);
-      else if (event.before?.role !== event.after.role) this.#changedNodes.add(id);
+      else if (event.before?.role !== event.after.role || event.after.description?.halting === true)
+        this.#changedNodes.add(id);
     } else if (event.table === 'cluster') {
       this.#managersChanged = true;
       clusterChanged(event.before, event.after);
@@ -115,10 +116,22 @@ export class Updates {
     const node = nodes.get(nodeId);
     try {
       node?.sendChanges(store.view);
+      if (node?.halt === 'announced') this.#answerHalt(node);
     } catch (error) {
       log.error('sending assignments', { node: nodeId, error });
       node?.session.close(toClusterError(error));
     }
+  }
+
+  /** The end of each delayed stop marks the node again. */
+  #answerHalt(node: RegisteredNode): void {
+    const { store, networks } = this.#options;
+    const { nodeId } = node.session;
+    if (store.view.get('node', nodeId)?.description?.halting !== true) return;
+    networks.push(); // the commit may have come after this round's push
+    if ([...store.view.tasksOfNode(nodeId)].some(({ id }) => networks.delaysStop(id))) return;
+    node.halt = 'answered';
+    node.session.send({ kind: 'withdrawn' });
   }
 
   #sendManagers(): void {
