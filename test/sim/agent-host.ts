@@ -148,11 +148,28 @@ export class AgentHost {
     if (this.#process === process) this.crash();
   }
 
+  /** The host shuts down in order. Checks that the power goes off with no container running. */
+  async shutDown(): Promise<void> {
+    const process = this.#process;
+    if (process === undefined) return;
+    await Promise.race([process.agent.halt(), process.clock.killed]);
+    if (this.#process !== process) return;
+    const left = this.removed ? [] : this.executor.running().filter((id) => isOf(process.agent, id));
+    if (left.length > 0) this.#world.fail(`${this.name} has halted, and still runs ${left.join(', ')}`);
+    await this.stop();
+    if (!this.alive) this.powerOff();
+  }
+
   #end(): void {
     this.#process?.clock.kill();
     this.#process = undefined;
     this.#disk.crash();
   }
+}
+
+/** After the loss of its disk, an agent does not know every container. */
+function isOf(agent: Agent, taskId: string): boolean {
+  return agent.tasks().some(({ task }) => task.id === taskId);
 }
 
 /** The agent's database on a disk that loses what it has not synced. */
@@ -243,6 +260,7 @@ function guardedController(controller: Controller, process: ProcessClock): Contr
     start: (signal) => process.outside(() => controller.start(signal)),
     wait: (signal) => process.outside(() => controller.wait(signal)),
     shutdown: () => process.outside(() => controller.shutdown()),
+    halt: () => process.outside(() => controller.halt()),
     remove: () => process.outside(() => controller.remove()),
     status: () => process.outside(() => controller.status()),
     ports: () => controller.ports(),

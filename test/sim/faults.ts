@@ -111,6 +111,11 @@ export class Faults {
           : [`lost disk of ${agent.name}`, () => (agent.loseDisk(), () => agent.start())];
       case 13:
         return [`demotion of ${manager.name}`, () => this.#demote(manager)];
+      case 14:
+        return [
+          `reboot of ${agent.name}`,
+          () => this.#restart({ stop: () => agent.shutDown(), start: () => agent.start() }),
+        ];
       default:
         return [`exit on ${agent.name}`, () => (this.#exit(agent.name), () => {})];
     }
