@@ -39,6 +39,7 @@ export async function tree(prefix: string, { bundles, runtime, epochS }: Content
     [`${lib}/configure.sh`]: fill('configure.sh'),
     [`${lib}/removal-note.sh`]: fill('removal-note.sh'),
     'lib/systemd/system/tscluster.service': fill('tscluster.service'),
+    'lib/systemd/system/tscluster-halt.service': fill('tscluster-halt.service'),
     'share/bash-completion/completions/tscluster': completionScripts.bash,
     [`share/zsh/${zshFolder}/_tscluster`]: completionScripts.zsh,
     'share/fish/vendor_completions.d/tscluster.fish': completionScripts.fish,

@@ -10,12 +10,9 @@ import type { DaemonStart, DaemonStarted } from '../context.ts';
 const startLimitMs = 60_000;
 const logTailBytes = 2_000;
 
-export function assertRoot(): void {
+export function assertRoot(why = 'no daemon answers, and starting one needs root'): void {
   if (process.getuid?.() === 0) return;
-  throw new ClusterError(
-    'permission_denied',
-    'no daemon answers, and starting one needs root: run this command as root (sudo)',
-  );
+  throw new ClusterError('permission_denied', `${why}: run this command as root (sudo)`);
 }
 
 export async function startDaemon(request: DaemonStart): Promise<DaemonStarted> {
