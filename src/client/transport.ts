@@ -52,7 +52,9 @@ export class Transport {
     const tls = address.kind === 'tcp' ? address.tls : undefined;
     // Loading TLS takes a tenth of the time of a command, and most need none.
     this.#http = tls === undefined ? http : process.getBuiltinModule('node:https');
-    this.#agent = new this.#http.Agent({ keepAlive: true, maxSockets: 16, maxFreeSockets: 4, ...tls });
+    // By default, each address of a name gets 250 ms, which is too little for a distant manager.
+    const patience = { autoSelectFamilyAttemptTimeout: 2_500 };
+    this.#agent = new this.#http.Agent({ keepAlive: true, maxSockets: 16, maxFreeSockets: 4, ...patience, ...tls });
   }
 
   /** The whole answer as text; throws DaemonError for any status of 400 and above. */

@@ -4,8 +4,9 @@ import { createServer, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
+import { serve, temporaryFolder, testCa } from '../outbound/testing/servers.ts';
 import { Plugins } from './plugins.ts';
 
 test.each<[string, (response: ServerResponse, clock: VirtualClock) => unknown, string]>([
@@ -30,4 +31,22 @@ test.each<[string, (response: ServerResponse, clock: VirtualClock) => unknown, s
   writeFileSync(join(folder, 'odd.spec'), `tcp://127.0.0.1:${(server.address() as AddressInfo).port}`);
   const call = new Plugins(clock, [folder]).call('odd', 'VolumeDriver.Get', {});
   await expect(call).rejects.toThrow(`volume plugin "odd": VolumeDriver.Get: ${text}`);
+});
+
+test("a plugin's certificate is checked against its CAFile, or else against the system's CAs", async () => {
+  const [ca, other, folder] = [testCa(), testCa(), temporaryFolder()];
+  const { url, host, seen } = await serve('127.0.0.1', () => [200, { Volume: 'v' }], ca.issue('127.0.0.1'));
+  const get = (TLSConfig: object) => {
+    writeFileSync(join(folder, 'far.json'), JSON.stringify({ Addr: url, TLSConfig }));
+    return new Plugins(new VirtualClock(), [folder]).call('far', 'VolumeDriver.Get', {});
+  };
+  vi.stubEnv('SSL_CERT_FILE', ca.systemFile);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  await expect(get({})).rejects.toThrow('unable to verify');
+  expect(await get({ InsecureSkipVerify: true })).toEqual({ Volume: 'v' });
+  ca.install();
+  other.install();
+  expect(await get({})).toEqual({ Volume: 'v' });
+  await expect(get({ CAFile: other.systemFile })).rejects.toThrow('unable to verify');
+  expect(seen[0]?.headers).toMatchObject({ host, connection: 'close' });
 });

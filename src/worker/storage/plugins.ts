@@ -3,11 +3,12 @@ import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { request as httpRequest, type IncomingMessage } from 'node:http';
-import { request as httpsRequest, type RequestOptions } from 'node:https';
 import { join, parse } from 'node:path';
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { isRecord } from '../../lib/record.ts';
+import { Outbound, type Server } from '../outbound/outbound.ts';
+import { hostOf, portOf } from '../outbound/proxy.ts';
 
 /** Earlier ones win. */
 const dockerFolders = ['/run/docker/plugins', '/etc/docker/plugins', '/usr/lib/docker/plugins'];
@@ -27,11 +28,19 @@ const limitsMs = {
 
 type Fields = Readonly<Record<string, unknown>>;
 
+interface Call {
+  readonly path: string;
+  readonly body: object;
+  readonly signal: AbortSignal;
+}
+
 export class Plugins {
+  readonly #outbound: Outbound;
   readonly #clock: Clock;
   readonly #roots: readonly string[];
 
   constructor(clock: Clock, roots: readonly string[] = dockerFolders) {
+    this.#outbound = new Outbound({ clock });
     this.#clock = clock;
     this.#roots = roots;
   }
@@ -63,7 +72,7 @@ export class Plugins {
     const limit = new AbortController();
     const cancel = this.#clock.timer(limitsMs[method], () => limit.abort());
     const answer = await addressIn(file)
-      .then((address) => post({ ...address, path: `/${method}`, signal: limit.signal }, body))
+      .then((address) => post(this.#outbound, address, { path: `/${method}`, body, signal: limit.signal }))
       .catch((cause: unknown) => {
         const why = limit.signal.aborted ? `no answer in ${limitsMs[method] / 1000} s` : messageOf(cause);
         throw new ClusterError('unavailable', `volume plugin "${name}": ${method}: ${why}`, { cause });
@@ -104,26 +113,31 @@ interface SpecFile {
   readonly TLSConfig?: { CAFile?: string; CertFile?: string; KeyFile?: string; InsecureSkipVerify?: boolean } | null;
 }
 
-async function addressIn(file: string): Promise<RequestOptions> {
-  if (file.endsWith('.sock')) return { socketPath: file };
+/** A plugin's unix socket, or its server. */
+async function addressIn(file: string): Promise<string | Server> {
+  if (file.endsWith('.sock')) return file;
   const text = await readFile(file, 'utf8');
   const { Addr, TLSConfig: tls }: SpecFile = file.endsWith('.json') ? JSON.parse(text) : { Addr: text.trim() };
   if (!URL.canParse(Addr)) throw new Error(`${file} has no address like unix:///PATH or tcp://HOST:PORT`);
-  const { protocol, hostname, port, pathname } = new URL(Addr);
-  if (protocol === 'unix:') return { socketPath: pathname };
-  const server = { host: hostname.replace(/^\[|\]$/g, ''), port };
-  if (protocol !== 'https:' && !tls) return server;
-  const [ca, cert, key] = await Promise.all(
-    [tls?.CAFile, tls?.CertFile, tls?.KeyFile].map(async (path) => (path ? readFile(path) : undefined)),
-  );
-  return { ...server, protocol: 'https:', ca, cert, key, rejectUnauthorized: tls?.InsecureSkipVerify !== true };
+  const url = new URL(Addr);
+  if (url.protocol === 'unix:') return url.pathname;
+  if (url.protocol !== 'https:' && !tls) return { host: hostOf(url), port: portOf(url) };
+  const files = { caFile: tls?.CAFile, certFile: tls?.CertFile, keyFile: tls?.KeyFile };
+  const isUnverified = tls?.InsecureSkipVerify === true;
+  return { host: hostOf(url), port: Number(url.port || 443), tls: { ...files, isUnverified } };
 }
 
 /** A failure that the plugin reports, in whatever form, is the field `Err`. */
-async function post(options: RequestOptions, body: object): Promise<Fields> {
+async function post(outbound: Outbound, to: string | Server, { path, body, signal }: Call): Promise<Fields> {
   const headers = { accept: mediaType, 'content-type': mediaType };
-  const send = options.protocol === 'https:' ? httpsRequest : httpRequest;
-  const request = send({ ...options, method: 'POST', headers, agent: false }).end(JSON.stringify(body));
+  const isLocal = typeof to === 'string';
+  const socket = await (isLocal ? outbound.connectLocal(to, signal) : outbound.connect(to, signal));
+  const where = {
+    ...(isLocal ? {} : { host: to.host, port: to.port }),
+    defaultPort: 80,
+    createConnection: () => socket,
+  };
+  const request = httpRequest({ ...where, method: 'POST', path, headers, signal }).end(JSON.stringify(body));
   request.on('error', () => {}); // after the head of the answer, its body fails too
   const [response] = (await once(request, 'response')) as [IncomingMessage];
   let text = '';
