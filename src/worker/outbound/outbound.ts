@@ -1,6 +1,6 @@
 /**
- * Connections to servers outside the cluster: registries and log servers. HTTP goes through the
- * host's proxy, and TLS trusts the host's CAs. Traffic between nodes never comes through here.
+ * Connections to servers outside the cluster: registries, log servers and volume plugins. `send`
+ * goes through the host's proxy, and TLS trusts the host's CAs. Nodes never reach each other so.
  */
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
