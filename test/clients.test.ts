@@ -8,6 +8,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { findProgram } from '../src/worker/programs.ts';
+import { dockerClients } from './docker-client.ts';
 import { running } from './e2e/cluster.ts';
 import { type DevHost, DevHosts } from './e2e/dev.ts';
 import { execute, projectDir, until } from './e2e/hosts.ts';
@@ -27,15 +28,16 @@ interface Client {
   readonly probe: readonly string[];
 }
 
+const dockers = dockerClients();
 const playbook = ['ansible-playbook', '-i', 'localhost,', '-c', 'local', '-e', `ansible_python_interpreter=${python}`];
 const clients: readonly Client[] = [
-  {
-    name: 'docker stack deploy',
-    service: 'docker_web',
-    deploy: ['docker', 'stack', 'deploy', '-c', fixture('stack.yml'), 'docker'],
-    remove: ['docker', 'stack', 'rm', 'docker'],
-    probe: ['docker', '--version'],
-  },
+  ...dockers.map(({ name, path = '' }, at) => ({
+    name: `stack deploy of ${name}`,
+    service: `docker${at}_web`,
+    deploy: [path, 'stack', 'deploy', '-c', fixture('stack.yml'), `docker${at}`],
+    remove: [path, 'stack', 'rm', `docker${at}`],
+    probe: [path, '--version'],
+  })),
   {
     name: 'python3-docker',
     service: 'python_web',
@@ -88,6 +90,47 @@ describe.each(clients)('$name', async ({ service, deploy, remove, unchanged, pro
     for (const noun of ['service', 'config', 'network']) {
       expect(await host.ok([noun, 'ls', '--format', '{{.Name}}'])).not.toContain(service.replace('web', ''));
     }
+  });
+});
+
+/** Commands of Docker's client in their order, each with what it prints. */
+const session: readonly (readonly [string, RegExp])[] = [
+  ['info', /Is Manager: true/],
+  ['node update --label-add zone=b n2', /n2/],
+  ['node ls -f node.label=zone=b --format {{.Hostname}}', /^n2\n$/],
+  ['swarm update --task-history-limit 3', /updated/],
+  ['network create -d overlay --subnet 10.9.0.0/24 --ip-range 10.9.0.128/25 --ipv6 --subnet fd00:9::/64 back', /^\w+/],
+  ['network inspect back ingress -f {{.Ingress}}{{.IPAM.Config|len}}', /^false2\ntrue1\n$/],
+  [`secret create key ${fixture('stack.yml')}`, /^\w+/],
+  ['volume create files', /files/],
+  [
+    'service create -q --name app --network back -p 8093:80 --secret key --mount src=files,dst=/f --dns 192.0.2.1 ' +
+      '--health-cmd true --health-interval 1s --update-monitor 100ms --rollback-monitor 100ms httpd:2',
+    /^\w+/,
+  ],
+  ['service update -q --env-add A=1 app', /app/],
+  ['service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Env}} app', /^\[A=1\]/],
+  ['service update -q --rollback app', /app/],
+  ['service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Env}} app', /^\[\]/],
+  ['service ls -f name=app --format {{.Replicas}}{{.Ports}}', /^1\/1\*:8093->80/],
+  ['service ps app -f desired-state=running --format {{.Name}}', /^app\.1\n$/],
+  ['ps -f health=healthy -f publish=8093 -f volume=files -f name=^a.*1 --format {{.Image}}', /^httpd:2\n$/],
+  ['inspect app.1 -f {{.NetworkSettings.Networks.back.IPAddress}}', /^10\.9\.0\./],
+  ['network inspect -v back -f {{.Services.app.VIP}}', /^10\.9\.0\./],
+  ['exec app.1 echo hello', /^hello\n$/],
+  ['images http* --format {{.Tag}}', /^2\n$/],
+  ['image inspect httpd:2 -f {{.RepoTags}}', /^\[httpd:2\]/],
+  ['system df', /Containers +[1-9]/],
+  ['service scale -d app=0', /scaled to 0/],
+  ['service rm app', /app/],
+  ['secret rm key', /key/],
+  ['network prune -f', /^Deleted Networks:\nback\n\n$/],
+];
+
+describe.each(dockers)('$name', ({ path }) => {
+  test.skipIf(path === undefined)('creates, updates, rolls back, lists, inspects and removes', async () => {
+    for (const [command, printed] of session)
+      expect(await run([path ?? '', ...command.split(' ')]), command).toMatch(printed);
   });
 });
 

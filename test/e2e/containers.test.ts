@@ -5,20 +5,15 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { findProgram } from '../../src/worker/programs.ts';
+import { basename, join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { dockerClients } from '../docker-client.ts';
 import { beCalm, formCluster, page, running } from './cluster.ts';
 import { execute, type Host, Hosts, projectDir, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
 let host: Host;
-const docker = (args: readonly string[], input?: string) =>
-  execute('docker', args, {
-    env: { ...process.env, DOCKER_HOST: `unix://${host.socket}`, DOCKER_CONFIG: join(host.dir, 'docker') },
-    ...(input === undefined ? {} : { input }),
-  });
 
 /** A task on each host; a manager that does not lead is asked. */
 beforeAll(async () => {
@@ -33,7 +28,16 @@ beforeAll(async () => {
 });
 afterAll(() => hosts?.down());
 
-describe.skipIf(findProgram('docker') === undefined)("Docker's client", () => {
+describe.each(dockerClients())('$name', ({ path = '' }) => {
+  beforeEach(({ skip }) => skip(path === ''));
+  const environment = () => ({
+    ...process.env,
+    DOCKER_HOST: `unix://${host.socket}`,
+    DOCKER_CONFIG: join(host.dir, 'docker'),
+  });
+  const docker = (args: readonly string[], input?: string) =>
+    execute(path, args, { env: environment(), ...(input === undefined ? {} : { input }) });
+
   test('lists and inspects the containers of all nodes', async () => {
     const names = (await docker(['ps', '--format', '{{.Names}}'])).stdout.trim().split('\n');
     expect(names.map((name) => name.slice(0, 6)).sort()).toEqual(['web.1.', 'web.2.', 'web.3.']);
@@ -44,6 +48,17 @@ describe.skipIf(findProgram('docker') === undefined)("Docker's client", () => {
     expect((await docker(['inspect', '-f', '{{.Spec.Name}}', 'web'])).stdout).toBe('web\n');
     const [task] = await running(host, 'web');
     expect((await docker(['inspect', '-f', '{{.Status.State}}', task?.id ?? ''])).stdout).toBe('running\n');
+  });
+
+  test('inspects an image that it lists, and finds its containers by its id', async () => {
+    const id = (await docker(['images', '-q', 'nginx'])).stdout.trim();
+    const [image] = JSON.parse((await docker(['image', 'inspect', id])).stdout);
+    expect(image).toMatchObject({
+      RepoTags: ['nginx:latest'],
+      Os: 'linux',
+      Config: { ExposedPorts: { '80/tcp': {} } },
+    });
+    expect((await docker(['ps', '-q', '-f', `ancestor=${id}`])).stdout.trim().split('\n')).toHaveLength(3);
   });
 
   test.each(['web.1', 'web.2', 'web.3'])('runs commands in %s, wherever it is', async (name) => {
@@ -60,9 +75,8 @@ describe.skipIf(findProgram('docker') === undefined)("Docker's client", () => {
   test('gives a command a terminal of the right size', async () => {
     // The old client sends the size only after the command has started.
     const sized = (await isOldClient()) ? 'until stty size 2>&1 | grep -q ^[1-9]; do usleep 10000; done; ' : '';
-    const script = `stty rows 33 cols 99; docker exec -it web.2 sh -c "${sized}tty; stty size"`;
-    const env = { ...process.env, DOCKER_HOST: `unix://${host.socket}`, DOCKER_CONFIG: join(host.dir, 'docker') };
-    const { stdout } = await execute('script', ['-qec', script, '/dev/null'], { env });
+    const script = `stty rows 33 cols 99; '${path}' exec -it web.2 sh -c "${sized}tty; stty size"`;
+    const { stdout } = await execute('script', ['-qec', script, '/dev/null'], { env: environment() });
     expect(stdout).toContain('/dev/pts/0\r\n33 99\r\n');
   });
 
@@ -80,12 +94,13 @@ describe.skipIf(findProgram('docker') === undefined)("Docker's client", () => {
   });
 
   test.each(['-d', '-dt'])('runs a command in the background with %s', async (flag) => {
-    expect(await docker(['exec', flag, 'web.2', 'sh', '-c', `echo done > /tmp/mark${flag}`])).toMatchObject({
+    const mark = `/tmp/mark${flag}-${basename(path)}`;
+    expect(await docker(['exec', flag, 'web.2', 'sh', '-c', `echo done > ${mark}`])).toMatchObject({
       code: 0,
       stdout: '',
     });
     await until('it has run', async () =>
-      (await docker(['exec', 'web.2', 'cat', `/tmp/mark${flag}`])).code === 0 ? true : undefined,
+      (await docker(['exec', 'web.2', 'cat', mark])).code === 0 ? true : undefined,
     );
   });
 
@@ -106,8 +121,7 @@ describe.skipIf(findProgram('docker') === undefined)("Docker's client", () => {
   });
 
   test('attaches, and leaves the task running on Ctrl-C', async () => {
-    const env = { ...process.env, DOCKER_HOST: `unix://${host.socket}`, DOCKER_CONFIG: join(host.dir, 'docker') };
-    const attached = spawn('docker', ['attach', 'web.3'], { env, stdio: ['ignore', 'ignore', 'pipe'] });
+    const attached = spawn(path, ['attach', 'web.3'], { env: environment(), stdio: ['ignore', 'ignore', 'pipe'] });
     const seen = once(attached.stderr, 'data');
     let isSeen = false;
     void seen.then(() => {
@@ -124,10 +138,10 @@ describe.skipIf(findProgram('docker') === undefined)("Docker's client", () => {
 
   test('copies files both ways', async () => {
     const file = join(host.dir, 'file');
-    await writeFile(file, 'content');
+    await writeFile(file, path);
     expect((await docker(['cp', file, 'web.2:/tmp/copied'])).code).toBe(0);
     expect((await docker(['cp', 'web.2:tmp/copied', `${file}2`])).code).toBe(0);
-    expect(await readFile(`${file}2`, 'utf8')).toBe('content');
+    expect(await readFile(`${file}2`, 'utf8')).toBe(path);
     const missing = await docker(['cp', 'web.2:/nofile', '-']);
     // The old client replaces the server's message with its own.
     const message = (await isOldClient())
