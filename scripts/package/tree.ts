@@ -94,5 +94,7 @@ function defaultSettings(): string {
   const settings = Object.values(daemonFlags).map(
     ({ help, variable, fallback }) => `# ${help}\n#${variable}=${fallback}\n`,
   );
-  return [head, ...settings, ''].join('\n');
+  const proxy =
+    '# Proxy for registries and Loki, and the hosts that are reached without it\n#HTTPS_PROXY=\n#HTTP_PROXY=\n#NO_PROXY=\n';
+  return [head, ...settings, proxy, ''].join('\n');
 }
