@@ -104,7 +104,7 @@ const session: readonly (readonly [string, RegExp])[] = [
   [`secret create key ${fixture('stack.yml')}`, /^\w+/],
   ['volume create files', /files/],
   [
-    'service create -q --name app --network back -p 8093:80 --secret key --mount src=files,dst=/f --dns 192.0.2.1 ' +
+    'service create -q --name app --network back -p 8095:80 --secret key --mount src=files,dst=/f --dns 192.0.2.1 ' +
       '--health-cmd true --health-interval 1s --update-monitor 100ms --rollback-monitor 100ms httpd:2',
     /^\w+/,
   ],
@@ -112,9 +112,9 @@ const session: readonly (readonly [string, RegExp])[] = [
   ['service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Env}} app', /^\[A=1\]/],
   ['service update -q --rollback app', /app/],
   ['service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Env}} app', /^\[\]/],
-  ['service ls -f name=app --format {{.Replicas}}{{.Ports}}', /^1\/1\*:8093->80/],
+  ['service ls -f name=app --format {{.Replicas}}{{.Ports}}', /^1\/1\*:8095->80/],
   ['service ps app -f desired-state=running --format {{.Name}}', /^app\.1\n$/],
-  ['ps -f health=healthy -f publish=8093 -f volume=files -f name=^a.*1 --format {{.Image}}', /^httpd:2\n$/],
+  ['ps -f health=healthy -f publish=8095 -f volume=files -f name=^a.*1 --format {{.Image}}', /^httpd:2\n$/],
   ['inspect app.1 -f {{.NetworkSettings.Networks.back.IPAddress}}', /^10\.9\.0\./],
   ['network inspect -v back -f {{.Services.app.VIP}}', /^10\.9\.0\./],
   ['exec app.1 echo hello', /^hello\n$/],

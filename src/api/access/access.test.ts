@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:https';
 import { connect, type Socket } from 'node:net';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { changedRoot, rotationEnded } from '../../manager/ca/rotation.ts';
 import type { RootCa } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
@@ -138,6 +138,21 @@ describe('rights', () => {
     for (const path of ['/tasks', '/tasks/task1', '/containers/task2/json', '/tscluster/services/thing/history']) {
       expect(await passwords(writer, path)).toEqual(new Set(['********']));
     }
+  });
+
+  test('read-only access sees the labels of an image, but not what may hold passwords', async () => {
+    world = await World.make();
+    const [reader, writer] = [await world.give('reader', true), await world.give('writer', false)];
+    const digest = `sha256:${'a'.repeat(64)}`;
+    const details = { digest, labels: { a: 'b' }, env: [`KEY=${secretText}`], exposedPorts: [], volumes: [] };
+    const images = [{ name: 'docker.io/library/app:1', digest, storedAt: 0, sizeBytes: 1 }];
+    vi.spyOn(world.api.node.manager() ?? expect.fail(), 'call').mockResolvedValue({
+      images,
+      details: [details],
+    } as never);
+    expect((await world.ask(writer, 'GET /images/app:1/json')).text).toContain(secretText);
+    expect(JSON.parse((await world.ask(reader, 'GET /images/app:1/json')).text).Config).toEqual({ Labels: { a: 'b' } });
+    expect((await world.ask(reader, 'GET /tscluster/images')).text).toMatch(/^(?!.*hunter2).*app:1/);
   });
 
   test('read-only access changes nothing and sees no secret on any route; full access sees the join tokens', async () => {
