@@ -11,6 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { findProgram, isNeeded, programs } from '../src/worker/programs.ts';
 import { missingRight } from '../test/ability.ts';
 import { buildDebian13 } from '../test/debian13.ts';
+import { installDockerClient } from '../test/docker-client.ts';
 
 const links = fileURLToPath(new URL('../.cache/path', import.meta.url));
 const systemFolders = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
@@ -64,6 +65,8 @@ if (missing.length > 0 && missingRight() === undefined)
 
 const noDebian13 = withPeers && missingRight() === undefined ? buildDebian13(say) : undefined;
 if (noDebian13 !== undefined) say(`Debian 13 could not be built, so the tests that need it are skipped: ${noDebian13}`);
+const noDocker = withPeers ? installDockerClient(say) : undefined;
+if (noDocker !== undefined) say(`Docker's newest client could not be had, so its tests are skipped: ${noDocker}`);
 
 const tools = basicTools();
 rmSync(links, { recursive: true, force: true });
