@@ -118,8 +118,8 @@ class Helper {
       env: {
         ...process.env,
         LC_ALL: 'C', // some errors are told by their text
-        // Since util-linux 2.39, `mount` prefers fsconfig(2), which takes 255 bytes for an option or
-        // a device: 30 layers of an image. mount(2), which Docker calls, takes a page.
+        // Since util-linux 2.39, `mount` prefers fsconfig(2), which takes 255 bytes for an option
+        // or a device: 30 layers of an image. mount(2), which Docker calls, takes a page.
         LIBMOUNT_FORCE_MOUNT2: 'always',
       },
     });

@@ -122,7 +122,7 @@ export class ContainerController implements Controller {
     }
     const signal = this.#record?.stopSignal ?? signalNumber(this.#task.spec.ContainerSpec.StopSignal ?? '');
     await runtime.kill(id, signal, false);
-    await this.#grace();
+    await grace(this.#context, this.#task, this.#watchExit());
     if (this.#exit !== undefined) return;
     await runtime.kill(id, sigkill, true);
     await this.#watchExit();
@@ -160,8 +160,7 @@ export class ContainerController implements Controller {
     if (exit !== undefined) return { containerId: id, pid: exit.pid, exitCode: exit.exitCode };
     await this.#load();
     if (this.#record === undefined) return undefined;
-    const { gateway } = this.#record;
-    return { containerId: id, pid: this.#pid, exitCode: 0, ...defined({ gateway }) };
+    return { containerId: id, pid: this.#pid, exitCode: 0, ...defined({ gateway: this.#record.gateway }) };
   }
 
   failedProbe(): string | undefined {
@@ -243,12 +242,11 @@ export class ContainerController implements Controller {
   }
 
   #watchExit(): Promise<Exit> {
-    if (this.#exiting === undefined) {
-      this.#exiting = this.#untilExit();
-      this.#exiting.catch(() => {
-        this.#exiting = undefined;
-      });
-    }
+    if (this.#exiting !== undefined) return this.#exiting;
+    this.#exiting = this.#untilExit();
+    this.#exiting.catch(() => {
+      this.#exiting = undefined;
+    });
     return this.#exiting;
   }
 
@@ -279,15 +277,13 @@ export class ContainerController implements Controller {
     const plan = this.#record?.health;
     return plan === undefined || this.#exit !== undefined ? undefined : this.#health.watch(plan);
   }
+}
 
-  /** Waits until the process exits or the stop grace period ends. */
-  async #grace(): Promise<void> {
-    const over = new AbortController();
-    const ended = this.#watchExit().then(() => over.abort());
-    const graceMs = stopGraceMs(this.#task.spec);
-    const waited = sleep(this.#context.clock, graceMs, over.signal).catch(() => {});
-    await Promise.race([ended, waited]);
-  }
+/** Waits until the process exits or the stop grace period ends. */
+async function grace({ clock }: ExecutorContext, { spec }: AssignedTask, exit: Promise<Exit>): Promise<void> {
+  const over = new AbortController();
+  const waited = sleep(clock, stopGraceMs(spec), over.signal).catch(() => {});
+  await Promise.race([exit.then(() => over.abort()), waited]);
 }
 
 /** An ended task is kept as history, but its address, ports, secrets and mounts are not. */
