@@ -36,7 +36,7 @@ const more = {
   ],
   sim: ['test/sim/{seeds-*,networks,updates,recovery}.test.ts'],
   contract: [
-    'test/contract/{host-network*,overlay,encrypted-overlay,containerd-pull,mount-debian13,nfs,volume-plugins}.test.ts',
+    'test/contract/{host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,volume-plugins}.test.ts',
   ],
   e2e: ['test/e2e/!(cluster).test.ts'],
 };
