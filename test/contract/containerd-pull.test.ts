@@ -205,7 +205,7 @@ describe('pulling', () => {
       };
       let refusals = 0;
       registry.interfere = (_request, response) =>
-        aheadMs === 0 && !!response.writeHead(429, { 'retry-after': 29 }).end(String(++refusals));
+        aheadMs === 0 && !!response.writeHead(429, { 'retry-after': '29' }).end(String(++refusals));
       const patient = host.executor({ mirrors: [], clock });
       expect(await patient.pullImage(`${registry.address}/app:1`, undefined, never())).toMatchObject({ digest });
       expect(refusals).toBe(1);
