@@ -1,6 +1,6 @@
 /** Everything that the findings of `tscluster doctor` are made of. */
 import type { RaftMemberInfo } from '../../model/control.ts';
-import type { Finding, NodeFacts, ProbeResult } from '../../model/doctor.ts';
+import type { Finding, NodeFacts, ProbeResult, Traffic } from '../../model/doctor.ts';
 import type { Node } from '../../model/objects.ts';
 
 export interface ClusterFacts {
@@ -31,4 +31,25 @@ export const restart = 'systemctl restart tscluster';
 
 export function namesOf(nodes: readonly Pick<Examined, 'name'>[]): string {
   return new Intl.ListFormat('en-GB').format(nodes.map(({ name }) => name));
+}
+
+/** How a node's own reports about its firewall name each kind of traffic. */
+const trafficWords: Readonly<Record<Traffic, RegExp>> = {
+  names: / blocks the DNS /,
+  forwarding: / blocks what this host forwards /,
+  overlay: / blocks udp\//,
+  encrypted: / blocks ESP /,
+};
+
+/** The commands at the end of such a report. */
+export function commandsIn(message: string): readonly string[] {
+  return /^firewall: .*?\. Run[^:]*: (.+)$/.exec(message)?.[1]?.split(' && ') ?? [];
+}
+
+/** Those for the rule that the node has found itself, or else those for all of its firewall. */
+export function admitCommands({ node, network }: Examined, traffic: Traffic): readonly string[] {
+  const reported = (node.networkProblems ?? [])
+    .filter(({ message }) => trafficWords[traffic].test(message))
+    .flatMap(({ message }) => commandsIn(message));
+  return reported.length > 0 ? [...new Set(reported)] : (network?.admit[traffic] ?? []);
 }

@@ -4,7 +4,7 @@
  */
 import type { Finding, NetworkFacts, Path, ProbeResult, Traffic } from '../../model/doctor.ts';
 import { encryptedPort } from '../../model/network.ts';
-import { type Examined, namesOf, on, restart } from './facts.ts';
+import { admitCommands, type Examined, namesOf, on, restart } from './facts.ts';
 
 type Probed = Examined & { readonly network: NetworkFacts; readonly probed: ProbeResult };
 type Pair = readonly [from: Probed, to: Probed];
@@ -69,15 +69,16 @@ function byFirst(pairs: readonly Pair[]): readonly (readonly [Probed, readonly P
   return [...groups].map(([first, others]) => [first, [...others]]);
 }
 
-/** Where the host has no firewall that we can read, only a look at the others helps. */
-function admit({ name, network }: Probed, traffic: Traffic, otherwise: string): Finding['remedy'] {
-  return on(name, ...(network.admit[traffic].length > 0 ? network.admit[traffic] : [otherwise]));
+/** A host without a firewall has lost something of our own. */
+function admit(one: Probed, traffic: Traffic): Finding['remedy'] {
+  const commands = admitCommands(one, traffic);
+  return on(one.name, ...(commands.length > 0 ? commands : [restart]));
 }
 
 function forwardingFindings(one: Probed, forwards: boolean): readonly Finding[] {
   if (forwards) return [];
   const problem = `${one.name} does not forward the packets of containers, so they reach nothing outside and published ports fail`;
-  return [{ check: 'firewall', node: one.name, problem, remedy: admit(one, 'forwarding', restart) }];
+  return [{ check: 'firewall', node: one.name, problem, remedy: admit(one, 'forwarding') }];
 }
 
 function nameFindings(one: Probed): readonly Finding[] {
@@ -93,7 +94,7 @@ function nameFindings(one: Probed): readonly Finding[] {
       },
     ];
   const problem = `containers on ${node} cannot resolve names: their queries to port 10053 of the host get no answer`;
-  return [{ check: 'names', node, problem, remedy: admit(one, 'names', restart) }];
+  return [{ check: 'names', node, problem, remedy: admit(one, 'names') }];
 }
 
 function recordFindings({ node, name, network }: Probed, nodes: readonly Probed[]): readonly Finding[] {
@@ -132,9 +133,9 @@ function overlayFindings(pairs: readonly Pair[]): readonly Finding[] {
         ? `${what}: its data path address ${underlay} is not on that host. Forward udp/${port} from there, or join again with an address that the others reach`
         : `${what}: udp/${port} is closed on that host or on the way, or its data path address ${underlay} cannot be reached`;
     const remedy =
-      device === undefined || network.admit.overlay.length === 0
+      device === undefined || admitCommands(one, 'overlay').length === 0
         ? on(name, 'tscluster leave', rejoin)
-        : admit(one, 'overlay', restart);
+        : admit(one, 'overlay');
     return { check: 'overlay', node: name, problem, remedy };
   });
 }
@@ -158,7 +159,7 @@ function encryptedFindings(pairs: readonly Pair[]): readonly Finding[] {
   const lost = pairs.filter((pair) => isLost('encrypted', pair));
   return byFirst(lost.map(([from, to]) => [to, from])).map(([one, others]) => {
     const problem = `packets of encrypted networks from ${namesOf(others)} to ${one.name} are lost: ESP (IP protocol 50) has to pass on the way, and ESP and udp/${encryptedPort(one.network)} on that host`;
-    return { check: 'encrypted', node: one.name, problem, remedy: admit(one, 'encrypted', restart) };
+    return { check: 'encrypted', node: one.name, problem, remedy: admit(one, 'encrypted') };
   });
 }
 
@@ -171,7 +172,7 @@ function ingressFindings(pairs: readonly Pair[]): readonly Finding[] {
       : `published ports fail between ${one.name} and ${namesOf(others)}: ${one.name} lacks a route or forwarding entry, or a firewall drops what passes ing0`;
     const firewalls = isWayBack
       ? []
-      : [one, ...others].flatMap(({ name, network }) => on(name, ...network.admit.forwarding));
+      : [one, ...others].flatMap((end) => on(end.name, ...admitCommands(end, 'forwarding')));
     return { check: 'ports', node: one.name, problem, remedy: [...on(one.name, restart), ...firewalls] };
   });
 }

@@ -1,12 +1,12 @@
 /** Makes findings of facts. Each cause is told once, and what follows from it is left out. Pure. */
 import { type DoctorReport, type Finding, groupNodesMax } from '../../model/doctor.ts';
-import { type ClusterFacts, type Examined, namesOf, on, restart } from './facts.ts';
+import { type ClusterFacts, commandsIn, type Examined, namesOf, on, restart } from './facts.ts';
 import { isProbed, packetFindings, pairsOf } from './packets.ts';
 
 /** Certificates and the order of events suffer before Raft does, which compares no clocks. */
 const skewLimitMs = 5_000;
-/** Every change waits for such a write on most managers. */
-const syncLimitMs = 100;
+/** Every change waits for such a write on most managers. On a worker only its own tasks wait. */
+const syncLimitMs = { manager: 100, worker: 1_000 };
 
 export function reportOf(facts: ClusterFacts): DoctorReport {
   const { nodes, members, manager } = facts;
@@ -117,21 +117,27 @@ function diskFindings({ node, name, syncMs = 0, diskError }: Examined, manager: 
     const problem = `${name} cannot write to its data directory: ${diskError}`;
     return [{ check: 'disk', node: name, problem, remedy: on(manager, prune) }];
   }
-  if (syncMs <= syncLimitMs || node.role !== 'manager') return [];
-  const problem = `the disk of manager ${name} takes ${Math.round(syncMs)} ms to sync a write, which slows every change: give it a faster one, or make another node a manager in its place`;
-  return [{ check: 'sync', node: name, problem, remedy: on(manager, `tscluster node demote ${node.id}`) }];
+  if (syncMs <= syncLimitMs[node.role]) return [];
+  const [slowed, otherwise, command] =
+    node.role === 'manager'
+      ? ['every change', 'promote another node and demote this one', 'demote']
+      : ['its tasks', 'move them away', 'update --availability drain'];
+  const problem = `the disk of ${name} takes ${Math.round(syncMs)} ms to sync a write, which slows ${slowed}: give it a faster one, or ${otherwise}`;
+  return [{ check: 'sync', node: name, problem, remedy: on(manager, `tscluster node ${command} ${node.id}`) }];
 }
 
 /** What the node has reported by itself. Its messages say what to do. */
-function reportedFindings(one: Examined, packets: readonly Finding[], manager: string): readonly Finding[] {
-  const { node, name, network } = one;
+function reportedFindings({ node, name }: Examined, packets: readonly Finding[], manager: string): readonly Finding[] {
   if (node.status.state === 'down') return [];
+  const advised = packets.flatMap(({ remedy }) => remedy.flatMap((step) => (step.on === name ? step.run : [])));
   return (node.networkProblems ?? []).flatMap(({ message }): readonly Finding[] => {
     const told = { node: name, problem: `${name} reports: ${message}` };
     if (isDiskWarning(message)) return [{ check: 'disk', ...told, remedy: on(manager, prune) }];
-    if (!message.startsWith('firewall')) return [{ check: 'nodes', ...told, remedy: on(name, restart) }];
-    if (packets.some((finding) => finding.node === name && ['firewall', 'names'].includes(finding.check))) return [];
-    return [{ check: 'firewall', ...told, remedy: on(name, ...(network?.admit.forwarding ?? []), restart) }];
+    const commands = commandsIn(message);
+    if (commands.length === 0) return [{ check: 'nodes', ...told, remedy: on(name, restart) }];
+    if (commands.every((command) => advised.includes(command))) return [];
+    const problem = told.problem.replace(/\. Run.*/, '');
+    return [{ check: 'firewall', node: name, problem, remedy: on(name, ...commands) }];
   });
 }
 

@@ -1,0 +1,98 @@
+import { expect, test } from 'vitest';
+import type { RaftMemberInfo } from '../../model/control.ts';
+import type { Node } from '../../model/objects.ts';
+import type { ClusterFacts, Examined } from './facts.ts';
+import { reportOf } from './report.ts';
+
+function examined(name: string, facts: Partial<Examined> = {}, node: Partial<Node> = {}): Examined {
+  const stored = { id: `id-${name}`, role: 'worker', status: { state: 'ready' }, ...node } as Node;
+  return { name, node: stored, clock: { aheadMs: 0, errorMs: 1 }, ...facts };
+}
+
+function member(name: string, reachability: RaftMemberInfo['reachability'] = 'reachable'): RaftMemberInfo {
+  return { nodeId: `id-${name}`, raftId: 1, addr: `${name}:2377`, leader: name === 'a', reachability };
+}
+
+const report = (nodes: readonly Examined[], more: Partial<ClusterFacts> = {}) =>
+  reportOf({ manager: 'a', members: [member('a')], certificateWarnings: [], nodes, ...more });
+const told = (nodes: readonly Examined[], more: Partial<ClusterFacts> = {}) =>
+  report(nodes, more).findings.map(({ check, node, remedy }) => [check, node, ...remedy.map(({ run }) => run)]);
+const ahead = (name: string, aheadMs: number, errorMs = 1) => examined(name, { clock: { aheadMs, errorMs } });
+const down = { status: { state: 'down' } } as Partial<Node>;
+
+test('the clock that differs from most is blamed, also if it is that of the manager', () => {
+  expect(report([ahead('a', 0), ahead('b', 60_000), ahead('c', 60_100)]).findings).toMatchObject([
+    { check: 'clock', problem: 'the clock of a is 60 s behind that of b' },
+  ]);
+  expect(report([ahead('a', 0), ahead('b', -9_000)]).findings).toMatchObject([{ node: 'b' }]);
+});
+
+test('a slow answer is no skew, and a very slow one is no check', () => {
+  expect(told([ahead('a', 0), ahead('b', 7_000, 3_000)])).toEqual([]);
+  expect(report([ahead('a', 0), ahead('b', 0, 6_000)]).unchecked).toContain(
+    'the clock of b: the answers took too long',
+  );
+});
+
+test('a manager needs a faster disk than a worker', () => {
+  const nodes = [
+    examined('a', { syncMs: 150 }, { role: 'manager' }),
+    examined('b', { syncMs: 150 }),
+    examined('c', { syncMs: 1_500 }),
+  ];
+  expect(told(nodes)).toEqual([
+    ['sync', 'a', 'tscluster node demote id-a'],
+    ['sync', 'c', 'tscluster node update --availability drain id-c'],
+  ]);
+});
+
+test('a full disk is told once, though the node reports it and cannot write', () => {
+  const networkProblems = [{ message: 'the disk of /var/lib/tscluster is 100% full' }];
+  expect(told([examined('a', { diskError: 'ENOSPC' }, { networkProblems })])).toEqual([
+    ['disk', 'a', 'tscluster image prune --force'],
+  ]);
+  expect(report([examined('a', { diskError: 'EROFS' })]).findings).toMatchObject([{ check: 'disk' }]);
+});
+
+test('a manager that is down is told once, and one that only the managers miss is told too', () => {
+  const members = [member('a'), member('b', 'unreachable'), member('c', 'unreachable')];
+  const nodes = [examined('a'), examined('b', {}, { ...down, networkProblems: [{ message: 'old' }] }), examined('c')];
+  const certificateWarnings = ['the certificate of node b expires: "tscluster node readmit id-b"'];
+  expect(told(nodes, { members, certificateWarnings })).toEqual([
+    ['quorum', 'c', 'tscluster node demote id-c'],
+    ['nodes', 'b', 'systemctl start tscluster'],
+  ]);
+});
+
+test('two managers get a third if there is a worker, and else become one', () => {
+  const managers = ['a', 'b'].map((name) => examined(name, {}, { role: 'manager' }));
+  const members = [member('a'), member('b')];
+  expect(told(managers, { members })).toEqual([['quorum', undefined, 'tscluster node demote id-b']]);
+  expect(told([...managers, examined('c')], { members })).toEqual([
+    ['quorum', undefined, 'tscluster node promote id-c'],
+  ]);
+});
+
+test('certificates that expire, or have', () => {
+  const nodes = [examined('a'), examined('b', {}, { ...down, readmission: { askedAt: 1 } })];
+  const certificateWarnings = ['the root certificate of the cluster expires', 'of node a … readmit id-a"'];
+  expect(told(nodes, { certificateWarnings })).toEqual([
+    ['nodes', 'b', 'tscluster node readmit id-b'],
+    ['certificates', undefined, 'tscluster ca --rotate'],
+    ['certificates', 'a', 'systemctl restart tscluster'],
+  ]);
+});
+
+test("what a node reports of its firewall is the remedy of the packets' finding, or a finding of its own", () => {
+  const networkProblems = [
+    { message: 'firewall: ufw blocks the DNS queries of containers. Run: ufw allow one && ufw allow two' },
+    { message: 'firewall: ufw blocks tcp/2377, so other nodes cannot reach this manager. Run: ufw allow 2377/tcp' },
+  ];
+  const admit = { names: ['a guess'], forwarding: [], overlay: [], encrypted: [] };
+  const network = { underlay: '10.0.0.1', dataPathPort: 4789, mtu: 1450, isEncrypted: false, peerIds: [], admit };
+  const probed = { names: 'silent', echoes: [], heard: [], ports: [] } as const;
+  expect(told([examined('a', { network, probed }, { networkProblems })])).toEqual([
+    ['firewall', 'a', 'ufw allow 2377/tcp'],
+    ['names', 'a', 'ufw allow one', 'ufw allow two'],
+  ]);
+});
