@@ -49,7 +49,9 @@ const doctor = async () => (await api.get('/tscluster/doctor')).body as unknown 
 beforeEach(async () => {
   [api, examiners, streams] = [await TestApi.make(), new Map(), []];
   api.node.members = [{ nodeId: 'a', raftId: 1, addr: '10.0.0.1:2377', leader: true, reachability: 'reachable' }];
-  await add('a', 'b', 'c');
+  const { nodeId: own } = api.node.info();
+  examiners.set(own, healthy(own));
+  await add('a', 'b');
   api.node.openStream = async (nodeId) => {
     if (!examiners.has(nodeId)) throw new ClusterError('deadline', `node ${nodeId} does not answer`);
     const { left, right } = memoryDuplex<Frame<FromNode>, Frame<ToNode>>(realClock);

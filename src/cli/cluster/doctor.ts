@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import { printableLines } from '../../lib/text.ts';
+import { printable } from '../../lib/text.ts';
 import { type DoctorReport, type Finding, groupNodesMax } from '../../model/doctor.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
@@ -16,7 +16,7 @@ and changes nothing. It exits with 1 if it finds a fault.`,
     )
     .action(async ({ format }: { readonly format: string }) => {
       const report = await (await ctx.client()).doctor();
-      ctx.stdout.write(format === 'json' ? `${JSON.stringify(report)}\n` : printableLines(reportText(report)));
+      ctx.stdout.write(format === 'json' ? `${JSON.stringify(report)}\n` : reportText(report));
       const { length } = report.findings;
       if (length > 0) throw new CliError(`${length} ${length === 1 ? 'fault' : 'faults'} found.`);
     });
@@ -24,11 +24,13 @@ and changes nothing. It exits with 1 if it finds a fault.`,
 
 function reportText({ findings, checked, unchecked }: DoctorReport): string {
   const list = (title: string, lines: readonly string[]) =>
-    lines.length === 0 ? [] : [`${title}:\n${lines.map((line) => `  ${line}\n`).join('')}`];
+    lines.length === 0 ? [] : [`${title}:\n${lines.map((line) => `  ${printable(line)}\n`).join('')}`];
   const faults = findings.length === 0 ? ['No faults found.\n'] : findings.map(findingText);
   return [...list('Checked', checked), ...list('Not checked', unchecked), ...faults].join('\n');
 }
 
+/** Nodes supply parts of it, and must not be able to add a line that looks like a remedy. */
 function findingText({ check, problem, remedy }: Finding): string {
-  return `[${check}] ${problem}\n${remedy.map(({ on, run }) => `  ${on}# ${run}\n`).join('')}`;
+  const lines = [`[${check}] ${problem}`, ...remedy.map(({ on, run }) => `  ${on}# ${run}`)];
+  return lines.map((line) => `${printable(line)}\n`).join('');
 }
