@@ -68,8 +68,8 @@ export interface ControlMethods {
   'volume.list': { request: { withSizes: boolean }; response: VolumeList };
   'image.list': { request: Record<string, never>; response: ImageList };
   /**
-   * `all`: imported images too. `until`: only those last used before, ms since the epoch. `digests`:
-   * only these.
+   * `all`: imported images too. `until`: only those last used before, ms since the epoch.
+   * `digests`: only these.
    */
   'image.prune': { request: { all: boolean; until?: number; digests?: readonly string[] }; response: ImageList };
   /**
