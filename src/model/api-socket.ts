@@ -1,0 +1,13 @@
+import type { Mount } from './spec.ts';
+
+export const defaultSocket = '/run/tscluster/tscluster.sock';
+
+/** With a Docker Engine on the node such a mount works, and shows nothing of the cluster. */
+export function socketWarnings(mounts: readonly Mount[] = []): readonly string[] {
+  return mounts
+    .filter(({ Type, Source = '' }) => Type === 'bind' && /^\/+(var\/+)?run\/+docker\.sock\/*$/.test(Source))
+    .map(
+      ({ Source, Target }) =>
+        `${Source} is Docker's socket, which knows nothing of this cluster: mount ${defaultSocket} at ${Target} instead`,
+    );
+}
