@@ -1,4 +1,5 @@
 import { invalid } from '../lib/errors.ts';
+import { defaultSocket } from '../model/api-socket.ts';
 
 /** Where a daemon's API listens. */
 export type Address =
@@ -24,7 +25,7 @@ export interface Endpoint {
   readonly tls?: TlsFiles;
 }
 
-export const defaultHost = 'unix:///run/tscluster/tscluster.sock';
+export const defaultHost = `unix://${defaultSocket}`;
 
 /**
  * Reads `unix:///path`, `tcp://host:port[/base]`, `http://host:port[/base]` or a bare absolute

@@ -354,6 +354,14 @@ describe('a service is accepted', () => {
       template({ Placement: { Preferences: [{ Spread: { SpreadDescriptor: 'node.labels.az' } }] } }),
       [],
     ],
+    ...['/var/run/docker.sock', '/run/docker.sock', '/run/tscluster/tscluster.sock'].map(
+      (Source) =>
+        [
+          `a mount of ${Source}, if that is Docker's socket`,
+          template({ ContainerSpec: { Image: 'traefik', Mounts: [{ Type: 'bind', Source, Target: '/d.sock' }] } }),
+          Source.includes('docker') ? [expect.stringContaining('mount /run/tscluster/tscluster.sock at /d.sock')] : [],
+        ] as [string, ServiceSpec, string[]],
+    ),
   ])('with a warning about %s', async (_, given, warnings) => {
     expect(await world().control.call('service.create', { spec: given })).toMatchObject({ warnings });
   });

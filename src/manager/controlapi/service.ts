@@ -1,6 +1,7 @@
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
+import { socketWarnings } from '../../model/api-socket.ts';
 import { spreadLevels } from '../../model/constraint.ts';
 import type { RegistryAuthUpdate } from '../../model/control.ts';
 import { jobStatusAfter } from '../../model/job.ts';
@@ -137,6 +138,7 @@ export function updateWarnings(
         ]
       : []),
     ...logWarnings(TaskTemplate.LogDriver),
+    ...socketWarnings(TaskTemplate.ContainerSpec.Mounts),
     ...volumes.map((driver) => `no node has the volume driver "${driver}": the tasks stay pending`),
     ...(['', 'NONE', 'CMD', 'CMD-SHELL'].includes(probe)
       ? []
