@@ -16,6 +16,7 @@ import {
 } from '../daemon/settings.ts';
 import { assertRoot } from '../daemon/start.ts';
 import { hasUnit, restartUnit } from '../daemon/systemd.ts';
+import { unusedSettings } from '../daemon/unused-settings.ts';
 
 /** Undoes a daemon start. Called after the settings file is restored. */
 type Undo = () => Promise<void>;
@@ -33,6 +34,7 @@ export async function withDaemon<T>(ctx: Context, given: DaemonFlagValues, enter
   }
   const flags = { ...given, socket: client.address.path };
   const settings = readSettings(flags, ctx.env);
+  for (const warning of unusedSettings(settings)) ctx.stderr.write(`WARNING: ${warning}\n`);
   const changed = changedVariables(settings.variables, given, ctx.env);
   const hasChanges = Object.keys(changed).length > 0;
   const usesUnit = settings.path === hostSettingsPath && hasUnit();
@@ -48,11 +50,12 @@ export async function withDaemon<T>(ctx: Context, given: DaemonFlagValues, enter
       `Set it in ${settings.path}`,
       'systemd starts the daemon',
     );
+  const text = hasChanges ? withVariables(settings.text, changed) : settings.text;
   const undo = usesUnit ? startUnit(ctx, changed) : await startInBackground(ctx, flags, settings);
   if (!hasChanges) return enter();
   const wasMember = !(await isInactive(client));
   try {
-    await save(settings.path, withVariables(settings.text, changed));
+    await save(settings.path, text);
     const result = await enter();
     ctx.stderr.write(`The daemon's settings are saved in ${settings.path}.\n`);
     return result;

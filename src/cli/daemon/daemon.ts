@@ -4,6 +4,7 @@ import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from './flags.ts';
 import { readSettings } from './settings.ts';
 import { assertRoot } from './start.ts';
+import { unusedSettings } from './unused-settings.ts';
 
 export function define(command: Command, ctx: Context): void {
   command.usage('[OPTIONS]');
@@ -14,7 +15,11 @@ export function define(command: Command, ctx: Context): void {
   );
   command.action(async (options: Record<string, unknown>) => {
     const flags = daemonFlagValues(options);
-    const settings = parseDaemonOptions(flags, { ...readSettings(flags, ctx.env).variables, ...ctx.env });
+    const saved = readSettings(flags, ctx.env);
+    for (const warning of unusedSettings(saved, ctx.env)) ctx.stderr.write(`WARNING: ${warning}\n`);
+    const settings = parseDaemonOptions(flags, { ...saved.variables, ...ctx.env });
+    // As under systemd, the file also sets variables like HTTPS_PROXY.
+    for (const [name, value] of Object.entries(saved.variables)) process.env[name] ??= value;
     const { runDaemon } = await import('../../node/daemon.ts');
     const halts = options['halt'] === true;
     if (halts) assertRoot('stopping the containers needs root');

@@ -16,6 +16,7 @@ import {
 } from '../../node/daemon-options.ts';
 import type { World } from '../context.ts';
 import { fileError } from '../read-data.ts';
+import { entriesOf, isAssignment } from './env-file.ts';
 
 export const hostSettingsPath = '/etc/tscluster/daemon.env';
 
@@ -32,8 +33,6 @@ export interface Settings {
 /** The node's identity stores its addresses. The other two apply to one run only. */
 const unsaved: readonly Key[] = ['listenAddr', 'advertiseAddr', 'bootId', 'trace'];
 const savedKeys = (Object.keys(daemonFlags) as Key[]).filter((key) => !unsaved.includes(key));
-
-const assignment = /^\s*(\w+)\s*=\s*(.*?)\s*$/;
 
 /** The package's daemon has its file in `/etc`, every other daemon in its data directory. */
 export function readSettings(flags: DaemonFlagValues, env: World['env']): Settings {
@@ -57,22 +56,22 @@ function read(path: string): Settings {
 }
 
 export function parseVariables(text: string): Variables {
-  const variables: Record<string, string> = {};
-  for (const line of text.split('\n')) {
-    const [, name, value = ''] = assignment.exec(line) ?? [];
-    if (name === undefined) continue;
-    const doubleQuoted = /^"(.*)"$/.exec(value)?.[1]?.replace(/\\(["\\$`])/g, '$1');
-    variables[name] = doubleQuoted ?? value.replace(/^'(.*)'$/, '$1');
-  }
-  return variables;
+  const assignments = entriesOf(text).filter(isAssignment);
+  return Object.fromEntries(assignments.map(({ name, value }) => [name, value]));
 }
 
-/** Returns `text` with these variables set. All other lines stay. */
+/**
+ * Returns `text` with these variables set. All other lines stay. Errors: `invalid` if they could
+ * not be read back.
+ */
 export function withVariables(text: string, variables: Variables): string {
-  const kept = text.split('\n').filter((line) => !Object.hasOwn(variables, assignment.exec(line)?.[1] ?? ''));
-  if (kept.at(-1) === '') kept.pop();
-  const added = Object.entries(variables).map(([name, value]) => `${name}="${value.replace(/["\\$`]/g, '\\$&')}"`);
-  return [...kept, ...added, ''].join('\n');
+  const replaced = entriesOf(text).filter(({ name }) => Object.hasOwn(variables, name));
+  const kept = replaced.reduceRight((rest, { start, end }) => rest.slice(0, start) + rest.slice(end), text);
+  const added = Object.entries(variables).map(([name, value]) => `${name}="${value.replace(/["\\$`]/g, '\\$&')}"\n`);
+  const result = [kept, kept === '' || kept.endsWith('\n') ? '' : '\n', ...added].join('');
+  const found = parseVariables(result);
+  if (!text.includes('\0') && Object.entries(variables).every(([name, value]) => found[name] === value)) return result;
+  throw new ClusterError('invalid', 'no setting can be added to daemon.env: it is not UTF-8, or ends inside a value');
 }
 
 /**
