@@ -5,6 +5,7 @@
  */
 import { hostname as machineName } from 'node:os';
 import { ClusterError } from '../lib/errors.ts';
+import { defaultSocket } from '../model/api-socket.ts';
 import { parseAddress, parseBlock } from '../model/ip.ts';
 import { allowPattern, runtimePattern } from '../model/rules/host.ts';
 import type { GenericResource } from '../model/spec.ts';
@@ -60,12 +61,7 @@ export interface DaemonFlag {
 /** Every setting once: flag, variable and default are documented where they are defined. */
 export const daemonFlags = {
   dataDir: flag('--data-dir <dir>', 'TSCLUSTER_DATA_DIR', '/var/lib/tscluster', 'Directory for the data of this node'),
-  socket: flag(
-    '--socket <path>',
-    'TSCLUSTER_SOCKET',
-    '/run/tscluster/tscluster.sock',
-    'Unix socket that the API listens on',
-  ),
+  socket: flag('--socket <path>', 'TSCLUSTER_SOCKET', defaultSocket, 'Unix socket that the API listens on'),
   listenAddr: flag(
     '--listen-addr <addr>',
     'TSCLUSTER_LISTEN_ADDR',

@@ -17,6 +17,7 @@ import { realClock, realRandom, terminalLog } from '../lib/real.ts';
 import { MetricsServer } from '../metrics/server.ts';
 import type { NodeInfo } from '../model/control.ts';
 import { parseRegistryAuth } from '../model/registry-auth.ts';
+import { ApiRelay } from '../worker/api-relay.ts';
 import { type ContainerdExecutor, createContainerdExecutor } from '../worker/containerd/executor.ts';
 import { createExaminer } from '../worker/host-examiner.ts';
 import { createNetworkDriver } from '../worker/network/driver.ts';
@@ -98,7 +99,9 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
     processOf: (taskId) => runtime.processOf(taskId),
   });
   parts.add(() => network.close());
-  const runtime = openRuntime(options, network, log);
+  const apiRelay = new ApiRelay(join(workerDir, 'api'), options.socket);
+  await apiRelay.adopt();
+  const runtime = openRuntime(options, { network, apiRelay }, log);
   parts.add(() => runtime.close());
   const isolation = await runtime.isolation();
   log.info('containers are isolated by', isolation);
@@ -148,13 +151,17 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
   await notifyReady(log);
 }
 
-function openRuntime(options: DaemonOptions, network: NetworkDriver, log: Log): ContainerdExecutor {
+function openRuntime(
+  options: DaemonOptions,
+  parts: { readonly network: NetworkDriver; readonly apiRelay: ApiRelay },
+  log: Log,
+): ContainerdExecutor {
   const apiAddr = shownApiAddr(options);
   return createContainerdExecutor({
     address: options.containerd,
     namespace: options.containerdNamespace,
     stateDir: join(options.dataDir, 'worker'),
-    network,
+    ...parts,
     clock: realClock,
     random: realRandom,
     log: log.part('containerd'),

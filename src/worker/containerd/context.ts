@@ -5,6 +5,7 @@ import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { AssignedTask } from '../../model/assignment.ts';
 import type { LogLimits } from '../../model/log-options.ts';
+import type { ApiRelay } from '../api-relay.ts';
 import type { NetworkDriver } from '../network/network-driver.ts';
 import type { TaskFiles } from '../storage/task-files.ts';
 import type { Volumes } from '../storage/volumes.ts';
@@ -35,6 +36,7 @@ export interface ExecutorContext {
   readonly states: TaskStates;
   readonly volumes: Volumes;
   readonly taskFiles: TaskFiles;
+  readonly apiRelay: ApiRelay | undefined;
   /** Caches the passwd and group files of images, by snapshot. */
   readonly accounts: { of(key: string, read: () => Promise<Accounts>): Promise<Accounts> };
   readonly host: HostFacts;

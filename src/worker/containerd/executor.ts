@@ -22,6 +22,7 @@ import type { ProcessInfo, Usage } from '../../model/node-stream.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import type { GenericResource, Labels } from '../../model/spec.ts';
 import { isTerminal } from '../../model/task-state.ts';
+import type { ApiRelay } from '../api-relay.ts';
 import type {
   Connection,
   Controller,
@@ -70,6 +71,8 @@ export interface ContainerdExecutorOptions {
   readonly namespace: string;
   readonly stateDir: string;
   readonly network: NetworkDriver;
+  /** Absent: this node has no API socket. */
+  readonly apiRelay?: ApiRelay;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -182,6 +185,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
       states,
       volumes: this.volumes,
       taskFiles: new TaskFiles(stateDir),
+      apiRelay: options.apiRelay,
       accounts: { of: (key, read) => this.#perImage.run(key, () => this.#accountsOf(key, read)) },
       platform,
       cgroupParent: options.cgroupParent ?? '/tscluster',
@@ -350,6 +354,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     await runtime.removeRecord(taskId, snapshotter);
     await network.detach(taskId);
     await taskFiles.remove(taskId);
+    await this.#options.apiRelay?.release(taskId);
     await volumes.removeOf(taskId);
     await this.forwarding.forget(taskId);
     // Readers get the closed log until the files are gone. A new one would create them again.

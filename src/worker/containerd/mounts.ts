@@ -11,6 +11,7 @@ import type { ConfigSpec, FileTarget, Mount, SecretSpec } from '../../model/spec
 import { expandMount, expandTemplate, type TemplateContext } from '../../model/template.ts';
 import { volumeFileSystem, volumePlugin } from '../../model/volume-options.ts';
 import { displayName } from '../../tasks/name.ts';
+import type { ApiRelay } from '../api-relay.ts';
 import type { Dependencies } from '../executor/port.ts';
 import type { Sandbox } from '../network/network-driver.ts';
 import type { TaskFile, TaskFiles } from '../storage/task-files.ts';
@@ -24,6 +25,7 @@ export interface MountContext {
   readonly templates: TemplateContext;
   readonly volumes: Pick<Volumes, 'use' | 'hasBindSource'>;
   readonly taskFiles: Pick<TaskFiles, 'write'>;
+  readonly apiRelay?: Pick<ApiRelay, 'standIn'> | undefined;
   readonly dependencies: Dependencies;
   readonly sandbox: Sandbox;
   readonly signal?: AbortSignal;
@@ -70,14 +72,15 @@ function mountOf(context: MountContext, mount: Mount, at: number): Promise<OciMo
 
 async function bindMount(context: MountContext, mount: Mount): Promise<OciMount> {
   const { Source: source = '', BindOptions: options } = mount;
-  if (!(await context.volumes.hasBindSource(source, options?.CreateMountpoint === true))) {
+  const relay = await context.apiRelay?.standIn(context.task.id, source);
+  if (relay === undefined && !(await context.volumes.hasBindSource(source, options?.CreateMountpoint === true))) {
     throw mountError('bind', `bind source path does not exist: ${source}`);
   }
   const bind = options?.NonRecursive === true ? 'bind' : 'rbind';
   return {
     destination: mount.Target,
     type: 'bind',
-    source,
+    source: relay ?? source,
     options: [bind, options?.Propagation || 'rprivate', await access(context, mount)],
   };
 }

@@ -141,13 +141,14 @@ export class Preparation {
   }
 
   #mounts(image: LocalImage, sandbox: Sandbox, signal: AbortSignal): Promise<readonly OciMount[]> {
-    const { volumes, taskFiles } = this.#context;
+    const { volumes, taskFiles, apiRelay } = this.#context;
     return taskMounts({
       task: this.#task,
       image: image.config,
       templates: this.#templates(),
       volumes,
       taskFiles,
+      apiRelay,
       dependencies: this.#dependencies,
       sandbox,
       signal,
