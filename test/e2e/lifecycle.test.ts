@@ -1,8 +1,10 @@
 /** What containers notice when their daemon restarts, and when their host shuts down. */
+import { chownSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { buildImage, busyboxFiles, programFiles, pushImage } from '../fixtures/images.ts';
 import { beCalm, containers, formCluster, nodeTable, taskTable } from './cluster.ts';
-import { type Host, Hosts, projectDir, until } from './hosts.ts';
+import { execute, type Host, Hosts, projectDir, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -75,4 +77,41 @@ test('a shutdown stops each container by its own signal, with or without a daemo
   await untilRunning(ids);
   await untilLog('db', /^(started\nINT [1-9]\d*\n){2}started\n$/);
   expect(await manager.ok(['exec', 'db.1', 'cat', '/data/log'])).toMatch(/^(started\nINT \d+\n){2}started\n$/);
+});
+
+test('a container that mounts the API socket reaches every later daemon, also after a boot', async () => {
+  const files = { ...busyboxFiles(), ...programFiles('/usr/bin/curl') };
+  await pushImage(hosts.mirrors[0] ?? '', 'library/curl:latest', buildImage({ files, config: {} }));
+  const mount = ['--mount', `type=bind,source=${worker.socket},target=/var/run/docker.sock,readonly`];
+  const place = ['--constraint', 'node.role==worker', '--stop-signal', 'SIGKILL'];
+  await manager.ok(['service', 'create', '--name', 'proxy', ...place, ...mount, 'curl', 'sleep', '1000']);
+  const [{ id } = expect.fail()] = await taskTable(manager, 'proxy');
+  /** Enters the container by itself, because `exec` needs the daemon. */
+  const ping = async (user = '0') => {
+    const enter = ['--mount', `--target=${(await containers(hosts, worker)).get(id)}`, '-S', user, '-G', user];
+    const curl = ['/usr/bin/curl', '-s', '--unix-socket', '/var/run/docker.sock', 'http://localhost/_ping'];
+    return execute('nsenter', [...enter, ...curl]);
+  };
+  const pid = (await containers(hosts, worker)).get(id);
+  expect(await ping()).toMatchObject({ stdout: 'OK' });
+
+  for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
+    await worker.stop(signal);
+    expect([52, 55, 56]).toContain((await ping()).code); // curl's codes for a closed connection
+    await worker.start(['--boot-id', 'second']);
+    expect(await ping()).toMatchObject({ stdout: 'OK' });
+  }
+  expect((await containers(hosts, worker)).get(id)).toBe(pid);
+
+  expect(await ping('1000')).toMatchObject({ code: 7 });
+  chownSync(worker.socket, 0, 1000);
+  await until('the group of the socket may use it', async () => (await ping('1000')).stdout || undefined);
+
+  await worker.losePower();
+  await worker.start(['--boot-id', 'third']);
+  await until('the same task runs again', async () => (await ping()).stdout || undefined);
+
+  await manager.ok(['service', 'rm', 'proxy']);
+  const relay = ['-f', join(worker.dir, 'data/worker/api/sock')];
+  await until('the relay ends', async () => (await execute('pgrep', relay)).code === 1 || undefined);
 });
