@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { parseDaemonOptions } from './daemon-options.ts';
+import { optionWarnings, parseDaemonOptions } from './daemon-options.ts';
 
 describe('daemon options', () => {
   test('defaults, but for the name of the machine', () => {
@@ -57,8 +57,7 @@ describe('daemon options', () => {
     [{ apiNames: ['swarm-manager'] }, '--api-name'],
     [{ apiNames: ['host:2376'] }, '--api-name'],
     [{ registryMirrors: ['ftp://x'] }, '--registry-mirror'],
-    [{ insecureRegistries: ['registry.example/24'] }, 'must be host[:port], or a network'],
-    [{ insecureRegistries: ['*.example'] }, '--insecure-registry'],
+    [{ insecureRegistries: ['registry.example/team'] }, 'must be host[:port], or a network'],
     [{ labels: ['=x'] }, 'must be key=value'],
     [{ allows: ['everything'] }, '--allow'],
     [{ genericResources: ['GPU'] }, '--node-generic-resource'],
@@ -76,5 +75,13 @@ test('an insecure registry is a host, with or without a scheme, or a network', (
   expect(parseDaemonOptions({ insecureRegistries }, {}).insecureRegistries).toEqual([
     'r.example:5000',
     ...insecureRegistries.slice(1),
+  ]);
+});
+
+test('an insecure registry that can match nothing is named, and does not keep the daemon from starting', () => {
+  const options = parseDaemonOptions({ insecureRegistries: ['r.example/24', '*.example', 'r:5000', '10.0.0.0/8'] }, {});
+  expect(optionWarnings(options)).toEqual([
+    expect.stringContaining('"r.example/24" has no effect'),
+    expect.stringContaining('"*.example" has no effect'),
   ]);
 });

@@ -269,12 +269,21 @@ function mirror(url: string): string {
   return text.replace(/\/+$/, '');
 }
 
+const registryForm = 'must be host[:port], or a network like 10.0.0.0/8';
+
 /** Like dockerd, it passes over a scheme. */
 function insecureRegistry(text: string): string {
   const host = text.replace(/^https?:\/\/|\/$/gi, '');
-  const isHost = /^[^/\s@*?#\\]+$/.test(host) && URL.canParse(`https://${host}`);
-  if (isHost || parseBlock(host) !== undefined) return host;
-  throw refuse('insecureRegistries', text, 'must be host[:port], or a network like 10.0.0.0/8');
+  if (/^[^/\s]+(\/\d+)?$/.test(host)) return host;
+  throw refuse('insecureRegistries', text, registryForm);
+}
+
+/** Names values without effect. They are not refused: a node that has one saved must still start. */
+export function optionWarnings({ insecureRegistries }: DaemonOptions): readonly string[] {
+  const isHost = (text: string) => /^[^/@*?#\\]+$/.test(text) && URL.canParse(`https://${text}`);
+  return insecureRegistries
+    .filter((text) => !isHost(text) && parseBlock(text) === undefined)
+    .map((text) => `--insecure-registry ${JSON.stringify(text)} has no effect: it ${registryForm}`);
 }
 
 function labels(pairs: readonly string[]): Record<string, string> {

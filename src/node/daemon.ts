@@ -30,7 +30,7 @@ import { apiIdentity, apiNames, shownApiAddr } from './api-identity.ts';
 import { boundedLog } from './bounded-log.ts';
 import { handleBugs } from './bugs.ts';
 import { ClusterNode } from './cluster-node.ts';
-import type { DaemonOptions } from './daemon-options.ts';
+import { type DaemonOptions, optionWarnings } from './daemon-options.ts';
 import { lockDataDir } from './data-dir.ts';
 import { followLoad } from './engine-load.ts';
 import { haltAlone, haltByDaemon } from './halt.ts';
@@ -80,6 +80,7 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
   await mkdir(options.dataDir, { recursive: true, mode: 0o711 });
   parts.add(await lockDataDir(options.dataDir));
   for (const line of checkPrograms({ hasContainerd: existsSync(options.containerd) })) log.warn(line);
+  for (const line of optionWarnings(options)) log.warn(line);
   await warnOfPrivateMounts(log);
   Shell.prepare();
   await favourCommits();

@@ -106,7 +106,8 @@ describe('what cannot run says why', () => {
   }
 
   test('a missing image and a registry that refuses', async () => {
-    await first.ok(['service', 'create', '-d', '--name', 'gone', '--restart-condition', 'none', 'nosuchimage:1']);
+    const missing = `${hosts.outside}:5000/nosuchimage:1`;
+    await first.ok(['service', 'create', '-d', '--name', 'gone', '--restart-condition', 'none', missing]);
     await whyOf('gone', /nosuchimage:1/);
     await first.ok([
       'service',
