@@ -1,9 +1,10 @@
 /** `tscluster doctor` on real hosts: each fault is made, found with its remedy, and mended. */
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { DoctorReport, Finding } from '../../src/model/doctor.ts';
-import { beCalm, formCluster, page } from './cluster.ts';
+import { beCalm, formCluster, nodeTable, page } from './cluster.ts';
 import { type Host, Hosts, must, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
+import { buildPrevious, hasPreviousCommit } from './previous-version.ts';
 
 let hosts: Hosts;
 let n1: Host;
@@ -11,10 +12,10 @@ let n2: Host;
 let n3: Host;
 
 beforeAll(async () => {
-  hosts = await Hosts.up({ prefix: 'tsdr', network: '10.130.0', count: 3 });
+  hosts = await Hosts.up({ prefix: 'tsdr', network: '10.130.0', count: 4 });
   [n1, n2, n3] = [hosts.host(1), hosts.host(2), hosts.host(3)];
   await serveLocalImages(hosts);
-  await formCluster(hosts, 1);
+  await formCluster(hosts, 1, 3);
   await n1.ok(beCalm);
 });
 afterAll(() => hosts?.down());
@@ -198,19 +199,41 @@ test.each([
     'ip link add far type veth && ip addr add 10.130.0.99/32 dev far && sysctl -w net.ipv4.conf.all.arp_ignore=1',
   ],
 ])('a data path address that %s', async (_, setUp) => {
-  const token = (await n1.ok(['join-token', 'worker', '-q'])).trim();
-  const rejoin = async (...flags: string[]) => {
-    await n3.ok(['leave']);
-    await n1.ok(['node', 'rm', '--force', 'n3']);
-    await n3.ok(['join', '--token', token, ...flags, `${n1.address}:2377`]);
-  };
   await settled();
   await sh(n3, setUp);
-  await rejoin('--data-path-addr', '10.130.0.99');
-  const { findings } = await settled();
-  expect(findings).toMatchObject([
-    { check: 'overlay', node: 'n3', problem: expect.stringContaining('address 10.130.0.99') },
-  ]);
-  await rejoin();
-  expect((await settled()).findings).toEqual([]);
+  const token = (await n1.ok(['join-token', 'worker', '-q'])).trim();
+  const values = { ADDRESS: n3.address, TOKEN: token, MANAGER: `${n1.address}:2377` };
+  const finding = await found(() =>
+    n3.ok(['join', '--token', token, '--data-path-addr', '10.130.0.99', values.MANAGER]),
+  );
+  expect(finding).toMatchObject({
+    check: 'overlay',
+    node: 'n3',
+    problem: expect.stringContaining('address 10.130.0.99'),
+  });
+  const [, ...words] = finding.remedy[0]?.run.split(' ') ?? [];
+  await n3.ok(words.map((word) => values[word as keyof typeof values] ?? word));
+  await clean();
+});
+
+test('a network that closes the data path port between all hosts', async () => {
+  const nft = (text: string) => must('nsenter', ['--net=/run/netns/tsdrsw', 'nft', text]);
+  onTestFinished(async () => void (await nft('delete table bridge wall')));
+  const finding = await found(() =>
+    nft('table bridge wall { chain f { type filter hook forward priority 0; udp dport 4789 drop; }; }'),
+  );
+  expect(finding.problem).toContain('open udp/4789 in the firewall of their network');
+});
+
+test.skipIf(!hasPreviousCommit())('a node of the previous version is named, and the others are checked', async () => {
+  const program = await buildPrevious(hosts.dir);
+  const old = hosts.host(4);
+  await old.startEngine(process.execPath, [program, 'daemon', ...old.daemonFlags]);
+  await old.ok(['join', '--token', (await n1.ok(['join-token', 'worker', '-q'])).trim(), `${n1.address}:2377`]);
+  await until('n4 is ready', async () =>
+    (await nodeTable(n1)).find(({ hostname, status }) => hostname === 'n4' && status === 'Ready'),
+  );
+  const { findings, checked } = await doctor();
+  expect(findings).toMatchObject([{ check: 'nodes', node: 'n4', problem: 'n4 runs a version that cannot be checked' }]);
+  expect(checked.join()).toContain('between 3 pairs');
 });

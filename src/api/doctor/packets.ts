@@ -112,12 +112,22 @@ function recordFindings({ node, name, network }: Probed, nodes: readonly Probed[
   ];
 }
 
+/** The node stays a member, and its containers keep running. */
+const rejoin = 'tscluster join --data-path-addr ADDRESS --token TOKEN MANAGER';
+
 /**
  * The receiver's firewall is the usual cause. But a node behind NAT, or one that is cut off while
  * others reach each other, is the cause of what it sends too.
  */
 function overlayFindings(pairs: readonly Pair[]): readonly Finding[] {
   const lost = pairs.filter((pair) => isLost('overlay', pair));
+  const nodes = byFirst(pairs).map(([one]) => one);
+  const isPlain = (one: Probed) => one.network.device !== undefined && admitCommands(one, 'overlay').length === 0;
+  if (nodes[0] !== undefined && lost.length === pairs.length && nodes.every(isPlain)) {
+    const addresses = nodes.map(({ network }) => network.underlay).join(', ');
+    const problem = `no overlay packet passes between any nodes: open udp/${nodes[0].network.dataPathPort} in the firewall of their network or cloud, or give them data path addresses that reach each other (now ${addresses})`;
+    return [{ check: 'overlay', problem, remedy: nodes.flatMap(({ name }) => on(name, rejoin)) }];
+  }
   const isCutOff = (one: Probed) =>
     lost.length < pairs.length && pairs.every((pair) => !pair.includes(one) || lost.includes(pair));
   const suspects = new Set(
@@ -126,16 +136,13 @@ function overlayFindings(pairs: readonly Pair[]): readonly Finding[] {
   return byFirst(lost.map(([from, to]) => (suspects.has(from) ? [from, to] : [to, from]))).map(([one, others]) => {
     const { name, network } = one;
     const { underlay, dataPathPort: port, device } = network;
-    const rejoin = 'tscluster join --data-path-addr ADDRESS --token TOKEN MANAGER';
     const what = `overlay packets ${suspects.has(one) ? `between ${name} and ${namesOf(others)}` : `from ${namesOf(others)} to ${name}`} are lost`;
     const problem =
       device === undefined
         ? `${what}: its data path address ${underlay} is not on that host. Forward udp/${port} from there, or join again with an address that the others reach`
         : `${what}: udp/${port} is closed on that host or on the way, or its data path address ${underlay} cannot be reached`;
     const remedy =
-      device === undefined || admitCommands(one, 'overlay').length === 0
-        ? on(name, 'tscluster leave', rejoin)
-        : admit(one, 'overlay');
+      device === undefined || admitCommands(one, 'overlay').length === 0 ? on(name, rejoin) : admit(one, 'overlay');
     return { check: 'overlay', node: name, problem, remedy };
   });
 }

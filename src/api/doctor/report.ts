@@ -71,7 +71,10 @@ function silenceFindings({ node, name, failure, networkError }: Examined, manage
     return finding(`${name} is down. If it is gone for good, ${removal}`, on(name, 'systemctl start tscluster'));
   }
   if (failure?.isTooOld)
-    return finding(`${name} runs a version that cannot be checked`, on(name, 'apt-get install ./tscluster_*.deb'));
+    return finding(
+      `${name} runs a version that cannot be checked`,
+      on(name, 'apt-get install ./tscluster_VERSION_ARCH.deb'),
+    );
   if (failure !== undefined)
     return finding(
       `${name} could not be checked: ${failure.message}. It has to reach the TCP port of ${manager}`,
