@@ -1,0 +1,65 @@
+/** What several tests ask of guests. */
+import { expect } from 'vitest';
+import { running } from '../e2e/cluster.ts';
+import { must } from '../e2e/hosts.ts';
+import { eventually, type Guest } from './guest.ts';
+import { outside } from './lab.ts';
+
+/**
+ * An emulated CPU can miss three heartbeats. With this, the longest grace period, a node is also
+ * down only because it said so.
+ */
+export const bePatient = ['update', '--node-grace', '10m'];
+
+/** Creates a service of one task, unless the flags say otherwise, and waits until it runs. */
+export async function create(guest: Guest, name: string, args: readonly string[]): Promise<void> {
+  await guest.ok(['service', 'create', '--detach', '--name', name, ...args]);
+  await converged(guest, name);
+}
+
+export async function converged(guest: Guest, service: string): Promise<void> {
+  const args = ['service', 'ls', '--filter', `name=${service}`, '--format', '{{.Name}} {{.Replicas}}'];
+  await eventually(async () => expect(await guest.ok(args)).toMatch(new RegExp(`^${service} ([1-9])/\\1$`, 'm')));
+}
+
+/** Runs a script in the first task of a service, or in the one with this id. */
+export async function inside(guest: Guest, task: string, script: string): Promise<string> {
+  return (await guest.ok(['exec', task, 'sh', '-ec', script])).trim();
+}
+
+export async function nodesOf(guest: Guest, service: string): Promise<readonly string[]> {
+  return (await running(guest, service)).map(({ node }) => node).sort();
+}
+
+/** The main process of each container, as containerd reports it. */
+export async function pids(guest: Guest): Promise<readonly string[]> {
+  const table = await guest.sh('ctr --namespace tscluster tasks ls');
+  return [...table.matchAll(/^(\S+) +(\d+) +RUNNING/gm)].map(([, id, pid]) => `${id} ${pid}`).sort();
+}
+
+/** Asks from outside, with new connections: enough of them to reach each of three tasks. */
+export async function expectNginx(guests: readonly Guest[], port: number): Promise<void> {
+  for (const { address } of guests) {
+    await eventually(async () => {
+      for (let count = 0; count < 12; count++)
+        expect(await must('curl', ['-sS', '-m', '20', `http://${address}:${port}/`])).toContain('Welcome to nginx!');
+    });
+  }
+}
+
+export async function expectWayOut(guest: Guest, task: string): Promise<void> {
+  expect(await inside(guest, task, `wget -qO- http://${outside.name}/`)).toBe(outside.page);
+}
+
+/** `node ls` prints the problems of all nodes. */
+export async function expectNoWarning(guest: Guest): Promise<void> {
+  expect(await guest.cli(['node', 'ls'])).toMatchObject({ code: 0, stderr: '' });
+}
+
+/** Calls the API through a socket file that the container has mounted. */
+export const pingSocket = [
+  ...['perl', '-e'],
+  String.raw`socket(S, 1, 1, 0); connect(S, pack 'S Z108', 1, '/docker.sock') or die "connect: $!";
+    syswrite S, "GET /_ping HTTP/1.0\r\n\r\n"; print scalar <S>`,
+];
+export const mountSocket = ['--mount', 'type=bind,source=/run/tscluster/tscluster.sock,target=/docker.sock'];

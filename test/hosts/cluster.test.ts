@@ -1,0 +1,205 @@
+/**
+ * The guide on two guests with ufw and a third with firewalld, and what befalls a cluster afterwards.
+ * Each test builds the cluster as far as it needs it, so that it also runs alone.
+ */
+import { afterAll, expect, test } from 'vitest';
+import { nodeTable, running } from '../e2e/cluster.ts';
+import {
+  bePatient,
+  converged,
+  create,
+  expectNginx,
+  expectNoWarning,
+  expectWayOut,
+  inside,
+  nodesOf,
+  pids,
+} from './checks.ts';
+import { eventually, Guest } from './guest.ts';
+import { Reader, type Step, setUp, stepsOf } from './guide.ts';
+import { outside } from './lab.ts';
+
+const [host1, host2, host3] = [new Guest(1), new Guest(2), new Guest(3)];
+const two = [host1, host2];
+const three = [...two, host3];
+const reader = new Reader(three);
+
+function once(work: () => Promise<void>): () => Promise<void> {
+  let done: Promise<void> | undefined;
+  return () => (done ??= work());
+}
+
+function needsThird({ host, shown = '' }: Step): boolean {
+  return `${host} ${shown}`.includes('host3');
+}
+
+const twoNodes = once(async () => {
+  await Promise.all(two.map((guest) => setUp(guest, 'ufw')));
+  const steps = stepsOf('Form the cluster').filter((step) => !needsThird(step));
+  await reader.follow(steps.slice(0, 1));
+  await host1.ok(bePatient);
+  await reader.follow([...steps.slice(1), ...stepsOf('Run a service')]);
+});
+
+const threeNodes = once(async () => {
+  await twoNodes();
+  await setUp(host3, 'firewalld');
+  await reader.follow(stepsOf('Form the cluster').filter(needsThird));
+});
+
+async function allReady(guests: readonly Guest[]): Promise<void> {
+  for (const guest of guests) {
+    await eventually(async () => {
+      const states = (await nodeTable(guest)).map(({ status, manager }) => `${status} ${manager}`);
+      expect(states).toEqual(guests.map(() => expect.stringMatching(/^Ready (Leader|Reachable)$/)));
+    });
+  }
+}
+
+/** A task on each node finds each of them by name, and sends it more than one packet. */
+async function expectOverlay(name: string, flags: readonly string[]): Promise<void> {
+  await host1.ok(['network', 'create', '--driver', 'overlay', ...flags, name]);
+  await create(host1, name, ['--mode', 'global', '--network', name, 'busybox', 'httpd', '-f', '-h', '/bin']);
+  const tasks = await running(host1, name);
+  expect(tasks.length).toBeGreaterThan(1);
+  const fetchAll = `for at in ${name} $(nslookup -type=a tasks.${name} | awk '/^Address: /{print $2}'); do
+    timeout 60 wget -qO- http://$at/busybox | cmp - /bin/busybox; echo same; done`;
+  for (const { id } of tasks)
+    await eventually(async () =>
+      expect((await inside(host1, id, fetchAll)).split('\n')).toHaveLength(tasks.length + 1),
+    );
+  for (const { id } of tasks) await expectWayOut(host1, id);
+  await host1.ok(['service', 'rm', name]);
+}
+
+afterAll(() => Promise.all(three.map((guest) => guest.destroy())));
+
+test('two guests form a cluster and run a service as the guide says, and both answer its port', async () => {
+  await twoNodes();
+  expect(new Set(await nodesOf(host1, 'web'))).toEqual(new Set(['host1', 'host2']));
+  await expectNginx(two, 8080);
+  await expectNoWarning(host1);
+  for (const guest of two) expect(await guest.sh('ufw status verbose')).toMatch(/: active.*deny \(incoming\)/s);
+});
+
+test('containers reach each other and the outside by name', async () => {
+  await twoNodes();
+  await expectOverlay('plain', []);
+});
+
+test('an encrypted network needs only ESP to be opened', async () => {
+  await twoNodes();
+  await Promise.all(two.map((guest) => guest.sh('ufw allow proto esp from 192.0.2.0/24')));
+  await expectOverlay('sealed', ['--opt', 'encrypted']);
+});
+
+/** The processes of `web` on the first two guests. */
+async function webPids(): Promise<readonly string[]> {
+  const tasks = await running(host1, 'web');
+  const all = (await Promise.all(two.map(pids))).flat();
+  const found = all.filter((line) => tasks.some(({ id }) => line.includes(id)));
+  expect(found).toHaveLength(3);
+  return found;
+}
+
+test('a restart of the daemons changes nothing', async () => {
+  await twoNodes();
+  const before = await webPids();
+  for (const guest of two) await guest.sh('systemctl restart tscluster');
+  await allReady(two);
+  await expectNginx(two, 8080);
+  expect(await webPids()).toEqual(before);
+  await expectNoWarning(host1);
+});
+
+test('a third guest joins and answers the port, and nothing else changes', async () => {
+  await twoNodes();
+  const before = await webPids();
+  await threeNodes();
+  await allReady(three);
+  await expectNginx(three, 8080);
+  expect(await webPids()).toEqual(before);
+  await expectNoWarning(host1);
+});
+
+test('a task on the third guest has its port and its way out, also after firewalld reloads', async () => {
+  await threeNodes();
+  await create(host1, 'late', ['--constraint', 'node.hostname==host3', '--publish', '8090:80', 'nginx']);
+  await expectNginx(three, 8090);
+  await expectWayOut(host1, 'late.1');
+  await host3.sh('firewall-cmd --reload');
+  await expectNginx(three, 8090);
+  await eventually(() => expectWayOut(host1, 'late.1'));
+  await host1.ok(['service', 'rm', 'late']);
+});
+
+test("the guide's stack runs", async () => {
+  await threeNodes();
+  await reader.follow(stepsOf('Deploy a stack'));
+});
+
+test('doctor finds nothing', async () => {
+  await threeNodes();
+  expect(await host1.cli(['doctor'])).toMatchObject({ code: 0 });
+});
+
+/** Like a database, it stops on SIGINT and takes longer for that than the 90 s that systemd gives. */
+const database = `
+  say() { echo "$*" && echo "$*" >>/data/log; }
+  trap 'say got TERM; exit' TERM
+  trap 'say got INT; sleep 100; say $(wget -qO- http://${outside.name}/); say stopped; exit' INT
+  say started
+  while :; do sleep 3600 & wait; done`;
+
+const rebooted = once(async () => {
+  await threeNodes();
+  await create(host1, 'db', [
+    ...['--constraint', 'node.hostname==host2', '--mount', 'type=bind,source=/srv,target=/data'],
+    ...['--stop-signal', 'SIGINT', '--stop-grace-period', '5m', 'busybox', 'sh', '-c', database],
+  ]);
+  await eventually(() => host2.sh('grep started /srv/log'));
+  await host2.shutDown('reboot');
+  whileOff = { nodes: await nodeTable(host1), web: await nodesOf(host1, 'web') };
+  await host2.powerOn();
+  await allReady(three);
+});
+let whileOff: { nodes: Awaited<ReturnType<typeof nodeTable>>; web: readonly string[] };
+
+test('a reboot stops a task by its own signal, with its grace period, log and network', async () => {
+  await rebooted();
+  const lines = ['started', 'got INT', outside.page, 'stopped'].join('\n');
+  expect(await host2.sh('cat /srv/log')).toContain(lines);
+  await eventually(async () => expect(await host1.ok(['service', 'logs', '--raw', 'db'])).toContain(lines));
+});
+
+test('the managers hear of a reboot, and replace the tasks before the guest is back', async () => {
+  await rebooted();
+  expect(whileOff.nodes.find(({ hostname }) => hostname === 'host2')?.status).toBe('Down');
+  expect(whileOff.web).toHaveLength(3);
+  expect(whileOff.web).not.toContain('host2');
+});
+
+test('after a reboot the guest runs tasks and answers ports again', async () => {
+  await rebooted();
+  await converged(host1, 'db');
+  await expectWayOut(host1, 'db.1');
+  await expectNginx(three, 8080);
+  await expectNoWarning(host1);
+});
+
+test('a guest loses its power, its tasks run on the others, and it rejoins', async () => {
+  await threeNodes();
+  if (!(await nodesOf(host1, 'web')).includes('host3')) {
+    await host1.ok(['service', 'update', '--detach', '--force', 'web']);
+    await eventually(async () => expect(await nodesOf(host1, 'web')).toContain('host3'));
+  }
+  await host1.ok(['update', '--node-grace', '30s']);
+  const steps = stepsOf('Lose a machine');
+  await reader.follow(steps.slice(0, -1));
+  await eventually(async () => expect(await nodesOf(host1, 'web')).toHaveLength(3));
+  expect(await nodesOf(host1, 'web')).not.toContain('host3');
+  await expectNginx(two, 8080);
+  await reader.follow(steps.slice(-1));
+  await allReady(three);
+  await expectNginx([host3], 8080);
+});

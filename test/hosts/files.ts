@@ -1,0 +1,30 @@
+/** What runs keep in `.cache`: what is slow to build, and the logs of the last one. */
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { projectDir } from '../e2e/hosts.ts';
+
+const cache = join(projectDir, '.cache/hosts');
+
+/** What `root.sh` makes. */
+export const rootDir = join(cache, 'root');
+/** The packages, and for each guest its console, its journal and the commands that it ran. */
+export const runDir = join(cache, 'last-run');
+export const debs = { current: join(runDir, 'current.deb'), previous: join(cache, 'previous/tscluster.deb') };
+export type Deb = keyof typeof debs;
+
+export function empty(folder: string): void {
+  rmSync(folder, { recursive: true, force: true });
+  mkdirSync(folder, { recursive: true });
+}
+
+/** Fills the folder anew, unless an earlier run has finished that with the same inputs. */
+export async function cached(folder: string, inputs: readonly string[], fill: () => unknown): Promise<void> {
+  const stamp = join(folder, 'inputs');
+  const digest = createHash('sha256').update(inputs.join('\n')).digest('hex');
+  if (existsSync(stamp) && readFileSync(stamp, 'utf8') === digest) return;
+  console.error(`test:hosts: building ${folder}, which later runs reuse`);
+  empty(folder);
+  await fill();
+  writeFileSync(stamp, digest);
+}

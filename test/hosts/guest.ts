@@ -1,0 +1,195 @@
+/** A Debian 13 machine under qemu. */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { appendFileSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, vi } from 'vitest';
+import { version } from '../../src/lib/installation.ts';
+import { appearance, execute, type Host, must, type Result } from '../e2e/hosts.ts';
+import { cached, type Deb, rootDir, runDir } from './files.ts';
+import { lab, macOf, outside, registry } from './lab.ts';
+
+/** Only ends what hangs. An emulated CPU is at least ten times slower than a real one. */
+const hangMs = 1_200_000;
+
+const qemu = 'qemu-system-x86_64';
+const debFile = `./tscluster_${version}_amd64.deb`;
+const drives = ['disk', 'swap'];
+const firewalls = { ufw: 'ufw allow 22/tcp; ufw --force enable', firewalld: 'systemctl enable --now firewalld' };
+export type Firewall = keyof typeof firewalls;
+/** The one setting that the guide does not have: Docker Hub is out of reach. */
+const useMirror = `printf '[Service]\\nEnvironment=TSCLUSTER_REGISTRY_MIRRORS=${registry}\\n' |
+  install -D -m 644 /dev/stdin /etc/systemd/system/tscluster.service.d/mirror.conf`;
+
+/** Repeats `probe` until it does not throw, and leaves the guests time to work in between. */
+export function eventually<T>(probe: () => Promise<T>): Promise<T> {
+  return vi.waitFor(probe, { timeout: hangMs, interval: 3000 });
+}
+
+export class Guest {
+  readonly name: string;
+  readonly address: string;
+  readonly #host: Host;
+  readonly #logs: string;
+  #qemu: ChildProcess | undefined;
+  #connection: ChildProcess | undefined;
+
+  constructor(index: number) {
+    this.#host = lab.host(index);
+    this.name = `host${index}`;
+    this.address = this.#host.address;
+    this.#logs = join(runDir, this.name);
+  }
+
+  get isOn(): boolean {
+    return this.#qemu?.exitCode === null && this.#qemu.signalCode === null;
+  }
+
+  /**
+   * A new machine with this firewall enabled, and the package in root's home. A boot takes a minute
+   * or two, so it wakes from a snapshot of the first one.
+   */
+  async create(firewall: Firewall, deb: Deb = 'current'): Promise<void> {
+    const snapshot = join(rootDir, `${this.name}-${firewall}`);
+    const script = `${firewalls[firewall]}\n${useMirror}`;
+    const inputs = [await must(qemu, ['--version']), ...this.#qemuArgs(), script];
+    mkdirSync(this.#host.dir);
+    await cached(snapshot, inputs, async () => {
+      await must('qemu-img', ['create', '-f', 'qcow2', '-F', 'raw', '-b', join(rootDir, 'disk'), this.#file('disk')]);
+      await must('qemu-img', ['create', '-f', 'qcow2', this.#file('swap'), '256M']);
+      await this.powerOn();
+      await this.sh(script);
+      await end(this.#connection);
+      this.#qemu?.stdin?.write('stop\nsavevm booted\nquit\n');
+      await this.#off();
+      await must('cp', [...drives.map((name) => this.#file(name)), snapshot]);
+    });
+    await must('cp', [...drives.map((name) => join(snapshot, name)), this.#host.dir]);
+    await this.powerOn(['-loadvm', 'booted']);
+    await this.copyPackage(deb);
+  }
+
+  async copyPackage(deb: Deb): Promise<void> {
+    await this.sh(`curl -fsS -o ${debFile} http://${outside.name}/${deb}`);
+  }
+
+  /** Installs the package in root's home over the installed one. */
+  async reinstall(): Promise<void> {
+    await this.sh(`apt-get install --yes --reinstall ${debFile}`);
+  }
+
+  async powerOn(qemuArgs: readonly string[] = []): Promise<void> {
+    this.#qemu = this.#start(qemu, [...this.#qemuArgs(), ...qemuArgs]);
+    await eventually(async () => {
+      if (this.isOn) await must('ssh', ['-o', 'ConnectTimeout=60', ...this.#sshArgs(), 'true']);
+    });
+    if (!this.isOn) throw new Error(`qemu ended: see ${this.#logs}.console.log`);
+    // All commands share one connection. It also brings the API here, where the CLI is quick.
+    const forward = ['-o', 'StreamLocalBindUnlink=yes', '-L', `${this.#host.socket}:/run/tscluster/tscluster.sock`];
+    this.#connection = this.#start('ssh', ['-M', '-N', ...forward, ...this.#sshArgs()]);
+    await appearance(this.#file('ssh'), hangMs);
+    await this.run('systemctl is-system-running --wait');
+    await this.sh(`date --set @${Date.now() / 1000}`);
+  }
+
+  async cutPower(): Promise<void> {
+    await Promise.all([this.#qemu, this.#connection].map((child) => end(child)));
+    rmSync(this.#file('ssh'), { force: true });
+  }
+
+  /** Resolves when the machine has shut down. It stays off until {@link powerOn}. */
+  async shutDown(command: 'reboot' | 'poweroff'): Promise<void> {
+    await this.sh(`systemd-run --on-active=1 --timer-property=AccuracySec=1 systemctl ${command}`);
+    await this.#off();
+  }
+
+  /** Saves the journal and removes the machine. */
+  async destroy(): Promise<void> {
+    if (this.isOn) {
+      const { stdout } = await execute('ssh', [...this.#sshArgs(), 'journalctl -o short-precise']);
+      writeFileSync(`${this.#logs}.journal.log`, stdout);
+    }
+    await this.cutPower();
+    rmSync(this.#host.dir, { recursive: true, force: true });
+  }
+
+  /** Runs a script in root's shell. */
+  run(script: string, input = ''): Promise<Result> {
+    const args = [...this.#sshArgs(), `set -eo pipefail; ${script}`];
+    return this.#logged(script, execute('ssh', args, { input, timeoutMs: hangMs }));
+  }
+
+  /** Like {@link run}, but a failure throws; gives standard output. */
+  async sh(script: string, input?: string): Promise<string> {
+    return this.#stdout(script, await this.run(script, input));
+  }
+
+  /** `tscluster ARGS`, run in this process against the guest's daemon. */
+  cli(args: readonly string[], input?: string): Promise<Result> {
+    return this.#logged(`tscluster ${args.join(' ')}`, this.#host.cli(args, input));
+  }
+
+  /** Like {@link cli}, but a failure throws; gives standard output. */
+  async ok(args: readonly string[], input?: string): Promise<string> {
+    return this.#stdout(`tscluster ${args.join(' ')}`, await this.cli(args, input));
+  }
+
+  async #off(): Promise<void> {
+    await eventually(async () => expect(this.isOn, `${this.name} is on`).toBe(false));
+    await this.cutPower();
+  }
+
+  #stdout(command: string, { code, stdout, stderr }: Result): string {
+    if (code !== 0) throw new Error(`${this.name}# ${command}\n${stdout}${stderr}exit code ${code}`);
+    return stdout;
+  }
+
+  async #logged(command: string, running: Promise<Result>): Promise<Result> {
+    const time = () => new Date().toISOString().slice(11, 19);
+    const began = time();
+    const result = await running;
+    const text = `${began} # ${command}\n${result.stdout}${result.stderr}\n${time()} exit code ${result.code}\n`;
+    appendFileSync(`${this.#logs}.commands.log`, text);
+    return result;
+  }
+
+  #file(name: string): string {
+    return join(this.#host.dir, name);
+  }
+
+  #start(program: string, args: readonly string[]): ChildProcess {
+    const log = openSync(`${this.#logs}.console.log`, 'a');
+    return spawn(program, args, { stdio: ['pipe', 'ignore', log] });
+  }
+
+  #qemuArgs(): readonly string[] {
+    const { index } = this.#host;
+    const kernelArgs = [
+      `root=/dev/vda rw console=ttyS0 quiet systemd.firstboot=no systemd.hostname=${this.name}`,
+      // For speed.
+      'mitigations=off nokaslr norandmaps tsc=reliable cryptomgr.notests init_on_alloc=0 systemd.ssh_auto=no',
+    ];
+    return [
+      ...['-accel', 'tcg', '-cpu', 'Nehalem', '-m', '1024', '-nodefaults', '-display', 'none', '-no-reboot'],
+      ...['-kernel', join(rootDir, 'kernel'), '-initrd', join(rootDir, 'initrd'), '-append', kernelArgs.join(' ')],
+      ...drives.flatMap((name) => ['-drive', `file=${this.#file(name)},if=virtio`]),
+      ...['-netdev', `tap,id=lan,ifname=tap${index},script=no,downscript=no`],
+      ...['-device', `virtio-net-pci,netdev=lan,mac=${macOf(index)},romfile=`],
+      ...['-device', 'virtio-rng-pci', '-monitor', 'stdio'],
+      ...['-chardev', 'file,id=log,path=/dev/stderr,append=on', '-serial', 'chardev:log'],
+    ];
+  }
+
+  #sshArgs(): readonly string[] {
+    const options = ['BatchMode=yes', 'IdentitiesOnly=yes', 'StrictHostKeyChecking=no', 'UserKnownHostsFile=/dev/null'];
+    return [
+      ...['-F', '/dev/null', '-i', join(rootDir, 'key'), '-S', this.#file('ssh')],
+      ...[...options, 'LogLevel=ERROR'].flatMap((option) => ['-o', option]),
+      `root@${this.address}`,
+    ];
+  }
+}
+
+async function end(child: ChildProcess | undefined): Promise<void> {
+  if (child?.kill('SIGKILL') === true) await once(child, 'exit');
+}

@@ -1,0 +1,55 @@
+/** Builds what needs the network: the guests' root and the packages that they install. */
+import { spawnSync } from 'node:child_process';
+import { openSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { bundles } from '../../scripts/package/bundle.ts';
+import { writeDeb } from '../../scripts/package/formats.ts';
+import { fetchRuntime } from '../../scripts/package/runtime.ts';
+import { messageOf } from '../../src/lib/errors.ts';
+import { hostPrograms } from '../../src/worker/programs.ts';
+import { projectDir } from '../e2e/hosts.ts';
+import { buildPrevious, hasPreviousCommit } from '../e2e/previous-version.ts';
+import { cached, debs, empty, rootDir, runDir } from './files.ts';
+
+/** The last release that has packages. */
+const packagedCommit = '3f7fa91162dec287e94640ea2c9b6639a22c7d83';
+const log = join(runDir, 'prepare.log');
+const epochS = Math.floor(Date.now() / 1000);
+
+function run(program: string, args: readonly string[], cwd = projectDir): void {
+  const output = openSync(log, 'a');
+  const env = { ...process.env, SOURCE_DATE_EPOCH: String(epochS) };
+  if (spawnSync(program, args, { cwd, env, stdio: ['ignore', output, output] }).status !== 0)
+    throw new Error(`${program} ${args.join(' ')} failed: see ${log}`);
+}
+
+async function packagePrevious(): Promise<void> {
+  const work = join(dirname(debs.previous), 'work');
+  const checkout = dirname(dirname(await buildPrevious(work, packagedCommit)));
+  // Packaging reads the licences of npm packages by their paths.
+  const modules = readdirSync(join(projectDir, 'node_modules')).filter((name) => name !== 'raft-ts');
+  for (const path of ['.cache', ...modules.map((name) => `node_modules/${name}`)])
+    symlinkSync(join(projectDir, path), join(checkout, path));
+  for (const script of [['scripts/page.ts'], ['scripts/package/main.ts', '--arch', 'amd64', '--fast']])
+    run(process.execPath, ['-C', 'source', '--import', 'tsx', ...script], checkout);
+  const release = join(checkout, 'release');
+  renameSync(join(release, readdirSync(release).find((name) => name.endsWith('.deb')) ?? ''), debs.previous);
+  rmSync(work, { recursive: true });
+}
+
+async function main(): Promise<void> {
+  if (process.arch !== 'x64') throw new Error("it needs amd64, because the guests run this machine's programs");
+  empty(runDir);
+  const script = join(projectDir, 'test/hosts/root.sh');
+  const packages = [...new Set(hostPrograms.map((program) => program.package))].sort();
+  await cached(rootDir, [readFileSync(script, 'utf8'), ...packages], () => run('bash', [script, rootDir, ...packages]));
+  const content = { bundles: await bundles(), runtime: fetchRuntime('amd64'), epochS };
+  renameSync(await writeDeb(content, { folder: runDir, fast: true }), debs.current);
+  if (hasPreviousCommit(packagedCommit)) await cached(dirname(debs.previous), [packagedCommit], packagePrevious);
+  console.error(`test:hosts: the guests' logs are in ${runDir}`);
+}
+
+await main().catch((error: unknown) => {
+  console.error(`test:hosts: ${messageOf(error)}`);
+  process.exitCode = 1;
+});

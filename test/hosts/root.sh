@@ -1,0 +1,57 @@
+#!/usr/bin/env bash
+# root.sh FOLDER PACKAGE...: builds a Debian 13 server with these packages but without tscluster.
+# FOLDER then has its disk, kernel and initrd, and the key that root logs in with.
+set -euo pipefail
+PATH=/usr/sbin:/usr/bin:/sbin:/bin
+cd "$1"
+shift
+
+debootstrap --variant=minbase --include=eatmydata trixie root
+
+printf '#!/bin/sh\nexit 101\n' >root/usr/sbin/policy-rc.d
+chmod +x root/usr/sbin/policy-rc.d
+mkdir -p root/etc/initramfs-tools/conf.d
+printf 'MODULES=list\nRESUME=none\n' >root/etc/initramfs-tools/conf.d/guest
+printf '%s\n' virtio_pci virtio_blk ext4 crc32c_generic >root/etc/initramfs-tools/modules
+
+chroot root bash -euc '
+  mount -rt proc proc /proc
+  trap "umount /proc" EXIT
+  export DEBIAN_FRONTEND=noninteractive LC_ALL=C
+  get() { eatmydata apt-get -qy --no-install-recommends -o Dpkg::Options::=--force-confold "$@"; }
+  get install linux-image-amd64 linux-sysctl-defaults systemd systemd-sysv udev dbus zstd \
+    openssh-server curl procps iptables ufw firewalld "$@"
+  # Last, because it replaces resolv.conf.
+  get install systemd-resolved
+  get clean
+  systemctl enable systemd-networkd.service
+  systemctl disable firewalld.service
+  # What follows spares an emulated CPU work that has no bearing on containers.
+  systemctl mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer fstrim.timer \
+    e2scrub_all.timer e2scrub_reap.service serial-getty@ttyS0.service getty@tty1.service \
+    getty-static.service
+' bash "$@"
+rm -r root/usr/sbin/policy-rc.d root/var/lib/apt/lists/*
+touch root/etc/.updated root/var/.updated
+# A hundred profiles of desktop programs would take minutes to compile.
+find root/etc/apparmor.d -maxdepth 1 -type f ! -name crun ! -name runc -delete
+mkdir -p root/etc/systemd/system.conf.d
+printf '[Manager]\nDefaultTimeoutStartSec=600\nDefaultDeviceTimeoutSec=600\n' \
+  >root/etc/systemd/system.conf.d/slow.conf
+
+ssh-keygen -q -t ed25519 -N '' -C guest -f key
+install -D -m 600 key.pub root/root/.ssh/authorized_keys
+printf 'UsePAM no\nKexAlgorithms curve25519-sha256\n' >root/etc/ssh/sshd_config.d/quick.conf
+
+# The kernel's command line names a guest, DHCP gives its address, and it makes its own id.
+rm -f root/etc/hostname
+: >root/etc/machine-id
+echo '127.0.0.1 localhost' >root/etc/hosts
+printf '[Match]\nName=en*\n[Network]\nDHCP=ipv4\n' >root/etc/systemd/network/10-wired.network
+ln -sf /run/systemd/resolve/stub-resolv.conf root/etc/resolv.conf
+printf '/dev/vda / ext4 defaults 0 0\n/dev/vdb none swap x-systemd.makefs 0 0\n' >root/etc/fstab
+
+cp root/boot/vmlinuz-* kernel
+cp root/boot/initrd.img-* initrd
+mke2fs -q -t ext4 -d root disk 20G
+rm -rf root

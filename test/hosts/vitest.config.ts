@@ -1,0 +1,19 @@
+import { defineConfig } from 'vitest/config';
+
+const conditions = ['source', 'import', 'node', 'default'];
+const hangMs = 3_600_000;
+
+export default defineConfig({
+  resolve: { conditions },
+  ssr: { resolve: { conditions } },
+  test: {
+    include: ['test/hosts/*.test.ts'],
+    globalSetup: 'test/hosts/lab.ts',
+    // One for the cluster, and one for the files with a single guest.
+    maxWorkers: 2,
+    cache: false,
+    testTimeout: hangMs,
+    hookTimeout: hangMs,
+    reporters: ['verbose'],
+  },
+});
