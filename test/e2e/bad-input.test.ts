@@ -16,6 +16,7 @@ beforeAll(async () => {
   first = hosts.host(1);
   stranger = hosts.host(3);
   await serveLocalImages(hosts);
+  await Promise.all([1, 2].map((at) => hosts.host(at).start(['--insecure-registry', `${hosts.outside}:5000`])));
   await formCluster(hosts, 1, 2);
   await stranger.start();
 });
