@@ -2,6 +2,7 @@
  * The guide on two guests with ufw and a third with firewalld, and what befalls a cluster afterwards.
  * Each test builds the cluster as far as it needs it, so that it also runs alone.
  */
+import { createServer } from 'node:http';
 import { afterAll, expect, test } from 'vitest';
 import { nodeTable, running } from '../e2e/cluster.ts';
 import {
@@ -24,8 +25,8 @@ const two = [host1, host2];
 const three = [...two, host3];
 const reader = new Reader(three);
 
-function once(work: () => Promise<void>): () => Promise<void> {
-  let done: Promise<void> | undefined;
+function once<T>(work: () => Promise<T>): () => Promise<T> {
+  let done: Promise<T> | undefined;
   return () => (done ??= work());
 }
 
@@ -87,9 +88,8 @@ test('containers reach each other and the outside by name', async () => {
   await expectOverlay('plain', []);
 });
 
-test('an encrypted network needs only ESP to be opened', async () => {
+test('an encrypted network works without a further rule in ufw', async () => {
   await twoNodes();
-  await Promise.all(two.map((guest) => guest.sh('ufw allow proto esp from 192.0.2.0/24')));
   await expectOverlay('sealed', ['--opt', 'encrypted']);
 });
 
@@ -143,40 +143,52 @@ test('doctor finds nothing', async () => {
   expect(await host1.cli(['doctor'])).toMatchObject({ code: 0 });
 });
 
-/** Like a database, it stops on SIGINT and takes longer for that than the 90 s that systemd gives. */
+/**
+ * Like a database, it stops on SIGINT and needs more than the 90 s that systemd gives. Then it asks
+ * a server of this test, which so decides when the shutdown may end.
+ */
 const database = `
   say() { echo "$*" && echo "$*" >>/data/log; }
   trap 'say got TERM; exit' TERM
-  trap 'say got INT; sleep 100; say $(wget -qO- http://${outside.name}/); say stopped; exit' INT
+  trap 'say got INT; sleep 100; say $(wget -qO- http://${outside.name}:8099/); exit' INT
   say started
   while :; do sleep 3600 & wait; done`;
 
+/** Reboots host2. Gives what the managers showed once its tasks of `web` ran elsewhere. */
 const rebooted = once(async () => {
   await threeNodes();
+  expect(await nodesOf(host1, 'web')).toContain('host2');
   await create(host1, 'db', [
     ...['--constraint', 'node.hostname==host2', '--mount', 'type=bind,source=/srv,target=/data'],
-    ...['--stop-signal', 'SIGINT', '--stop-grace-period', '5m', 'busybox', 'sh', '-c', database],
+    ...['--stop-signal', 'SIGINT', '--stop-grace-period', '20m', 'busybox', 'sh', '-c', database],
   ]);
   await eventually(() => host2.sh('grep started /srv/log'));
+  const shown = eventually(async () => {
+    expect((await nodesOf(host1, 'web')).filter((node) => node !== 'host2')).toHaveLength(3);
+    return { nodes: await nodeTable(host1), log: (await host1.cli(['service', 'logs', '--raw', 'db'])).stdout };
+  });
+  const settled = Promise.allSettled([shown]);
+  const server = createServer((_, response) => void settled.then(() => response.end('flushed')));
+  server.listen(8099, outside.address);
   await host2.shutDown('reboot');
-  whileOff = { nodes: await nodeTable(host1), web: await nodesOf(host1, 'web') };
+  await settled;
+  server.close();
   await host2.powerOn();
   await allReady(three);
+  return { shown };
 });
-let whileOff: { nodes: Awaited<ReturnType<typeof nodeTable>>; web: readonly string[] };
 
 test('a reboot stops a task by its own signal, with its grace period, log and network', async () => {
   await rebooted();
-  const lines = ['started', 'got INT', outside.page, 'stopped'].join('\n');
-  expect(await host2.sh('cat /srv/log')).toContain(lines);
-  await eventually(async () => expect(await host1.ok(['service', 'logs', '--raw', 'db'])).toContain(lines));
+  // A line is in this file only if it could be written to standard output.
+  expect(await host2.sh('cat /srv/log')).toContain('started\ngot INT\nflushed\n');
+  await eventually(async () => expect(await host1.ok(['service', 'logs', '--raw', 'db'])).toContain('flushed'));
 });
 
-test('the managers hear of a reboot, and replace the tasks before the guest is back', async () => {
-  await rebooted();
-  expect(whileOff.nodes.find(({ hostname }) => hostname === 'host2')?.status).toBe('Down');
-  expect(whileOff.web).toHaveLength(3);
-  expect(whileOff.web).not.toContain('host2');
+test('the managers hear of a reboot, and replace tasks while the last container still stops', async () => {
+  const { nodes, log } = await (await rebooted()).shown;
+  expect(nodes).toContainEqual(expect.objectContaining({ hostname: 'host2', status: 'Disconnected' }));
+  expect(log).toBe('started\ngot INT\n');
 });
 
 test('after a reboot the guest runs tasks and answers ports again', async () => {
@@ -189,10 +201,9 @@ test('after a reboot the guest runs tasks and answers ports again', async () => 
 
 test('a guest loses its power, its tasks run on the others, and it rejoins', async () => {
   await threeNodes();
-  if (!(await nodesOf(host1, 'web')).includes('host3')) {
-    await host1.ok(['service', 'update', '--detach', '--force', 'web']);
-    await eventually(async () => expect(await nodesOf(host1, 'web')).toContain('host3'));
-  }
+  // The reboot above has moved a task there, unless this test runs alone.
+  if (!(await nodesOf(host1, 'web')).includes('host3')) await host1.ok(['service', 'update', '--force', 'web']);
+  expect(await nodesOf(host1, 'web')).toContain('host3');
   await host1.ok(['update', '--node-grace', '30s']);
   const steps = stepsOf('Lose a machine');
   await reader.follow(steps.slice(0, -1));

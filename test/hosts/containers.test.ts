@@ -55,6 +55,8 @@ describe('with no-new-privileges', () => {
     await eventually(async () => expect(await guest.ok(['service', 'logs', '--raw', 'hardened'])).toMatch(/^\d/m));
     expect(await guest.cli(['service', 'logs', '--raw', 'hardened'])).toEqual({ code: 0, stdout: '0\n', stderr: '' });
     expect(await inside(guest, 'hardened.1', 'kill -0 1; cat /proc/1/attr/current')).toContain('tscluster-default');
+    // Reading this link needs the right to trace.
+    expect(await inside(guest, 'hardened.1', 'readlink /proc/1/exe')).toBe('/bin/busybox');
   });
 
   test('--init passes the stop signal on', async () => {

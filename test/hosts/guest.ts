@@ -3,7 +3,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, vi } from 'vitest';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { expect } from 'vitest';
 import { version } from '../../src/lib/installation.ts';
 import { appearance, execute, type Host, must, type Result } from '../e2e/hosts.ts';
 import { cached, type Deb, rootDir, runDir } from './files.ts';
@@ -21,9 +22,18 @@ export type Firewall = keyof typeof firewalls;
 const useMirror = `printf '[Service]\\nEnvironment=TSCLUSTER_REGISTRY_MIRRORS=${registry}\\n' |
   install -D -m 644 /dev/stdin /etc/systemd/system/tscluster.service.d/mirror.conf`;
 
-/** Repeats `probe` until it does not throw, and leaves the guests time to work in between. */
-export function eventually<T>(probe: () => Promise<T>): Promise<T> {
-  return vi.waitFor(probe, { timeout: hangMs, interval: 3000 });
+/** Repeats `probe` until it does not throw. It leaves the guests most of the time for their work. */
+export async function eventually<T>(probe: () => Promise<T>): Promise<T> {
+  const end = performance.now() + hangMs;
+  for (;;) {
+    const began = performance.now();
+    try {
+      return await probe();
+    } catch (error) {
+      if (performance.now() > end) throw error;
+    }
+    await sleep(Math.min(10_000, 1000 + 4 * (performance.now() - began)));
+  }
 }
 
 export class Guest {

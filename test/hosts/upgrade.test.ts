@@ -38,10 +38,8 @@ describe.skipIf(!existsSync(debs.previous))('after an upgrade from the last rele
     await eventually(() => expectNoWarning(guest));
   });
 
-  test("a new container has today's AppArmor profile", async () => {
-    await create(guest, 'hardened', ['--security-opt', 'no-new-privileges', 'busybox', 'sleep', '86400']);
-    expect(await inside(guest, 'hardened.1', 'sleep 100 & kill $!; echo sent')).toBe('sent');
-    await guest.ok(['service', 'rm', 'hardened']);
+  test("an old container has today's AppArmor profile, so its processes signal each other", async () => {
+    expect(await inside(guest, 'db.1', 'sleep 100 & kill $!; echo sent')).toBe('sent');
   });
 
   test('the first poweroff stops an old container by its own signal', async () => {
