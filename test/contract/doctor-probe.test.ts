@@ -11,7 +11,7 @@ import { packetFindings } from '../../src/api/doctor/packets.ts';
 import { canEncrypt } from '../../src/worker/network/kernel/xfrm.ts';
 import { execute, must } from '../e2e/hosts.ts';
 
-const { prefix, network } = { prefix: 'tsdp', network: '10.131.0' };
+const { prefix, network } = { prefix: 'tsdp', network: '10.139.7' };
 const program = fileURLToPath(new URL('doctor-probe-host.ts', import.meta.url));
 const inside = (at: number, ...words: string[]) => [`--net=/run/netns/${prefix}${at}`, ...words];
 const removeHosts = () =>

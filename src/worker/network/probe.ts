@@ -95,7 +95,7 @@ export class Probe {
     const ports = [...(state === undefined ? [] : portQuestions(self, state))];
     const names = nameQuestion('doctor.invalid');
     const questions = [...ways.flatMap(({ sizes }) => sizes.map(([, one]) => one)), ...ports.flatMap(([, all]) => all)];
-    // With a network, the names process has to run. Without one, it starts with the first container.
+    // The names process starts with the first network or container.
     const endStandIn = state?.networks.size === 0 ? await standIn(plan) : undefined;
     const [isNameKnown] = await Promise.all([this.#askOwnName(), this.#ask([names, ...questions])]).finally(endStandIn);
     const hasPassed = (question: Question) => this.#passed.has(JSON.stringify(question));
