@@ -1,3 +1,4 @@
+import type { Clock } from '../lib/clock.ts';
 import { Signal } from '../lib/signal.ts';
 import type { AssignedConfig, AssignedSecret, AssignedTask, AssignmentSet } from '../model/assignment.ts';
 import type { Dependencies } from './executor/port.ts';
@@ -91,6 +92,17 @@ export class DependencyStore implements Dependencies {
     this.#secrets.clear();
     this.#configs.clear();
     this.#credentials.clear();
+  }
+
+  /** Waits for the first full set, but no longer than `limitMs`. */
+  async fullSet(clock: Clock, limitMs: number, signal: AbortSignal): Promise<void> {
+    let isLate = false;
+    const cancel = clock.timer(limitMs, () => {
+      isLate = true;
+      this.#changed.notify();
+    });
+    await this.#changed.until(() => this.#complete || isLate, signal).finally(cancel);
+    signal.throwIfAborted(); // the set may have ended the task
   }
 
   /**

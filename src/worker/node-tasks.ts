@@ -4,10 +4,8 @@
  * has sent the full set of assignments.
  */
 
-import { abortable } from '../lib/abortable.ts';
 import { assert } from '../lib/assert.ts';
-import { type Cancel, type Clock, deadline } from '../lib/clock.ts';
-import { deferred } from '../lib/deferred.ts';
+import { type Clock, deadline } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
@@ -25,6 +23,7 @@ import { lastOutput } from './last-output.ts';
 import type { Reporter } from './reporter.ts';
 import type { StoredTask, TaskDb, TaskDbChange } from './task-db.ts';
 import { TaskManager } from './task-manager.ts';
+import { TaskWriter } from './task-writer.ts';
 
 export interface NodeTasksOptions {
   readonly executor: Executor;
@@ -38,11 +37,6 @@ export interface NodeTasksOptions {
 
 /** Tasks that prepare at a time. */
 const preparingMax = 16;
-/**
- * How long the status of a live task waits to share a sync with others. If it is lost, the next
- * agent repeats the task's steps, which finds the container.
- */
-const statusDelayMs = 500;
 /** How long `halt` waits beyond the stop grace period, in case containerd is down. */
 const haltLimitMs = 20_000;
 /** How long a halted task waits to hear whether it was replaced, before it starts again. */
@@ -55,21 +49,16 @@ export class NodeTasks {
   readonly #preparing = new Semaphore(preparingMax);
   readonly #applying = new SerialQueue();
   readonly #taskGone = new Signal();
-  readonly #writes = new Set<Promise<void>>();
-  /** They go to the disk with the next write. */
-  readonly #statuses: TaskDbChange[] = [];
-  #cancelStatusWrite: Cancel | undefined;
+  readonly #disk: TaskWriter;
   #mode: 'running' | 'stopping' | 'removing' = 'running';
   #bootId = '';
   /** Leftovers of unknown tasks are removed once per run, after the first full set. */
   #isReconciled = false;
-  #isDbClosed = false;
   #isHalting = false;
-  /** Resolves after the first full set. */
-  readonly #news = deferred<void>();
 
   constructor(options: NodeTasksOptions) {
     this.#options = options;
+    this.#disk = new TaskWriter(options);
   }
 
   get size(): number {
@@ -133,18 +122,14 @@ export class NodeTasks {
     await this.#applying.idle();
     await this.#beginHalt(this.list());
     const halted = Promise.all([...this.#tasks.values()].map((task) => task.halt()));
-    await deadline(this.#options.clock, this.stopGraceMs + haltLimitMs, halted, () => {
-      const left = this.list().filter(({ status }) => !isTerminal(status.state) && status.halted !== true);
-      const names = left.map(({ task }) => task.id).join(', ');
-      return new ClusterError('deadline', `these tasks did not stop in time (is containerd running?): ${names}`);
-    });
-    await this.#write([]);
+    await deadline(this.#options.clock, this.stopGraceMs + haltLimitMs, halted, () => notHalted(this.list()));
+    await this.#disk.write([]);
   }
 
   /** The mark of an earlier boot lets the next agent start the tasks, also if no boot follows. */
   #beginHalt(tasks: readonly Pick<StoredTask, 'task' | 'status'>[]): Promise<void> {
     this.#isHalting = true;
-    return this.#write(
+    return this.#disk.write(
       tasks.map(({ task, status }) => ({ kind: 'status', taskId: task.id, status, bootId: 'earlier' })),
     );
   }
@@ -159,9 +144,8 @@ export class NodeTasks {
    * Resolves when everything is on disk. The next agent finds a container that stops after this.
    */
   async close(): Promise<void> {
-    await Promise.all([this.#applying.idle(), this.#write([]), ...this.#writes]);
-    this.#isDbClosed = true;
-    await this.#options.db.close();
+    await this.#applying.idle();
+    await this.#disk.close();
   }
 
   // Assignments.
@@ -172,7 +156,7 @@ export class NodeTasks {
     const tasks = [...new Map(set.tasks.filter((task) => this.#hasId(task)).map((task) => [task.id, task])).values()];
     const fresh = tasks.filter((task) => !this.#tasks.has(task.id));
     const changed = tasks.filter((task) => this.#tasks.has(task.id));
-    await this.#write([
+    await this.#disk.write([
       ...fresh.map((task): TaskDbChange => ({ kind: 'put', entry: this.#unknown(task) })),
       ...changed.flatMap((task) => this.#rewrite(task)),
     ]);
@@ -186,7 +170,6 @@ export class NodeTasks {
     }
     if (set.kind === 'full' && !this.#isReconciled) {
       this.#isReconciled = true;
-      this.#news.resolve();
       await this.#discardUnknown();
     }
   }
@@ -234,11 +217,11 @@ export class NodeTasks {
     manager.update(task);
     const { reporter } = this.#options;
     const { state, halted } = manager.status;
-    // The managers already have this status.
-    if (task.status.state > state || (task.status.state === state && task.status.halted === halted))
-      reporter.forget(task.id);
+    // In the same state a report may still be news: after a boot, the task has another container.
+    const isKnown = task.status.state === state && task.status.halted === halted;
+    if (task.status.state > state) reporter.forget(task.id);
     // The managers lost this status in a recovery from older state.
-    else if (!reporter.has(task.id)) reporter.put(task.id, manager.status);
+    else if (!isKnown && !reporter.has(task.id)) reporter.put(task.id, manager.status);
   }
 
   /** Removes what an earlier agent left of tasks that are not assigned to this node any more. */
@@ -272,7 +255,7 @@ export class NodeTasks {
       random,
       preparing: this.#preparing,
       dependencies: async (needing, signal) => {
-        if (status.halted === true) await this.#untilNews(signal);
+        if (status.halted === true) await this.#dependencies.fullSet(clock, newsLimitMs, signal);
         await this.#dependencies.ready(needing, signal);
       },
       observed: (taskId, observed) => this.#observed(taskId, observed),
@@ -284,20 +267,14 @@ export class NodeTasks {
     manager.start();
   }
 
-  async #untilNews(signal: AbortSignal): Promise<void> {
-    const cancel = this.#options.clock.timer(newsLimitMs, this.#news.resolve);
-    await abortable(this.#news.promise, signal).finally(cancel);
-    signal.throwIfAborted();
-  }
-
   #observed(taskId: string, status: TaskStatus): void {
     const manager = this.#tasks.get(taskId);
     if (manager === undefined) return;
     // Before `ready`, the next agent prepares the task again whatever the disk says.
     if (status.state >= TaskState.ready) {
-      this.#statuses.push({ kind: 'status', taskId, status, bootId: this.#bootOf(manager) });
-      if (isTerminal(status.state)) void this.#write([]);
-      else this.#cancelStatusWrite ??= this.#options.clock.timer(statusDelayMs, () => void this.#write([]));
+      const change = { kind: 'status', taskId, status, bootId: this.#bootOf(manager) } as const;
+      if (isTerminal(status.state)) void this.#disk.write([change]);
+      else this.#disk.writeSoon(change);
     }
     if (!manager.unassigned) this.#options.reporter.put(taskId, status);
   }
@@ -310,20 +287,13 @@ export class NodeTasks {
   #removed(taskId: string): void {
     this.#tasks.delete(taskId);
     this.#options.reporter.forget(taskId);
-    void this.#write([{ kind: 'remove', taskId }]);
+    void this.#disk.write([{ kind: 'remove', taskId }]);
     this.#taskGone.notify();
   }
+}
 
-  /** A disk that fails does not stop the tasks: they continue, and a restart may forget them. */
-  async #write(own: readonly TaskDbChange[]): Promise<void> {
-    const changes = [...this.#statuses.splice(0), ...own];
-    this.#cancelStatusWrite?.();
-    this.#cancelStatusWrite = undefined;
-    if (changes.length === 0 || this.#isDbClosed) return;
-    const { db, log } = this.#options;
-    const done = db.write(changes).catch((error) => log.error('storing tasks', { reason: messageOf(error) }));
-    this.#writes.add(done);
-    await done;
-    this.#writes.delete(done);
-  }
+function notHalted(tasks: readonly Pick<StoredTask, 'task' | 'status'>[]): ClusterError {
+  const left = tasks.filter(({ status }) => !isTerminal(status.state) && status.halted !== true);
+  const names = left.map(({ task }) => task.id).join(', ');
+  return new ClusterError('deadline', `these tasks did not stop in time (is containerd running?): ${names}`);
 }

@@ -2,6 +2,7 @@ import { nodeGraceMs } from '../../model/cluster-labels.ts';
 import { nanosToMs } from '../../model/defaults.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { DispatcherLimits } from './limits.ts';
+import type { RegisteredNode } from './registered-node.ts';
 
 const periodMinMs = 100;
 const periodMaxMs = 60_000;
@@ -11,10 +12,10 @@ const periodDefaultNanos = 1e9;
  * For the leader's own agent. Both run in one process, so its heartbeats detect only a broken
  * connection, and the leader pays for both of their ends.
  */
-export const ownPeriodMinMs = 5_000;
+const ownPeriodMinMs = 5_000;
 
 /** How often an agent sends a heartbeat: the cluster's setting, longer in a large cluster. */
-export function heartbeatPeriodMs(view: ClusterView, { nodesPerPeriod, stretchMax }: DispatcherLimits): number {
+function heartbeatPeriodMs(view: ClusterView, { nodesPerPeriod, stretchMax }: DispatcherLimits): number {
   const set = view.cluster()?.spec.Dispatcher.HeartbeatPeriod ?? 0;
   const periodMs = nanosToMs(set > 0 ? set : periodDefaultNanos);
   const stretch = Math.min(stretchMax, Math.max(1, view.count('node') / nodesPerPeriod));
@@ -25,13 +26,33 @@ export function heartbeatPeriodMs(view: ClusterView, { nodesPerPeriod, stretchMa
  * The silence after which a node is down: the cluster's setting, but never less than two
  * heartbeats.
  */
-export function heartbeatGraceMs(
-  view: ClusterView,
-  heartbeatMs: number,
-  { missedHeartbeats }: DispatcherLimits,
-): number {
+function heartbeatGraceMs(view: ClusterView, heartbeatMs: number, { missedHeartbeats }: DispatcherLimits): number {
   const set = nodeGraceMs(view.cluster()?.spec.Labels);
   return set === undefined ? heartbeatMs * missedHeartbeats : Math.max(set, 2 * heartbeatMs);
+}
+
+/** The times of nodes that have a session with this leader. */
+export class Heartbeats {
+  readonly #view: ClusterView;
+  readonly #leaderId: string;
+  readonly #limits: DispatcherLimits;
+
+  constructor(view: ClusterView, leaderId: string, limits: DispatcherLimits) {
+    this.#view = view;
+    this.#leaderId = leaderId;
+    this.#limits = limits;
+  }
+
+  periodMs(nodeId: string): number {
+    const periodMs = heartbeatPeriodMs(this.#view, this.#limits);
+    return nodeId === this.#leaderId ? Math.max(periodMs, ownPeriodMinMs) : periodMs;
+  }
+
+  /** A host that shuts down has the time of a stopped daemon, also if it cannot say `leaving`. */
+  graceMs({ heartbeatMs, halt }: RegisteredNode): number {
+    const graceMs = heartbeatGraceMs(this.#view, heartbeatMs, this.#limits);
+    return halt === undefined ? graceMs : Math.max(graceMs, this.#limits.leaveGraceMs);
+  }
 }
 
 const recoveryWindowMinMs = 30_000;

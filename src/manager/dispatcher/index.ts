@@ -35,7 +35,7 @@ import type { LeaderLoop, Store } from '../store/port.ts';
 import { Admission } from './admission.ts';
 import { Assignments } from './assignments.ts';
 import { Certificates } from './certificates.ts';
-import { heartbeatGraceMs, heartbeatPeriodMs, ownPeriodMinMs, registrationWindows } from './heartbeat.ts';
+import { Heartbeats, registrationWindows } from './heartbeat.ts';
 import { StatusIntake } from './intake.ts';
 import { type DispatcherLimits, defaultDispatcherLimits } from './limits.ts';
 import { Liveness } from './liveness.ts';
@@ -79,6 +79,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   readonly #options: DispatcherOptions;
   readonly #limits: DispatcherLimits;
   readonly #admission: Admission;
+  readonly #heartbeats: Heartbeats;
   readonly #liveness: Liveness;
   readonly #writer: NodeWriter;
   readonly #intake: StatusIntake;
@@ -98,6 +99,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#options = options;
     this.#limits = { ...defaultDispatcherLimits, ...options.limits };
     this.#admission = new Admission({ view: store.view, clock, limits: this.#limits });
+    this.#heartbeats = new Heartbeats(store.view, options.nodeId, this.#limits);
     this.#liveness = new Liveness(clock, (nodeId) => this.#silent(nodeId));
     this.#writer = new NodeWriter(store, { clock, log });
     this.#intake = new StatusIntake({ store, clock, log, waitingMax: this.#limits.waitingStatusesMax });
@@ -199,13 +201,13 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     const { nodeId } = session;
     const { store, random, managers } = this.#options;
     const role = store.view.get('node', nodeId)?.role ?? 'worker';
-    const heartbeatMs = this.#periodMs(nodeId);
+    const heartbeatMs = this.#heartbeats.periodMs(nodeId);
     const sets = this.#networks.register(nodeId);
     const assignments = new Assignments(nodeId, (taskId) => this.#networks.delaysStop(taskId));
     const node = new RegisteredNode(session, { assignments, role, heartbeatMs });
     if (description.halting === true) node.halt = 'announced';
     this.#nodes.set(nodeId, node);
-    this.#liveness.watch(nodeId, this.#graceMs(node));
+    this.#liveness.watch(nodeId, this.#heartbeats.graceMs(node));
     const recoveredAt = store.view.cluster()?.recoveredAt;
     session.send({ kind: 'welcome', session: newId(random), heartbeatMs, ...defined({ recoveredAt }) });
     session.send({ kind: 'managers', peers: managers() });
@@ -227,8 +229,8 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   heartbeat(session: Session): void {
     const node = this.#nodes.get(session.nodeId);
     if (node?.session !== session) return;
-    node.heartbeatMs = this.#periodMs(session.nodeId);
-    this.#liveness.touch(session.nodeId, this.#graceMs(node));
+    node.heartbeatMs = this.#heartbeats.periodMs(session.nodeId);
+    this.#liveness.touch(session.nodeId, this.#heartbeats.graceMs(node));
     session.send({ kind: 'beatAck', heartbeatMs: node.heartbeatMs });
   }
 
@@ -291,19 +293,8 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   #alive(session: Session): RegisteredNode | undefined {
     const node = this.#nodes.get(session.nodeId);
     if (node?.session !== session) return undefined;
-    this.#liveness.touch(session.nodeId, this.#graceMs(node));
+    this.#liveness.touch(session.nodeId, this.#heartbeats.graceMs(node));
     return node;
-  }
-
-  #periodMs(nodeId: string): number {
-    const periodMs = heartbeatPeriodMs(this.#options.store.view, this.#limits);
-    return nodeId === this.#options.nodeId ? Math.max(periodMs, ownPeriodMinMs) : periodMs;
-  }
-
-  /** A host that shuts down has the time of a stopped daemon, also if it cannot say `leaving`. */
-  #graceMs({ heartbeatMs, halt }: RegisteredNode): number {
-    const graceMs = heartbeatGraceMs(this.#options.store.view, heartbeatMs, this.#limits);
-    return halt === undefined ? graceMs : Math.max(graceMs, this.#limits.leaveGraceMs);
   }
 
   #silent(nodeId: string): void {
@@ -326,7 +317,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     if (rootsOf(before) !== rootsOf(after)) this.#certificates.changed(this.#nodes.keys());
     if (nodeGraceMs(before?.spec.Labels) === nodeGraceMs(after?.spec.Labels)) return;
     // Restart every connected node's deadline with the new grace period.
-    for (const [nodeId, node] of this.#nodes) this.#liveness.touch(nodeId, this.#graceMs(node));
+    for (const [nodeId, node] of this.#nodes) this.#liveness.touch(nodeId, this.#heartbeats.graceMs(node));
   }
 }
 
