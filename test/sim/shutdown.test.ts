@@ -41,7 +41,8 @@ async function clusterWith(seed: number, spec: Partial<ServiceSpec>, template: P
 
 describe.each(seeds)('a host that shuts down (seed %i)', (seed) => {
   test('loses its traffic, then stops its task, and only then and at once another node runs it', async () => {
-    const cluster = await clusterWith(seed, { EndpointSpec: published }, { StopGracePeriod: 120e9 });
+    const ContainerSpec = { Image, StopGracePeriod: 120e9 };
+    const cluster = await clusterWith(seed, { EndpointSpec: published }, { ContainerSpec });
     const { world, first, host, tasks } = cluster;
     world.slowContainers = true;
     await cluster.shutDown([host], () => {
