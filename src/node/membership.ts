@@ -3,27 +3,25 @@
  * role. A membership starts once and ends once. Changes of its role, certificate and identity run
  * one after the other.
  */
-import { type Clock, sleep } from '../lib/clock.ts';
-import { defined } from '../lib/defined.ts';
+import { type Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
-import type { ManagerPeer } from '../model/assignment.ts';
 import type { FinalBackup, NodeInfo } from '../model/control.ts';
 import { certificateFacts } from '../pki/facts.ts';
 import { GrpcDialer } from '../rpc/client.ts';
 import type { TlsIdentity } from '../rpc/credentials.ts';
 import type { Group, Route } from '../rpc/port.ts';
 import type { AgentActivity } from '../worker/agent.ts';
-import { addressDoubts, type Doubt, localAddress } from './addresses.ts';
+import { KnownManagers } from './known-managers.ts';
 import type { LocalManager } from './local-manager.ts';
 import { LocalWorker, type WorkerParts } from './local-worker.ts';
 import { type Bootstrap, ManagerRole } from './manager-role.ts';
 import type { MemberIdentity } from './member-identity.ts';
+import { type AddressInfo, OwnAddresses } from './own-addresses.ts';
 import { OwnCertificate } from './own-certificate.ts';
 import { Rediscovery } from './rediscovery.ts';
-import { hostOf, interfaceAddresses } from './system.ts';
 
 export interface MembershipOptions {
   readonly dataDir: string;
@@ -39,20 +37,8 @@ export interface MembershipOptions {
   readonly onCommit?: () => void;
 }
 
-export type MemberInfo = Pick<
-  NodeInfo,
-  | 'nodeId'
-  | 'nodeAddr'
-  | 'role'
-  | 'error'
-  | 'warnings'
-  | 'managers'
-  | 'clusterId'
-  | 'containers'
-  | 'dataPathAddr'
-  | 'addressNotes'
-  | 'networks'
->;
+export type MemberInfo = AddressInfo &
+  Pick<NodeInfo, 'nodeId' | 'role' | 'error' | 'managers' | 'clusterId' | 'containers'>;
 
 export const noMember: MemberInfo = {
   nodeId: '',
@@ -69,15 +55,8 @@ const removedMessage =
   'this node was removed from the cluster, its containers were stopped: run "tscluster leave --force" here, then join again with a join token';
 export const lockedMessage =
   'this manager is locked, but its containers continue: run "tscluster unlock" and give it the unlock key of the cluster';
-const noNetworksMessage =
-  'this node has not set up its networks yet, so it cannot tell whether they work: run "tscluster info" later, and see the daemon\'s log if this stays';
 const managerReadyMs = 15_000;
-const sessionLimitMs = 15_000;
-const networksLimitMs = 10_000;
-const lookMs = 25;
 const managerReturnMs = 3_000;
-/** Many requests ask for `info`, and listing a host's addresses reads every container's link. */
-const doubtsKeptMs = 5_000;
 
 export class Membership {
   readonly #options: MembershipOptions;
@@ -87,24 +66,27 @@ export class Membership {
   readonly #role: ManagerRole;
   readonly #certificate: OwnCertificate;
   readonly #rediscovery: Rediscovery;
+  readonly #addresses: OwnAddresses;
+  readonly #managers: KnownManagers;
   readonly #changes = new SerialQueue();
   readonly #end = new AbortController();
-  #doubts: { readonly until: number; readonly list: readonly Doubt[] } | undefined;
-  /** `init` or `join` has waited for the first network sync in vain. */
-  #isLate = false;
 
   constructor(options: MembershipOptions, identity: MemberIdentity) {
     const { clock, route = (addr) => addr } = options;
     this.#options = options;
     this.identity = identity;
-    this.#dialer = new GrpcDialer(identity.current, clock, (addr) => route(this.#target(addr)));
+    const serially = (work: () => Promise<void>) => this.#serially(work);
+    const shared = { identity, clock, ended: this.#end.signal, worker: () => this.#worker, serially };
+    this.#addresses = new OwnAddresses({ ...shared, isManager: () => this.manager !== undefined });
+    this.#managers = new KnownManagers({ ...shared, peers: () => this.manager?.peers() });
+    this.#dialer = new GrpcDialer(identity.current, clock, (addr) => route(this.#addresses.target(addr)));
     this.#certificate = this.#newCertificate();
     this.#role = new ManagerRole({
       ...options,
       identity,
       dialer: this.#dialer,
       renewCertificate: () => this.#certificate.renew(),
-      serially: (work) => this.#serially(work),
+      serially,
       ended: this.#end.signal,
       onLaterGroup: (group) => this.#followLaterGroup(group),
       // The leader's own agent sends few heartbeats, so it would notice a broken session late.
@@ -130,20 +112,15 @@ export class Membership {
 
   info(): MemberInfo {
     const { nodeId, clusterId, role } = this.identity.subject;
-    const networks = this.#worker.networks();
-    const doubts = (isWrong: boolean) =>
-      this.#addressDoubts().flatMap(({ message, isLikelyWrong }) => (isLikelyWrong === isWrong ? message : []));
-    const late = this.#isLate && networks?.state.self === undefined ? [noNetworksMessage] : [];
+    const addresses = this.#addresses.info();
     return {
       nodeId,
       clusterId,
       role,
-      nodeAddr: this.#nodeAddr(),
-      ...defined({ dataPathAddr: this.identity.current.dataPathAddr, networks }),
-      addressNotes: doubts(false),
+      ...addresses,
       error: this.#trouble(),
-      warnings: [...doubts(true), ...late, ...this.#role.warnings],
-      managers: this.#managers(),
+      warnings: [...addresses.warnings, ...this.#role.warnings],
+      managers: this.#managers.list(),
       containers: this.#worker.containers(),
     };
   }
@@ -170,24 +147,15 @@ export class Membership {
     // serves what it can.
     if (!isNew) await this.manager?.ready(managerReturnMs).catch(() => {});
     if (isPromotion && this.#role.desired === undefined) this.#role.follow('manager');
-    // `init` and `join` show the problems that the first sync finds, a firewall for instance.
-    if (isNew) this.#isLate = !(await this.#networksSynced());
+    if (isNew) await this.#addresses.settle();
   }
 
   /**
    * Adds manager addresses given by the user. Resolves once this node is in a session. Errors:
    * `unavailable`.
    */
-  async lookFor(addrs: readonly string[]): Promise<void> {
-    const known = this.#managers().filter(({ addr }) => !addrs.includes(addr));
-    const managers = [...addrs.map((addr) => ({ nodeId: '', addr })), ...known];
-    this.#worker.setManagers(managers);
-    this.#rememberManagers(managers);
-    if (await this.#within(sessionLimitMs, () => this.#worker.connected())) return;
-    throw new ClusterError(
-      'unavailable',
-      `This node belongs to the cluster, and its containers go on, but it finds no leader: does a manager at ${addrs.join(', ')} run, and can this node reach it?`,
-    );
+  lookFor(addrs: readonly string[]): Promise<void> {
+    return this.#managers.lookFor(addrs);
   }
 
   /** Moves the traffic between containers to this IP address. Containers keep running. */
@@ -196,9 +164,8 @@ export class Membership {
       this.#end.signal.throwIfAborted();
       await this.identity.save({ ...this.identity.current, dataPathAddr });
     });
-    this.#doubts = undefined;
     await this.#worker.describe();
-    await this.#networksSynced();
+    await this.#addresses.settle();
   }
 
   /** Transfers leadership and ends the agent's session. Containers keep running. */
@@ -228,33 +195,6 @@ export class Membership {
     }
   }
 
-  /** Waits until `isTrue`. False: the time is up, or the membership has ended. */
-  async #within(limitMs: number, isTrue: () => boolean): Promise<boolean> {
-    const { clock } = this.#options;
-    for (const end = clock.monotonic() + limitMs; !isTrue(); await sleep(clock, lookMs))
-      if (clock.monotonic() >= end || this.#end.signal.aborted) return false;
-    return true;
-  }
-
-  /** The first records may come before the managers have stored this node's address. */
-  #networksSynced(): Promise<boolean> {
-    const { advertiseAddr, dataPathAddr = hostOf(advertiseAddr) } = this.identity.current;
-    return this.#within(networksLimitMs, () => this.#worker.networks()?.state.self?.underlay === dataPathAddr);
-  }
-
-  /** A worker is left alone: behind one router, it may advertise the same address as a manager. */
-  #target(addr: string): string {
-    const { advertiseAddr, listenAddr } = this.identity.current;
-    return addr === advertiseAddr && this.manager !== undefined ? localAddress(listenAddr) : addr;
-  }
-
-  #addressDoubts(): readonly Doubt[] {
-    const now = this.#options.clock.monotonic();
-    if (this.#doubts === undefined || now >= this.#doubts.until)
-      this.#doubts = { until: now + doubtsKeptMs, list: addressDoubts(this.identity.current, interfaceAddresses()) };
-    return this.#doubts.list;
-  }
-
   #finish(): void {
     this.#rediscovery.stop();
     this.#certificate.stop();
@@ -278,14 +218,6 @@ export class Membership {
     return this.identity.standing === 'locked' ? '' : this.#certificate.trouble();
   }
 
-  #nodeAddr(): string {
-    return this.identity.current.advertiseAddr.replace(/:\d+$/, '');
-  }
-
-  #managers(): readonly ManagerPeer[] {
-    return this.manager?.peers() ?? this.identity.current.managers;
-  }
-
   #newWorker(): LocalWorker {
     const { worker, clock, random, log } = this.#options;
     const { current, subject, standing } = this.identity;
@@ -297,12 +229,12 @@ export class Membership {
       clock,
       random,
       log,
-      addr: this.#nodeAddr(),
+      addr: this.#addresses.nodeAddr,
       dataPathAddr: () => this.identity.current.dataPathAddr,
       certificate: () => certificateFacts(this.identity.current),
       onRole: (role) => this.#role.follow(role),
       onCertificate: (desired) => this.#certificate.follow(desired),
-      onManagers: (peers) => this.#rememberManagers(peers),
+      onManagers: (peers) => this.#managers.remember(peers),
       onRemoved: () => this.#removed(),
       recoveredAt: current.recoveredAt ?? 0,
       onRecovered: (recoveredAt) => this.#followLaterGroup({ recoveredAt, managers: [] }),
@@ -318,7 +250,7 @@ export class Membership {
       isAccepted: () => this.#worker.connected(),
       signOwn: (csrPem) => this.manager?.signOwn(csrPem),
       dialer: this.#dialer,
-      managers: () => this.#managers().map(({ addr }) => addr),
+      managers: () => this.#managers.list().map(({ addr }) => addr),
       serially: (work) => this.#serially(work),
       clock,
       random,
@@ -365,16 +297,6 @@ export class Membership {
       await this.#role.leaveEarlierGroup();
       const isManager = identity.subject.role === 'manager' && this.#role.desired !== 'worker';
       if (isManager && this.manager === undefined) this.#role.follow('manager');
-    });
-  }
-
-  #rememberManagers(managers: readonly ManagerPeer[]): void {
-    if (managers.length === 0) return;
-    this.#serially(async () => {
-      const identity = this.identity;
-      if (JSON.stringify(identity.current.managers) === JSON.stringify(managers)) return;
-      identity.current = { ...identity.current, managers };
-      await identity.save();
     });
   }
 }

@@ -111,6 +111,8 @@ test('init refuses an address that cannot work and names a mistyped one, and its
     stdout: expect.stringContaining(`${one.address}:2377`),
     stderr: '',
   });
+  expect((await join(one, one, '--advertise-addr', one.address)).stderr).toBe('');
+  expect((await join(one, one, '--advertise-addr', '10.173.0.11')).stderr).toContain('has no effect on a member');
 });
 
 test("init and join print the node's own network problems at once, and a worker's info has them", async () => {
