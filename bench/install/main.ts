@@ -74,7 +74,7 @@ async function commands(): Promise<void> {
     console.log(`tscluster ${line}, median of 11: ${await root.ok(`(${runs}) 2>&1 | sort -n | sed -n 6p`)}`);
   }
   assert.equal(await root.ok('tscluster __complete service ps w'), 'web');
-  assert.equal(await root.ok('systemd-analyze verify --man=no tscluster.service 2>&1'), '');
+  assert.equal(await root.ok('systemd-analyze verify --man=no tscluster.service tscluster-halt.service 2>&1'), '');
   await root.ok(
     'tscluster backup /root/backup; tscluster join-token -q manager | tscluster backup verify /root/backup',
   );
@@ -88,11 +88,31 @@ async function upgrade(): Promise<void> {
   await timed('installing again', () => root.ok(way.upgrade));
   assert.notEqual(await daemon(), oldDaemon);
   await serving();
+  await root.ok('systemctl restart tscluster-halt');
   await timed('systemctl stop', () => root.ok('systemctl stop tscluster'));
   await until('an answer without the daemon', () => page(host.address, 8080));
   await timed('systemctl start', () => root.ok('systemctl start tscluster'));
   await serving();
   assert.deepEqual([await processes(), await settings()], before);
+}
+
+/** The second shutdown finds the daemon stopped. */
+async function shutdown(): Promise<void> {
+  const script = `trap "sleep 2; echo INT \\$(wget -qO- http://${hosts.outside}:5000/v2/); exit" INT; while sleep 1; do :; done`;
+  await root.ok(`tscluster service create -d --name db --stop-signal SIGINT --restart-condition none \
+    --mount type=bind,source=/run/tscluster/tscluster.sock,target=/api.sock busybox sh -c '${script}'`);
+  const running = () =>
+    until('1/1', () => root.ok('tscluster service ls | grep 1/1; tscluster exec db.1 test -S /api.sock'));
+  await running();
+  const tasks = await root.ok('tscluster service ps -q db web');
+  for (const before of ['systemctl restart tscluster', 'systemctl stop tscluster']) {
+    await root.ok(before);
+    await timed(`shutdown after ${before}`, () => root.halt('orderly'));
+    await root.boot().then(serving).then(running);
+  }
+  assert.equal(await root.ok('tscluster service ps -q db web'), tasks);
+  assert.equal(await root.ok('tscluster service logs --raw db'), 'INT {}\nINT {}');
+  await root.ok('tscluster service rm db');
 }
 
 async function reboot(): Promise<void> {
@@ -156,7 +176,8 @@ try {
   await serveLocalImages(hosts);
   cpSync(join(projectDir, 'release'), join(root.folder, 'root'), { recursive: true });
   await root.boot();
-  for (const step of [install, commands, upgrade, reboot, wrongFlags, joinAndReboot, wrongUnit, remove]) await step();
+  for (const step of [install, commands, upgrade, shutdown, reboot, wrongFlags, joinAndReboot, wrongUnit, remove])
+    await step();
   console.log('Every check passed.');
 } catch (error) {
   console.error(error);
