@@ -149,6 +149,16 @@ test('a service shows its virtual addresses and the ports that were chosen', asy
   });
 });
 
+test('a service that Traefik reaches by its virtual address shows none on ingress, where its port is closed', async () => {
+  const { api, id } = await attached();
+  const { Spec, Version } = (await api.get(`/services/${id}`)).body as { Spec: object; Version: { Index: number } };
+  const Labels = { 'traefik.swarm.lbswarm': 'true' };
+  await api.post(`/services/${id}/update?version=${Version.Index}`, { ...Spec, Labels });
+  expect((await api.get(`/services/${id}`)).body['Endpoint']).toMatchObject({
+    VirtualIPs: [{ NetworkID: 'front' }, { NetworkID: 'front' }],
+  });
+});
+
 test('a port without a number is not shown before one was chosen', async () => {
   const api = await TestApi.make();
   const Ports = [{ TargetPort: 80 }, { TargetPort: 81, PublishedPort: 8081, PublishMode: 'host' }];

@@ -88,14 +88,16 @@ function withDefaults(spec: ReturnType<typeof convertServiceSpec>) {
 }
 
 /** The allocated ports, or the fixed ports of the spec until then. */
-function convertEndpoint({ spec: { EndpointSpec: spec }, endpoint }: Service, ingressPool: string) {
+function convertEndpoint({ spec: { EndpointSpec: spec, Labels }, endpoint }: Service, ingressPool: string) {
   const ports = endpoint?.ports ?? (spec?.Ports ?? []).filter((port) => (port.PublishedPort ?? 0) > 0);
   const vips = (endpoint?.vips ?? []).flatMap(({ networkId, addresses }) =>
     addresses.map((Addr) => ({ NetworkID: networkId, Addr })),
   );
   // In Docker, services with published ports have an address on the network `ingress`. Monitoring
-  // finds them by it.
-  if (spec?.Mode !== 'dnsrr' && ports.some((port) => publishMode(port) === 'ingress')) {
+  // finds them by it. With `lbswarm`, Traefik takes any of the addresses and connects to the
+  // container's port, which does not answer at this one.
+  const isProxied = vips.length > 0 && Object.keys(Labels ?? {}).some((key) => /^traefik\.\w+\.lbswarm$/i.test(key));
+  if (spec?.Mode !== 'dnsrr' && !isProxied && ports.some((port) => publishMode(port) === 'ingress')) {
     vips.push({ NetworkID: 'ingress', Addr: `${publishedAddress(ingressPool)}/32` });
   }
   return {
