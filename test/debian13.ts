@@ -2,8 +2,10 @@
  * A small Debian 13, so that tests meet the programs of today's hosts on whatever system they run.
  * `scripts/setup peer` builds it. None of its services is ever started outside a test's namespace.
  */
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -35,6 +37,61 @@ export function lacksDebian13(): boolean {
  */
 export function debian13Path(): string {
   return [join(folder, 'bin'), process.env['PATH']].join(delimiter);
+}
+
+export interface Debian13Host {
+  /** A `PATH` on which `ufw`, `firewall-cmd`, `iptables` and `ip6tables` are this host's. */
+  readonly path: string;
+  /** The words that run a line of shell there. */
+  command(line: string): readonly [program: string, ...args: string[]];
+  /** Ends all its processes. The rules stay in the network namespace. */
+  stop(): Promise<void>;
+}
+
+/** For `command`. firewalld goes on in the background. */
+export const startFirewalld = `
+[ -e /run/dbus/pid ] || { mkdir -p /run/dbus; dbus-daemon --system >/dev/null 2>&1; }
+firewalld >/dev/null 2>&1
+until firewall-cmd --state; do sleep 0.2; done`;
+
+/** Gives a network namespace a Debian 13 of its own, whose changes to files are kept in memory. */
+export async function startDebian13(netns: string): Promise<Debian13Host> {
+  const dir = mkdtempSync(join(tmpdir(), 'tsc-debian13-'));
+  const script = `
+    read -r pid _ </proc/self/stat
+    mount -t tmpfs changes "$1"; cd "$1"; mkdir upper work lower root
+    mount --bind "$2" lower
+    mount -t overlay -o lowerdir=lower,upperdir=upper,workdir=work debian13 root
+    mount -t proc proc root/proc
+    exec chroot root /bin/sh -c "echo $pid; read -r end"`;
+  const own = ['unshare', '--mount', '--pid', '--fork', 'sh', '-ec', script, 'sh', dir, debian13Root];
+  const init = spawn('nsenter', [`--net=/run/netns/${netns}`, ...own], { stdio: ['pipe', 'pipe', 'inherit'] });
+  const ended = once(init, 'close');
+  const [pid] = (await Promise.race([once(init.stdout, 'data'), ended])) as [unknown];
+  if (!Buffer.isBuffer(pid)) throw new Error('Debian 13 did not start');
+  const enter = [
+    '-t',
+    pid.toString().trim(),
+    '-m',
+    '-n',
+    '-p',
+    '-r',
+    '-w',
+    '/usr/bin/env',
+    '-i',
+    'PATH=/usr/sbin:/usr/bin',
+  ];
+  for (const name of ['ufw', 'firewall-cmd', 'iptables', 'ip6tables'])
+    writeFileSync(join(dir, name), `#!/bin/sh\nexec nsenter ${enter.join(' ')} ${name} "$@"\n`, { mode: 0o755 });
+  return {
+    path: [dir, debian13Path()].join(delimiter),
+    command: (line) => ['nsenter', ...enter, 'sh', '-ec', line],
+    stop: async () => {
+      init.stdin.end();
+      await ended;
+      rmSync(dir, { recursive: true });
+    },
+  };
 }
 
 /** Does nothing if it is there. Returns why it could not be built, if so. */
@@ -84,6 +141,7 @@ function writeStandIns(draft: string): void {
       '#!/bin/sh',
       'root=${0%/*}/../root',
       ...(['ip', 'bridge', 'ss'].includes(name) ? ['cd "${IPROUTE2_ROOT:-$root}" || exit'] : []),
+      ...(name === 'nft' ? [`export XTABLES_LIBDIR="${libraries}/xtables"`] : []),
       `exec "${libraries}/${loader}" --library-path "${libraries}" --argv0 ${name} "$0.elf" "$@"`,
     ];
     writeFileSync(join(draft, 'bin', name), `${lines.join('\n')}\n`, { mode: 0o755 });

@@ -242,7 +242,9 @@ describe('beside other programs', () => {
   test('a firewall that drops what is forwarded is reported', async () => {
     await on('h1', 'nft', 'table inet mine { chain onward { type filter hook forward priority 10; policy drop; }; }');
     expect(problemsOf(await world.sync(cluster))).toEqual([
-      'firewall: table inet mine drops what is forwarded, which cuts containers off: accept input and output interfaces tscg* and ing0 in its chain onward',
+      expect.stringMatching(
+        /^firewall: chain onward of table inet mine blocks what this host forwards .*: nft 'insert rule inet mine onward iifname "tscg\*" accept' && /,
+      ),
     ]);
     await on('h1', 'nft', 'delete table inet mine');
   });

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { defined } from '../../src/lib/defined.ts';
 import {
   type NetworkRecord,
   type NetworkState,
@@ -33,6 +34,8 @@ const udp = require('dgram').createSocket('udp4');
 udp.on('message', (m, from) => udp.send(answer(from.address), from.port, from.address)).bind(80);
 `;
 
+export const outside = '10.99.0.9';
+
 export interface SyncResult {
   readonly host: number;
   readonly overlay: number;
@@ -45,6 +48,8 @@ export class LabNode {
   readonly netns: string;
   readonly prefix: string;
   readonly stateDir: string;
+  /** More variables for the next `open`. */
+  env: NodeJS.ProcessEnv = {};
   #child: ChildProcess | undefined;
   #next = 1;
   readonly #calls = new Map<number, { resolve: (value: never) => void; reject: (error: Error) => void }>();
@@ -68,12 +73,15 @@ export class LabNode {
 
   get self(): SelfRecord {
     const same = { dataPathPort: 4789, gatewayPools: ['172.28.0.0/14'], ingressPool: '10.255.0.0/16' };
-    return { ...this.peer, ...same };
+    return { ...this.peer, ...same, managerPort: 2377 };
   }
 
   async open(): Promise<void> {
     const args = [`--net=/run/netns/${this.netns}`, process.execPath, '-C', 'source', '--import', 'tsx', script];
-    const child = spawn('nsenter', [...args, this.stateDir, this.prefix], { stdio: ['pipe', 'pipe', 'inherit'] });
+    const child = spawn('nsenter', [...args, this.stateDir, this.prefix], {
+      stdio: ['pipe', 'pipe', 'inherit'],
+      env: { ...process.env, ...this.env },
+    });
     this.#child = child;
     child.on('exit', () => {
       for (const { reject } of this.#calls.values()) reject(new Error('the node ended'));
@@ -144,6 +152,7 @@ export interface LabContainer {
   readonly serviceId: string;
   readonly attachments: readonly NetworkAddresses[];
   active: boolean;
+  gateway?: string | undefined;
 }
 
 /** A miniature cluster that computes the managers' network records from containers and services. */
@@ -167,9 +176,10 @@ export class Lab {
     return node;
   }
 
-  async up(): Promise<void> {
+  /** `prepare` runs when the hosts are there, before their drivers start. */
+  async up(prepare?: () => Promise<void>): Promise<void> {
     await this.#removeNamespaces();
-    const sw = `${this.prefix}sw`;
+    const sw = this.switch;
     const batch = (args: readonly string[], lines: readonly string[]) => must('ip', [...args, '-batch', '-'], lines);
     await batch([], [`netns add ${sw}`, ...this.nodes.map(({ netns }) => `netns add ${netns}`)]);
     await batch(
@@ -186,6 +196,7 @@ export class Lab {
     for (const { netns, underlay } of this.nodes) {
       await batch(['-n', netns], ['link set lo up', `addr add ${underlay}/24 dev eth0`, 'link set eth0 up']);
     }
+    await prepare?.();
     await Promise.all(this.nodes.map((node) => node.open()));
   }
 
@@ -203,6 +214,35 @@ export class Lab {
     return container;
   }
 
+  /** Runs the service `web`, with port 8080 and a container `wN` on each of these nodes. */
+  async runWeb(...nodes: readonly LabNode[]): Promise<void> {
+    const [networkId, subnets] = ['netweb0000000000', [{ subnet: '10.1.0.0/24', gateway: '10.1.0.1' }]];
+    this.networks.set(networkId, {
+      id: networkId,
+      name: 'front',
+      driver: 'overlay',
+      vni: 4097,
+      subnets,
+      internal: false,
+      options: {},
+    });
+    const networks = [{ networkId, addresses: ['10.1.0.2/24'], aliases: [] }];
+    const ports = [{ protocol: 'tcp', published: 8080, target: 80, source: 'preserve' }] as const;
+    this.services.set('web', { id: 'web', name: 'web', mode: 'vip', networks, ports });
+    for (const node of nodes)
+      this.declare(node, `w${node.index}`, 'web', [{ networkId, addresses: [`10.1.0.1${node.index}/24`] }]);
+    await this.tell();
+    for (const { index } of nodes) await this.run(`w${index}`);
+    await this.tell();
+  }
+
+  /** Who answers port 8080 at this address, and whom they see. */
+  async askWeb(address: string, from = this.switch): Promise<readonly string[]> {
+    const answers: string[] = [];
+    for (const _ of this.containers) answers.push(await this.getFrom(from, `${address}:8080`));
+    return answers.toSorted();
+  }
+
   /** Sends the current network state to every node. */
   async tell(): Promise<void> {
     this.#version++;
@@ -215,8 +255,9 @@ export class Lab {
 
   stateFor(node: LabNode): NetworkState {
     const tasks = [...this.containers.values()].map((container): TaskRecord => {
-      const { taskId, serviceId, attachments, active } = container;
-      return { taskId, serviceId, nodeId: container.node.id, names: [taskId], attachments, active };
+      const { taskId, serviceId, attachments, active, gateway } = container;
+      const nodeId = container.node.id;
+      return { taskId, serviceId, nodeId, names: [taskId], attachments, active, ...defined({ gateway }) };
     });
     return {
       version: this.#version,
@@ -235,12 +276,31 @@ export class Lab {
   async run(taskId: string): Promise<void> {
     const container = this.container(taskId);
     const sandbox = await container.node.attach(taskId, container.attachments);
+    container.gateway = sandbox.gateway;
+    // As the runtime would.
+    const sysctls = Object.entries(sandbox.sysctls ?? {}).map(([name, value]) => `${name}=${value}`);
+    if (sysctls.length > 0) await this.inside(taskId, 'sysctl', '-qw', ...sysctls);
     this.#servers.push(
       spawn('nsenter', [`--net=${sandbox.netnsPath}`, process.execPath, '-e', server, taskId], { stdio: 'ignore' }),
     );
     await until(`server of ${taskId}`, async () =>
       (await this.get(taskId, 'http://127.0.0.1/')) === `${taskId} 127.0.0.1` ? true : undefined,
     );
+  }
+
+  /** Gives the switch the address `outside`, and a server like that of a container. */
+  async serveOutside(): Promise<void> {
+    await must('ip', ['-n', this.switch, '-batch', '-'], ['link set lo up', `addr add ${outside}/24 dev br0`]);
+    const args = [`--net=/run/netns/${this.switch}`, process.execPath, '-e', server, 'outside'];
+    this.#servers.push(spawn('nsenter', args, { stdio: 'ignore' }));
+    await until(
+      'the server outside',
+      async () => (await this.getFrom(this.switch, outside)).startsWith('outside') || undefined,
+    );
+  }
+
+  get switch(): string {
+    return `${this.prefix}sw`;
   }
 
   container(taskId: string): LabContainer {
@@ -255,9 +315,13 @@ export class Lab {
     return execute('nsenter', [`--net=/run/netns/${node.prefix}-${taskId}`, program, ...args]);
   }
 
-  async get(taskId: string, url: string, ...more: readonly string[]): Promise<string> {
-    const { code, stdout } = await this.inside(
-      taskId,
+  get(taskId: string, url: string, ...more: readonly string[]): Promise<string> {
+    return this.getFrom(`${this.container(taskId).node.prefix}-${taskId}`, url, ...more);
+  }
+
+  async getFrom(netns: string, url: string, ...more: readonly string[]): Promise<string> {
+    const { code, stdout } = await execute('nsenter', [
+      `--net=/run/netns/${netns}`,
       'curl',
       '-s',
       '-g',
@@ -267,7 +331,7 @@ export class Lab {
       '20',
       ...more,
       url,
-    );
+    ]);
     if (code === 0) return stdout.trim();
     return code === 7 ? 'refused' : code === 28 ? 'no answer' : `curl ${code}`;
   }

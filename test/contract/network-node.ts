@@ -8,6 +8,7 @@ import { messageOf } from '../../src/lib/errors.ts';
 import { silentLog } from '../../src/lib/log.ts';
 import { realClock, realRandom, terminalLog } from '../../src/lib/real.ts';
 import { emptyNetworkState } from '../../src/model/network.ts';
+import { createNamesPart } from '../../src/worker/network/dns/index.ts';
 import { composeDriver } from '../../src/worker/network/driver.ts';
 import { createHostPart } from '../../src/worker/network/host/index.ts';
 import { createKernel, type Kernel } from '../../src/worker/network/kernel/kernel.ts';
@@ -17,6 +18,8 @@ import type { DriverPart } from '../../src/worker/network/parts.ts';
 import { decodeState } from '../../src/worker/network/records.ts';
 
 const [stateDir = '', prefix = ''] = process.argv.slice(2);
+/** As in the daemon: with names, and with syncs that nobody asked for. */
+const isWhole = process.env['WHOLE'] !== undefined;
 const log = process.env['TRACE'] === undefined ? silentLog : terminalLog(new Set(['all']));
 const kernels = { host: createKernel(), overlay: createKernel() };
 /** Simulates a kernel that rejects rules, as when it lacks memory or a module. */
@@ -44,12 +47,18 @@ let again = () => {};
 const driver = composeDriver({ stateDir, prefix, clock: realClock, random: realRandom, log }, (fullSync) => {
   again = fullSync;
   return {
-    host: createHostPart({ clock: realClock, log, kernel: kernels.host }),
+    host: createHostPart({ clock: realClock, log, kernel: kernels.host, ...(isWhole ? { again } : {}) }),
     overlay: createOverlayPart({ prefix, clock: realClock, log, kernel: moody }),
-    names: noNames,
+    names: isWhole
+      ? createNamesPart({ stateDir: `${stateDir}/names`, clock: realClock, random: realRandom, log, again })
+      : noNames,
   };
 });
 let state = emptyNetworkState;
+let reported: readonly string[] = [];
+driver.onProblems((problems) => {
+  reported = problems.map(({ message }) => message);
+});
 
 const calls: Record<string, (argument: unknown) => Promise<unknown>> = {
   start: () => driver.start(),
@@ -60,6 +69,8 @@ const calls: Record<string, (argument: unknown) => Promise<unknown>> = {
     return driver.apply(state);
   },
   list: () => driver.list(),
+  /** What the driver last reported by itself. */
+  problems: async () => reported,
   /** Runs a full sync. Returns the number of modifying commands and the problems. */
   sync: async () => {
     const before = { host: kernels.host.changes, overlay: kernels.overlay.changes };

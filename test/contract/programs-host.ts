@@ -9,7 +9,7 @@ import { silentLog } from '../../src/lib/log.ts';
 import { realClock } from '../../src/lib/real.ts';
 import { emptyNetworkState } from '../../src/model/network.ts';
 import { createHostPart } from '../../src/worker/network/host/index.ts';
-import { anything, ourRules, Watch, type Watched } from '../../src/worker/network/host/watch.ts';
+import { anything, firewallRules, Watch, type Watched } from '../../src/worker/network/host/watch.ts';
 import { run } from '../../src/worker/run.ts';
 import { until } from '../e2e/hosts.ts';
 
@@ -48,7 +48,7 @@ async function isQuiet(): Promise<boolean> {
   const plane = createHostPart({ clock: realClock, log: silentLog });
   await plane.sync(desired, { full: true });
   let isDisturbed = false;
-  for (const watched of [anything, ourRules]) {
+  for (const watched of [anything, firewallRules]) {
     new Watch(hasty, watched, () => {
       isDisturbed = true;
     }).start();
@@ -67,10 +67,12 @@ await nft([
   `add element ip tsc many { ${addresses.join(', ')} }`,
 ]);
 const listed = await run('nft', ['list', 'set', 'ip', 'tsc', 'many']);
+// `nft monitor` reads all sets before it listens, and begins anew after each change meanwhile.
+await nft(['delete set ip tsc many']);
 const found = {
   elements: listed.match(/10\.0\./g)?.length,
   missing: await run('ip', ['-batch', '-'], { input: 'link set lo up\nlink delete gone\n' }).catch(messageOf),
-  rules: await notices(ourRules, () => nft(['add rule ip tsc nat accept', 'flush chain ip tsc nat'])),
+  rules: await notices(firewallRules, () => nft(['add rule ip tsc nat accept', 'flush chain ip tsc nat'])),
   links: await notices(anything, () => run('ip', ['-batch', '-'], { input: 'link set lo down\nlink set lo up\n' })),
   isQuiet: await isQuiet(),
 };

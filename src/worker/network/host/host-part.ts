@@ -23,15 +23,16 @@ import {
   without,
 } from '../parts.ts';
 import { Backends } from './backends.ts';
+import { Firewalls } from './firewalls/index.ts';
+import { needsOf } from './firewalls/needs.ts';
 import { type GatewayLink, gatewayLink, isInternal, linkState, makeLinks } from './gateway-link.ts';
 import { type HostPlan, planHost } from './links-and-routes.ts';
 import { gatewayAddress, linkName } from './names.ts';
 import { hostTable, hostTable6 } from './nftables.ts';
-import { removeAccepts } from './other-firewalls.ts';
 import { PortClaims } from './port-claims.ts';
 import { readHost, readObserved } from './read.ts';
 import { growNeighbourTable, removeHost, syncHost } from './sync.ts';
-import { anything, ourRules, Watch } from './watch.ts';
+import { anything, firewallRules, Watch } from './watch.ts';
 
 export interface PartOptions {
   readonly clock: Clock;
@@ -48,13 +49,14 @@ export class HostPart implements DriverPart {
   readonly #connections: Connections;
   readonly #backends: Backends;
   readonly #tables: Tables;
+  readonly #firewalls: Firewalls;
   /**
    * The kernel's state, as far as this process has read or written it. Undefined: it has to be
    * read.
    */
   #observed: NamespaceState | undefined;
   #underlay: Underlay = { address: '', isLocal: false, innerMtu: 1_450 };
-  /** Problems found by the last read of the host: conflicting programs, firewalls and routes. */
+  /** Problems found by the last read of the host: conflicting programs and routes. */
   #found: readonly NetworkProblem[] = [];
   #cancelRetry: Cancel | undefined;
   #isClosed = false;
@@ -68,10 +70,12 @@ export class HostPart implements DriverPart {
     this.#connections = new Connections(kernel, options);
     this.#backends = new Backends(this.#connections);
     this.#tables = new Tables(kernel, undefined);
+    this.#firewalls = new Firewalls(kernel, options);
     const { again, clock, log } = options;
     if (again === undefined) return;
     this.#changes = new Watch(clock, anything, again);
-    this.#rules = new Watch(clock, ourRules, () => {
+    this.#rules = new Watch(clock, firewallRules, (mayBeOurs) => {
+      if (!mayBeOurs) return this.#firewalls.recheck();
       log.info('firewall rules may have been removed: comparing all of them');
       again();
     });
@@ -105,10 +109,12 @@ export class HostPart implements DriverPart {
     if (full) this.#forget();
     this.#changes?.start(); // first: what changes while the host is read counts as well
     const problems = await this.#reconcile(self, desired);
+    // After our tables: they lose their rules when they are replaced, and filter what is admitted.
+    this.#rules?.start();
+    const blocked = await this.#firewalls.sync(needsOf(self, desired.state, this.#underlay), full);
     await this.#ports.releaseUnwanted();
-    this.#rules?.start(); // last: tables that are replaced lose their rules
     this.#scheduleRetry();
-    return [...ports, ...problems, ...(this.#connections.isMissing ? [conntrackMissing] : [])];
+    return [...ports, ...blocked, ...problems, ...(this.#connections.isMissing ? [conntrackMissing] : [])];
   }
 
   async close(): Promise<void> {
@@ -120,7 +126,7 @@ export class HostPart implements DriverPart {
   async destroy(): Promise<void> {
     await this.#stop();
     this.#forget();
-    await removeAccepts(this.#kernel);
+    await this.#firewalls.destroy();
     await removeHost(this.#kernel, (await readObserved(this.#kernel)).observed);
     await this.#tables.remove(['ip', 'ip6']);
     await this.#ports.releaseAll();
@@ -131,7 +137,7 @@ export class HostPart implements DriverPart {
     this.#changes?.stop();
     this.#cancelRetry?.();
     this.#cancelRetry = undefined;
-    await this.#connections.close();
+    await Promise.all([this.#connections.close(), this.#firewalls.stop()]);
   }
 
   #forget(): void {

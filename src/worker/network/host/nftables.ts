@@ -2,6 +2,7 @@
 import { canonicalAddress, contains, parseBlock } from '../../../model/ip.ts';
 import {
   encryptedPort,
+  type NetworkState,
   type PeerRecord,
   publishedAddress,
   type SelfRecord,
@@ -103,13 +104,20 @@ function guardOfPort(family: 'ip' | 'ip6', port: number): string {
 }
 
 /**
- * Encrypted networks send nothing in clear, even if another program removes the policies that
- * encrypt.
+ * Encrypted networks send and accept nothing in clear, even if another program removes the policies
+ * that encrypt.
  */
 function sealOf(self: SelfRecord, { state }: Desired): readonly (readonly [string, readonly string[]])[] {
-  if (![...state.networks.values()].some(({ options }) => isEncrypted(options))) return [];
-  const rule = `udp dport ${encryptedPort(self)} rt ipsec missing drop`;
-  return [['seal', ['type filter hook output priority filter;', rule]]];
+  if (!hasEncrypted(state)) return [];
+  const port = `udp dport ${encryptedPort(self)}`;
+  return [
+    ['seal', ['type filter hook output priority filter;', `${port} rt ipsec missing drop`]],
+    ['seal_in', ['type filter hook input priority filter;', `${port} meta ipsec missing drop`]],
+  ];
+}
+
+export function hasEncrypted({ networks }: NetworkState): boolean {
+  return [...networks.values()].some(({ options }) => isEncrypted(options));
 }
 
 function chainsOf(self: SelfRecord): TablePlan['chains'] {

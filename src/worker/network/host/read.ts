@@ -10,7 +10,6 @@ import { emptyNamespace, type NamespaceState, together } from '../kernel/state.t
 import type { Desired } from '../parts.ts';
 import { overlapProblems } from './links-and-routes.ts';
 import { dnsPort, ingressLink, isGatewayLink, rulePreference } from './names.ts';
-import { syncFirewalls } from './other-firewalls.ts';
 import { listenersOf } from './port-claims.ts';
 
 export interface HostView {
@@ -20,13 +19,12 @@ export interface HostView {
 }
 
 export async function readHost(kernel: Kernel, self: SelfRecord, desired: Desired): Promise<HostView> {
-  const [underlay, { observed, routes }, firewalls, names] = await Promise.all([
+  const [underlay, { observed, routes }, names] = await Promise.all([
     readUnderlay(kernel, self.underlay),
     readObserved(kernel),
-    syncFirewalls(kernel),
     namesProblems(kernel),
   ]);
-  const problems = [...firewalls, ...overlapProblems(desired, routes), ...names];
+  const problems = [...overlapProblems(desired, routes), ...names];
   return { observed, underlay, problems };
 }
 

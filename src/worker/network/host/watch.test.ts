@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { deferred } from '../../../lib/deferred.ts';
 import { realClock } from '../../../lib/real.ts';
-import { ourRules, Watch } from './watch.ts';
+import { anything, firewallRules, Watch } from './watch.ts';
 
 /** A clock that gives its timers to the test. */
 function handClock() {
@@ -18,19 +18,46 @@ function handClock() {
   return { clock: { ...realClock, timer }, take };
 }
 
-const removal = (rule: string) => `echo 'delete rule ${rule} handle 7'`;
+test.each([
+  ['delete rule ip tsc forward handle 7', true],
+  ['delete rule ip6 tsc guard handle 7', true],
+  ['delete rule inet filter input handle 7', false],
+  ['add chain ip filter FORWARD { type filter hook forward priority 0; policy drop; }', false],
+  ['delete table inet tsc-of-another', false],
+])('%s is reported, as a change of our rules: %s', async (line, expected) => {
+  const { clock, take } = handClock();
+  const changes: boolean[] = [];
+  const program = `sh -c "echo '${line}'; exec sleep 60"`;
+  const watch = new Watch(clock, { ...firewallRules, program }, (mayBeOurs) => changes.push(mayBeOurs));
+  watch.start();
+  const { delayMs, run } = await take();
+  expect([delayMs, changes]).toEqual([500, []]);
+  run();
+  expect(changes).toEqual([expected]);
+  watch.stop();
+});
 
-test('removals of our rules are reported once, until it is started again; those of others and of single ports are not', async () => {
+test('what changes with every task, and the elements of sets, are not reported', () => {
+  const lines = [
+    'delete rule ip tsc p_12345678 handle 7',
+    'add rule ip tsc forward accept',
+    'add table ip tsc',
+    'add element inet f2b-table banned { 192.0.2.7 }',
+    '# new generation 7 by process 8 (nft)',
+  ];
+  expect(lines.filter((line) => firewallRules.matters.test(line))).toEqual([]);
+});
+
+test('a program that does not last reports once, until it is started again', async () => {
   const { clock, take } = handClock();
   let changes = 0;
-  const rules = ['inet filter input', 'ip tsc p_12345678', 'ip tsc nat', 'ip tsc forward'];
-  const program = `sh -c "${rules.map(removal).join(';')}; exec sleep 60"`;
-  const watch = new Watch(clock, { ...ourRules, program }, () => (changes += 1));
+  const program = 'sh -c "echo one; echo two; exec sleep 60"';
+  const watch = new Watch(clock, { ...anything, program }, () => (changes += 1));
   for (const count of [1, 2]) {
     watch.start();
     watch.start();
     const { delayMs, run } = await take();
-    expect([delayMs, changes]).toEqual([500, count - 1]);
+    expect([delayMs, changes]).toEqual([60_000, count - 1]);
     run();
     expect(changes).toBe(count);
   }
@@ -40,7 +67,7 @@ test('removals of our rules are reported once, until it is started again; those 
 test('the end of the program counts as a change, soon at first and then less often', async () => {
   const { clock, take } = handClock();
   let changes = 0;
-  const watch = new Watch(clock, { ...ourRules, program: 'true' }, () => (changes += 1));
+  const watch = new Watch(clock, { ...firewallRules, program: 'true' }, () => (changes += 1));
   for (const expectedMs of [500, 1_000]) {
     watch.start();
     const { delayMs, run } = await take();

@@ -11,19 +11,27 @@ import { branchPrefix } from '../kernel/table.ts';
 export interface Watched {
   /** Prints a line for each change. */
   readonly program: string;
+  /** Its group `ours` matches where the change concerns what we wrote. */
   readonly matters: RegExp;
   /** The delay from the first event to `changed`, which batches bursts. */
   readonly settleMs: number;
+  /** The program goes on after a change. Default: it ends, until the next `start`. */
+  readonly isLasting?: boolean;
 }
 
 /**
- * Detects the deletion of our rules, e.g. by a firewall reload, so that they are restored at once.
- * Branch chains are ignored, because they change with every task.
+ * Sees other firewalls change, and our rules being deleted, e.g. by a firewall reload. Branch
+ * chains are ignored, because they change with every task. A firewall changes in many steps, and
+ * the last one must not fall between two runs. No filter for deletions suits every `nft`: `destroy`
+ * became a keyword, which `nft monitor` then refused.
  */
-export const ourRules: Watched = {
-  program: 'nft monitor destroy rules',
-  matters: new RegExp(`^delete rule (ip6? ${tableName} (?!${branchPrefix})|ip filter DOCKER-USER )`),
+export const firewallRules: Watched = {
+  program: 'nft monitor',
+  matters: new RegExp(
+    `^(?<ours>delete rule ip6? ${tableName} (?!${branchPrefix}))|^\\w+ (rule|chain|table) \\w+ (?!${tableName}( |$))`,
+  ),
   settleMs: 500,
+  isLasting: true,
 };
 
 export const anything: Watched = {
@@ -37,33 +45,40 @@ const restartMs = { firstMs: 500, maxMs: 60_000 };
 export class Watch {
   readonly #clock: Clock;
   readonly #watched: Watched;
-  readonly #changed: () => void;
+  readonly #changed: (mayBeOurs: boolean) => void;
   readonly #backoff = new Backoff(restartMs);
   #running: Running | undefined;
-  /** Between two runs of the program. */
+  #mayBeOurs = false;
+  /** Until a change is reported. */
   #cancelPause: Cancel | undefined;
 
-  constructor(clock: Clock, watched: Watched, changed: () => void) {
+  constructor(clock: Clock, watched: Watched, changed: (mayBeOurs: boolean) => void) {
     this.#clock = clock;
     this.#watched = watched;
     this.#changed = changed;
   }
 
-  /** Watches until the first change. Does nothing if it watches already, or is about to report. */
+  /** Does nothing if it watches already, or is about to report. */
   start(): void {
     if (this.#running !== undefined || this.#cancelPause !== undefined) return;
-    const { program, matters, settleMs } = this.#watched;
+    const { program, matters, settleMs, isLasting = false } = this.#watched;
     // However this process ends, its end of the pipe closes, and that ends the program.
     const script = `exec 3<&0; (read -r end <&3; kill $$) >/dev/null 2>&1 & exec ${program} 3<&-`;
     const running = start('sh', ['-c', script], (line) => {
-      if (this.#running === running && matters.test(line)) this.#pause(settleMs);
+      const match = matters.exec(line);
+      if (this.#running !== running || match === null) return;
+      this.#mayBeOurs ||= match.groups?.['ours'] !== undefined;
+      if (isLasting) this.#report(settleMs);
+      else this.#pause(settleMs);
     });
     this.#running = running;
     const startedMs = this.#clock.monotonic();
     // A program that died may have missed a change, so its end counts as one.
     const ended = () => {
       if (this.#clock.monotonic() - startedMs > restartMs.maxMs) this.#backoff.reset();
-      if (this.#running === running) this.#pause(this.#backoff.nextMs());
+      if (this.#running !== running) return;
+      this.#mayBeOurs = true;
+      this.#pause(this.#backoff.nextMs());
     };
     running.ended.then(ended, ended);
   }
@@ -77,9 +92,15 @@ export class Watch {
 
   #pause(delayMs: number): void {
     this.stop();
-    this.#cancelPause = this.#clock.timer(delayMs, () => {
+    this.#report(delayMs);
+  }
+
+  #report(delayMs: number): void {
+    this.#cancelPause ??= this.#clock.timer(delayMs, () => {
       this.#cancelPause = undefined;
-      this.#changed();
+      const mayBeOurs = this.#mayBeOurs;
+      this.#mayBeOurs = false;
+      this.#changed(mayBeOurs);
     });
   }
 }

@@ -146,6 +146,10 @@ export interface Underlay {
   readonly isLocal: boolean;
   /** The largest packet that fits into VXLAN on the way to other nodes. */
   readonly innerMtu: number;
+  /** The interface by which other nodes reach this one. */
+  readonly device?: string;
+  /** The interface of the default route. */
+  readonly uplink?: string;
 }
 
 /** The source address of VXLAN packets. Behind NAT, routing chooses it. */
@@ -166,9 +170,10 @@ export async function readUnderlay(kernel: Kernel, address: string): Promise<Und
   ]);
   const wanted = canonicalAddress(address);
   const own = links.find(({ addr_info = [] }) => addr_info.some(({ local }) => local === wanted));
-  const { mtu = 1500 } = own ?? links.find(({ ifname }) => ifname === routes[0]?.dev) ?? {};
+  const uplink = routes[0]?.dev;
+  const { mtu = 1500, ifname: device } = own ?? links.find(({ ifname }) => ifname === uplink) ?? {};
   const innerMtu = Math.min(mtu, mtuMax) - overheadBytes[wanted.includes(':') ? 6 : 4];
-  return { address, isLocal: own !== undefined, innerMtu };
+  return { address, isLocal: own !== undefined, innerMtu, ...defined({ device, uplink }) };
 }
 
 function linkOf({ flags, mtu, address = '', master, ifalias = '', linkinfo = {} }: LinkJson): Link {

@@ -223,7 +223,7 @@ function addressesIn(rules: string): readonly string[] {
   return rules.match(/\d+(\.\d+){3}/g) ?? [];
 }
 
-type Fields = Readonly<Record<string, unknown>>;
+export type Fields = Readonly<Record<string, unknown>>;
 
 /** The list in every answer of `nft -j`. */
 export function entries(json: string): readonly Fields[] {

@@ -1,0 +1,97 @@
+import { expect, test } from 'vitest';
+import { emptyNetworkState } from '../../../../model/network.ts';
+import { iptablesChanges } from './admit.ts';
+import { parseIptables } from './iptables.ts';
+import { blocksOf, messageFor, needsOf } from './needs.ts';
+import { parseNft } from './nft.ts';
+
+const node = (at: number, underlay = `10.0.0.${at}`) => ({
+  ...{ nodeId: `n${at}`, underlay, gatewaySubnet: `172.28.${at}.0/24`, ingressAddress: `10.255.0.${at}` },
+  ...{ dataPathPort: 4789, gatewayPools: ['172.28.0.0/14'], ingressPool: '10.255.0.0/16' },
+});
+
+function needs(self = node(1), peers = [node(2), node(3)], networks = emptyNetworkState.networks) {
+  const state = { ...emptyNetworkState, networks, peers: new Map(peers.map((peer) => [peer.nodeId, peer])) };
+  return needsOf(self, state, {
+    address: self.underlay,
+    isLocal: true,
+    innerMtu: 1450,
+    device: 'eth1',
+    uplink: 'eth0',
+  });
+}
+
+const dataPath = needs().filter(({ kind }) => kind === 'port');
+
+test.each([
+  [[], true],
+  [['INPUT -p udp -m udp --dport 4789 -j ACCEPT'], false],
+  [['INPUT -p 17 -m multiport --dports 53,4000:5000 -j ACCEPT'], false],
+  [['INPUT -p tcp -m tcp --dport 4789 -j ACCEPT'], true],
+  [['INPUT -s 10.0.0.0/24 -j ACCEPT'], false],
+  [['INPUT -s 10.0.0.2/32 -j ACCEPT'], true],
+  [['INPUT -i eth+ -j ACCEPT'], false],
+  [['INPUT -i eth0 -j ACCEPT'], true],
+  [['INPUT ! -i eth0 -j ACCEPT'], false],
+  [['INPUT -m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT'], true],
+  [['INPUT -m comment --comment "not \\" -j ACCEPT" -j LOG'], true],
+  [['INPUT -j DROP', 'INPUT -j ACCEPT'], true],
+  [['INPUT -j own', 'INPUT -j ACCEPT', 'own -j RETURN'], false],
+  [['INPUT -g own', 'INPUT -j ACCEPT', 'own -j RETURN'], true],
+  // What we cannot judge gives no warning.
+  [['INPUT -m set --match-set nodes src -j ACCEPT'], false],
+  [['INPUT -m set --match-set banned src -j DROP', 'INPUT -j ACCEPT'], false],
+  [['INPUT -j own', 'INPUT -j ACCEPT', 'own -m addrtype --dst-type LOCAL -j RETURN', 'own -j DROP'], false],
+])('iptables %j with the policy DROP blocks the data path: %s', (rules, isBlocked) => {
+  const listing = ['-P INPUT DROP', '-P FORWARD ACCEPT', '-N own', ...rules.map((rule) => `-A ${rule}`)].join('\n');
+  expect(blocksOf([parseIptables('iptables', listing)], dataPath).length > 0).toBe(isBlocked);
+});
+
+const match = (left: object, right: unknown, op = '==') => ({ match: { op, left, right } });
+const header = (protocol: string, field: string) => ({ payload: { protocol, field } });
+
+function nft(family: string, expr: readonly object[], flags?: string) {
+  const chain = { name: 'input', hook: 'input', policy: 'drop' };
+  const rule = { chain: 'input', expr: [...expr, { counter: {} }, { accept: null }] };
+  return parseNft(`${family} mine`, JSON.stringify({ nftables: [{ table: { flags } }, { chain }, { rule }] }));
+}
+
+test.each([
+  [match(header('udp', 'dport'), { set: [53, { range: [4000, 5000] }] }), false],
+  [match(header('udp', 'dport'), 4789, '!='), true],
+  [match(header('tcp', 'dport'), 22, '!='), true],
+  [match(header('udp', 'dport'), 1024, '>'), false],
+  [match(header('ip', 'saddr'), { prefix: { addr: '10.0.0.0', len: 24 } }), false],
+  [match(header('ip', 'saddr'), '@nodes'), false],
+  [match(header('ip6', 'saddr'), '@nodes'), true],
+  [match(header('ether', 'saddr'), '02:00:00:00:00:01'), false],
+  [match(header('icmp', 'type'), 'echo-request'), true],
+  [match({ meta: { key: 'l4proto' } }, { set: [1, 58] }), true],
+  [match({ meta: { key: 'l4proto' } }, 17), false],
+  [match({ ct: { key: 'state' } }, ['established', 'related'], 'in'), true],
+  [{ xt: null }, false],
+])('nftables that accepts only %j blocks the data path: %s', (statement, isBlocked) => {
+  expect(blocksOf([nft('inet', [statement])], dataPath).length > 0).toBe(isBlocked);
+});
+
+test('a table of the other family, and a dormant one, block nothing', () => {
+  const never = [match({ meta: { key: 'iifname' } }, 'lo')];
+  expect(blocksOf([nft('ip6', never), nft('ip', never, 'dormant')], dataPath)).toEqual([]);
+});
+
+test('over IPv6, the ports and encrypted networks are judged and admitted with ip6tables', () => {
+  const record = { id: 'a', name: 'a', driver: 'overlay', vni: 4097, subnets: [], internal: false } as const;
+  const six = needs(
+    node(1, 'fd00::1'),
+    [node(2, 'fd00::2')],
+    new Map([['a', { ...record, options: { encrypted: '' } }]]),
+  );
+  const listing = '-P INPUT DROP\n-N ufw6-before-input\n-N ufw6-user-input';
+  expect(
+    blocksOf([parseIptables('ip6tables', listing)], six).map((block) => messageFor(block).split('Run: ')[1]),
+  ).toEqual(['ufw allow 4789/udp', 'ufw allow to any proto esp && ufw allow 4790/udp']);
+  expect(iptablesChanges('ip6tables', listing, six).map((words) => words.join(' '))).toEqual([
+    'ip6tables -w -I INPUT -p esp -m comment --comment tscluster: encrypted -j ACCEPT',
+    'ip6tables -w -I INPUT -p udp --dport 4790 -m comment --comment tscluster: decrypted -j ACCEPT',
+  ]);
+});

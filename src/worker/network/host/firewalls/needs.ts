@@ -1,0 +1,195 @@
+/** What a node needs of the host's firewall, and the commands that grant it. Pure. */
+import { canonicalAddress } from '../../../../model/ip.ts';
+import { encryptedPort, type NetworkState, type SelfRecord } from '../../../../model/network.ts';
+import type { Underlay } from '../../kernel/read.ts';
+import { dnsPort, gatewayAddress, ingressLink, linkPrefix } from '../names.ts';
+import { familyOf, hasEncrypted } from '../nftables.ts';
+import { type BaseChain, dropTrail, type Hook, type Packet, type Ruleset } from './rules.ts';
+
+/** A rule that accepts. */
+export interface Opening {
+  /** Tells it from our other rules in the chain. */
+  readonly name: string;
+  /** Links; a final `+` stands for any ending. */
+  readonly from?: string;
+  readonly to?: string;
+  readonly protocol?: 'tcp' | 'udp' | 'esp';
+  readonly port?: number;
+}
+
+export interface Need {
+  /** The traffic, and what fails without it. */
+  readonly what: string;
+  /**
+   * `links`: traffic of our own links, which our table filters; `encrypted`: traffic that the
+   * kernel authenticates; `port`: whom to admit is the administrator's choice, so we never do.
+   */
+  readonly kind: 'links' | 'encrypted' | 'port';
+  readonly family: Packet['family'];
+  readonly hook: Hook;
+  readonly openings: readonly Opening[];
+  /** Each inner list has the ways by which one packet may come. One of them must pass. */
+  readonly packets: readonly (readonly Packet[])[];
+}
+
+export const ourLinks = [`${linkPrefix}+`, ingressLink] as const;
+
+export function needsOf(self: SelfRecord, state: NetworkState, underlay: Underlay): readonly Need[] {
+  return [...linkNeeds(self, underlay), ...nodeNeeds(self, state, underlay)];
+}
+
+const first = { state: 'new', sourcePort: '50000', cast: 'host' };
+
+function linkNeeds({ gatewaySubnet }: SelfRecord, { device = 'lo', uplink = device }: Underlay): readonly Need[] {
+  const [containers, nodes] = ourLinks;
+  const [link, gateway] = [`${linkPrefix}00000000`, gatewayAddress(gatewaySubnet)];
+  const tcp = { ...first, family: 'ipv4', protocol: 'tcp' } as const;
+  const redirected = { ...tcp, state: 'new dnat' };
+  // The gateway stands for any address of its subnet.
+  const query = { ...redirected, protocol: 'udp', from: link, source: gateway, target: gateway, port: `${dnsPort}` };
+  const own = { kind: 'links', family: 'ipv4' } as const;
+  return [
+    {
+      ...own,
+      what: 'the DNS queries of containers, so they resolve no names',
+      hook: 'input',
+      openings: (['udp', 'tcp'] as const).map((protocol) => ({
+        name: `names by ${protocol}`,
+        from: containers,
+        protocol,
+        port: dnsPort,
+      })),
+      packets: [[query]],
+    },
+    {
+      ...own,
+      what: 'what this host forwards for containers, so published ports or their way out fail',
+      hook: 'forward',
+      openings: [
+        { name: 'from containers', from: containers },
+        { name: 'to containers', to: containers },
+        { name: 'from nodes', from: nodes },
+        { name: 'to nodes', to: nodes },
+      ],
+      packets: [
+        [{ ...tcp, from: link, to: uplink, source: gateway }],
+        [{ ...tcp, from: nodes, to: link, target: gateway }],
+        [device, uplink].map((from) => ({ ...redirected, from, to: link, target: gateway })),
+        [device, uplink].map((from) => ({ ...redirected, from, to: nodes })),
+      ],
+    },
+  ];
+}
+
+function nodeNeeds(self: SelfRecord, state: NetworkState, underlay: Underlay): readonly Need[] {
+  const { device = 'lo', uplink = device, isLocal } = underlay;
+  const family = familyOf(self.underlay) === 4 ? 'ipv4' : 'ipv6';
+  const peers = [...state.peers.values()].filter(({ nodeId }) => nodeId !== self.nodeId);
+  const sources = peers.length === 0 ? [{}] : peers.map((peer) => ({ source: canonicalAddress(peer.underlay) }));
+  const target = isLocal ? { target: canonicalAddress(self.underlay) } : {};
+  const packet = ({ protocol = '', port }: { readonly protocol?: string; readonly port?: number }) =>
+    ({ ...first, family, protocol, from: device, ...(port === undefined ? {} : { port: `${port}` }) }) as const;
+  const fromPeers = (kind: Need['kind'], what: string, openings: readonly Opening[]): Need => {
+    const packets = openings.flatMap((one) => sources.map((source) => [{ ...packet(one), ...source, ...target }]));
+    return { what, kind, family, hook: 'input', openings, packets };
+  };
+  const { dataPathPort, managerPort } = self;
+  const needs = [
+    fromPeers('port', `udp/${dataPathPort}, so networks and published ports do not work between nodes`, [
+      { name: 'data path', protocol: 'udp', port: dataPathPort },
+    ]),
+  ];
+  if (managerPort !== undefined) {
+    // Nodes may reach a manager by another link and from other addresses than those of the data path.
+    const opening = { name: 'manager', protocol: 'tcp', port: managerPort } as const;
+    const packets = [[device, uplink].map((from) => ({ ...packet(opening), from }))];
+    const what = `tcp/${managerPort}, so other nodes cannot reach this manager`;
+    needs.unshift({ what, kind: 'port', family, hook: 'input', openings: [opening], packets });
+  }
+  if (!hasEncrypted(state)) return needs;
+  // A decrypted packet passes the firewall once more.
+  const encrypted = fromPeers('encrypted', `ESP or udp/${encryptedPort(self)}, so encrypted networks fail`, [
+    { name: 'encrypted', protocol: 'esp' },
+    { name: 'decrypted', protocol: 'udp', port: encryptedPort(self) },
+  ]);
+  return [...needs, encrypted];
+}
+
+/** A need that a base chain certainly does not meet. */
+export interface Block {
+  readonly need: Need;
+  readonly ruleset: Ruleset;
+  readonly base: BaseChain;
+  /** firewalld's zone for the packet. */
+  readonly zone?: string;
+}
+
+export function blocksOf(rulesets: readonly Ruleset[], needs: readonly Need[]): readonly Block[] {
+  const bases = rulesets.flatMap((ruleset) => ruleset.bases.map((base) => ({ ruleset, base })));
+  return needs.flatMap((need) =>
+    bases.flatMap(({ ruleset, base }) => {
+      const trailOf = (packet: Packet) => dropTrail(ruleset, base, packet);
+      const [packet] = (base.hook === need.hook && need.packets.find((ways) => ways.every(trailOf))) || [];
+      if (packet === undefined) return [];
+      const [zone] = (trailOf(packet) ?? []).flatMap((chain) => zoneChain.exec(chain)?.[1] ?? []).slice(-1);
+      return [{ need, ruleset, base, ...(zone === undefined ? {} : { zone }) }];
+    }),
+  );
+}
+
+/** Chains that a zone's own one calls have endings, and come before it in a trail. */
+export const zoneChain = /^(?:filter_)?IN_(?!policy_|allow-host-ipv6)([\w-]+)$/;
+
+export function ownerOf({ table, chains }: Ruleset): 'firewalld' | 'ufw' | undefined {
+  if (table === 'inet firewalld' || chains.has('INPUT_ZONES')) return 'firewalld';
+  return chains.has('ufw-user-input') || chains.has('ufw6-user-input') ? 'ufw' : undefined;
+}
+
+export function messageFor(block: Block): string {
+  const { need, ruleset, base } = block;
+  const owner = ownerOf(ruleset);
+  const name =
+    owner ?? `chain ${base.name} of ${ruleset.program === 'nft' ? `table ${ruleset.table}` : ruleset.program}`;
+  const advice = owner === undefined ? "Run this, and add it to the firewall's saved rules" : 'Run';
+  return `firewall: ${name} blocks ${need.what}. ${advice}: ${commandsFor(block).join(' && ')}`;
+}
+
+function commandsFor({ need, ruleset, base, zone }: Block): readonly string[] {
+  const { openings, kind, hook } = need;
+  const owner = ownerOf(ruleset);
+  if (owner === 'ufw') return openings.map((opening) => ufwCommand(opening, hook));
+  if (owner === 'firewalld') {
+    const opened = openings.map(({ protocol, port }) =>
+      port ? `--add-port=${port}/${protocol}` : `--add-protocol=${protocol}`,
+    );
+    const options =
+      kind === 'links'
+        ? ['--zone=trusted', ...ourLinks.map((link) => `--change-interface=${link}`)]
+        : [...(zone === undefined ? [] : [`--zone=${zone}`]), ...opened];
+    return [`firewall-cmd ${options.join(' ')}`, `firewall-cmd --permanent ${options.join(' ')}`];
+  }
+  return openings.map((opening) =>
+    ruleset.program === 'nft'
+      ? `nft 'insert rule ${ruleset.table} ${base.name} ${nftMatch(opening)} accept'`
+      : `${ruleset.program} -I ${base.name} ${iptablesMatch(opening).join(' ')} -j ACCEPT`,
+  );
+}
+
+function ufwCommand({ from, to, protocol, port }: Opening, hook: Hook): string {
+  if (hook === 'forward') return `ufw route allow ${from === undefined ? `out on ${to}` : `in on ${from}`}`;
+  if (port === undefined) return `ufw allow to any proto ${protocol}`;
+  return from === undefined
+    ? `ufw allow ${port}/${protocol}`
+    : `ufw allow in on ${from} to any port ${port} proto ${protocol}`;
+}
+
+function nftMatch({ from, to, protocol, port }: Opening): string {
+  const links = [from && `iifname "${from}"`, to && `oifname "${to}"`].map((match) => match?.replace('+', '*'));
+  const rest = port === undefined ? protocol && `meta l4proto ${protocol}` : `${protocol} dport ${port}`;
+  return [...links, rest].filter(Boolean).join(' ');
+}
+
+export function iptablesMatch({ from, to, protocol, port }: Opening): readonly string[] {
+  const options = { '-i': from, '-o': to, '-p': protocol, '--dport': port };
+  return Object.entries(options).flatMap(([option, value]) => (value === undefined ? [] : [option, `${value}`]));
+}
