@@ -29,6 +29,8 @@ export interface SelfRecord extends NodeNetwork {
 export interface PeerRecord extends NodeNetwork {
   readonly nodeId: string;
   readonly underlay: string;
+  /** Its advertise address, where its data path has another one. */
+  readonly advertised?: string;
   readonly managerPort?: number;
   /** The node counts as down. Connections to its tasks are closed at once. */
   readonly down?: boolean;

@@ -58,6 +58,7 @@ describe.skipIf(lacksDebian13())('nodes on unusual hosts', () => {
   beforeAll(async () => {
     files = mkdtempSync(join(tmpdir(), 'tsc-names-'));
     first.env = { PATH: debian13Path() };
+    first.advertised = '10.99.0.101';
     named.env = writeNameFiles();
     await lab.up(async () => {
       await sh(
@@ -87,8 +88,11 @@ describe.skipIf(lacksDebian13())('nodes on unusual hosts', () => {
       for (const other of [1, 2, 3])
         expect(await lab.get(`w${index}`, `10.1.0.1${other}`)).toBe(`w${other} 10.1.0.1${index}`);
     }
-    const names = (await lab.askWeb(named.underlay, behindNat.netns)).map((answer) => answer.split(' ')[0]);
-    expect(names).toEqual(['w1', 'w2', 'w3']);
+    // One of these connections comes back to the host where it began.
+    for (const { netns } of [first, behindNat]) {
+      const names = (await lab.askWeb(named.underlay, netns)).map((answer) => answer.split(' ')[0]);
+      expect(names).toEqual(['w1', 'w2', 'w3']);
+    }
   });
 
   test('take the size of packets from the interface that leads to the others', async () => {

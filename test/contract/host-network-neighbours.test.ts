@@ -222,14 +222,11 @@ describe('beside other programs', () => {
   });
 
   test("Docker's firewall lets our links through", async () => {
-    const docker = [
-      'table ip filter {',
-      '  chain DOCKER-USER { counter return; }',
-      '  chain FORWARD { type filter hook forward priority filter; policy drop; jump DOCKER-USER; }',
-      '}',
-    ].join('\n');
-    for (const number of [1, 2]) await on(`h${number}`, 'nft', docker);
+    const drop = 'table ip filter { chain FORWARD { type filter hook forward priority filter; policy drop; }; }';
+    const docker = 'table ip filter { chain DOCKER-USER { counter return; }; chain FORWARD { jump DOCKER-USER; }; }';
+    for (const number of [1, 2]) await on(`h${number}`, 'nft', drop);
     expect(await get('ext', `${host(1)}:8080`)).toBe('silence');
+    for (const number of [1, 2]) await on(`h${number}`, 'nft', docker);
     expect(problemsOf(await world.sync(cluster))).toEqual([]);
     expect(await get('ext', `${host(1)}:8080`)).toMatch(/^w/);
     expect(await get('ext', `${host(2)}:8080`)).toMatch(/^w/);

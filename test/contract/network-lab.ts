@@ -50,6 +50,7 @@ export class LabNode {
   readonly stateDir: string;
   /** More variables for the next `open`. */
   env: NodeJS.ProcessEnv = {};
+  advertised: string | undefined;
   #child: ChildProcess | undefined;
   #next = 1;
   readonly #calls = new Map<number, { resolve: (value: never) => void; reject: (error: Error) => void }>();
@@ -67,8 +68,14 @@ export class LabNode {
   }
 
   get peer(): PeerRecord {
-    const { index, id, underlay } = this;
-    return { nodeId: id, underlay, gatewaySubnet: `172.28.${index}.0/24`, ingressAddress: `10.255.0.${index}` };
+    const { index, id, underlay, advertised } = this;
+    return {
+      nodeId: id,
+      underlay,
+      ...defined({ advertised }),
+      gatewaySubnet: `172.28.${index}.0/24`,
+      ingressAddress: `10.255.0.${index}`,
+    };
   }
 
   get self(): SelfRecord {

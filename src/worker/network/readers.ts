@@ -48,7 +48,7 @@ const onNetwork = { networkId: id, addresses: list(interfaceAddress) };
 const attachments = list(record<NetworkAddresses>(onNetwork));
 
 const self = record<SelfRecord>({ ...anyNode, dataPathPort: port, gatewayPools: list(block), ingressPool: block });
-const peer = record<PeerRecord>({ ...anyNode, down: optional(flag) });
+const peer = record<PeerRecord>({ ...anyNode, advertised: optional(address), down: optional(flag) });
 const network = record<NetworkRecord>({
   id,
   name: text,

@@ -298,7 +298,10 @@ function publishPorts(input: TableInput, backendsOf: ReadonlyMap<string, readonl
       const rules = branchRules(port, chosen);
       branches.set(branchName(rules), rules);
       put('ingress_ports', binding, `goto ${branchName(rules)}`);
-      for (const { address, peer } of chosen) addBackend(address, peer?.underlay);
+      for (const { address, peer } of chosen) {
+        addBackend(address, peer?.underlay);
+        if (peer?.advertised !== undefined) addBackend(address, peer.advertised);
+      }
     }
   }
   for (const link of input.links) {
