@@ -154,7 +154,7 @@ export function messageFor(block: Block): string {
   return `firewall: ${name} blocks ${need.what}. ${advice}: ${commandsFor(block).join(' && ')}`;
 }
 
-function commandsFor({ need, ruleset, base, zone }: Block): readonly string[] {
+export function commandsFor({ need, ruleset, base, zone }: Block): readonly string[] {
   const { openings, kind, hook } = need;
   const owner = ownerOf(ruleset);
   if (owner === 'ufw') return openings.map((opening) => ufwCommand(opening, hook));
