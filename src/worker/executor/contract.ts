@@ -116,6 +116,30 @@ function stepTests(subject: Subject): void {
     expect(await harness.settle(controller.wait(never()))).toMatchObject({ exitCode: 4 });
   });
 
+  test('halt leaves no exit, so the next agent starts the task again', async () => {
+    const { harness } = subject;
+    const task = harness.longTask();
+    const first = await subject.run(task);
+    const before = await harness.settle(first.status());
+    expect(await harness.settle(first.halt())).toBeUndefined();
+    const executor = await harness.restarted();
+    await expect(harness.settle(executor.processes(task.id))).rejects.toMatchObject({ kind: 'not_found' });
+    const next = executor.controller(task, nothing);
+    await harness.settle(next.prepare(never()));
+    await harness.settle(next.start(never()));
+    expect(await harness.settle(executor.processes(task.id))).not.toEqual([]);
+    expect((await harness.settle(next.status()))?.pid).not.toBe(before?.pid);
+  });
+
+  test('halt returns the exit of a process that had ended by itself', async () => {
+    const { harness } = subject;
+    const task = harness.endingTask(4);
+    const controller = await subject.run(task);
+    harness.finish(task.id);
+    await harness.settle(controller.wait(never()));
+    expect(await harness.settle(controller.halt())).toMatchObject({ exitCode: 4 });
+  });
+
   test('shutdown ends the process and is safe to repeat, also when there is nothing to stop', async () => {
     const { harness } = subject;
     const unknown = harness.executor.controller(harness.longTask(), nothing);
