@@ -6,6 +6,7 @@ import { defaultClusterNetwork, dynamicPorts } from '../src/model/network.ts';
 import { daemonFlags, parseDaemonOptions } from '../src/node/daemon-options.ts';
 import { portOf } from '../src/node/system.ts';
 import { fileShape, type Shape } from '../src/stack/schema.ts';
+import { dnsPort } from '../src/worker/network/host/names.ts';
 
 type Row = readonly string[];
 
@@ -112,6 +113,13 @@ function ports(): readonly string[] {
       '`init --data-path-port`',
     ],
     ['IP protocol 50', 'every node to every node', 'ESP, for encrypted networks', ''],
+    [
+      `udp/${defaultClusterNetwork.dataPathPort + 1}`,
+      'within each node, after decryption',
+      'VXLAN of encrypted networks',
+      '`init --data-path-port`, plus 1',
+    ],
+    [`udp/${dnsPort}, tcp/${dnsPort}`, 'containers to their own node', 'DNS', ''],
     [tcp(apiAddr), 'clients to managers', 'The API over TLS; off by default', '`--api-addr`'],
     [tcp(metricsAddr), 'Prometheus to every node', 'Metrics; off by default', '`--metrics-addr`'],
     [
@@ -121,7 +129,8 @@ function ports(): readonly string[] {
       '`--publish`',
     ],
   ];
-  return ['## Ports', table(['Port', 'Direction', 'Traffic', 'Set with'], rows)];
+  const more = '[Firewalls](../firewalls.md) has the commands, and says which traffic a node admits by itself.';
+  return ['## Ports', table(['Port', 'Direction', 'Traffic', 'Set with'], rows), more];
 }
 
 /** The schema accepts these keys, but the conversion or the managers restrict them. */

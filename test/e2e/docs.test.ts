@@ -84,8 +84,8 @@ async function runInShell(name: string, line: string, shown: string): Promise<st
 
 async function runCommand({ host, line }: ShownCommand, shown: string): Promise<void> {
   if (host === undefined) {
-    // Test hosts have neither a package manager nor a journal.
-    if (/^(apt-get|journalctl) /.test(line)) return;
+    // Test hosts have no package manager, journal or firewall.
+    if (/^(apt-get|journalctl|ufw|firewall-cmd) /.test(line)) return;
     throw new Error(`no prompt says where this runs: ${line}`);
   }
   if (line === 'systemctl restart tscluster') return restart(hostNamed(host));

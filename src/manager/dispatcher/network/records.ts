@@ -27,7 +27,9 @@ export function peerRecord(node: Node): PeerRecord | undefined {
   const down = status.state === 'down' ? { down: true } : {};
   const [, port] = /:(\d+)$/.exec(manager?.addr ?? '') ?? [];
   const managerPort = port === undefined ? {} : { managerPort: Number(port) };
-  return { nodeId: node.id, underlay, gatewaySubnet, ingressAddress, ...managerPort, ...down };
+  const isApart = underlay !== status.addr && parseAddress(status.addr) !== undefined;
+  const advertised = isApart ? { advertised: status.addr } : {};
+  return { nodeId: node.id, underlay, gatewaySubnet, ingressAddress, ...advertised, ...managerPort, ...down };
 }
 
 /** An older leader stores a data path address without checking it. */
@@ -39,7 +41,7 @@ function underlayOf({ description, status }: Node): string | undefined {
 
 export function selfRecord(peer: PeerRecord, cluster: Cluster | undefined): SelfRecord {
   const { dataPathPort, gatewayPools, ingressPool } = clusterNetworkOf(cluster);
-  const { down: _, ...own } = peer;
+  const { down: _, advertised: __, ...own } = peer;
   return { ...own, dataPathPort, gatewayPools, ingressPool };
 }
 
