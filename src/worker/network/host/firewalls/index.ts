@@ -130,7 +130,7 @@ export class Firewalls {
     const listings = new Map<Iptables, string>();
     for (const program of new Set(programs.filter((one) => findProgram(one) !== undefined))) {
       const listing = await this.#kernel.read(program, ['-w', '-S']).catch((error: unknown) => {
-        // It refuses a table `filter` that was written for `nft`, which is then read like any other.
+        // It refuses a table `filter` that was written for `nft`. Then `nft` reads that table.
         if (chains.some(({ name }) => /^(DOCKER-USER|ufw-user-input)$/.test(name)) && program === 'iptables')
           throw error;
       });

@@ -100,7 +100,7 @@ function nodeNeeds(self: SelfRecord, state: NetworkState, underlay: Underlay): r
     ]),
   ];
   if (managerPort !== undefined) {
-    // Nodes may reach a manager by another link and from other addresses than those of the data path.
+    // Nodes may reach a manager by other links and addresses than those of the data path.
     const opening = { name: 'manager', protocol: 'tcp', port: managerPort } as const;
     const packets = [[device, uplink].map((from) => ({ ...packet(opening), from }))];
     const what = `tcp/${managerPort}, so other nodes cannot reach this manager`;
