@@ -60,10 +60,14 @@ export class Firewalls {
 
   async destroy(): Promise<void> {
     await this.stop();
-    const observed = await this.#read(['iptables', 'ip6tables']);
+    this.#observed = undefined;
+    // A firewall that cannot be read must not keep the node from leaving.
+    const observed = await this.#read(['iptables', 'ip6tables']).catch((error: unknown) => {
+      this.#options.log.warn("our rules stay in the host's firewall", { error: messageOf(error) });
+    });
+    if (observed === undefined) return;
     const hasFirewalld = observed.rulesets.some((ruleset) => ownerOf(ruleset) === 'firewalld');
     await this.#run([...(await this.#changes(observed, [])), ...(hasFirewalld ? [trustLinks('remove')] : [])]);
-    this.#observed = undefined;
   }
 
   /** For when a firewall has changed. It costs less than a full sync of the node. */
