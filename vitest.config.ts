@@ -4,6 +4,7 @@ import { delimiter, dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { missingForContainers } from './test/ability.ts';
+import { debian13Path, debian13Root } from './test/debian13.ts';
 import { SkippedNote } from './test/skipped-note.ts';
 
 // Set-up makes this folder of links to what the project declares: no test passes because of a
@@ -89,10 +90,27 @@ function project(suite: Suite, isMore: boolean) {
   };
 }
 
+/** The network contracts once more, last, with Debian 13's `ip`, `bridge`, `ss` and `nft`. */
+function withDebian13() {
+  const base = project('contract', true);
+  const test = {
+    ...base.test,
+    name: 'more-contract-debian13',
+    include: ['test/contract/{network,programs,host-network,host-network-state,overlay}.test.ts'],
+    env: { PATH: debian13Path() },
+    sequence: { groupOrder: 8 },
+    ...(existsSync(debian13Root) ? {} : { runner: './test/skipped.ts' }),
+  };
+  return { ...base, test };
+}
+
 export default defineConfig({
   test: {
     cache: false, // a run by root would leave files that its next user cannot write
-    projects: (Object.keys(suites) as Suite[]).flatMap((suite) => [project(suite, false), project(suite, true)]),
+    projects: [
+      ...(Object.keys(suites) as Suite[]).flatMap((suite) => [project(suite, false), project(suite, true)]),
+      withDebian13(),
+    ],
     reporters: ['default', new SkippedNote(lacking)],
   },
 });
