@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Debian13Host, lacksDebian13, startDebian13, startFirewalld } from '../debian13.ts';
 import { must, until } from '../e2e/hosts.ts';
+import { blocksOf } from '../markdown.ts';
 import { Lab, outside } from './network-lab.ts';
 
 const lab = new Lab('tscfw', 3);
@@ -11,6 +12,13 @@ const hosts: Debian13Host[] = [];
 function on(index: number, line: string): Promise<string> {
   const [program, ...args] = hosts[index - 1]?.command(line) ?? expect.fail();
   return must(program, args);
+}
+
+/** The block of the manual that begins so, for our nodes. */
+function shown(begin: string): string {
+  const blocks = blocksOf(readFileSync(new URL('../../docs/firewalls.md', import.meta.url), 'utf8'));
+  const { text } = blocks.find((block) => block.text.startsWith(begin)) ?? expect.fail();
+  return text.replaceAll('192.0.2.0/24', '10.99.0.0/24');
 }
 
 const problemsOf = (index: number) => lab.node(index).call<readonly string[]>('problems');
@@ -126,8 +134,10 @@ describe.skipIf(lacksDebian13())('a host with a firewall', () => {
     await works(2);
   });
 
-  test('firewalld: a reload and a restart change nothing', async () => {
-    await on(2, 'firewall-cmd --reload');
+  test('firewalld: the commands of the manual are all it takes, also after a restart', async () => {
+    await on(2, 'firewall-cmd --permanent --remove-port=2377/tcp --remove-port=4789/udp; firewall-cmd --reload');
+    await reports(2, /blocks tcp\/2377/, /blocks udp\/4789/);
+    await on(2, shown('firewall-cmd'));
     await works(2);
     await on(
       2,
@@ -158,11 +168,11 @@ describe.skipIf(lacksDebian13())('a host with a firewall', () => {
     );
   });
 
-  test('ufw: a port that is open to some nodes only is reported', async () => {
+  test('ufw: a port that is open to some nodes only is reported, until the commands of the manual have run', async () => {
     await on(1, 'ufw allow from 10.99.0.2 to any port 4789 proto udp; ufw delete allow 4789/udp');
     await reports(1, /ufw blocks udp\/4789/);
-    await on(1, 'ufw allow from 10.99.0.0/24 to any port 4789 proto udp');
-    await reports(1);
+    await on(1, `ufw delete allow 2377/tcp; ${shown('ufw')}`);
+    await works(1);
   });
 
   test("ufw beside Docker's chains, with the rules that an earlier version has put there", async () => {
@@ -184,8 +194,7 @@ describe.skipIf(lacksDebian13())('a host with a firewall', () => {
   test('a published port passes the firewall, and the table of the manual limits it', async () => {
     await on(1, 'ufw deny 8080/tcp');
     await works(1);
-    const [, table = ''] =
-      /```nft\n(.*?)```/s.exec(readFileSync(new URL('../../docs/firewalls.md', import.meta.url), 'utf8')) ?? [];
+    const table = shown('table ip');
     for (const index of [1, 2]) {
       const { underlay } = lab.node(index);
       const load = (block: string) => on(index, `nft -f - <<'END'\n${table.replace('198.51.100.0/24', block)}END`);
@@ -238,7 +247,7 @@ describe.skipIf(lacksDebian13())('a host with a firewall', () => {
       expect(await on(1, 'iptables -S')).not.toContain('tscluster');
       expect(await on(1, 'ufw status')).toMatch(/Status: active.*2377\/tcp/s);
       expect(await on(2, 'nft list ruleset')).not.toMatch(/tscg|ing0|4790|esp/);
-      expect(await on(2, 'firewall-cmd --list-ports')).toContain('2377/tcp 4789/udp');
+      expect(await on(2, 'firewall-cmd --list-rich-rules')).toMatch(/2377.*4789|4789.*2377/s);
     });
   });
 });
