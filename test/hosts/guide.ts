@@ -16,13 +16,18 @@ export interface Step {
   readonly shown?: string;
 }
 
-const page = readFileSync(join(projectDir, 'docs/first-cluster.md'), 'utf8');
 /** A reader repeats these until the cluster has caught up. All others must work at once. */
 const repeatable = /^curl|^tscluster (exec|\w+ ls|stack services|service logs)/;
 
+function read(page: string): string {
+  return readFileSync(join(projectDir, 'docs', `${page}.md`), 'utf8');
+}
+
 /** The steps below a heading. */
 export function stepsOf(heading: string): readonly Step[] {
-  const section = page.split(/^## /m).find((text) => text.startsWith(`${heading}\n`));
+  const section = read('first-cluster')
+    .split(/^## /m)
+    .find((text) => text.startsWith(`${heading}\n`));
   if (section === undefined) throw new Error(`the guide has no section "${heading}"`);
   return blocksOf(section).flatMap((block, at, blocks): readonly Step[] => {
     const { kind, text } = block;
@@ -33,16 +38,13 @@ export function stepsOf(heading: string): readonly Step[] {
   });
 }
 
-/** Creates the guest, opens the ports that the guide names, and installs the package as it says. */
+/** Creates the guest, opens its firewall and installs the package, as the manual says. */
 export async function setUp(guest: Guest, firewall: Firewall, deb?: Deb): Promise<void> {
+  const program = { ufw: 'ufw', firewalld: 'firewall-cmd' }[firewall];
+  const opening = blocksOf(read('firewalls')).find(({ text }) => text.startsWith(program));
+  if (opening === undefined) throw new Error(`docs/firewalls.md has no commands for ${firewall}`);
   await guest.create(firewall, deb);
-  const [, tcp, udp] = /Open tcp\/(\d+) and udp\/(\d+)/.exec(page) ?? [];
-  await guest.sh(
-    firewall === 'ufw'
-      ? `ufw allow ${tcp}/tcp; ufw allow ${udp}/udp`
-      : `firewall-cmd --permanent --add-port=${tcp}/tcp --add-port=${udp}/udp; firewall-cmd --reload`,
-  );
-  for (const { line } of stepsOf('Install')) await guest.sh(line);
+  for (const { line } of [...commandsOf(opening), ...stepsOf('Install')]) await guest.sh(line);
 }
 
 export class Reader {
