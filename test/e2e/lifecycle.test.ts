@@ -31,7 +31,7 @@ async function create(name: string, host: Host, flags: readonly string[]): Promi
   await untilLog(name, /^started\n$/);
 }
 
-function untilLog(service: string, pattern: RegExp): Promise<true> {
+function untilLog(service: string, pattern: RegExp): Promise<boolean> {
   return until(`the log of ${service}`, async () => {
     expect(await manager.ok(['service', 'logs', '--raw', service])).toMatch(pattern);
     return true;
