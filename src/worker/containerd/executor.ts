@@ -353,8 +353,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     const snapshotter = record?.snapshotter ?? (await this.#chooseSnapshotter());
     await runtime.removeRecord(taskId, snapshotter);
     await network.detach(taskId);
-    await taskFiles.remove(taskId);
-    await this.#options.apiRelay?.release(taskId);
+    await Promise.all([taskFiles.remove(taskId), this.#options.apiRelay?.release(taskId)]);
     await volumes.removeOf(taskId);
     await this.forwarding.forget(taskId);
     // Readers get the closed log until the files are gone. A new one would create them again.
