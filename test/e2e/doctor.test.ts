@@ -79,7 +79,12 @@ async function clean(): Promise<void> {
 
 /** A firewall of the host's own, until the test ends. */
 function firewall(host: Host, hook: string, rules: string): Promise<string> {
-  onTestFinished(async () => void (await host.run('nft', ['delete table inet wall'])));
+  onTestFinished(async () => {
+    await host.run('nft', ['delete table inet wall']);
+    await until('no report', async () =>
+      (await n1.ok(['node', 'inspect', host.name])).includes('firewall:') ? undefined : true,
+    );
+  });
   return sh(host, `nft 'table inet wall { chain ${hook}_ { type filter hook ${hook} priority 10; ${rules}; }; }'`);
 }
 
@@ -161,8 +166,11 @@ test.each([
   await expectMended(finding);
 });
 
-test('a closed data path port', async () => {
-  const finding = await found(() => firewall(n3, 'input', 'udp dport 4789 drop'));
+test.each([
+  ['that the node reports too', 'udp dport 4789 drop'],
+  ['that the node cannot judge', 'udp dport 4789 meta length > 1 drop'],
+])('a data path port closed by a rule %s', async (_, rule) => {
+  const finding = await found(() => firewall(n3, 'input', rule));
   expect(finding).toMatchObject({
     check: 'overlay',
     node: 'n3',
@@ -183,13 +191,14 @@ test('a path with a smaller MTU than that of the hosts', async () => {
 });
 
 test('a daemon that is killed during the check leaves nothing, and is a finding', async () => {
-  await firewall(n3, 'input', 'udp dport 10053 drop'); // keeps the probe busy
+  // Keeps the probe busy, with a rule that the node does not report.
+  await firewall(n3, 'input', 'udp dport 10053 meta length > 1 drop');
   const asked = doctor();
   await until('the probe', async () => ((await look(n3)).includes('tscgprobe') ? true : undefined));
   await n3.stop('SIGKILL');
+  onTestFinished(() => n3.start());
   expect((await asked).findings).toMatchObject([{ check: 'nodes', node: 'n3' }]);
   await until('the probe is gone', async () => ((await look(n3)).includes('tscgprobe') ? undefined : true));
-  await n3.start();
 });
 
 test.each([

@@ -1,47 +1,52 @@
-/** The commands that let the cluster's traffic through the firewall that this host has. */
+/**
+ * The commands that let each kind of traffic through the whole firewall of this host. They are the
+ * remedy where packets are lost and the driver cannot tell which rule drops them.
+ */
 import type { NetworkFacts } from '../../model/doctor.ts';
-import { encryptedPort, type SelfRecord } from '../../model/network.ts';
-import { dnsPort, ingressLink, linkPrefix } from './host/names.ts';
+import { commandsFor, type Need, ownerOf } from './host/firewalls/needs.ts';
+import type { Ruleset } from './host/firewalls/rules.ts';
 import type { Kernel } from './kernel/kernel.ts';
 import { tableName } from './kernel/names.ts';
 import { entries, field, text } from './kernel/table.ts';
 
-export async function admitCommands(kernel: Kernel, self: SelfRecord): Promise<NetworkFacts['admit']> {
-  const chains = entries(await kernel.read('nft', ['-j', 'list', 'chains'])).flatMap((item) => {
-    const chain = field(item, 'chain') ?? {};
-    const name = ['family', 'table', 'name'].map((key) => text(chain[key])).join(' ');
-    const isFilter =
-      chain['type'] === 'filter' && chain['table'] !== tableName && /^(ip|inet) [\w.-]+ [\w.-]+$/.test(name);
-    return [{ name, hook: isFilter ? text(chain['hook']) : '' }];
-  });
-  const [plain, encrypted] = [self.dataPathPort, encryptedPort(self)];
-  const links = [`${linkPrefix}+`, ingressLink];
-  if (chains.some(({ name }) => name.endsWith(' ufw-user-input'))) {
-    return {
-      names: [`ufw allow in on ${linkPrefix}+ to any port ${dnsPort}`],
-      forwarding: links.flatMap((link) => [`ufw route allow in on ${link}`, `ufw route allow out on ${link}`]),
-      overlay: [`ufw allow ${plain}/udp`],
-      encrypted: [`ufw allow ${encrypted}/udp`, 'ufw allow proto esp from any to any'],
-    };
-  }
-  if (chains.some(({ name }) => name.startsWith('inet firewalld '))) {
-    const lasting = (flags: string) => [`firewall-cmd --permanent ${flags}`, 'firewall-cmd --reload'];
-    const trusted = lasting(`--zone=trusted ${links.map((link) => `--add-interface=${link}`).join(' ')}`);
-    return {
-      ...{ names: trusted, forwarding: trusted, overlay: lasting(`--add-port=${plain}/udp`) },
-      encrypted: lasting(`--add-port=${encrypted}/udp --add-protocol=esp`),
-    };
-  }
-  const accept = (hook: string, ...matches: readonly string[]) =>
-    chains
-      .filter((chain) => chain.hook === hook)
-      .slice(0, 4)
-      .flatMap(({ name }) => matches.map((match) => `nft 'insert rule ${name} ${match} accept'`));
-  const ours = [`"${linkPrefix}*"`, `"${ingressLink}"`];
-  return {
-    names: accept('input', `iifname "${linkPrefix}*" meta l4proto { tcp, udp } th dport ${dnsPort}`),
-    forwarding: accept('forward', ...ours.flatMap((link) => [`iifname ${link}`, `oifname ${link}`])),
-    overlay: accept('input', `udp dport ${plain}`),
-    encrypted: accept('input', `udp dport ${encrypted}`, 'meta l4proto esp'),
+const commandsMax = 16;
+
+export async function admitCommands(kernel: Kernel, needs: readonly Need[]): Promise<NetworkFacts['admit']> {
+  const rulesets = await readChains(kernel);
+  // ufw and firewalld are changed by their own commands only.
+  const managed = rulesets.filter((ruleset) => ownerOf(ruleset) !== undefined);
+  const admit = (isMeant: (need: Need) => boolean) => {
+    const need = needs.find(isMeant);
+    if (need === undefined) return [];
+    const commands = (managed.length > 0 ? managed : rulesets)
+      .filter(({ table }) => !table.startsWith(need.family === 'ipv4' ? 'ip6 ' : 'ip '))
+      .flatMap((ruleset) => ruleset.bases.map((base) => ({ need, ruleset, base })))
+      .flatMap((block) => (block.base.hook === need.hook ? commandsFor(block) : []));
+    return [...new Set(commands)].slice(0, commandsMax);
   };
+  return {
+    names: admit(({ kind, hook }) => kind === 'links' && hook === 'input'),
+    forwarding: admit(({ hook }) => hook === 'forward'),
+    overlay: admit(({ kind, openings }) => kind === 'port' && openings[0]?.protocol === 'udp'),
+    encrypted: admit(({ kind }) => kind === 'encrypted'),
+  };
+}
+
+/** Other programs' tables, without their rules. */
+async function readChains(kernel: Kernel): Promise<readonly Ruleset[]> {
+  const chains = entries(await kernel.read('nft', ['-j', 'list', 'chains'])).flatMap((item) => {
+    const { family, table, name, hook, type } = field(item, 'chain') ?? {};
+    const chain = { table: `${text(family)} ${text(table)}`, name: text(name), hook, type };
+    const isPlain = /^(ip|ip6|inet) [\w.-]+ [\w.-]+$/.test(`${chain.table} ${chain.name}`);
+    return isPlain && ![tableName, 'mangle', 'security'].includes(text(table)) ? [chain] : [];
+  });
+  return [...new Set(chains.map(({ table }) => table))].map((table): Ruleset => {
+    const own = chains.filter((chain) => chain.table === table);
+    const bases = own.flatMap(({ name, hook, type }): Ruleset['bases'] =>
+      type === 'filter' && (hook === 'input' || hook === 'forward') ? [{ name, hook, dropsByDefault: false }] : [],
+    );
+    const isOfIptables = /^ip6? filter$/.test(table) && bases.some(({ name }) => /^(INPUT|FORWARD)$/.test(name));
+    const program = isOfIptables ? (table === 'ip filter' ? 'iptables' : 'ip6tables') : 'nft';
+    return { table, program, bases, chains: new Map(own.map(({ name }) => [name, []])) };
+  });
 }

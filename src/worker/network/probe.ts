@@ -3,7 +3,6 @@
  * container's. The namespace has no name: it goes with its process, and that with the daemon.
  */
 import { createSocket } from 'node:dgram';
-import { networkInterfaces } from 'node:os';
 import { encode } from 'dns-packet';
 import { assert } from '../../lib/assert.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
@@ -17,6 +16,7 @@ import { isEncrypted } from '../../model/network-options.ts';
 import type { ProbeTargets } from '../examiner.ts';
 import { type Running, start } from '../run.ts';
 import { rcode } from './dns/message.ts';
+import { needsOf } from './host/firewalls/needs.ts';
 import { dnsPort, gatewayAddress, probeLink } from './host/names.ts';
 import { createKernel } from './kernel/kernel.ts';
 import { netnsPath } from './kernel/netns.ts';
@@ -62,19 +62,18 @@ export class Probe {
     if (state === undefined || self === undefined)
       throw new ClusterError('failed_precondition', 'it has not set up its network');
     const peers = nodeIds.flatMap((id) => (id === self.nodeId ? [] : (state.peers.get(id) ?? [])));
-    const [underlay, admit, pid] = await Promise.all([
+    const [underlay, pid] = await Promise.all([
       readUnderlay(this.#kernel, self.underlay),
-      admitCommands(this.#kernel, self),
       this.#startEcho(),
       deleteLinks(this.#kernel, undefined, [probeLink]), // the kernel may not have got to it yet
     ]);
+    const admit = await admitCommands(this.#kernel, needsOf(self, state, underlay));
     const used = (await this.#ownTasks()).flatMap(({ attachments }) => attachments);
     const hasKeys = used.some(({ networkId }) => isEncrypted(state.networks.get(networkId)?.options));
     this.#plan = { self, peers, underlay, isEncrypted: hasKeys };
     await this.#kernel.change('sh', [], wiringScript(this.#plan, pid));
     const address = canonicalAddress(self.underlay);
-    const [device] =
-      Object.entries(networkInterfaces()).find(([, all]) => all?.some((one) => one.address === address)) ?? [];
+    const device = underlay.isLocal ? underlay.device : undefined;
     return {
       ...{ underlay: address, ...defined({ device }), dataPathPort: self.dataPathPort, mtu: underlay.innerMtu },
       ...{ isEncrypted: hasKeys, peerIds: peers.map(({ nodeId }) => nodeId), admit },
