@@ -278,7 +278,7 @@ function insecureRegistry(text: string): string {
   throw refuse('insecureRegistries', text, registryForm);
 }
 
-/** Names values without effect. They are not refused: a node that has one saved must still start. */
+/** Names values without effect. A node that has saved one must still start. */
 export function optionWarnings({ insecureRegistries }: DaemonOptions): readonly string[] {
   const isHost = (text: string) => /^[^/@*?#\\]+$/.test(text) && URL.canParse(`https://${text}`);
   return insecureRegistries

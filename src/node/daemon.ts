@@ -33,7 +33,7 @@ import { ClusterNode } from './cluster-node.ts';
 import { type DaemonOptions, optionWarnings } from './daemon-options.ts';
 import { lockDataDir } from './data-dir.ts';
 import { followLoad } from './engine-load.ts';
-import { haltAlone, haltByDaemon } from './halt.ts';
+import { haltAlone } from './halt.ts';
 import { listenOptionally } from './optional-listener.ts';
 import { type Parts, runParts } from './parts.ts';
 import { notifyReady, warnOfPrivateMounts } from './systemd.ts';
@@ -58,7 +58,6 @@ export async function runDaemon(options: DaemonOptions, { halts = false } = {}):
       'the daemon has to run as root: it makes containers and networks (try sudo)',
     );
   }
-  if (halts && (await haltByDaemon(options))) return;
   const ended = deferred<Error | undefined>();
   watchProcess(ended.resolve, log);
   await runParts((parts) => startParts(options, { parts, log, halts, end: ended.resolve }), {
@@ -137,6 +136,17 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
   parts.add(() => api.close());
   parts.add(() => node.stop());
   await node.start();
+  await serve(options, { node, api, meter: runtime.meter, parts, log });
+}
+
+interface Served extends Pick<Start, 'parts' | 'log'> {
+  readonly node: ClusterNode;
+  readonly api: ReturnType<typeof createApi>;
+  readonly meter: ContainerdExecutor['meter'];
+}
+
+/** The socket comes last: whoever finds it may use everything. */
+async function serve(options: DaemonOptions, { node, api, meter, parts, log }: Served): Promise<void> {
   const optional = { isMember: node.info().state !== 'inactive', clock: realClock, log };
   if (options.apiAddr !== undefined) {
     const identity = apiIdentity({ node, clock: realClock, names: () => apiNames(options) });
@@ -144,7 +154,7 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
     parts.add(await listenOptionally(options.apiAddr, remote, optional));
   }
   if (options.metricsAddr !== undefined) {
-    const metrics = () => new MetricsServer({ node, meter: runtime.meter, clock: realClock });
+    const metrics = () => new MetricsServer({ node, meter, clock: realClock });
     parts.add(await listenOptionally(options.metricsAddr, metrics, optional));
   }
   await listen(api, options.socket);

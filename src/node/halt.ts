@@ -1,57 +1,10 @@
-/**
- * `tscluster daemon --halt`: stops this node's containers before its host shuts down. A running
- * daemon does that, and tells the managers. Without one, this process takes its place.
- */
-import { existsSync } from 'node:fs';
+/** `tscluster daemon --halt` when no daemon runs: this process stops the containers. */
 import { join } from 'node:path';
-import { ConnectionError } from '../client/errors.ts';
-import { createClient } from '../client/index.ts';
-import { sleep } from '../lib/clock.ts';
-import { isKind } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import { realClock, realRandom } from '../lib/real.ts';
 import type { Executor } from '../worker/executor/port.ts';
 import { NodeTasks } from '../worker/node-tasks.ts';
 import { createFileTaskDb } from '../worker/task-db-file.ts';
-import type { DaemonOptions } from './daemon-options.ts';
-import { lockDataDir } from './data-dir.ts';
-
-/** A daemon that starts or stops has the data directory, and does not answer. */
-const attemptsMax = 60;
-const retryMs = 1_000;
-
-/**
- * False: no daemon runs, and there may be containers. Errors: `failed_precondition` if a daemon
- * runs and never answers; those of the daemon.
- */
-export async function haltByDaemon({ socket, dataDir }: DaemonOptions): Promise<boolean> {
-  for (let attempt = 1; ; attempt++) {
-    if (await ask(socket)) return true;
-    if (!existsSync(join(dataDir, 'tasks'))) return true;
-    try {
-      const unlock = await lockDataDir(dataDir);
-      await unlock();
-      return false;
-    } catch (error) {
-      if (attempt === attemptsMax || !isKind(error, 'failed_precondition')) throw error;
-    }
-    await sleep(realClock, retryMs);
-  }
-}
-
-async function ask(socketPath: string): Promise<boolean> {
-  const client = createClient({ socketPath });
-  try {
-    await client.ping(); // unlike the halt, it has a time limit
-    await client.halt();
-    return true;
-  } catch (error) {
-    if (error instanceof ConnectionError) return false;
-    throw error;
-  } finally {
-    client.close();
-  }
-}
 
 /** Tells no manager: they already count from the daemon's end. */
 export async function haltAlone(executor: Executor, dataDir: string, log: Log): Promise<void> {

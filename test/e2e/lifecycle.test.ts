@@ -31,8 +31,8 @@ async function create(name: string, host: Host, flags: readonly string[]): Promi
   await untilLog(name, /^started\n$/);
 }
 
-function untilLog(service: string, pattern: RegExp): Promise<boolean> {
-  return until(`the log of ${service}`, async () => {
+async function untilLog(service: string, pattern: RegExp): Promise<void> {
+  await until(`the log of ${service}`, async () => {
     expect(await manager.ok(['service', 'logs', '--raw', service])).toMatch(pattern);
     return true;
   });

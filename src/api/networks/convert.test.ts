@@ -151,9 +151,10 @@ test('a service shows its virtual addresses and the ports that were chosen', asy
 
 test('a service that Traefik reaches by its virtual address shows none on ingress, where its port is closed', async () => {
   const { api, id } = await attached();
-  const { Spec, Version } = (await api.get(`/services/${id}`)).body as { Spec: object; Version: { Index: number } };
+  const { body } = await api.get(`/services/${id}`);
+  const { Index } = body['Version'] as { Index: number };
   const Labels = { 'traefik.swarm.lbswarm': 'true' };
-  await api.post(`/services/${id}/update?version=${Version.Index}`, { ...Spec, Labels });
+  await api.post(`/services/${id}/update?version=${Index}`, { ...(body['Spec'] as object), Labels });
   expect((await api.get(`/services/${id}`)).body['Endpoint']).toMatchObject({
     VirtualIPs: [{ NetworkID: 'front' }, { NetworkID: 'front' }],
   });

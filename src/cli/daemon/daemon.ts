@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { parseDaemonOptions } from '../../node/daemon-options.ts';
 import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from './flags.ts';
+import { haltByDaemon } from './halt.ts';
 import { readSettings } from './settings.ts';
 import { assertRoot } from './start.ts';
 import { unusedSettings } from './unused-settings.ts';
@@ -20,9 +21,10 @@ export function define(command: Command, ctx: Context): void {
     const settings = parseDaemonOptions(flags, { ...saved.variables, ...ctx.env });
     // As under systemd, the file also sets variables like HTTPS_PROXY.
     for (const [name, value] of Object.entries(saved.variables)) process.env[name] ??= value;
-    const { runDaemon } = await import('../../node/daemon.ts');
     const halts = options['halt'] === true;
     if (halts) assertRoot('stopping the containers needs root');
+    if (halts && (await haltByDaemon(settings))) return;
+    const { runDaemon } = await import('../../node/daemon.ts');
     await runDaemon(settings, { halts });
   });
 }
