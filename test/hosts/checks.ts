@@ -51,9 +51,11 @@ export async function expectWayOut(guest: Guest, task: string): Promise<void> {
   expect(await inside(guest, task, `wget -qO- http://${outside.name}/`)).toBe(outside.page);
 }
 
-/** `node ls` prints the problems of all nodes. */
+/** `node ls` prints the problems of all nodes, and the advice against two managers. */
 export async function expectNoWarning(guest: Guest): Promise<void> {
-  expect(await guest.cli(['node', 'ls'])).toMatchObject({ code: 0, stderr: '' });
+  const { code, stderr } = await guest.cli(['node', 'ls']);
+  expect(stderr.replace(/^WARNING: with two managers, .*\n/m, '')).toBe('');
+  expect(code).toBe(0);
 }
 
 /** Calls the API through a socket file that the container has mounted. */
