@@ -15,6 +15,7 @@ const hangMs = 1_200_000;
 
 const qemu = 'qemu-system-x86_64';
 const debFile = `./tscluster_${version}_amd64.deb`;
+const election = /does not have a leader|not the leader|the connection to the node broke|node \S+ does not answer/;
 const drives = ['disk', 'swap'];
 const firewalls = { ufw: 'ufw allow 22/tcp; ufw --force enable', firewalld: 'systemctl enable --now firewalld' };
 export type Firewall = keyof typeof firewalls;
@@ -134,9 +135,16 @@ export class Guest {
     return this.#stdout(script, await this.run(script, input));
   }
 
-  /** `tscluster ARGS`, run in this process against the guest's daemon. */
+  /**
+   * `tscluster ARGS`, run in this process against the guest's daemon. An emulated leader can be late
+   * with its heartbeat, so a command that meets an election is repeated.
+   */
   cli(args: readonly string[], input?: string): Promise<Result> {
-    return this.#logged(`tscluster ${args.join(' ')}`, this.#host.cli(args, input));
+    return eventually(async () => {
+      const result = await this.#logged(`tscluster ${args.join(' ')}`, this.#host.cli(args, input));
+      if (result.code !== 0 && election.test(result.stderr)) throw new Error(result.stderr);
+      return result;
+    });
   }
 
   /** Like {@link cli}, but a failure throws; gives standard output. */
