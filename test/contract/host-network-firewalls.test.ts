@@ -75,9 +75,12 @@ async function withEncrypted(work: () => Promise<void>): Promise<void> {
   const record = { id: 'sealed', name: 'sealed', driver: 'overlay', vni: 4120, subnets: [], internal: false } as const;
   lab.networks.set('sealed', { ...record, options: { encrypted: '' } });
   await lab.tell();
-  await work();
-  lab.networks.delete('sealed');
-  await lab.tell();
+  try {
+    await work();
+  } finally {
+    lab.networks.delete('sealed');
+    await lab.tell();
+  }
 }
 
 /** Sends ESP and a datagram in clear. Counts what passes the firewall, and what passes our seal. */
@@ -87,16 +90,23 @@ async function encryptedPackets(index: number): Promise<readonly number[]> {
   const send = `
 import socket
 socket.socket(socket.AF_INET, socket.SOCK_RAW, 50).sendto(b"x" * 40, ("10.99.0.${index}", 0))
-socket.socket(socket.AF_INET, socket.SOCK_DGRAM).sendto(b"x", ("10.99.0.${index}", 4790))`;
+socket.socket(socket.AF_INET, socket.SOCK_DGRAM).sendto(b"x", ("10.99.0.${index}", 4791))`;
+  // The sender's own seal would drop the datagram, so it gets its port afterwards.
+  const disguise = 'type filter hook postrouting priority 0; udp dport 4791 udp dport set 4790;';
+  await on(3, `nft 'table ip disguise { chain late { ${disguise} }; }'`);
   const count = async () => {
-    await on(3, `nft insert rule ip tsc seal accept || true; python3 -c '${send}'`);
+    await on(3, `python3 -c '${send}'`);
     return [...(await on(index, 'nft list table ip seen')).matchAll(/packets (\d+)/g)].map(([, all]) => Number(all));
   };
   const sealed = await count();
-  // The datagram now stands for one that was decrypted.
-  await on(index, 'nft insert rule ip tsc seal_in accept || true');
-  const [, decrypted = 0] = await count();
+  // The datagram now stands for one that was decrypted. The node may repair its seal meanwhile.
+  let decrypted = 0;
+  for (let attempt = 0; attempt < 3 && decrypted === 0; attempt++) {
+    await on(index, 'nft insert rule ip tsc seal_in accept || true');
+    [, decrypted = 0] = await count();
+  }
   await on(index, 'nft delete table ip seen');
+  await on(3, 'nft delete table ip disguise');
   return [...sealed, decrypted];
 }
 

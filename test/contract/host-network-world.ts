@@ -136,7 +136,8 @@ export class World {
 
   /** An HTTP and datagram server that answers with its name and the client's address. */
   async serve(where: string, name: string, port = 80): Promise<ChildProcess> {
-    const program = this.#start(where, [process.execPath, '-e', server, name, String(port)], 'ignore');
+    // Newer versions of Node.js call their process MainThread.
+    const program = this.#start(where, [process.execPath, '--title=node', '-e', server, name, String(port)], 'ignore');
     await until(`server ${name}`, async () => {
       const { code } = await inNetns(where, 'curl', ['-s', '-m1', '-o', '/dev/null', `http://127.0.0.1:${port}/`]);
       return code === 0 ? true : undefined;

@@ -141,6 +141,7 @@ describe('address pools', () => {
       .on('GET', '/_ping', () => 'OK')
       .on('GET', '/swarm', () => swarm({}))
       .on('GET', '/nodes/self', () => ({ ...head('self'), Spec: {}, Description: {}, Status: {} }))
+      .on('GET', '/info', () => ({ Swarm: {} }))
       .on('POST', '/swarm/init', () => 'self');
     const line = ['--default-addr-pool', '10.20.0.0/16,10.21.0.0/16', '--default-addr-pool-mask-length', '26'];
     const own = ['--gateway-pool', '172.20.0.0/16', '--ingress-pool', '10.30.0.0/16', '--data-path-port', '7777'];
