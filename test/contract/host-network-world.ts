@@ -136,8 +136,7 @@ export class World {
 
   /** An HTTP and datagram server that answers with its name and the client's address. */
   async serve(where: string, name: string, port = 80): Promise<ChildProcess> {
-    // Newer versions of Node.js call their process MainThread.
-    const program = this.#start(where, [process.execPath, '--title=node', '-e', server, name, String(port)], 'ignore');
+    const program = this.#start(where, [process.execPath, '-e', server, name, String(port)], 'ignore');
     await until(`server ${name}`, async () => {
       const { code } = await inNetns(where, 'curl', ['-s', '-m1', '-o', '/dev/null', `http://127.0.0.1:${port}/`]);
       return code === 0 ? true : undefined;
@@ -155,6 +154,7 @@ export class World {
 }
 
 const server = `
+process.title = 'node'; // newer versions call it MainThread
 const [name, port] = process.argv.slice(1);
 require('http').createServer((q, r) => r.end(name + ' ' + q.socket.remoteAddress)).listen(+port, '0.0.0.0');
 const u = require('dgram').createSocket('udp4');
