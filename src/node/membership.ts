@@ -289,7 +289,10 @@ export class Membership {
   #followLaterGroup({ recoveredAt, managers }: Group): void {
     this.#serially(async () => {
       const identity = this.identity;
-      if (recoveredAt > (identity.current.recoveredAt ?? 0)) {
+      const own = identity.current.recoveredAt ?? 0;
+      // A last message of the earlier group's leader may have replaced the later group's managers.
+      const isLost = recoveredAt === own && this.manager === undefined && !this.#worker.connected();
+      if (recoveredAt > own || (isLost && managers.length > 0)) {
         const known = managers.length > 0 ? managers : identity.current.managers;
         await identity.save({ ...identity.current, recoveredAt, managers: known });
         this.#worker.setManagers(known);
