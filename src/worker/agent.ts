@@ -84,7 +84,7 @@ export interface AgentOptions {
 export interface Agent {
   /** Resumes the tasks on disk, then looks for a manager. Resolves once the tasks are resumed. */
   start(): Promise<void>;
-  /** Ends the session and leaves the containers running. */
+  /** Ends the session and leaves the containers running. A halt under way finishes first. */
   stop(): Promise<void>;
   /**
    * Stops and removes every container, then forgets the tasks. Errors: `deadline` when some could
@@ -189,6 +189,8 @@ class NodeAgent implements Agent {
   }
 
   async stop(): Promise<void> {
+    // Detached tasks would end the halt with their containers running. Its caller gets its error.
+    if (this.#halt.done !== undefined) await this.#halt.done.catch(() => {});
     if (!this.#isRunning) return;
     this.#isRunning = false;
     this.#tasks.ignoreAssignments();

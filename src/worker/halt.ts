@@ -35,6 +35,11 @@ export class Halt {
     this.#options = options;
   }
 
+  /** Undefined until `run` is called. */
+  get done(): Promise<void> | undefined {
+    return this.#done;
+  }
+
   /** The halt is part of the description, so that every later session begins with it too. */
   describe(host: NodeDescription): NodeDescription {
     return this.#done === undefined ? host : { ...host, halting: true };

@@ -80,6 +80,14 @@ describe.each(seeds)('a host that shuts down (seed %i)', (seed) => {
     expect(tasks()[0]?.status.state).toBe(TaskState.running);
   });
 
+  test('stops its containers though its daemon is told to stop meanwhile', async () => {
+    const { world, host } = await clusterWith(seed, { EndpointSpec: published });
+    world.run(host.shutDown());
+    world.run(host.stop());
+    await world.until(() => (host.alive ? 'the host is on' : undefined), 60_000);
+    expect(host.executor.running()).toEqual([]);
+  });
+
   test('stops its containers when no manager can be reached', async () => {
     const { world, host, shutDown, untilServing, isBack } = await clusterWith(seed, {}, withVolume);
     for (const manager of world.managers) manager.crash();
