@@ -10,6 +10,7 @@ import { applyTaskDbChange, type StoredTask, type TaskDb, type TaskDbChange } fr
 import { NodeIdentity } from './certificates.ts';
 import { createDialer } from './dialer.ts';
 import { ProcessClock } from './process-clock.ts';
+import type { Stops } from './stops.ts';
 import type { World } from './world.ts';
 
 /** Long enough to exceed any timeout that ignores the container's stop grace period. */
@@ -79,7 +80,7 @@ export class AgentHost {
 
   start(): void {
     if (this.alive) return;
-    const { clock: worldClock, random, network, sabotage } = this.#world;
+    const { clock: worldClock, random, network, sabotage, stops } = this.#world;
     const { networks } = this.executor;
     const clock = new ProcessClock(worldClock, this.name, { skewMs: this.#world.skewOf(this.name) });
     network.boot(this.name);
@@ -88,7 +89,7 @@ export class AgentHost {
       addr: this.#addr,
       dialer: { dial: (addr) => ((this.#attempts += 1), createDialer(this.#world, clock).dial(addr)) },
       managers: this.#managers,
-      executor: guarded(sabotage.executor?.(this.executor, this.name) ?? this.executor, clock),
+      executor: guarded(sabotage.executor?.(this.executor, this.name) ?? this.executor, clock, stops),
       network: networks && guardedNetwork(sabotage.network?.(networks, this.name) ?? networks, clock),
       db: this.#disk.open(clock),
       clock,
@@ -230,12 +231,12 @@ class TaskDisk {
 /**
  * Wraps the runtime for one daemon process. Calls take effect, but never return to a dead daemon.
  */
-function guarded(executor: Executor, process: ProcessClock): Executor {
+function guarded(executor: Executor, process: ProcessClock, stops: Stops): Executor {
   return {
     describe: () => process.outside(() => executor.describe()),
     bootId: () => process.outside(async () => (await executor.bootId?.()) ?? ''),
     controller: (task: AssignedTask, dependencies: Dependencies) =>
-      guardedController(executor.controller(task, dependencies), process),
+      guardedController(executor.controller(task, dependencies), process, (is) => stops.setHalted(task.id, is)),
     existing: () => process.outside(() => executor.existing()),
     discard: (taskId) => process.outside(() => executor.discard(taskId)),
     logs: (taskId, query, signal) => executor.logs(taskId, query, signal),
@@ -254,13 +255,17 @@ function guardedNetwork(network: NetworkStateDriver, process: ProcessClock): Net
   };
 }
 
-function guardedController(controller: Controller, process: ProcessClock): Controller {
+function guardedController(
+  controller: Controller,
+  process: ProcessClock,
+  setHalted: (is: boolean) => void,
+): Controller {
   return {
     prepare: (signal) => process.outside(() => controller.prepare(signal)),
-    start: (signal) => process.outside(() => controller.start(signal)),
+    start: (signal) => process.outside(() => (setHalted(false), controller.start(signal))),
     wait: (signal) => process.outside(() => controller.wait(signal)),
     shutdown: () => process.outside(() => controller.shutdown()),
-    halt: () => process.outside(() => controller.halt()),
+    halt: () => process.outside(() => (setHalted(true), controller.halt())),
     remove: () => process.outside(() => controller.remove()),
     status: () => process.outside(() => controller.status()),
     ports: () => controller.ports(),

@@ -29,6 +29,8 @@ export class Stops {
   readonly #unpublished = new Map<string, number>();
   /** Tasks whose stop was sent. It is sent again whenever their node opens a session. */
   readonly #letGo = new Set<string>();
+  /** Tasks that their own host has stopped for a shutdown. A manager's stop takes nothing more. */
+  readonly #halted = new Set<string>();
   /** The number of stops sent for current or recent backends. */
   checked = 0;
 
@@ -52,6 +54,12 @@ export class Stops {
     const id = after?.id ?? before?.id ?? '';
     if (isPublished(after)) this.#unpublished.delete(id);
     else if (isPublished(before)) this.#unpublished.set(id, this.#world.clock.monotonic());
+  }
+
+  /** Call when an agent halts a container, and when it starts one. */
+  setHalted(taskId: string, isHalted: boolean): void {
+    if (isHalted) this.#halted.add(taskId);
+    else this.#halted.delete(taskId);
   }
 
   /** The manager's end of a session. */
@@ -85,6 +93,7 @@ export class Stops {
   #told({ id, nodeId, serviceId, desired, status, attachments }: AssignedTask, leader: ProcessClock): void {
     if (desired <= TaskState.complete || isTerminal(status.state) || this.#letGo.has(id)) return;
     this.#letGo.add(id);
+    if (this.#halted.has(id)) return;
     const world = this.#world;
     const unpublishedAt = this.#unpublished.get(serviceId) ?? Number.POSITIVE_INFINITY;
     const since = Math.min(this.#decided.get(id) ?? 0, unpublishedAt);
