@@ -207,14 +207,16 @@ export class LocalManager {
 
   /** Resolves once the local store has the cluster, after bootstrapping or catching up. */
   ready(limitMs: number): Promise<void> {
-    const { clock } = this.#options;
+    const { clock, nodeId } = this.#options;
     const { advertiseAddr } = this.#options.identity;
     const silence = `this manager has not heard from a leader yet: can the other managers reach it at ${advertiseAddr}?`;
     const { recoveredAt = 0 } = this.#options.raft;
     const settled = () => {
       const cluster = this.backend.view.cluster();
       const isShown = cluster !== undefined && (cluster.recoveredAt ?? 0) === recoveredAt;
-      return isShown && this.#raft.leader() !== undefined;
+      const leader = this.#raft.leader();
+      // After a recovery, the leader's new address comes in an entry of its own.
+      return isShown && leader !== undefined && (leader.nodeId !== nodeId || leader.addr === advertiseAddr);
     };
     if (settled()) return Promise.resolve();
     return new Promise((resolve, reject) => {
