@@ -97,7 +97,9 @@ test('a container that mounts the API socket reaches every later daemon, also af
 
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
     await worker.stop(signal);
-    expect([52, 55, 56]).toContain((await ping()).code); // curl's codes for a closed connection
+    // curl's codes for a closed connection; 7 if it is closed before curl first looks at it. Only a
+    // relay that lived on can answer the next ping, because the mount holds on to its socket.
+    expect([7, 52, 55, 56]).toContain((await ping()).code);
     await worker.start(['--boot-id', 'second']);
     expect(await ping()).toMatchObject({ stdout: 'OK' });
   }
