@@ -1,3 +1,4 @@
+import type { Message } from 'raft-ts';
 import { MemoryBus, MemoryLogStore, MemorySnapshotStore, type Network, VirtualRuntime } from 'raft-ts/sim';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Clock } from '../../lib/clock.ts';
@@ -19,9 +20,10 @@ interface Host {
   raft: RaftMember;
 }
 
-interface Snapshotting {
+interface Tuning {
   readonly snapshotEveryEntries?: number;
   readonly keepEntries?: number;
+  readonly tickMs?: number;
 }
 
 /** Managers in one process under virtual time; links can be cut. */
@@ -29,6 +31,8 @@ class World {
   readonly runtime: VirtualRuntime;
   readonly clock: Clock;
   readonly hosts: Host[] = [];
+  /** Sees every message that is sent. True: it is lost. */
+  loses: (message: Message) => boolean = () => false;
   readonly #cut = new Set<number>();
   readonly #bus: MemoryBus;
 
@@ -36,6 +40,7 @@ class World {
     const runtime = new VirtualRuntime({ seed, settle: () => new Promise((resolve) => setImmediate(resolve)) });
     const network: Network = (parcel) => {
       if (this.#cut.has(parcel.from) || this.#cut.has(parcel.to)) return false;
+      if (parcel.kind === 'messages' && parcel.messages.some((message) => this.loses(message))) return true;
       runtime.setTimer(1, () => parcel.deliver());
       return true;
     };
@@ -58,7 +63,7 @@ class World {
     this.#cut.delete(host.self.raftId);
   }
 
-  async start(self: Member, members: readonly Member[] | undefined, options: Snapshotting = {}): Promise<Host> {
+  async start(self: Member, members: readonly Member[] | undefined, options: Tuning = {}): Promise<Host> {
     const log = new MemoryLogStore({ runtime: this.runtime, syncDelayMs: () => 1 });
     const disk = { self, log, snapshots: new MemorySnapshotStore() };
     const host = {
@@ -77,7 +82,7 @@ class World {
 
   async #open(
     disk: Pick<Host, 'self' | 'log' | 'snapshots'>,
-    options: Snapshotting & { members?: readonly Member[] },
+    options: Tuning & { members?: readonly Member[] },
   ): Promise<{ store: MemoryStore; raft: RaftMember }> {
     const { self, log, snapshots } = disk;
     const store = createStore({ proposer: null, now: () => this.clock.now() });
@@ -98,7 +103,7 @@ class World {
     return work;
   }
 
-  async found(options: Snapshotting = {}): Promise<Host> {
+  async found(options: Tuning = {}): Promise<Host> {
     const host = await this.start({ raftId: 1, nodeId: 'node-1', addr: 'host1:2377' }, undefined, options);
     await this.runtime.until(() => host.raft.isLeader());
     await this.wait(host.store.transact((tx) => tx.create('cluster', cluster)));
@@ -112,8 +117,8 @@ class World {
     return this.start({ raftId, nodeId, addr }, leader.raft.members());
   }
 
-  async three(): Promise<[Host, Host, Host]> {
-    const first = await this.found();
+  async three(options: Tuning = {}): Promise<[Host, Host, Host]> {
+    const first = await this.found(options);
     const second = await this.join(first, 2);
     const third = await this.join(first, 3);
     await this.runtime.until(() => first.raft.status().conf.voters.length === 3);
@@ -352,6 +357,45 @@ describe('a group of managers', () => {
     expect(late.store.view.count('task')).toBe(700);
     expect([...late.store.view.list('task')]).toEqual([...first.store.view.list('task')]);
     await world.runtime.until(() => late.raft.members().length === 2);
+  });
+});
+
+describe('timing', () => {
+  test('four lost heartbeats in a row start no election', async () => {
+    const world = new World(40);
+    await world.three();
+    await world.runtime.advance(1_000);
+    const sent = { heartbeats: 0, votes: 0 };
+    world.loses = ({ type, to }) => {
+      if (type === 'vote') sent.votes++;
+      return type === 'heartbeat' && to === 2 && ++sent.heartbeats % 5 !== 0;
+    };
+    await world.runtime.advance(20_000);
+    expect(sent.heartbeats).toBeGreaterThan(20);
+    expect(sent.votes).toBe(0);
+  });
+
+  test('another manager leads within two seconds of virtual time, whatever timeouts were drawn', async () => {
+    const world = new World(41);
+    await world.three();
+    for (let round = 0; round < 40; round++) {
+      const lost = world.leader();
+      world.cut(lost);
+      await world.runtime.advance(2_000);
+      expect(world.leader()).not.toBe(lost);
+      world.heal(lost);
+      await world.runtime.advance(1_000);
+    }
+  });
+
+  test('a leader of an earlier version, with a heartbeat every 600 ms, is not challenged', async () => {
+    const world = new World(42);
+    await world.three({ tickMs: 200 });
+    const types = new Set();
+    world.loses = ({ type }) => (types.add(type), false);
+    await world.runtime.advance(60_000);
+    expect(types).toContain('heartbeat');
+    expect(types).not.toContain('vote');
   });
 });
 

@@ -67,10 +67,10 @@ export interface RaftMemberOptions {
 }
 
 /**
- * Each heartbeat wakes every manager, which is most of what a cluster costs at rest. A follower
- * starts an election after 1.3 to 2.6 s of silence, so a heartbeat may be 700 ms late.
+ * A heartbeat every 180 ms. A follower starts an election after 1.0 to 1.9 s of silence, which is
+ * more than five heartbeats, and more than the 600 ms between those of earlier versions.
  */
-const timing = { tickMs: 100, heartbeatTicks: 6, electionTicks: 13 };
+const timing = { tickMs: 60, heartbeatTicks: 3, electionTicks: 16 };
 const proposalLimitMs = 5_000;
 /** The most proposals in flight. Further ones fail with `exhausted`. */
 const proposalsMax = 8_192;
