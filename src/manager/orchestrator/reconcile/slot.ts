@@ -5,19 +5,19 @@
  * over (`handover.ts`), or stand by on a lost node in case it returns before the new one runs.
  */
 import { defined } from '../../../lib/defined.ts';
-import { effectiveUpdateConfig, stopGraceMs } from '../../../model/defaults.ts';
-import type { Node, Service, Task } from '../../../model/objects.ts';
-import { drainDelayMs, failoverDelayMs, isSticky } from '../../../model/service-labels.ts';
+import { stopGraceMs } from '../../../model/defaults.ts';
+import type { Service, Task } from '../../../model/objects.ts';
+import { drainDelayMs } from '../../../model/service-labels.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { endedByItself, isKept, isLost, isWanted, leavingSince, mayRunOn } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
-import { isDefined } from '../../../tasks/volumes.ts';
 import { failuresAfter, mayMove, restartDueAt, restartsAfter, shouldRestart } from '../restart-policy.ts';
 import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
 import { decideHandover } from './handover.ts';
+import { failoverAt, moveOrder } from './replacement.ts';
 
 /** How long a new task waits for an old one beyond its drain delay and stop grace period. */
 export const stopPatienceMs = 60_000;
@@ -179,21 +179,9 @@ function replace(last: Task, context: SlotContext): SlotDecision {
   return { actions: [beside(next, service)] };
 }
 
-/**
- * When a lost task is replaced. Undefined: not before its node is down. A host that shuts down may
- * be back soon, so a task that has a failover delay or may have data there waits for it.
- */
-function failoverAt(task: Task, { status }: Node, { spec }: Service): number | undefined {
-  const delayMs = failoverDelayMs(spec.Labels);
-  if (status.state === 'down') return status.since + delayMs;
-  const { Mounts: mounts = [] } = task.spec.ContainerSpec;
-  const hasVolume = mounts.some((mount) => mount.Type === 'volume' && Boolean(mount.Source) && !isDefined(mount));
-  return delayMs > 0 || (hasVolume && isSticky(spec.Labels)) ? undefined : status.since;
-}
-
 /** Turns the creation into a handover that uses the service's update order. */
-function beside(next: Creation, { spec }: Service): Creation {
-  const { order } = effectiveUpdateConfig(spec.UpdateConfig);
+function beside(next: Creation, service: Service): Creation {
+  const order = moveOrder(service);
   if (order === 'stop-first') return { ...next, handover: order };
   const { notBefore: _, ...atOnce } = next;
   return { ...atOnce, handover: order, desired: TaskState.running };
