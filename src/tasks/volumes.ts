@@ -1,10 +1,13 @@
 /** Resolves a task's volumes and their definitions. Pure. */
+import { jobSizeOf, replicasOf } from '../model/defaults.ts';
 import type { Node, Task } from '../model/objects.ts';
-import type { Labels, Mount, TaskSpec } from '../model/spec.ts';
+import { isSticky } from '../model/service-labels.ts';
+import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { expandTemplate } from '../model/template.ts';
 import type { ClusterView } from '../model/view.ts';
 import { volumePlugin } from '../model/volume-options.ts';
 import { templateContext } from './name.ts';
+import { isGlobal } from './slot.ts';
 
 type Named = Parameters<typeof templateContext>[0] & { readonly spec: TaskSpec };
 type DescribedNode = Pick<Node, 'description'>;
@@ -40,6 +43,46 @@ function nameOn(source: string, task: Named, node: DescribedNode | undefined): s
   } catch {
     return undefined;
   }
+}
+
+/** The names of its plain volumes, which are folders of one node. */
+export function plainVolumes(view: Volumes, task: Named): readonly string[] {
+  return volumesOf(task, undefined)
+    .filter(({ name, mount }) => !isDefined(mount) && !isRemote(definitionOf(view, name)))
+    .map(({ name }) => name);
+}
+
+function isRemote(definition: VolumeDefinition | undefined): boolean {
+  return definition !== undefined && (definition.driver !== 'local' || Object.keys(definition.options).length > 0);
+}
+
+/**
+ * The plain volumes that belong to the task's slot: the next task of the slot has the same name
+ * for them, and no other replica has. `spec` is the service's, which may be newer than the task.
+ */
+export function ownVolumes(view: Volumes, task: Named, spec: ServiceSpec): readonly string[] {
+  const names = isGlobal({ spec }) || !isSticky(spec.Labels) ? [] : plainVolumes(view, task);
+  if (names.length === 0) return names;
+  const namesOf = (other: Named) => volumesOf(other, undefined).map(({ name }) => name);
+  const next = namesOf({ ...task, id: `${task.id}-next` });
+  const replicas = spec.Mode.ReplicatedJob === undefined ? replicasOf(spec) : jobSizeOf(spec).totalCompletions;
+  const shared = replicas > 1 ? namesOf({ ...task, slot: task.slot + 1 }) : [];
+  return names.filter((name) => next.includes(name) && !shared.includes(name));
+}
+
+/** Whether each task of the service has a plain volume of its own, which ties it to a node. */
+export function ownsVolume(view: Volumes, spec: ServiceSpec): boolean {
+  const { Name: serviceName, Labels: serviceLabels, TaskTemplate } = spec;
+  const task = {
+    id: 'task',
+    serviceId: 'service',
+    serviceName,
+    serviceLabels,
+    slot: 1,
+    nodeId: '',
+    spec: TaskTemplate,
+  };
+  return ownVolumes(view, task, spec).length > 0;
 }
 
 export interface VolumeDefinition {
