@@ -20,7 +20,7 @@ chroot root bash -euc '
   export DEBIAN_FRONTEND=noninteractive LC_ALL=C
   get() { eatmydata apt-get -qy --no-install-recommends -o Dpkg::Options::=--force-confold "$@"; }
   get install linux-image-amd64 linux-sysctl-defaults systemd systemd-sysv udev dbus zstd \
-    openssh-server curl procps iptables ufw firewalld "$@"
+    openssh-server ca-certificates curl procps iptables ufw firewalld "$@"
   # Last, because it replaces resolv.conf.
   get install systemd-resolved
   get clean
