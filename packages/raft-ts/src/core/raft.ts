@@ -44,7 +44,7 @@ import type {
 
 type VisibleState = NonNullable<Ready['state']>;
 
-/** For the transcript runner and the tests; not part of the API. */
+/** For deprecated.ts, the transcript runner and the tests; not part of the API. */
 export let inspect: (core: RaftCore) => CoreState;
 
 /** The algorithm for one node. No method may be called from within another. */

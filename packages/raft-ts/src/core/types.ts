@@ -237,6 +237,12 @@ export interface ReadQuery extends Head {
   readonly type: 'read-query';
   readonly token: number;
 }
+/** A follower's proposal for the leader. Only the deprecated `forwardProposals` sends one. */
+export interface Forward extends Head {
+  readonly type: 'forward';
+  readonly kind: EntryKind;
+  readonly payloads: readonly Uint8Array[];
+}
 /** The leader still led after it was asked. The follower may read once it has applied `index`. */
 export interface ReadAnswer extends Head {
   readonly type: 'read-answer';
@@ -256,7 +262,8 @@ export type Message =
   | InstallSnapshot
   | TimeoutNow
   | ReadQuery
-  | ReadAnswer;
+  | ReadAnswer
+  | Forward;
 
 /**
  * One batch for the disk: all of it becomes durable together. The messages of `onDurable` may leave

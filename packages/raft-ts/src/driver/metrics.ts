@@ -45,6 +45,10 @@ export interface NodeCounters {
   readonly leaderChanges: number;
   /** Calls of `readBarrier`. */
   readonly reads: number;
+  /** @deprecated The same as `reads`. */
+  readonly readsByQuorum: number;
+  /** @deprecated Always 0. */
+  readonly readsByLease: number;
   readonly snapshotsTaken: number;
   readonly snapshotsSent: number;
   readonly snapshotsReceived: number;
@@ -101,10 +105,11 @@ function noMessages(): MessageCounts {
     'timeout-now': 0,
     'read-query': 0,
     'read-answer': 0,
+    forward: 0,
   };
 }
 
-export class Metrics implements Mutable<NodeCounters> {
+export class Metrics implements Mutable<Omit<NodeCounters, 'readsByQuorum' | 'readsByLease'>> {
   proposalsAccepted = 0;
   proposalsDropped = 0;
   proposalsSuperseded = 0;
@@ -151,7 +156,8 @@ export class Metrics implements Mutable<NodeCounters> {
   }
 
   counters(): NodeCounters {
-    return { ...this, messagesIn: { ...this.messagesIn }, messagesOut: { ...this.messagesOut } };
+    const messages = { messagesIn: { ...this.messagesIn }, messagesOut: { ...this.messagesOut } };
+    return { ...this, ...messages, readsByQuorum: this.reads, readsByLease: 0 };
   }
 
   latency(): LatencyHistogram {

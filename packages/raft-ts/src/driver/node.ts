@@ -8,6 +8,7 @@
  * outcome is unknown.
  */
 import type { ConfChange, ConfState, Index, NodeId, Status } from '../core/types.ts';
+import { handOver, promote } from './deprecated.ts';
 import { dropError, NodeClosed, ProposalDropped } from './errors.ts';
 import { CoreLoop } from './loop.ts';
 import type { NodeMetrics } from './metrics.ts';
@@ -84,9 +85,9 @@ export class RaftNode<R> {
 
   /**
    * Resolves when this node's state machine has everything that was committed before the call.
-   * Works on followers, too.
+   * Works on followers, too. `mode` is deprecated: every read asks a quorum.
    */
-  readBarrier(options: AskOptions = {}): Promise<Index> {
+  readBarrier(options: AskOptions & { readonly mode?: 'quorum' | 'lease' } = {}): Promise<Index> {
     return new Promise((resolve, reject) => {
       const { reads } = this.#parts;
       if (this.#loop.isStopped) return reject(this.#closedError());
@@ -115,6 +116,12 @@ export class RaftNode<R> {
   waitCaughtUp(id: NodeId, options: AskOptions & { readonly maxLag?: number } = {}): Promise<void> {
     const { maxLag = 16, ...rest } = options;
     return this.#ask(rest, (waiter) => this.#parts.catchUps.add({ id, maxLag, waiter }), Number.POSITIVE_INFINITY);
+  }
+
+  /** @deprecated Call `waitCaughtUp`, then `changeMembers`. */
+  promoteWhenCaughtUp(id: NodeId, options: AskOptions & { readonly maxLag?: number } = {}): Promise<ConfState> {
+    const { runtime, tickMs, electionTicks } = this.#settings;
+    return promote(this, id, { runtime, tickMs, electionTicks, ...options });
   }
 
   /**
@@ -193,10 +200,12 @@ export class RaftNode<R> {
 
   /**
    * Stops the node, and closes its transport and log. A leader should call `transferLeadership`
-   * first: otherwise the others wait for an election timeout. A second call does no harm.
+   * first, or pass `transfer`: otherwise the others wait for an election timeout. A second call
+   * does no harm.
    */
-  close(): Promise<void> {
-    this.#closing ??= this.#loop.close();
+  close(options: { readonly transfer?: boolean } = {}): Promise<void> {
+    const stop = () => this.#loop.close();
+    this.#closing ??= options.transfer === true ? handOver(this, this.#settings).then(stop) : stop();
     return this.#closing;
   }
 

@@ -32,6 +32,7 @@ export const faultClasses = [
   'no-check-quorum',
   'read-error',
   'damage',
+  'leases', // deprecated: no run has them
 ] as const;
 /** One of `faultClasses`. */
 export type FaultClass = (typeof faultClasses)[number];
@@ -59,6 +60,8 @@ export interface Swarm {
   readonly requests: number;
   readonly thinkMs: number;
   readonly readShare: number;
+  /** @deprecated Always 0. */
+  readonly leaseShare: number;
   /** The kinds of write, chosen uniformly. */
   readonly writes: readonly Write['kind'][];
   readonly commitDelayMs: number;
@@ -163,6 +166,7 @@ export function drawSwarm(seed: number, without: ReadonlySet<FaultClass> = new S
     requests: c.between(40, 120),
     thinkMs: c.pick([20, 100, 300]) ?? 100,
     readShare: level('reads', 0.9, [0.2, 0.4, 0.6]),
+    leaseShare: 0,
     writes: ['write', 'append', 'append', 'cas'],
     commitDelayMs,
     strayShare: c.pick([0.05, 0.2, 0.5]) ?? 0.2,
