@@ -11,7 +11,7 @@ test.each([
   const next = () => Promise.reject(new ClusterError(kind, 'why'));
   const chunks = () => ({ [Symbol.asyncIterator]: () => ({ next }) });
   const stream = { onMessage() {}, send() {}, close() {}, chunks } as unknown as NodeStream;
-  const exec = new Exec('id', {} as ExecRequest, stream);
+  const exec = new Exec('id', {} as ExecRequest, stream, [1, 2]);
   const written: unknown[] = [];
   await exec.run({ write: async (to) => void written.push(to), gone: new AbortController().signal }, undefined);
   expect([exec.exitCode, written, await exec.ended]).toEqual([code, [channel], isOver]);

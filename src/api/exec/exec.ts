@@ -19,6 +19,8 @@ export interface ExecClient {
 export class Exec {
   readonly id: string;
   readonly request: ExecRequest;
+  /** The outputs that the client has asked for. The node sends both or none. */
+  readonly attached: readonly Channel[];
   readonly #stream: NodeStream;
   readonly #ended = deferred<boolean>();
   #pid = 0;
@@ -27,8 +29,9 @@ export class Exec {
   #exitCode: number | null = null;
   #state: 'created' | 'running' | 'exited' = 'created';
 
-  constructor(id: string, request: ExecRequest, stream: NodeStream) {
+  constructor(id: string, request: ExecRequest, stream: NodeStream, attached: readonly Channel[]) {
     this.id = id;
+    this.attached = attached;
     this.request = request;
     this.#stream = stream;
   }
@@ -60,14 +63,15 @@ export class Exec {
     client.gone.addEventListener('abort', () => this.#stream.send({ kind: 'detach' }));
     try {
       for await (const { channel, bytes } of this.#stream.chunks()) {
-        if (!client.gone.aborted) await client.write(channel, bytes);
+        if (!client.gone.aborted && this.attached.includes(channel)) await client.write(channel, bytes);
       }
       if (this.#exitCode === null) throw new ClusterError('unavailable', 'the connection to the node broke');
     } catch (error) {
       this.#mayHaveRun ||= isKind(error, 'unavailable');
       // Docker reports a failed start as output. Later errors must not mix with a command's data.
       const channel = this.#mayHaveRun ? channels.errors : channels.output;
-      if (!client.gone.aborted) await client.write(channel, Buffer.from(`${messageOf(error)}\r\n`));
+      const isShown = !this.#mayHaveRun || this.request.terminal || this.attached.includes(channel);
+      if (!client.gone.aborted && isShown) await client.write(channel, Buffer.from(`${messageOf(error)}\r\n`));
     }
     this.close();
   }

@@ -78,6 +78,15 @@ describe('a command in a container', () => {
     expect(await stateOf(id)).toMatchObject({ Running: false, ExitCode: 3, ContainerID: expect.any(String) });
   });
 
+  test.each([
+    [{ AttachStdout: true, AttachStderr: false }, '\x01\0\0\0\0\0\0\x04out\n'],
+    [{ AttachStdout: false, AttachStderr: true }, '\x02\0\0\0\0\0\0\x04err\n'],
+  ])('sends only the stream that is attached: %j', async (attached, output) => {
+    const id = await create(['sh', '-c', 'echo out; echo err >&2'], attached);
+    expect(await (await start(id)).text()).toBe(output);
+    expect(await stateOf(id)).toMatchObject({ OpenStdout: attached.AttachStdout, OpenStderr: attached.AttachStderr });
+  });
+
   test('gets all of its input and the end of it', async () => {
     const id = await create(['cat'], { AttachStdin: true, Tty: true });
     const { headers, socket } = await start(id);

@@ -96,7 +96,8 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
     if (execs.size >= execsMax && execs.delete(oldest?.exec.id ?? '') === false)
       throw new ClusterError('exhausted', `more than ${execsMax} commands run in containers`);
     const stream = await openStream(context, task);
-    const exec = new Exec(randomBytes(32).toString('hex'), requestOf(task.id, body), stream);
+    const attached = [...(body.AttachStdout ? [channels.output] : []), ...(body.AttachStderr ? [channels.errors] : [])];
+    const exec = new Exec(randomBytes(32).toString('hex'), requestOf(task.id, body), stream, attached);
     execs.set(exec.id, { exec, task });
     forgetLater(exec);
     return respond.json(reply, { Id: exec.id }, 201);
@@ -190,7 +191,7 @@ async function attach(exec: Exec, { request, reply, size }: Attachment): Promise
   output.end();
 }
 
-function convertExec({ id, request, state, exitCode, pid }: Exec) {
+function convertExec({ id, request, attached, state, exitCode, pid }: Exec) {
   const [entrypoint = '', ...rest] = request.args;
   const { terminal: tty, privileged, user } = request;
   return {
@@ -199,8 +200,8 @@ function convertExec({ id, request, state, exitCode, pid }: Exec) {
     ExitCode: exitCode,
     ProcessConfig: { tty, entrypoint, arguments: rest, privileged, user },
     OpenStdin: request.input,
-    OpenStderr: request.output,
-    OpenStdout: request.output,
+    OpenStderr: attached.includes(channels.errors),
+    OpenStdout: attached.includes(channels.output),
     CanRemove: state === 'exited',
     ContainerID: containerId(request.taskId),
     DetachKeys: '',
