@@ -24,8 +24,8 @@ const server = createServer({ allowHalfOpen: true }, (near) => {
   clearTimeout(idle);
   const reach = ([host, ...others]) => {
     const far = connect({ host, port, allowHalfOpen: true });
-    far.once('connect', () => { near.write('+'); near.pipe(far); far.pipe(near); });
-    far.on('error', () => (far.bytesRead === 0 && others.length > 0 ? reach(others) : near.destroy()));
+    far.once('connect', () => { others = []; near.write('+'); near.pipe(far); far.pipe(near); });
+    far.on('error', () => (others.length > 0 ? reach(others) : near.destroy()));
     near.on('close', () => far.destroy());
   };
   near.on('error', () => near.destroy());
