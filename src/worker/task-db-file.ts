@@ -9,7 +9,7 @@ import { dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { ClusterError } from '../lib/errors.ts';
 import { type Log, silentLog } from '../lib/log.ts';
-import { writeSmallFile } from './storage/files.ts';
+import { syncFolder, writeSmallFile } from './storage/files.ts';
 import { applyTaskDbChange, type StoredTask, type TaskDb, type TaskDbChange } from './task-db.ts';
 
 export interface FileTaskDbOptions {
@@ -150,15 +150,6 @@ class FileTaskDb implements TaskDb {
 
 function temporary(path: string): string {
   return `${path}.new`;
-}
-
-async function syncFolder(path: string): Promise<void> {
-  const folder = await open(path, 'r');
-  try {
-    await folder.sync();
-  } finally {
-    await folder.close();
-  }
 }
 
 function formatLine(changes: readonly TaskDbChange[]): string {

@@ -1,7 +1,7 @@
 /** File helpers for the worker's state: atomic writes, tolerant reads and removals. */
 import { close, open as openFd, writeFile } from 'node:fs';
 import { mkdir, open, readdir, readFile, rename, rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { promisify } from 'node:util';
 
 /** As `writeFile` of `node:fs/promises`, whose file handle costs more than a small write. */
@@ -16,7 +16,7 @@ export function touch(path: string): Promise<void> {
 
 /** Readers see the old or the new content, never a part; with `durable` also after a power cut. */
 export async function writeAtomically(path: string, data: string | Uint8Array, durable: boolean): Promise<void> {
-  await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+  const made = await mkdir(dirname(path), { recursive: true, mode: 0o700 });
   const temporary = `${path}.new`;
   const file = await open(temporary, 'w', 0o600);
   try {
@@ -26,6 +26,15 @@ export async function writeAtomically(path: string, data: string | Uint8Array, d
     await file.close();
   }
   await rename(temporary, path);
+  if (!durable) return;
+  // A name is stored in its folder, also that of a folder that was just made.
+  const top = resolve(dirname(made ?? path));
+  for (let name = resolve(path); name !== top; name = dirname(name)) await syncFolder(dirname(name));
+}
+
+export async function syncFolder(path: string): Promise<void> {
+  const folder = await open(path, 'r');
+  await folder.sync().finally(() => folder.close());
 }
 
 /** Undefined when there is no such file. */

@@ -1,0 +1,28 @@
+import { existsSync, mkdtempSync, readlinkSync, realpathSync, rmSync } from 'node:fs';
+import { type FileHandle, open } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join, relative } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { writeAtomically } from './files.ts';
+
+test('a durable write syncs the file, then the folders that have a new entry', async () => {
+  const root = realpathSync(mkdtempSync(join(tmpdir(), 'tscluster-files-')));
+  const path = join(root, 'volumes/data/volume.json');
+  const handle = await open(root);
+  await handle.close();
+  const synced: string[] = [];
+  const spy = vi.spyOn(Object.getPrototypeOf(handle), 'sync').mockImplementation(async function (this: FileHandle) {
+    const name = relative(root, readlinkSync(`/proc/self/fd/${this.fd}`)) || '.';
+    synced.push(existsSync(path) ? name : `${name}, before the rename`);
+  });
+  onTestFinished(() => {
+    spy.mockRestore();
+    rmSync(root, { recursive: true });
+  });
+  await writeAtomically(path, '1', true);
+  expect(synced.splice(0)).toEqual(['volumes/data/volume.json.new, before the rename', 'volumes/data', 'volumes', '.']);
+  await writeAtomically(path, '2', true);
+  expect(synced.splice(0)).toEqual(['volumes/data/volume.json.new', 'volumes/data']);
+  await writeAtomically(path, '3', false);
+  expect(synced).toEqual([]);
+});
