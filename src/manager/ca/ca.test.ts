@@ -114,7 +114,10 @@ describe('a certificate', () => {
     await store.transact((tx) => {
       for (let count = 0; count < 1000; count++) tx.create('node', newNode(`n${count}`, 'worker', 'active', 0));
     });
-    await expect(ask(tokens.worker)).rejects.toMatchObject({ kind: 'exhausted', message: /rotate the join token/ });
+    await expect(ask(tokens.worker)).rejects.toMatchObject({
+      kind: 'exhausted',
+      message: expect.stringMatching(/rotate the join token/),
+    });
     const description = {
       hostname: 'h',
       platform: { architecture: 'x86_64', os: 'linux' },
@@ -146,7 +149,10 @@ describe('a certificate', () => {
     const { store, ask, renew, tokens } = await authority();
     const { nodeId, certPem } = await ask(tokens.worker);
     await store.transact((tx) => tx.remove('node', nodeId));
-    await expect(renew(certPem)).rejects.toMatchObject({ kind: 'not_found', message: /was removed/ });
+    await expect(renew(certPem)).rejects.toMatchObject({
+      kind: 'not_found',
+      message: expect.stringMatching(/was removed/),
+    });
   });
 
   test('V11: is not given for a malformed request, and the error says so', async () => {
@@ -155,7 +161,10 @@ describe('a certificate', () => {
     const proof = { certPem: 'nonsense', signature: '' };
     const ca = new CertificateAuthority({ store, clock: new VirtualClock(), random: seededRandom(1) });
     const broken = { csrPem: 'nonsense', token: '', availability: '' };
-    await expect(ca.issue(broken)).rejects.toMatchObject({ kind: 'invalid', message: /request is malformed/ });
+    await expect(ca.issue(broken)).rejects.toMatchObject({
+      kind: 'invalid',
+      message: expect.stringMatching(/request is malformed/),
+    });
     await expect(ca.issue({ ...broken, csrPem, proof })).rejects.toMatchObject({
       kind: 'invalid',
       message: 'certificate is malformed',
