@@ -18,6 +18,8 @@ export const hostLabels = {
   securityOptions: 'tscluster.security-opt',
   /** A name that `daemon --runtime` defines. */
   runtime: 'tscluster.runtime',
+  /** No access, see `model/lease.ts`. Like the others, it is fixed for the life of a task. */
+  exclusive: 'tscluster.exclusive',
 } as const;
 
 export interface DeviceUse {
@@ -52,6 +54,7 @@ export interface HostAccess {
   readonly hasNoNewPrivileges: boolean;
   /** Empty: the node's default. */
   readonly runtime: string;
+  readonly isExclusive: boolean;
 }
 
 /** Errors: `invalid`, for a label that cannot be read. */
@@ -77,6 +80,7 @@ export function hostAccess(labels: Labels = {}): HostAccess {
     unconfined: new Set(security.filter((option) => option !== 'no-new-privileges')),
     hasNoNewPrivileges: security.includes('no-new-privileges'),
     runtime: runtimeName(text('runtime')),
+    isExclusive: choice('exclusive', text('exclusive'), ['true', 'false']) === 'true',
   };
 }
 

@@ -15,6 +15,7 @@ import {
 } from '../defaults.ts';
 import { parseAddress } from '../ip.ts';
 import { isJobSpec } from '../job.ts';
+import { isExclusive } from '../lease.ts';
 import { logLimits } from '../log-options.ts';
 import { checkName } from '../names.ts';
 import { hostIpOf, publishMode } from '../ports.ts';
@@ -280,6 +281,8 @@ export const serviceRules = object<ServiceSpec>(
     zero: { Name: '', Labels: {}, Mode: {}, TaskTemplate: { ContainerSpec: { Image: '' } } },
     check(spec) {
       if (isJobSpec(spec) && spec.UpdateConfig !== undefined) throw invalid('Jobs may not have an update config');
+      if (isExclusive(spec.Labels) && [spec.UpdateConfig?.Order, spec.RollbackConfig?.Order].includes('start-first'))
+        throw invalid('an exclusive service never runs two tasks in a slot: update and roll it back with stop-first');
       const isGlobal = (spec.Mode.Global ?? spec.Mode.GlobalJob) !== undefined;
       if (isGlobal && failoverDelayLabel.read(spec.Labels) !== undefined) {
         throw invalid(`label ${failoverDelayLabel.name}: tasks of a global service do not move`);
