@@ -23,7 +23,19 @@ export interface VolumeFacts extends KnownVolume {
   readonly options: Labels;
   /** Absent if it was not requested, would take too long, or the files are remote. */
   readonly sizeBytes?: number;
+  /** For an anonymous volume: the task that it belongs to. */
+  readonly taskId?: string;
 }
+
+/** A volume without a name in the spec, or one that the image declares. It goes with its task. */
+export interface AnonymousVolume {
+  readonly name: string;
+  /** Where the container has it. */
+  readonly target: string;
+}
+
+/** Docker's label for anonymous volumes. */
+export const anonymousLabel = 'com.docker.volume.anonymous';
 
 /** A folder of its node. */
 export function isPlainVolume({ driver, options }: VolumeFacts): boolean {
@@ -47,3 +59,5 @@ export interface VolumeList {
 export const knownVolumesMax = 1_000;
 /** Volumes in one reply. */
 export const volumeFactsMax = 2_000;
+/** Anonymous volumes in the status of one task. */
+export const anonymousVolumesMax = 32;

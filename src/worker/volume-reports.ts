@@ -50,7 +50,7 @@ export class VolumeReports {
     const { volumes, log, send } = this.#options;
     if (volumes === undefined) return;
     try {
-      const plain = (await volumes.list(false)).filter(isPlainVolume);
+      const plain = (await volumes.list(false)).filter((one) => isPlainVolume(one) && one.taskId === undefined);
       const known: readonly KnownVolume[] = plain
         .map(({ name, usedBy, usedAt }) => ({ name, usedBy, usedAt }))
         .sort((one, other) => other.usedAt - one.usedAt)

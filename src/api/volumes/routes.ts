@@ -4,6 +4,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { labels, object, string } from '../../model/rules/types.ts';
 import type { VolumeSpec } from '../../model/spec.ts';
+import { anonymousLabel } from '../../model/volume.ts';
 import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
@@ -16,8 +17,6 @@ const volumeSpec = object<VolumeSpec>(
   { Name: string, Labels: labels, Driver: string, DriverOpts: labels },
   { zero: { Name: '', Labels: {} }, refused: { ClusterVolumeSpec: 'cluster volumes (CSI) are' } },
 );
-/** Docker's label for anonymous volumes. */
-const anonymousLabel = 'com.docker.volume.anonymous';
 const filterKeys = new Set(['dangling', 'driver', 'label', 'name']);
 const pruneKeys = new Set(['all', 'label', 'label!']);
 

@@ -116,7 +116,7 @@ export const listVolumes: Handler<'volume.list'> = async ({ store, ask = nobody 
   const replies = await Promise.all(nodes.map(({ id }) => ask(id, { kind: 'listVolumes', withSizes })));
   const volumes = nodes.flatMap((node, at) => {
     const facts = replies[at]?.volumes ?? asKnown(node);
-    return facts.map((one): VolumeOnNode => ({ ...one, ...placeOf(node), tasks: usersOn(view, node, one.name) }));
+    return facts.map((one): VolumeOnNode => ({ ...one, ...placeOf(node), tasks: usersOn(view, node, one) }));
   });
   return { volumes, silent: nodes.filter((_, at) => replies[at]?.volumes === undefined).map(hostnameOf) };
 };
@@ -130,9 +130,9 @@ function placeOf(node: Node): Pick<VolumeOnNode, 'nodeId' | 'hostname'> {
   return { nodeId: node.id, hostname: hostnameOf(node) };
 }
 
-function usersOn(view: ClusterView, node: Node, name: string): readonly string[] {
+function usersOn(view: ClusterView, node: Node, { name, taskId }: VolumeFacts): readonly string[] {
   const users = [...view.tasksOfNode(node.id)].filter(
-    (task) => isOnNode(task) && volumesOf(task, node).some((volume) => volume.name === name),
+    (task) => isOnNode(task) && (task.id === taskId || volumesOf(task, node).some((volume) => volume.name === name)),
   );
   return users.map((task) => displayName(task, node));
 }

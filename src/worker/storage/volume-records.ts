@@ -5,7 +5,7 @@ import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Labels } from '../../model/spec.ts';
-import type { VolumeFacts } from '../../model/volume.ts';
+import { anonymousLabel, type VolumeFacts } from '../../model/volume.ts';
 import {
   describeFileSystem,
   describePlugin,
@@ -56,21 +56,22 @@ export class VolumeRecords {
     return writeAtomically(join(this.#directory, name, 'used.json'), JSON.stringify(use), false);
   }
 
-  /** The named volumes, without sizes. */
+  /** Without sizes. Anonymous volumes come last, so that a full list loses them first. */
   async facts(): Promise<readonly VolumeFacts[]> {
     const found: VolumeFacts[] = [];
     for (const name of await this.names()) {
       const record = await this.read(name);
-      if (record === undefined || record.taskId !== undefined) continue;
-      const { labels, fileSystem, plugin } = record;
+      if (record === undefined) continue;
+      const { fileSystem, plugin, taskId } = record;
+      const labels = taskId === undefined ? record.labels : { ...record.labels, [anonymousLabel]: '' };
       const { type, device, options: o } = fileSystem ?? {};
       const options = shownOptions(plugin?.options ?? defined({ type, device, o: o || undefined }));
       const createdAt = record.createdAt ?? (await stat(join(this.#directory, name))).birthtimeMs;
       const last = await readJson<LastUse>(join(this.#directory, name, 'used.json'));
-      const driver = defined({ driver: plugin?.driver });
-      found.push({ name, labels, options, usedBy: '', usedAt: createdAt, createdAt, ...driver, ...last });
+      const more = defined({ driver: plugin?.driver, taskId });
+      found.push({ name, labels, options, usedBy: '', usedAt: createdAt, createdAt, ...more, ...last });
     }
-    return found;
+    return found.sort((one, other) => Number('taskId' in one) - Number('taskId' in other));
   }
 }
 
