@@ -10,6 +10,7 @@ import type { ManagerBackend } from '../../model/control.ts';
 import type { Task } from '../../model/objects.ts';
 import { isTerminal } from '../../model/task-state.ts';
 import { isRemnant } from '../../tasks/task.ts';
+import { callerOf } from '../access/rights.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { frame, streamType } from '../logs/frame.ts';
 import { flag, param, pathId } from '../query.ts';
@@ -23,25 +24,27 @@ const leavingSignals = /^(SIG)?(INT|TERM|HUP|QUIT)$|^(2|15|1|3)$/;
 const interruptedCode = 130;
 
 export function attachRoutes(app: FastifyInstance, context: ApiContext): void {
-  /** By task: clients that are attached to it or wait for its end. */
+  /** Clients that are attached to a task or wait for its end. */
   const clients = new Map<string, Set<AbortController>>();
+  /** A signal reaches only the clients of the caller that sends it. */
+  const keyOf = (task: Task, request: FastifyRequest) => `${task.id} ${callerOf(context, request)}`;
 
-  const asClient = async <T>(task: Task, work: (leave: AbortController) => Promise<T>): Promise<T> => {
+  const asClient = async <T>(key: string, work: (leave: AbortController) => Promise<T>): Promise<T> => {
     const leave = new AbortController();
-    const others = clients.get(task.id) ?? new Set();
-    clients.set(task.id, others.add(leave));
+    const others = clients.get(key) ?? new Set();
+    clients.set(key, others.add(leave));
     try {
       return await work(leave);
     } finally {
       others.delete(leave);
-      if (others.size === 0) clients.delete(task.id);
+      if (others.size === 0) clients.delete(key);
     }
   };
 
   app.post('/containers/:id/attach', async (request, reply) => {
     const task = findContainer(freshView(context), pathId(request));
     const terminal = task.spec.ContainerSpec.TTY === true;
-    await asClient(task, async (leave) => {
+    await asClient(keyOf(task, request), async (leave) => {
       await checkNodeAnswers(context, task);
       if (request.raw.socket.destroyed) return;
       const { input, output } = hijack(reply, { 'Content-Type': streamType(request, terminal) });
@@ -64,7 +67,7 @@ export function attachRoutes(app: FastifyInstance, context: ApiContext): void {
     const task = findContainer(freshView(context), pathId(request));
     const isOver = conditionOf(request, task);
     const headers = { ...context.respond.common, 'content-type': 'application/json' };
-    return asClient(task, (leave) =>
+    return asClient(keyOf(task, request), (leave) =>
       streamReply(reply, headers, {
         make: async function* (signal) {
           signal.addEventListener('abort', () => leave.abort());
@@ -78,7 +81,7 @@ export function attachRoutes(app: FastifyInstance, context: ApiContext): void {
 
   app.post('/containers/:id/kill', (request, reply) => {
     const task = findContainer(freshView(context), pathId(request));
-    const attached = clients.get(task.id);
+    const attached = clients.get(keyOf(task, request));
     if (attached === undefined || !leavingSignals.test(param(request, 'signal'))) {
       const text = `the container is a task of service ${task.serviceName}: scale or update the service instead`;
       throw new ClusterError('conflict', text);
