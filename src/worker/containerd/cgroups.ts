@@ -25,13 +25,17 @@ export function outOfMemory(cgroupsPath: string): boolean {
   return Number(/^oom_kill (\d+)$/m.exec(events)?.[1] ?? 0) > 0;
 }
 
+/** Version 1 may lack the memory controller, but no container starts without that of devices. */
+export function cgroupFolder(cgroupsPath: string, roots = hostRoots): string | undefined {
+  return roots.flatMap((root) => [`${root}/devices${cgroupsPath}`, `${root}${cgroupsPath}`]).find(existsSync);
+}
+
 /**
  * The processes of a cgroup and of those below it, upper ones first. systemd and Docker in a
  * container move all of theirs into sub-groups.
  */
 export function processesIn(cgroupsPath: string, roots = hostRoots): readonly number[] {
-  // Version 1 may lack the memory controller, but no container starts without that of devices.
-  const top = roots.flatMap((root) => [`${root}/devices${cgroupsPath}`, `${root}${cgroupsPath}`]).find(existsSync);
+  const top = cgroupFolder(cgroupsPath, roots);
   const groups = top === undefined ? [] : [top];
   for (const group of groups) groups.push(...subgroups(group).slice(0, subgroupsMax - groups.length));
   const lines = groups.flatMap((group) => (read(`${group}/cgroup.procs`) ?? '').split('\n'));

@@ -26,15 +26,19 @@ export async function hostPartsOf(
   access: HostAccess,
   { allowed, broken }: DeviceOptions,
 ): Promise<HostParts> {
-  const missing = missingGrants(access, allowed);
-  if (missing.length > 0) {
-    throw new ClusterError('permission_denied', `the owner of this node does not allow: ${missing.join(',')}`);
-  }
+  checkAllowed(access, allowed);
   const own = await hostDevices(access);
   const { genericResources: assigned = [] } = task;
   if (access.cdiDevices.length === 0 && assigned.length === 0) return own;
   const known = await cdiDevices(broken);
   return joined(own, await partsOf([...access.cdiDevices, ...assignedDevices(assigned, known)], known));
+}
+
+/** Errors: `permission_denied`. */
+export function checkAllowed(access: HostAccess, allowed: readonly string[]): void {
+  const missing = missingGrants(access, allowed);
+  if (missing.length === 0) return;
+  throw new ClusterError('permission_denied', `the owner of this node does not allow: ${missing.join(',')}`);
 }
 
 async function hostDevices(access: HostAccess): Promise<HostParts> {
