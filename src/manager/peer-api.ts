@@ -2,12 +2,14 @@
  * The API of this manager for other nodes. The leader acts; other managers name the leader, or
  * forward.
  */
+
 import type { Frame } from '../lib/byte-stream.ts';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
 import type { Duplex } from '../lib/stream.ts';
 import type { AgentMessage, ManagerMessage } from '../model/assignment.ts';
 import type { ControlMethod, ControlRequest } from '../model/control.ts';
+import { assertMayManage } from '../model/kinds.ts';
 import type { FromNode, ToNode } from '../model/node-stream.ts';
 import type {
   Dialer,
@@ -72,10 +74,10 @@ export class PeerApi implements ManagerService {
     return { caPem: cluster.rootCa.certPem };
   }
 
-  async issueCertificate(request: IssueRequest): Promise<IssuedCertificate> {
+  async issueCertificate(request: IssueRequest, caller?: Identity): Promise<IssuedCertificate> {
     const { consensus, dialer } = this.#options;
     if (!this.#leads()) await this.#assertCredible(request);
-    if (this.#leads()) return this.#options.leadership().ca.issue(request);
+    if (this.#leads()) return this.#options.leadership().ca.issue(request, caller);
     const leader = consensus.leader();
     if (leader === undefined) throw new ClusterError('unavailable', noLeaderMessage);
     const peer = dialer.dial(leader.addr);
@@ -159,7 +161,14 @@ export class PeerApi implements ManagerService {
     this.#assertManager(caller);
     if (request.raftId !== undefined) return { ...(await this.#isMember(request.raftId, caller)), ...group };
     this.#assertStays(caller);
+    this.#assertReads(request, caller);
     const { raftId } = await consensus.addMember(caller.nodeId, request.addr);
+    try {
+      this.#assertReads(request, caller); // the first entry of a kind may have been on its way
+    } catch (error) {
+      await consensus.removeMember(caller.nodeId);
+      throw error;
+    }
     const stays = await store.transact((tx) => {
       const node = tx.get('node', caller.nodeId);
       if (node?.role !== 'manager' || node.spec.Role !== 'manager') return false;
@@ -172,6 +181,12 @@ export class PeerApi implements ManagerService {
       throw new ClusterError('permission_denied', `node ${caller.nodeId} is not a manager of this cluster any more`);
     }
     return { raftId, members: this.#members(), ...group };
+  }
+
+  #assertReads({ reads }: RaftJoinRequest, { nodeId }: Identity): void {
+    const { view } = this.#options.store;
+    const node = view.get('node', nodeId);
+    if (node !== undefined) assertMayManage(view, node, reads);
   }
 
   async #isMember(raftId: number, caller: Identity): Promise<RaftJoinResponse> {

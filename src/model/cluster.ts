@@ -41,6 +41,10 @@ export interface Cluster extends StoreObject {
   readonly restingPlaces?: Readonly<Record<string, NodeNetwork & { readonly until: number }>>;
   /** Absent: there was no encrypted network yet. */
   readonly networkKeys?: NetworkKeys;
+  /** The kinds that were written and that every manager must read (`kinds.ts`). It only grows. */
+  readonly kinds?: readonly string[];
+  /** A later release has taken over the tasks of the first one (`legacy/objects.ts`). */
+  readonly isConverted?: true;
 }
 
 /** The keys of encrypted networks. `manager/ca/network-keys.ts` replaces them. */

@@ -5,6 +5,7 @@
 
 import { join } from 'node:path';
 import { GrpcTransport, raftService } from 'raft-ts/grpc';
+import { removeKeyFiles } from '../legacy/files.ts';
 import { type Clock, deadline, sleep } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
@@ -202,6 +203,7 @@ export class LocalManager {
 
   /** Resolves when no file of log and snapshots needs an earlier key any more. */
   async changeDataKey(key: DataKey): Promise<void> {
+    await removeKeyFiles(this.#options.dataDir);
     await this.#raft.replaceFiles(await this.#storage.changeKey(key));
   }
 

@@ -86,18 +86,20 @@ function secretsOf({ rootCa, unlockKey }: Cluster): readonly string[] {
 function parse(file: Buffer): { readonly head: Head; readonly line: Buffer; readonly sealed: Buffer } {
   const end = file.subarray(0, headBytesMax).indexOf('\n') + 1;
   const head = headOf(file.toString('utf8', 0, end));
-  if (head === undefined) throw invalid('this file is not a tscluster backup');
-  if (head.format !== formatVersion)
+  // A later format may have other fields.
+  if (typeof head?.format === 'number' && head.format > formatVersion)
     throw invalid(
       `this backup has format ${head.format}, and this version reads ${formatVersion}: use a newer tscluster`,
     );
+  if (head?.format !== formatVersion || !Array.isArray(head.keys) || !isTime(head.madeAt))
+    throw invalid('this file is not a tscluster backup');
   return { head, line: file.subarray(0, end), sealed: file.subarray(end) };
 }
 
 function headOf(line: string): Head | undefined {
   try {
     const head = JSON.parse(line) as Partial<Head> | null;
-    return head?.tscluster === 'backup' && Array.isArray(head.keys) && isTime(head.madeAt) ? (head as Head) : undefined;
+    return head?.tscluster === 'backup' ? (head as Head) : undefined;
   } catch {
     return undefined;
   }

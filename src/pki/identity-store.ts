@@ -3,9 +3,11 @@
  * addresses of managers. It is one file of mode 0600, replaced atomically. So no crash leaves a key
  * without its certificate, or only one of two keys sealed.
  */
+
 import { mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { ClusterError } from '../lib/errors.ts';
+import { refuseNewer } from '../lib/newer-file.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
 import { sealIdentity } from './autolock.ts';
 import type { StoredIdentity } from './stored-identity.ts';
@@ -35,11 +37,9 @@ export class IdentityStore {
       throw error;
     }
     const parsed = parse(text);
+    refuseNewer(this.#path, parsed?.format, 1);
     if (parsed?.format !== 1 || (parsed.raft !== undefined && !Array.isArray(parsed.raft.dataKeys))) {
-      throw new ClusterError(
-        'failed_precondition',
-        `${this.#path} is damaged or from another version: ${lostIdentityAdvice}`,
-      );
+      throw new ClusterError('failed_precondition', `${this.#path} is damaged: ${lostIdentityAdvice}`);
     }
     return parsed;
   }

@@ -2,7 +2,9 @@
  * Calls to other nodes over gRPC. Each peer has a connection of its own, with the certificate that
  * was current when it was dialled.
  */
+
 import { type ChannelCredentials, Client, type ClientDuplexStream, connectivityState, Metadata } from '@grpc/grpc-js';
+import { withAnyManager } from '../legacy/messages.ts';
 import type { Frame } from '../lib/byte-stream.ts';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
@@ -116,10 +118,9 @@ export class GrpcPeer implements Peer {
   }
 
   openSession(): Duplex<AgentMessage, ManagerMessage> {
-    return clientDuplex<AgentMessage, ManagerMessage>(this.#open('session'), {
-      decode: decodeManagerMessage,
-      peer: this.#addr,
-    });
+    return withAnyManager(decodeManagerMessage, (decode) =>
+      clientDuplex(this.#open('session'), { decode, peer: this.#addr }),
+    );
   }
 
   openLogs(): Duplex<LogsAsk, LogsMessage> {

@@ -40,6 +40,8 @@ export interface RaftJoinRequest {
   readonly addr: string;
   /** Set: only asks whether the caller is still the member of this id, and changes nothing. */
   readonly raftId?: number;
+  /** As in `NodeDescription`: a node that joins as a manager has not described itself yet. */
+  readonly reads?: readonly string[];
 }
 
 /**
@@ -119,7 +121,7 @@ export type LogsMessage =
  */
 export interface ManagerService {
   rootCa(): Promise<{ caPem: string }>;
-  issueCertificate(request: IssueRequest): Promise<IssuedCertificate>;
+  issueCertificate(request: IssueRequest, caller?: Identity): Promise<IssuedCertificate>;
   session(stream: Duplex<ManagerMessage, AgentMessage>, caller: Identity, peerAddress: string): void;
   call(method: ControlMethod, request: unknown, caller: Identity): Promise<{ response: unknown; version: number }>;
   joinRaft(request: RaftJoinRequest, caller: Identity): Promise<RaftJoinResponse>;

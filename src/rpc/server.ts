@@ -3,6 +3,7 @@
  * so a refused caller's message is never read. The identity comes from the caller's certificate,
  * its rights from the store.
  */
+
 import { X509Certificate } from 'node:crypto';
 import type { TLSSocket } from 'node:tls';
 import {
@@ -18,6 +19,7 @@ import {
   type sendUnaryData,
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
+import { withAnyAgent } from '../legacy/messages.ts';
 import type { Frame } from '../lib/byte-stream.ts';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
@@ -195,7 +197,9 @@ export class RpcServer {
     const { service } = this.#options;
     return {
       rootCa: this.#unary(() => service.rootCa()),
-      issueCertificate: this.#unary((document) => service.issueCertificate(decodeIssueRequest(document))),
+      issueCertificate: this.#unary((document, { identity }) =>
+        service.issueCertificate(decodeIssueRequest(document), identity),
+      ),
       call: this.#unary((document, caller) => {
         const { method } = requireTexts(document, ['method']);
         return service.call(method as ControlMethod, (document as { request?: unknown }).request, known(caller));
@@ -218,7 +222,7 @@ export class RpcServer {
           decode: decodeAgentMessage,
           peer: caller.nodeId,
         });
-        service.session(stream, caller, splitAddress(call.getPeer()).host ?? '');
+        service.session(withAnyAgent(stream), caller, splitAddress(call.getPeer()).host ?? '');
       }),
       logs: this.#stream((call, caller) => {
         service.logs(serverDuplex<LogsMessage, LogsAsk>(call, { decode: decodeLogsAsk, peer: caller.nodeId }), caller);

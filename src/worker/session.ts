@@ -2,14 +2,17 @@
  * Keeps a session with the leader. It finds the leader, registers, sends heartbeats, notices a dead
  * connection, and retries with growing delays. It passes the managers' messages on to the agent.
  */
+
 import { Backoff } from '../lib/backoff.ts';
 import { type Cancel, type Clock, sleep } from '../lib/clock.ts';
 import { deferred } from '../lib/deferred.ts';
+import { defined } from '../lib/defined.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import { fraction, type Random } from '../lib/random.ts';
 import type { Duplex } from '../lib/stream.ts';
 import type { AgentMessage, ManagerMessage, ManagerPeer } from '../model/assignment.ts';
+import { readableKinds } from '../model/kinds.ts';
 import type { NodeCertificate, NodeDescription } from '../model/objects.ts';
 import type { Dialer, Peer } from '../rpc/port.ts';
 
@@ -100,12 +103,11 @@ export class ManagerSession {
   /** Sends a new description of this node. A session that is not open yet begins with it. */
   async describe(): Promise<void> {
     const host = await this.#options.describe();
-    this.send({ kind: 'describe', description: this.#withCertificate(host) });
+    this.send({ kind: 'describe', description: this.#completed(host) });
   }
 
-  #withCertificate(host: NodeDescription): NodeDescription {
-    const certificate = this.#options.certificate();
-    return certificate === undefined ? host : { ...host, certificate };
+  #completed(host: NodeDescription): NodeDescription {
+    return { reads: readableKinds(), ...host, ...defined({ certificate: this.#options.certificate() }) };
   }
 
   /** Replaces the session, e.g. after a gap or to present a new certificate. */
@@ -150,7 +152,7 @@ export class ManagerSession {
     try {
       const host = await describe();
       if (this.#stopping.signal.aborted) return { end: {}, welcomed: false };
-      const description = this.#withCertificate(host); // no await from here until the certificate is shown
+      const description = this.#completed(host); // no await from here until the certificate is shown
       peer = dialer.dial(manager.addr);
       const opened = (at: number) => this.#opened(at);
       const stream = peer.openSession();

@@ -71,7 +71,7 @@ function unknownText({ id, spec, description, status }: Node): string {
   return `node ${name} is down: state unknown since ${time(status.since)}`;
 }
 
-function convertStatus({ id, status, dataWarning = '' }: Task, unknown: string) {
+function convertStatus({ id, shownContainerId = containerId(id), status, dataWarning = '' }: Task, unknown: string) {
   const container = status.container;
   const ports = status.ports ?? [];
   const err = [unknown, status.err, dataWarning].filter((text) => text !== '').join('; ');
@@ -82,7 +82,7 @@ function convertStatus({ id, status, dataWarning = '' }: Task, unknown: string) 
     ...(err === '' ? {} : { Err: err }),
     ...(container === undefined
       ? {}
-      : { ContainerStatus: { ContainerID: containerId(id), PID: container.pid, ExitCode: container.exitCode } }),
+      : { ContainerStatus: { ContainerID: shownContainerId, PID: container.pid, ExitCode: container.exitCode } }),
     PortStatus: ports.length === 0 ? {} : { Ports: ports.map(convertPort) },
   };
 }

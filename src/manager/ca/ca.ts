@@ -3,6 +3,7 @@
  * proof of possession of the previous certificate. An expired certificate is accepted during a
  * grace period, or after `node readmit`. The node object is stored before its certificate is sent.
  */
+
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
@@ -10,6 +11,7 @@ import { newId } from '../../lib/ids.ts';
 import type { Random } from '../../lib/random.ts';
 import { certGraceMs } from '../../model/cluster-labels.ts';
 import { nanosToMs } from '../../model/defaults.ts';
+import { isFirstRelease } from '../../model/kinds.ts';
 import type { Access, Cluster, Node } from '../../model/objects.ts';
 import type { Availability, NodeRole } from '../../model/spec.ts';
 import { fingerprintOf, issueAccessCertificate } from '../../pki/api-certificate.ts';
@@ -17,7 +19,7 @@ import { issueNodeCertificate, requestKey } from '../../pki/certificate.ts';
 import { roleOfToken } from '../../pki/join-token.ts';
 import { type ProvenNode, provenNode } from '../../pki/proof.ts';
 import { validityOf } from '../../pki/renewal.ts';
-import type { IssuedCertificate, IssueRequest } from '../../rpc/port.ts';
+import type { Identity, IssuedCertificate, IssueRequest } from '../../rpc/port.ts';
 import type { Draft, Store } from '../store/port.ts';
 import { desiredCertificate, signerOf } from './rotation.ts';
 
@@ -48,7 +50,11 @@ export class CertificateAuthority {
    * `invalid` for a malformed request, `not_found` for a removed node, `failed_precondition` for
    * one that must be readmitted.
    */
-  async issue(request: IssueRequest): Promise<IssuedCertificate> {
+  async issue(request: IssueRequest, caller?: Identity): Promise<IssuedCertificate> {
+    // The first release renews without a proof: its connection shows its certificate.
+    const node = caller && this.#options.store.view.get('node', caller.nodeId);
+    if (node !== undefined && isFirstRelease(node.description) && request.token === '' && request.proof === undefined)
+      return this.#sign(request.csrPem, node);
     const applicant = applicantOf(this.#cluster(), request); // refuse before anything is written
     return typeof applicant === 'string' ? this.#admit(request, applicant) : this.#renew(request, applicant);
   }

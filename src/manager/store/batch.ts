@@ -1,8 +1,10 @@
 /** Packs many small, independent writes into few entries, with several entries in flight. */
+
 import { assert } from '../../lib/assert.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { Change } from '../../model/view.ts';
 import { entryBytesMax } from './codec.ts';
+import { noteNewKinds } from './kinds.ts';
 import type { Transaction } from './port.ts';
 import { SizeMeter } from './size.ts';
 import type { State } from './state.ts';
@@ -93,7 +95,8 @@ export class Batch<I> {
   #buildItem(tx: OpenTransaction, item: I, size: SizeMeter): boolean {
     try {
       this.#build(tx, item);
-      size.add(tx.written(), entryBytesMax, this.#port.state);
+      const written = tx.written();
+      size.add(noteNewKinds(tx, written) ? tx.written() : written, entryBytesMax, this.#port.state);
       return true;
     } catch (error) {
       tx.rollback();

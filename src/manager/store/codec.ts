@@ -8,6 +8,7 @@
 
 import { ClusterError } from '../../lib/errors.ts';
 import type { Origin } from '../../model/event.ts';
+import { readableKinds } from '../../model/kinds.ts';
 import type { TableName } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
 import type { Change } from '../../model/view.ts';
@@ -216,13 +217,20 @@ function decodeChange(row: unknown, shared: readonly object[]): DecodedChange {
   if (action === 'u') return { action: 'update', table, id, expected: third, object };
   if (action === 'p')
     return { action: 'patch', table, id, expected: third, object, dropped: (fifth as string[] | undefined) ?? [] };
-  throw malformed(`an unknown action ${String(action)}`);
+  throw tooNew(`the action ${String(action)}`);
 }
 
 function revive(table: TableName, value: unknown, shared: readonly object[]): Document {
   if (!isDocument(value)) throw malformed('a change without an object');
   resolveShared(table, value, shared);
+  refuseUnknownKinds(table, value);
   return value;
+}
+
+/** Stops a manager that was put back to a version that would misread the entries. */
+export function refuseUnknownKinds(table: TableName, { kinds }: Document): void {
+  if (table !== 'cluster' || !Array.isArray(kinds)) return;
+  for (const kind of kinds) if (!readableKinds().includes(kind)) throw tooNew(`the kind ${String(kind)}`);
 }
 
 export function isTable(value: unknown): value is TableName {

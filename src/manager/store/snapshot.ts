@@ -7,7 +7,16 @@
 import type { TableName } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
 import type { Document } from './codec.ts';
-import { Interner, isTable, malformed, parseObject, resolveShared, SharedWriter, tooNew } from './codec.ts';
+import {
+  Interner,
+  isTable,
+  malformed,
+  parseObject,
+  refuseUnknownKinds,
+  resolveShared,
+  SharedWriter,
+  tooNew,
+} from './codec.ts';
 import { deepFreeze } from './freeze.ts';
 import type { Row } from './state.ts';
 import { State } from './state.ts';
@@ -37,6 +46,7 @@ export async function* serialise(captured: Capture, extra: Document = {}): Async
     slice += `S${text}\n`;
   });
   for (const { table, rows } of captured.tables) {
+    if (rows.length === 0) continue; // an older manager may not know the table
     slice += `T${JSON.stringify(table)}\n`;
     for (const row of rows) {
       const text = JSON.stringify(shared.replace(table, row as unknown as Document));
@@ -129,6 +139,7 @@ class SnapshotReader {
     if (table === undefined || typeof id !== 'string' || typeof meta !== 'object')
       throw malformed('an object out of place');
     resolveShared(table, document, this.#shared);
+    refuseUnknownKinds(table, document);
     this.#state.put(table, deepFreeze(document) as unknown as Row);
     this.#count += 1;
   }

@@ -22,6 +22,7 @@ import { applyEntry, asDecoded } from './apply.ts';
 import { Batch } from './batch.ts';
 import type { DecodedEntry, Document } from './codec.ts';
 import { decodeEntry, encodeEntry, Interner, malformed } from './codec.ts';
+import { noteNewKinds } from './kinds.ts';
 import type { CommitEvent, Proposer, Store, Transaction } from './port.ts';
 import { capture, deserialise, serialise } from './snapshot.ts';
 import { State } from './state.ts';
@@ -88,7 +89,8 @@ export class MemoryStore implements Store {
     const now = this.#now();
     const tx = new OpenTransaction(this.#state, now);
     const result = build(tx);
-    const changes = tx.changes();
+    const built = tx.changes();
+    const changes = noteNewKinds(tx, built) ? tx.changes() : built;
     if (changes.length === 0 && origin?.record === undefined) return { applied: true, result };
     const { applied } = await this.#proposer.propose(changes, now, origin);
     return { applied, result };

@@ -3,12 +3,14 @@
  * that everything can be found that a killed daemon left. The managers' last state gives containers
  * the same networks when the host restarts without managers.
  */
+
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
+import { refuseNewer } from '../../lib/newer-file.ts';
 import {
   emptyNetworkState,
   type NetworkRecord,
@@ -211,6 +213,7 @@ export function encodeState(state: NetworkState): string {
 
 export function decodeState(text: string, leftOut: (error: unknown) => void = () => {}): NetworkState {
   const stored = JSON.parse(text) as StoredState;
+  refuseNewer('state.json', stored.format, 1);
   if (stored.format !== 1) throw new Error(`unknown format ${String(stored.format)}`);
   const read = <R>(reader: Reader<R>, records: readonly unknown[]): readonly R[] =>
     records.flatMap((record) => {

@@ -1,0 +1,95 @@
+/** New kinds of entry, with `future`, which only this test knows: a config whose id begins so. */
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { defaultClusterSpec } from '../model/defaults.ts';
+import { assertMayManage, entryKinds, readableKinds } from '../model/kinds.ts';
+import { memoryDescription } from '../worker/executor/memory.ts';
+import { newNode } from './ca/ca.ts';
+import { createStore } from './store/store.ts';
+
+beforeEach(() => void entryKinds.set('future', ({ table, id }) => table === 'config' && id.startsWith('future')));
+afterEach(() => void entryKinds.delete('future'));
+
+const certificate = { issuerName: '', issuerKey: '', trustRoot: '', validFrom: 0, expiresAt: 0 };
+const versions = { first: () => ({}), second: () => ({ certificate }), next: () => ({ reads: readableKinds() }) };
+const config = (id) => ({ id, spec: { Name: id, Labels: {}, Data: 'eA==' } });
+const volume = { id: 'v', spec: { Name: 'v', Labels: {} } };
+
+async function clusterOf(managers, workers = {}) {
+  const store = createStore({ proposer: null, now: () => 0 });
+  const description = (hostname, version) => ({ ...memoryDescription, hostname, ...versions[version]() });
+  await store.transact((tx) => {
+    const rootCa = { certPem: '', keyPem: '', joinTokens: { worker: '', manager: '' } };
+    tx.create('cluster', { id: 'c', spec: defaultClusterSpec, rootCa, removedNodes: {}, nextRaftId: 2 });
+    for (const [id, version] of Object.entries({ ...managers, ...workers })) {
+      const node = newNode(id, id in managers ? 'manager' : 'worker', 'active', 0);
+      tx.create('node', { ...node, description: description(id, version) });
+    }
+  });
+  const node = (id) => store.view.get('node', id) ?? expect.fail(`no node ${id}`);
+  const upgrade = (id) =>
+    store.transact((tx) => tx.update('node', { ...node(id), description: description(id, 'next') }));
+  return { store, node, upgrade };
+}
+
+test('a new kind is refused whole, naming the managers to upgrade, until all of them read it', async () => {
+  const { store, upgrade } = await clusterOf({ m1: 'next', m2: 'second', m3: 'first' }, { w1: 'first' });
+  const write = () => store.transact((tx) => ['plain', 'future'].forEach((id) => tx.create('config', config(id))));
+  await expect(write()).rejects.toMatchObject({
+    kind: 'failed_precondition',
+    message: 'not every manager can store "future" yet: upgrade tscluster on m2, m3, or demote them',
+  });
+  await upgrade('m3');
+  await expect(write()).rejects.toThrow('upgrade tscluster on m2, or demote it');
+  expect(store.view.count('config')).toBe(0);
+  await upgrade('m2');
+  await write();
+  expect(store.view.count('config')).toBe(2);
+});
+
+test('a batch leaves out only the items of a kind that a manager cannot read', async () => {
+  const { store, upgrade } = await clusterOf({ m1: 'second' });
+  const write = (ids: string[]) => store.batch(ids, (tx, id) => tx.create('config', config(id)));
+  expect(await write(['a', 'future', 'b'])).toEqual({ refused: 1 });
+  expect(store.view.cluster()?.kinds).toBeUndefined();
+  await upgrade('m1');
+  expect(await write(['future1', 'future2'])).toEqual({ refused: 0 });
+  expect(store.view.cluster()?.kinds).toEqual(['future']);
+});
+
+test('the tables of the second release wait for managers of the first', async () => {
+  const { store, upgrade } = await clusterOf({ m1: 'second', m2: 'first' });
+  const write = () => store.transact((tx) => tx.create('volume', volume));
+  await expect(write()).rejects.toThrow('"volume" yet: upgrade tscluster on m2,');
+  await upgrade('m2');
+  await write();
+});
+
+test('a kind that was written once keeps older nodes from becoming managers, since the log has it', async () => {
+  const { store, node } = await clusterOf({ m1: 'next' }, { old: 'second', fresh: 'next' });
+  assertMayManage(store.view, node('old'));
+  await store.transact((tx) => tx.create('config', config('future')));
+  await store.transact((tx) => tx.remove('config', 'future'));
+  assertMayManage(store.view, node('fresh'));
+  expect(() => assertMayManage(store.view, node('old'))).toThrow(
+    'node old cannot be a manager: its version does not read "future", which this cluster stores',
+  );
+});
+
+test('a snapshot names no empty table, which an older manager would refuse', async () => {
+  const { store } = await clusterOf({ m1: 'first' });
+  let text = '';
+  for await (const chunk of store.snapshot()) text += Buffer.from(chunk).toString();
+  expect(text.match(/^T.*/gm)).toEqual(['T"cluster"', 'T"node"']);
+});
+
+test('a manager that was put back stops at an entry or a snapshot with a kind that it does not know', async () => {
+  const { store } = await clusterOf({ m1: 'next' });
+  await store.transact((tx) => tx.create('config', config('future')));
+  const object = store.view.cluster() ?? expect.fail('no cluster');
+  const older = createStore({ proposer: null, now: () => 0 });
+  const entry = older.encode([{ table: 'cluster', action: 'create', id: 'c', expected: 0, object }], 0);
+  entryKinds.delete('future');
+  const message = /the kind future is unknown to this version.*upgrade tscluster/;
+  expect(() => older.apply(1, entry)).toThrow(message);
+  await expect(older.restore(store.snapshot())).rejects.toThrow(message);
+});

@@ -1,0 +1,18 @@
+import { assertWritable, newKindsOf } from '../../model/kinds.ts';
+import type { Change } from '../../model/view.ts';
+import type { Transaction } from './port.ts';
+
+/**
+ * Notes the first use of a kind in the cluster object, in the same entry. From then on it keeps
+ * older managers out. Returns whether it wrote. Errors: as `assertWritable`.
+ */
+export function noteNewKinds(tx: Transaction, changes: readonly Change[]): boolean {
+  const used = newKindsOf(changes);
+  const cluster = used.length === 0 ? undefined : tx.cluster();
+  const known = cluster?.kinds ?? [];
+  const added = used.filter((kind) => !known.includes(kind));
+  if (cluster === undefined || added.length === 0) return false;
+  for (const kind of added) assertWritable(tx, kind);
+  tx.update('cluster', { ...cluster, kinds: [...known, ...added] });
+  return true;
+}

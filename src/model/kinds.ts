@@ -1,0 +1,65 @@
+/**
+ * What managers can read. A kind is a table, or a row of `entryKinds`. Each node reports its kinds,
+ * and the leader writes a kind only when all managers read it (`design/versions.md`). Pure.
+ */
+import { ClusterError } from '../lib/errors.ts';
+import { type Node, type NodeDescription, tableNames } from './objects.ts';
+import type { Change, ClusterView } from './view.ts';
+
+/** Changes that an older manager would misread although it knows their table, by name. */
+export const entryKinds = new Map<string, (change: Change) => boolean>();
+
+/** The releases that report nothing. These two lists never change. */
+const firstRelease: readonly string[] = 'cluster node service task secret config network revision'.split(' ');
+const secondRelease: readonly string[] = [...firstRelease, 'access', 'volume'];
+
+export function readableKinds(): readonly string[] {
+  return [...tableNames, ...entryKinds.keys()];
+}
+
+/** 9e4b1e2, the only release whose nodes do not report their certificate. */
+export function isFirstRelease(description: NodeDescription | undefined): boolean {
+  return description !== undefined && description.reads === undefined && description.certificate === undefined;
+}
+
+export function kindsReadBy({ description }: Pick<Node, 'description'>): readonly string[] {
+  return description?.reads ?? (isFirstRelease(description) ? firstRelease : secondRelease);
+}
+
+/** The kinds in these changes that not every release reads. */
+export function newKindsOf(changes: readonly Change[]): readonly string[] {
+  const kinds = new Set<string>();
+  for (const change of changes) {
+    if (!firstRelease.includes(change.table)) kinds.add(change.table);
+    for (const [kind, matches] of entryKinds) if (matches(change)) kinds.add(kind);
+  }
+  return [...kinds];
+}
+
+/** Errors: `failed_precondition` while a manager, or a node on its way to be one, cannot read it. */
+export function assertWritable(view: ClusterView, kind: string): void {
+  const behind = [...view.list('node')].filter(
+    (node) => (node.role === 'manager' || node.spec.Role === 'manager') && !kindsReadBy(node).includes(kind),
+  );
+  if (behind.length === 0) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `not every manager can store "${kind}" yet: upgrade tscluster on ${behind.map(nameOf).sort().join(', ')}, or demote ${behind.length > 1 ? 'them' : 'it'}`,
+  );
+}
+
+/** Errors: `failed_precondition` if the cluster has a kind that is not in `reads`. */
+export function assertMayManage(view: ClusterView, node: Node, reads = kindsReadBy(node)): void {
+  // The second release filled its tables without noting them in the cluster.
+  const filled = tableNames.filter((table) => view.count(table) > 0);
+  const missing = [...new Set([...filled, ...(view.cluster()?.kinds ?? [])])].filter((kind) => !reads.includes(kind));
+  if (missing.length === 0) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `node ${nameOf(node)} cannot be a manager: its version does not read ${missing.map((kind) => `"${kind}"`).join(', ')}, which this cluster stores. Upgrade tscluster on it first`,
+  );
+}
+
+function nameOf({ id, description }: Node): string {
+  return description?.hostname || id;
+}
