@@ -4,7 +4,7 @@ import type { DoctorReport, Finding } from '../../src/model/doctor.ts';
 import { beCalm, formCluster, nodeTable, page } from './cluster.ts';
 import { type Host, Hosts, must, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { buildPrevious, hasPreviousCommit } from './previous-version.ts';
+import { buildPrevious, hasPreviousCommit, releases } from './previous-version.ts';
 
 let hosts: Hosts;
 let n1: Host;
@@ -234,15 +234,20 @@ test('a network that closes the data path port between all hosts', async () => {
   expect(finding.problem).toContain('open udp/4789 in the firewall of their network');
 });
 
-test.skipIf(!hasPreviousCommit())('a node of the previous version is named, and the others are checked', async () => {
-  const program = await buildPrevious(hosts.dir);
-  const old = hosts.host(4);
-  await old.startEngine(process.execPath, [program, 'daemon', ...old.daemonFlags]);
-  await old.ok(['join', '--token', (await n1.ok(['join-token', 'worker', '-q'])).trim(), `${n1.address}:2377`]);
-  await until('n4 is ready', async () =>
-    (await nodeTable(n1)).find(({ hostname, status }) => hostname === 'n4' && status === 'Ready'),
-  );
-  const { findings, checked } = await doctor();
-  expect(findings).toMatchObject([{ check: 'nodes', node: 'n4', problem: 'n4 runs a version that cannot be checked' }]);
-  expect(checked.join()).toContain('between 3 pairs');
-});
+test.skipIf(!hasPreviousCommit(releases[1]))(
+  'a node of the previous version is named, and the others are checked',
+  async () => {
+    const program = await buildPrevious(hosts.dir, releases[1]);
+    const old = hosts.host(4);
+    await old.startEngine(process.execPath, [program, 'daemon', ...old.daemonFlags]);
+    await old.ok(['join', '--token', (await n1.ok(['join-token', 'worker', '-q'])).trim(), `${n1.address}:2377`]);
+    await until('n4 is ready', async () =>
+      (await nodeTable(n1)).find(({ hostname, status }) => hostname === 'n4' && status === 'Ready'),
+    );
+    const { findings, checked } = await doctor();
+    expect(findings).toMatchObject([
+      { check: 'nodes', node: 'n4', problem: 'n4 runs a version that cannot be checked' },
+    ]);
+    expect(checked.join()).toContain('between 3 pairs');
+  },
+);

@@ -1,25 +1,28 @@
-/** The previous version of tscluster, built from the repository's history. */
+/** Earlier versions of tscluster, built from the repository's history. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 import { projectDir } from './hosts.ts';
 
-/** After a release, this becomes the commit of that release. */
-export const previousCommit = '1c394175ad2b56a232cccb53c55c5267e72841e1';
+/** Every released commit, oldest first. Each has a fixture, and the upgrade test starts from it. */
+export const releases = [
+  '9e4b1e2cc3fb26e2b690d1e4378719d5c1fbd195',
+  '3f7fa91162dec287e94640ea2c9b6639a22c7d83',
+] as const;
 /** Differs from this version even between releases, as it does in a real upgrade. */
 export const previousVersion = '0.0.0-previous';
 
 const git = ['-c', 'safe.directory=*', '-C', projectDir];
 
-export function hasPreviousCommit(commit = previousCommit): boolean {
+export function hasPreviousCommit(commit: string): boolean {
   return spawnSync('git', [...git, 'cat-file', '-e', commit]).status === 0;
 }
 
 /**
  * Builds it below `folder`, with its own raft-ts and today's npm packages. Returns its executable.
  */
-export async function buildPrevious(folder: string, commit = previousCommit): Promise<string> {
+export async function buildPrevious(folder: string, commit: string): Promise<string> {
   const root = join(folder, 'previous');
   const raft = join(root, 'packages/raft-ts');
   mkdirSync(join(root, 'node_modules'), { recursive: true });

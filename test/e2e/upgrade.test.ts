@@ -1,29 +1,39 @@
-/** Upgrades a cluster of real hosts from the previous version, node by node and under load. */
+/** Upgrades a cluster of real hosts from each release, node by node and under load. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, expect, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { version } from '../../src/lib/installation.ts';
-import { beCalm, containerMap, containers, formCluster, leaderOf, page, running, taskTable } from './cluster.ts';
+import {
+  beCalm,
+  containerMap,
+  containers,
+  formCluster,
+  leaderOf,
+  nodeTable,
+  page,
+  running,
+  taskTable,
+} from './cluster.ts';
 import { type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
 import { failuresOf, Load } from './load.ts';
-import { buildPrevious, hasPreviousCommit, previousCommit, previousVersion } from './previous-version.ts';
+import { buildPrevious, hasPreviousCommit, previousVersion, releases } from './previous-version.ts';
 
 let hosts: Hosts;
 let previous: string;
 const loads: Load[] = [];
 
-afterAll(async () => {
-  await Promise.allSettled(loads.map((load) => load.stop()));
+afterEach(async () => {
+  await Promise.allSettled(loads.splice(0).map((load) => load.stop()));
   await hosts?.down();
 });
 
 const startPrevious = (host: Host) => host.startEngine(process.execPath, [previous, 'daemon', ...host.daemonFlags]);
 const namesFile = (host: Host, name: string) => readFileSync(join(host.dir, 'data/network/names', name), 'utf8');
 
-async function startPreviousCluster(): Promise<void> {
+async function startPreviousCluster(commit: string): Promise<void> {
   hosts = await Hosts.up({ prefix: 'tsup', network: '10.132.0', count: 5 });
-  [previous] = await Promise.all([buildPrevious(hosts.dir), serveLocalImages(hosts)]);
+  [previous] = await Promise.all([buildPrevious(hosts.dir, commit), serveLocalImages(hosts)]);
   await serveWhoami(hosts);
   await Promise.all(hosts.hosts.map(startPrevious));
   await formCluster(hosts, 3);
@@ -103,45 +113,76 @@ async function useMixedCluster(name: string): Promise<void> {
   await hosts.host(3).ok(['service', 'rm', name]);
 }
 
-test('an upgrade of three managers and two workers loses no request and restarts no container', async (context) => {
-  if (!hasPreviousCommit()) {
-    const note = `The upgrade is NOT tested: it needs commit ${previousCommit}. Use a full clone (git fetch --unshallow).`;
-    process.stderr.write(`${note}\n`);
-    return context.skip(note);
-  }
-  await startPreviousCluster();
-  const before = await containerMap(hosts);
-  await startLoad();
-  const leader = await leaderOf(hosts, hosts.host(1));
-  const followers = hosts.hosts.slice(0, 3).filter((host) => host !== leader);
-  const began = performance.now();
+/** A node gets a new certificate for each role. As a manager it decides what may be stored. */
+async function changeRoles(old: Host, commit: string): Promise<void> {
+  const first = hosts.host(1);
+  const becomes = (status: string) =>
+    until(`${old.name} is "${status}"`, async () => {
+      const { manager } = (await nodeTable(first)).find(({ hostname }) => hostname === old.name) ?? {};
+      const isManager = (await old.ok(['info', '--format', '{{.Swarm.ControlAvailable}}'])).trim() === 'true';
+      return (manager === status && isManager === (status !== '')) || undefined;
+    });
+  await first.ok(['node', 'promote', old.name]);
+  await becomes('Reachable');
+  const { stderr } = await first.cli(['volume', 'create', 'shared']);
+  if (commit === releases[0]) expect(stderr).toContain(`upgrade tscluster on ${old.name},`);
+  else expect(stderr).toBe('');
+  await first.ok(['node', 'demote', old.name]);
+  await becomes('');
+}
 
-  for (const host of [hosts.host(4), ...followers]) await upgrade(host);
-  await useMixedCluster('old-leader');
-  await upgrade(leader);
-  await useMixedCluster('old-worker');
-  await upgrade(hosts.host(5));
+async function containerIds(): Promise<readonly string[]> {
+  const tasks = (await running(hosts.host(1), 'web')).map(({ id }) => id).sort();
+  const format = '{{.Status.ContainerStatus.ContainerID}}';
+  return (await hosts.host(1).ok(['inspect', '--type', 'task', '--format', format, ...tasks])).trim().split('\n');
+}
 
-  const seconds = ((performance.now() - began) / 1000).toFixed(1);
-  const stopsMs = [await restart(hosts.host(4)), await restart(await leaderOf(hosts, leader))];
-  await Promise.all(loads.map((load) => load.phase('afterwards')));
-  const odd = (await Promise.all(loads.map((load) => load.stop()))).flat();
-  process.stdout.write(
-    `upgrade: ${seconds} s; slow or lost requests: ${odd.length}; a worker and the leader stop in ${stopsMs.join(' and ')} ms\n`,
-  );
-  expect(failuresOf(odd)).toEqual([]);
+test.for(releases)(
+  'an upgrade of five nodes from %s loses no request and restarts no container',
+  async (commit, context) => {
+    if (!hasPreviousCommit(commit)) {
+      const note = `The upgrade is NOT tested: it needs commit ${commit}. Use a full clone (git fetch --unshallow).`;
+      process.stderr.write(`${note}\n`);
+      return context.skip(note);
+    }
+    await startPreviousCluster(commit);
+    const before = await containerMap(hosts);
+    const idsBefore = await containerIds();
+    await startLoad();
+    const leader = await leaderOf(hosts, hosts.host(1));
+    const followers = hosts.hosts.slice(0, 3).filter((host) => host !== leader);
+    const began = performance.now();
 
-  // A manager can go back: the previous version reads the files that this one wrote.
-  await leader.stop();
-  await startPrevious(leader);
-  await isReady(leader, previousVersion);
-  await until(
-    'the end of the jobs',
-    async () => (await leader.ok(['service', 'ls', '--format', '{{.Name}}'])) === 'web\n' || undefined,
-  );
-  expect(await containerMap(hosts)).toBe(before);
-  expect(await taskTable(leader, 'web')).toHaveLength(5);
-  // Warnings of Node.js and V8 are the lines that do not begin with our time stamp.
-  const lines = hosts.hosts.flatMap((host) => `${host.logTail(10_000)}\n${namesFile(host, 'names.log')}`.split('\n'));
-  expect(lines.filter((line) => !/^(\d{4}-\d\d-\d\dT|$)/.test(line))).toEqual([]);
-});
+    for (const host of [hosts.host(4), ...followers]) await upgrade(host);
+    await useMixedCluster('old-leader');
+    await upgrade(leader);
+    await useMixedCluster('old-worker');
+    await changeRoles(hosts.host(5), commit);
+    await upgrade(hosts.host(5));
+    expect(await containerIds()).toEqual(idsBefore);
+
+    const seconds = ((performance.now() - began) / 1000).toFixed(1);
+    const stopsMs = [await restart(hosts.host(4)), await restart(await leaderOf(hosts, leader))];
+    await Promise.all(loads.map((load) => load.phase('afterwards')));
+    const odd = (await Promise.all(loads.map((load) => load.stop()))).flat();
+    process.stdout.write(
+      `upgrade: ${seconds} s; slow or lost requests: ${odd.length}; a worker and the leader stop in ${stopsMs.join(' and ')} ms\n`,
+    );
+    expect(failuresOf(odd)).toEqual([]);
+
+    // A manager can go back: the previous version reads the files that this one wrote.
+    await leader.stop();
+    await startPrevious(leader);
+    await isReady(leader, previousVersion);
+    await until(
+      'the end of the jobs',
+      async () => (await leader.ok(['service', 'ls', '--format', '{{.Name}}'])) === 'web\n' || undefined,
+    );
+    expect(await containerMap(hosts)).toBe(before);
+    expect(await taskTable(leader, 'web')).toHaveLength(5);
+    // Warnings of Node.js and V8 are the lines that do not begin with our time stamp.
+    const lines = hosts.hosts.flatMap((host) => `${host.logTail(10_000)}\n${namesFile(host, 'names.log')}`.split('\n'));
+    expect(lines.filter((line) => /malformed|unreadable/.test(line))).toEqual([]);
+    expect(lines.filter((line) => !/^(\d{4}-\d\d-\d\dT|$)/.test(line))).toEqual([]);
+  },
+);
