@@ -19,7 +19,7 @@ export function refusalOf(s: CoreState, m: Message): string | undefined {
   if (m.term - s.term > termsAheadMax) return `term ${m.term} is out of reach of term ${s.term}`;
   switch (m.type) {
     case 'append':
-      return rivalry(s, m) ?? brokenSequence(m);
+      return rivalry(s, m) ?? brokenSequence(m) ?? contradiction(s, m);
     case 'heartbeat':
       return rivalry(s, m) ?? beyondLog(s, m.commit, 'commits');
     case 'snapshot':
@@ -52,6 +52,16 @@ function brokenSequence(m: Append): string | undefined {
     term = entry.term;
   }
   return undefined;
+}
+
+/** A leader has every committed entry [paper §5.4], unless disks have lost what they stored. */
+function contradiction({ log }: CoreState, { prev, entries }: Append): string | undefined {
+  if (prev.index > log.commit) return undefined;
+  const { index, term } = entries[Math.min(log.commit - prev.index, entries.length) - 1] ?? prev;
+  const own = log.term(index);
+  // Of a compacted entry only this is known: terms never fall along a log.
+  const differs = own === undefined ? term > log.committed().term : term !== own;
+  return differs ? `its entry ${index} of term ${term} is not the one that is committed here` : undefined;
 }
 
 function invalidSnapshot({ term, snapshot }: InstallSnapshot): string | undefined {

@@ -34,7 +34,7 @@ export type RecordBody =
   | { readonly kind: 'sealed'; readonly sealed: Uint8Array; readonly summaries: readonly BatchSummary[] }
   | { readonly kind: 'followed'; readonly by: number };
 
-const Field = { Batch: 1, Sealed: 2, Summary: 3, FollowedBy: 4 } as const;
+const Field = { Batch: 1, Sealed: 2, Summary: 3, FollowedBy: 4, FileSize: 5 } as const;
 
 export function encodeRecordBody(batches: readonly StoredBatch[]): Uint8Array {
   let size = 32;
@@ -63,6 +63,28 @@ export function encodeFollowed(by: number): Uint8Array {
   const w = new Writer(16);
   w.uint(Field.FollowedBy, by);
   return w.finish();
+}
+
+/** The most that `withFileSize` adds. */
+export const fileSizeBytesMax = 6;
+
+/** Puts the durable size of its file in front of a body. Earlier releases skip the field. */
+export function withFileSize(body: Uint8Array, size: number): Uint8Array {
+  const w = new Writer(body.length + fileSizeBytesMax);
+  w.raw(body);
+  w.uint(Field.FileSize, size);
+  return w.finish();
+}
+
+/** 0 for a body that states none. */
+export function fileSizeIn(body: Uint8Array): number {
+  try {
+    const r = new Reader(body);
+    const field = r.field();
+    return field.number === Field.FileSize ? r.uint(field) : 0;
+  } catch {
+    return 0; // `decodeRecordBody` reports it
+  }
 }
 
 export function batchSize(batch: StoredBatch): number {

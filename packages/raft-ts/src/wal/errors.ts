@@ -4,6 +4,13 @@
  */
 export class LogCorrupt extends Error {
   override readonly name = 'LogCorrupt';
+  /** What is wrong with which file, without advice: for a host that gives its own. */
+  readonly damage?: string;
+
+  constructor(message?: string, options?: ErrorOptions & { readonly damage?: string }) {
+    super(message, options);
+    if (options?.damage !== undefined) this.damage = options.damage;
+  }
 }
 
 /**
@@ -23,5 +30,5 @@ const advice =
   'and let it join with an empty directory under a new id; it must not vote after forgetting what it acknowledged';
 
 export function logCorrupt(what: string, cause?: unknown): LogCorrupt {
-  return new LogCorrupt(`Cannot open log: ${what}. ${advice}`, cause === undefined ? {} : { cause });
+  return new LogCorrupt(`Cannot open log: ${what}. ${advice}`, { damage: what, ...(cause !== undefined && { cause }) });
 }

@@ -16,10 +16,12 @@ const flagsOf: Readonly<Record<OpenMode, number>> = {
 
 class NodeFile implements FileHandle {
   readonly #file: fs.FileHandle;
+  readonly #path: string;
   readonly #syncEachWrite: boolean;
 
-  constructor(file: fs.FileHandle, syncEachWrite: boolean) {
+  constructor(file: fs.FileHandle, path: string, syncEachWrite: boolean) {
     this.#file = file;
+    this.#path = path;
     this.#syncEachWrite = syncEachWrite;
   }
 
@@ -31,7 +33,7 @@ class NodeFile implements FileHandle {
     const buffer = new Uint8Array(length);
     let filled = 0;
     while (filled < length) {
-      const { bytesRead } = await this.#file.read(buffer, filled, length - filled, position + filled);
+      const { bytesRead } = await this.#file.read(buffer, filled, length - filled, position + filled).catch(this.#fail);
       if (bytesRead === 0) break;
       filled += bytesRead;
     }
@@ -52,12 +54,22 @@ class NodeFile implements FileHandle {
   };
 
   async write(position: number, bytes: Uint8Array): Promise<void> {
-    await writeFully(this.#plain, position, bytes);
-    if (this.#syncEachWrite) await this.#file.datasync();
+    try {
+      await writeFully(this.#plain, position, bytes);
+      if (this.#syncEachWrite) await this.#file.datasync();
+    } catch (error) {
+      this.#fail(error);
+    }
   }
 
+  /** Node.js names the file only in the errors of calls that take a path. */
+  readonly #fail = (error: unknown): never => {
+    if (!(error instanceof Error)) throw error;
+    throw Object.assign(error, { message: `${error.message} '${this.#path}'`, path: this.#path });
+  };
+
   sync(): Promise<void> {
-    return this.#file.sync();
+    return this.#file.sync().catch(this.#fail);
   }
 
   truncate(length: number): Promise<void> {
@@ -100,7 +112,8 @@ export const nodeFileSystem: FileSystem = {
     return (await fs.readdir(path)).sort();
   },
   async open(path, mode) {
-    return new NodeFile(await fs.open(path, flagsOf[mode], 0o600), mode === 'synced' && syncedFlag === undefined);
+    const file = await fs.open(path, flagsOf[mode], 0o600);
+    return new NodeFile(file, path, mode === 'synced' && syncedFlag === undefined);
   },
   rename: (from, to) => fs.rename(from, to),
   remove: (path) => fs.unlink(path),

@@ -5,8 +5,9 @@
  *
  * A record is written only when the one before it is durable, so nothing follows a torn one. A torn
  * record also lacks its end, or whole sectors, where the file has zeros (record.ts). Everything
- * else is damage.
+ * else is damage. So is a file that is shorter than its last record states: no crash does that.
  */
+import { fileSizeIn } from './batch.ts';
 import type { FileHandle } from './file-system.ts';
 import type { ChainPosition, ReadSegmentHeader, RecordHead } from './record.ts';
 import {
@@ -71,6 +72,11 @@ export class Source {
     return this.#bytes.subarray(from, from + length);
   }
 
+  /** The file of a running node may have grown since `size` was read. */
+  sizeNow(): Promise<number> {
+    return this.#file.size();
+  }
+
   contains(position: number, length: number): boolean {
     const end = Math.min(position + length, this.size);
     return position >= this.#start && end <= this.#start + this.#bytes.length;
@@ -117,7 +123,14 @@ export async function scanSegment(
     if (final) break;
     next = { sequence: next.sequence + 1, previousCrc: found.crc };
   }
-  return { end: position, next, last, tail: await judge(source, { position, next, segment }) };
+  const tail = (await cutOf(source, last)) ?? (await judge(source, { position, next, segment }));
+  return { end: position, next, last, tail };
+}
+
+async function cutOf(source: Source, last: ScannedRecord | undefined): Promise<Tail | undefined> {
+  const stated = last === undefined ? 0 : fileSizeIn(last.body);
+  if (stated <= source.size || stated <= (await source.sizeNow())) return undefined;
+  return { kind: 'corrupt', reason: `it was cut short, from ${stated} to ${source.size} bytes` };
 }
 
 async function recordAt(

@@ -1,9 +1,9 @@
 /**
  * Appends records to the newest segment, and starts the next one. The next segment is prepared in
  * the background as a file of zeros on disk, so that neither its creation nor its growth delays a
- * write.
+ * write. A file never shrinks, and each record states its size, so a reader notices a cut.
  */
-import { encodeFollowed } from './batch.ts';
+import { encodeFollowed, fileSizeBytesMax, withFileSize } from './batch.ts';
 import type { FileHandle, FileSystem } from './file-system.ts';
 import type { ChainPosition, ReadSegmentHeader } from './record.ts';
 import { align, encodeSegmentHeader, maxBodySize, putRecord, recordHeaderSize, segmentHeaderSize } from './record.ts';
@@ -67,33 +67,38 @@ export class SegmentWriter {
   /** A segment has at least one record, even if its body is larger than a segment. */
   isFullFor(bodyLength: number): boolean {
     const { position } = this.#opened();
-    const size = align(recordHeaderSize + bodyLength);
+    const size = align(recordHeaderSize + fileSizeBytesMax + bodyLength);
     return position + size > this.#options.segmentBytes && position > segmentHeaderSize;
   }
 
   /** Resolves when the record is durable. Write nothing after a rejection. */
-  async write(body: Uint8Array): Promise<void> {
+  async write(content: Uint8Array): Promise<void> {
+    const { segmentBytes, growBytes } = this.#options;
     const tail = this.#opened();
+    const body = withFileSize(content, tail.allocated);
     const end = tail.position + align(recordHeaderSize + body.length);
-    const grown = end > tail.allocated ? this.#grownTo(end) : end;
+    // Early, so that the records before an earlier end of the file state a size beyond it.
+    const wanted = Math.max(end, Math.min(end + growBytes / 2, segmentBytes));
+    const grown = wanted > tail.allocated ? this.#grownTo(wanted) : end;
     const bytes = new Uint8Array(grown - tail.position);
     const crc = this.#put(bytes, body, { at: 0, position: tail.position, segmentCrc: tail.segmentCrc });
     await tail.file.write(tail.position, bytes);
     tail.allocated = Math.max(tail.allocated, grown);
     tail.position = end;
     this.#advance(crc);
-    if (end > this.#options.segmentBytes / 2) this.#spare ??= this.#prepare(tail.number + 1);
+    if (end > segmentBytes / 2) this.#spare ??= this.#prepare(tail.number + 1);
   }
 
   /**
    * Makes the first segment of a log, or the one after `number`, which begins with a record of
-   * `body`.
+   * `content`.
    */
-  async begin(number: number, body: Uint8Array): Promise<void> {
-    const { fileSystem, directory } = this.#options;
+  async begin(number: number, content: Uint8Array): Promise<void> {
+    const { fileSystem, directory, segmentBytes } = this.#options;
     const header = encodeSegmentHeader({ number, firstSequence: this.#next.sequence, ...this.#previous() });
-    const position = segmentHeaderSize + align(recordHeaderSize + body.length);
     const spare = await this.#takeSpare(number);
+    const body = withFileSize(content, spare === undefined ? this.#grownTo(content.length) : segmentBytes);
+    const position = segmentHeaderSize + align(recordHeaderSize + body.length);
     const bytes = new Uint8Array(spare === undefined ? this.#grownTo(position) : position);
     bytes.set(header.bytes);
     const crc = this.#put(bytes, body, {
@@ -109,7 +114,7 @@ export class SegmentWriter {
     await fileSystem.rename(`${path}.tmp`, path);
     await fileSystem.syncDirectory(directory);
     const file = await fileSystem.open(path, 'synced');
-    const allocated = spare === undefined ? bytes.length : Math.max(bytes.length, this.#options.segmentBytes);
+    const allocated = spare === undefined ? bytes.length : Math.max(bytes.length, segmentBytes);
     this.#tail = { number, file, segmentCrc: header.crc, position, allocated };
     this.#advance(crc);
   }
@@ -144,10 +149,7 @@ export class SegmentWriter {
       const { position, length } = scan.last;
       await file.write(position, await file.read(position, recordHeaderSize + length));
     }
-    if (scan.tail.kind !== 'clean') {
-      await file.truncate(scan.end);
-      this.#tail.allocated = scan.end;
-    }
+    if (scan.tail.kind === 'torn') await file.write(scan.end, new Uint8Array(scan.tail.bytes));
     await file.sync();
     await fileSystem.syncDirectory(directory);
   }

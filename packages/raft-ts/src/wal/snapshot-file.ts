@@ -202,8 +202,8 @@ export class RecordReader {
   }
 
   #damaged(cause?: unknown): Error {
-    const message = `Cannot read snapshot: ${this.#name} is damaged at byte ${String(this.#position)}`;
-    return new LogCorrupt(message, cause === undefined ? {} : { cause });
+    const damage = `${this.#name} is damaged at byte ${String(this.#position)}`;
+    return new LogCorrupt(`Cannot read snapshot: ${damage}`, { damage, ...(cause !== undefined && { cause }) });
   }
 }
 

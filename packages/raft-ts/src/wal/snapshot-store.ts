@@ -112,7 +112,7 @@ export class FileSnapshotStore implements SnapshotStore {
     if (!(await this.#names()).includes(nameOf(path))) return undefined;
     const file = await this.#fs.open(path, 'write');
     try {
-      const reader = new RecordReader(file, { name: nameOf(path), sealer: this.#sealer });
+      const reader = new RecordReader(file, { name: path, sealer: this.#sealer });
       await reader.begin();
       const from = await reader.good();
       await file.truncate(from.position);
@@ -195,9 +195,10 @@ export class FileSnapshotStore implements SnapshotStore {
   async open(id: string): Promise<{ meta: SnapshotMeta; chunks: AsyncIterable<Uint8Array> }> {
     if (!fileName.test(id)) throw new RangeError(`Cannot open snapshot: invalid id ${JSON.stringify(id)}`);
     await this.#prepare();
-    const file = await this.#fs.open(`${this.#directory}/${id}`, 'read');
+    const path = `${this.#directory}/${id}`;
+    const file = await this.#fs.open(path, 'read');
     try {
-      const meta = await new RecordReader(file, { name: id, sealer: this.#sealer }).begin();
+      const meta = await new RecordReader(file, { name: path, sealer: this.#sealer }).begin();
       return { meta: { ...meta, id }, chunks: this.#chunks(id) };
     } finally {
       await file.close();
@@ -208,9 +209,10 @@ export class FileSnapshotStore implements SnapshotStore {
    * Opens the file when the first chunk is read, so that an unread snapshot leaves no open file.
    */
   async *#chunks(id: string): AsyncIterable<Uint8Array> {
-    const file = await this.#fs.open(`${this.#directory}/${id}`, 'read');
+    const path = `${this.#directory}/${id}`;
+    const file = await this.#fs.open(path, 'read');
     try {
-      const reader = new RecordReader(file, { name: id, sealer: this.#sealer });
+      const reader = new RecordReader(file, { name: path, sealer: this.#sealer });
       await reader.begin();
       yield* reader.chunks(fileName.exec(id)?.[1] ?? '');
     } finally {
@@ -300,7 +302,7 @@ export async function verifySnapshotFile(
 ): Promise<{ readonly records: number }> {
   const file = await fileSystem.open(path, 'read');
   try {
-    return { records: await new RecordReader(file, { name: nameOf(path), sealer: undefined }).verify() };
+    return { records: await new RecordReader(file, { name: path, sealer: undefined }).verify() };
   } finally {
     await file.close();
   }
