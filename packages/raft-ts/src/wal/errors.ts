@@ -13,6 +13,21 @@ export class LogCorrupt extends Error {
   }
 }
 
+/** A file has a format that only a later version reads. */
+export class NewerFormat extends LogCorrupt {
+  constructor(path: string) {
+    super(`${path} was written by a newer version: start that version again. Nothing was changed`);
+  }
+}
+
+/** Throws when `head` begins with a later `magic`, whose last character counts the formats. */
+export function refuseNewer(path: string, head: Uint8Array, magic: Uint8Array): void {
+  const last = magic.length - 1;
+  const [own = 0, found = 0] = [magic[last], head[last]];
+  const isLater = found > own && found <= '9'.charCodeAt(0);
+  if (isLater && magic.every((byte, at) => at === last || head[at] === byte)) throw new NewerFormat(path);
+}
+
 /**
  * The checksums are correct, but the sealer cannot open the bytes. Most likely the key is wrong.
  */

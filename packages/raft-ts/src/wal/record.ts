@@ -26,7 +26,7 @@ export const maxBodySize = 2 ** 28 - 1;
 /** A larger file is not a segment, and is not read. */
 export const maxSegmentSize = 2 ** 30;
 
-const magic = new TextEncoder().encode('raftwal2');
+export const magic = new TextEncoder().encode('raftwal2');
 
 export interface SegmentHeader {
   readonly number: number;
@@ -80,11 +80,14 @@ export function encodeSegmentHeader(header: SegmentHeader): { readonly bytes: Ui
   return { bytes, crc };
 }
 
+export function hasSoundChecksum(header: Uint8Array): boolean {
+  return header.length >= segmentHeaderSize && crc32c(header.subarray(0, 36)) === viewOf(header).getUint32(36, true);
+}
+
 export function decodeSegmentHeader(bytes: Uint8Array): ReadSegmentHeader | undefined {
-  if (bytes.length < segmentHeaderSize) return undefined;
+  if (!hasSoundChecksum(bytes) || magic.some((byte, at) => bytes[at] !== byte)) return undefined;
   const view = viewOf(bytes);
   const crc = view.getUint32(36, true);
-  if (magic.some((byte, at) => bytes[at] !== byte) || crc32c(bytes.subarray(0, 36)) !== crc) return undefined;
   const number = getUint64(view, 8);
   const firstSequence = getUint64(view, 16);
   return { number, firstSequence, previousCrc: view.getUint32(24, true), crc };

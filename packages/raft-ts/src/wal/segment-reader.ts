@@ -4,10 +4,10 @@ import type { Index } from '../core/types.ts';
 import type { Sealer } from '../ports.ts';
 import type { StoredBatch } from './batch.ts';
 import { decodeRecordBody } from './batch.ts';
-import { logCorrupt, SealBroken } from './errors.ts';
+import { logCorrupt, refuseNewer, SealBroken } from './errors.ts';
 import type { FileSystem } from './file-system.ts';
 import type { ReadSegmentHeader } from './record.ts';
-import { decodeSegmentHeader, follows, segmentHeaderSize } from './record.ts';
+import { decodeSegmentHeader, follows, hasSoundChecksum, magic, segmentHeaderSize } from './record.ts';
 import type { Replay } from './replay.ts';
 import type { Scan, ScannedRecord } from './scan.ts';
 import { Source, scanSegment } from './scan.ts';
@@ -44,7 +44,9 @@ export class SegmentReader {
     try {
       const source = await Source.of(file);
       if (source === undefined) throw logCorrupt(`${segment.path} is larger than a segment can be`);
-      const header = decodeSegmentHeader(await source.read(0, segmentHeaderSize));
+      const head = await source.read(0, segmentHeaderSize);
+      if (hasSoundChecksum(head)) refuseNewer(segment.path, head, magic);
+      const header = decodeSegmentHeader(head);
       if (header?.number !== segment.number) throw logCorrupt(`the head of ${segment.path} is damaged`);
       if (this.#newest !== undefined) checkFollows(this.#newest, header);
       let followedBy: number | undefined;

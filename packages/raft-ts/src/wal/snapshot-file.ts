@@ -10,7 +10,7 @@ import { CodecError } from '../codec/wire.ts';
 import type { SnapshotMeta } from '../core/types.ts';
 import type { Sealer } from '../ports.ts';
 import { crc32c } from './crc32c.ts';
-import { LogCorrupt, SealBroken } from './errors.ts';
+import { LogCorrupt, refuseNewer, SealBroken } from './errors.ts';
 import type { FileHandle } from './file-system.ts';
 
 const Kind = { Meta: 1, Data: 2, End: 3 } as const;
@@ -110,6 +110,7 @@ export class RecordReader {
 
   async begin(): Promise<SnapshotMeta> {
     const head = await this.#file.read(0, magic.length);
+    refuseNewer(this.#name, head, magic);
     if (magic.some((byte, at) => head[at] !== byte)) throw this.#damaged();
     const { kind, body } = await this.#next();
     if (kind !== Kind.Meta) throw this.#damaged();

@@ -150,7 +150,9 @@ describe('log', () => {
     cluster.elect(1);
     const message = append(2, 3, 5, { entries: [entry(2, 5)] });
     cluster.core(3).step({ ...message, prev: { term: 2, index: 2 }, entries: [entry(3, 5)], commit: 2 });
-    expect(() => cluster.core(3).step({ ...message, prev: { term: 9, index: 2 }, entries: [] })).not.toThrow();
+    expect(() => cluster.core(3).step({ ...message, prev: { term: 9, index: 2 }, entries: [] })).toThrow(
+      'told by node 2: its entry 2 of term 9 is not the one that is committed here',
+    );
     expect(() => inspect(cluster.core(3)).log.merge({ term: 1, index: 1 }, [entry(2, 5)])).toThrow(
       'conflict at committed',
     );

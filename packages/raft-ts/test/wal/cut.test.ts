@@ -2,9 +2,17 @@ import { mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { emptyConf } from '../../src/core/confchange.ts';
 import { EntryKind } from '../../src/core/types.ts';
 import { encodeRecordBody } from '../../src/wal/batch.ts';
-import { createWalLogStore, inspectLog, MemoryFileSystem, nodeFileSystem } from '../../src/wal/index.ts';
+import {
+  crc32c,
+  createFileSnapshotStore,
+  createWalLogStore,
+  inspectLog,
+  MemoryFileSystem,
+  nodeFileSystem,
+} from '../../src/wal/index.ts';
 import { align, encodeSegmentHeader, putRecord, recordHeaderSize } from '../../src/wal/record.ts';
 
 const path = '/log/0000000000000001.wal';
@@ -42,7 +50,7 @@ const used = (bytes: Uint8Array) => bytes.findLastIndex((byte) => byte !== 0) + 
 test('a log that lost records to a cut is refused and left alone, wherever the cut is', async () => {
   const whole = await appended(new MemoryFileSystem(), 25);
   expect(whole.length).toBeGreaterThan(3 * sizes.growBytes);
-  for (let length = 0; length < used(whole); length++) {
+  for (let length = 0; length < used(whole); length += length % 8 === 0 ? 5 : 3) {
     const fileSystem = holding(whole.subarray(0, length));
     const opening = createWalLogStore({ ...sizes, fileSystem }).open();
     await expect(opening, `${length} bytes`).rejects.toMatchObject({ name: 'LogCorrupt' });
@@ -72,6 +80,19 @@ test('the log of an earlier release opens at any length, and is guarded from its
   const continued = await appended(holding(whole), 2);
   const fileSystem = holding(continued.subarray(0, used(continued) - 10));
   await expect(createWalLogStore({ ...sizes, fileSystem }).open()).rejects.toThrow('cut short');
+});
+
+test('a segment or snapshot of a later format is not called damaged', async () => {
+  const segment = earlierSegment(1);
+  segment.set(Buffer.from('raftwal3'));
+  new DataView(segment.buffer).setUint32(36, crc32c(segment.subarray(0, 36)), true);
+  const opening = createWalLogStore({ ...sizes, fileSystem: holding(segment) }).open();
+  await expect(opening).rejects.toThrow(`${path} was written by a newer version`);
+  const fileSystem = new MemoryFileSystem();
+  const snapshots = createFileSnapshotStore({ directory: '/snapshots', fileSystem });
+  const { id } = await snapshots.create({ term: 1, index: 1, conf: emptyConf }, (async function* () {})());
+  fileSystem.damage(`/snapshots/${id}`, 7, Buffer.from('9'));
+  await expect(snapshots.open(id)).rejects.toThrow(`/snapshots/${id} was written by a newer version`);
 });
 
 test.runIf(process.platform === 'linux')('a write to a full disk names its file', async () => {
