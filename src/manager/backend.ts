@@ -17,6 +17,7 @@ import type {
   RecoveryReport,
 } from '../model/control.ts';
 import type { EventSource } from '../model/event.ts';
+import { isManagerProblem } from '../model/manager-problem.ts';
 import type { NodeStream } from '../model/node-stream.ts';
 import type { ChangeEvent, ClusterView } from '../model/view.ts';
 import { sealBackup } from '../pki/backup.ts';
@@ -98,10 +99,19 @@ export class Backend implements ManagerBackend {
    */
   assertFresh(): void {
     const { consensus, clock } = this.#options;
+    if (consensus.health.isOutdated()) throw new ClusterError('unavailable', this.problem());
     if (consensus.leader() !== undefined) return;
     if (this.#leaderSeen === undefined || clock.monotonic() - this.#leaderSeen > staleReadsMs) {
       throw new ClusterError('unavailable', noLeaderMessage);
     }
+  }
+
+  problem(): string {
+    return this.#options.consensus.health.problem();
+  }
+
+  onProblem(handle: () => void): () => void {
+    return this.#options.consensus.health.onChange(handle);
   }
 
   onCommit(handle: (events: readonly ChangeEvent[]) => void): () => void {
@@ -165,7 +175,7 @@ export class Backend implements ManagerBackend {
         // create can be repeated, because its object has an id.
         if (!isKind(error, 'unavailable') && !(creates && isKind(error, 'deadline'))) throw error;
         mayBeStored ||= isKind(error, 'deadline');
-        if (clock.monotonic() + retryMs > end) throw noLeaderError(mayBeStored, error);
+        if (clock.monotonic() + retryMs > end) throw givenUpError(mayBeStored, error, this.problem());
         await sleep(clock, retryMs);
       }
     }
@@ -259,8 +269,11 @@ export class Backend implements ManagerBackend {
   }
 }
 
-function noLeaderError(mayBeStored: boolean, cause: unknown): ClusterError {
-  if (!mayBeStored) return new ClusterError('unavailable', noLeaderMessage, { cause });
+/** A manager's problem, ours or one that the leader has named, says more than "no leader". */
+function givenUpError(mayBeStored: boolean, cause: unknown, problem: string): ClusterError {
+  if (isKind(cause, 'deadline') && isManagerProblem(cause.message)) return cause;
+  const reason = problem || noLeaderMessage;
+  if (!mayBeStored) return new ClusterError('unavailable', reason, { cause });
   const unknown = 'The object may have been created: look for it before you create it again.';
-  return new ClusterError('deadline', `${noLeaderMessage} ${unknown}`, { cause });
+  return new ClusterError('deadline', `${reason} ${unknown}`, { cause });
 }

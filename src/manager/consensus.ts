@@ -7,6 +7,15 @@ import type { RaftMemberInfo } from '../model/control.ts';
  */
 export const noLeaderMessage = `The swarm does not have a leader. It's possible that too few managers are online. Make sure more than half of the managers are online. "tscluster recover" shows which of them answer, and changes nothing.`;
 
+/** What is wrong with a manager's own copy of the state. */
+export interface ManagerHealth {
+  /** With the step to take; empty when nothing is wrong. It begins with "manager NAME". */
+  problem(): string;
+  /** The problem keeps changes from this copy, so reads must not use it. */
+  isOutdated(): boolean;
+  onChange(handle: () => void): () => void;
+}
+
 export interface Leader {
   readonly nodeId: string;
   readonly addr: string;
@@ -14,6 +23,7 @@ export interface Leader {
 
 /** What the manager needs of its Raft group; `raft/` implements it on raft-ts. */
 export interface Consensus {
+  readonly health: ManagerHealth;
   isLeader(): boolean;
   /** As far as this member knows; undefined during an election or behind a partition. */
   leader(): Leader | undefined;

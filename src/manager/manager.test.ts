@@ -31,6 +31,7 @@ function setUp(
   const announced: number[] = [];
   const handlers = new Set<(isLeader: boolean, leader: Leader | undefined) => void>();
   const consensus: Consensus = {
+    health: { problem: () => '', isOutdated: () => false, onChange: () => () => {} },
     isLeader: () => leader === self,
     leader: () => leader,
     onLeadership: (handle) => {

@@ -16,7 +16,8 @@ type Found = SurveyedManager & { readonly state?: GroupState };
 
 const emptyLogMessage =
   'this manager has no copy of the cluster\'s state: run "tscluster recover" on another manager. ' +
-  'If none is left, run "tscluster restore" with a backup on a machine that is in no cluster';
+  'If none is left, stop this daemon, move identity.json in its data directory aside, start it, ' +
+  'and run "tscluster restore" with a backup';
 
 /**
  * Queries all other managers. The caller adds the report's locally known fields. Errors:

@@ -187,8 +187,7 @@ export class ManagerHost {
     this.#log = this.#newLog();
     this.#snapshots = new MemorySnapshotStore();
     const self = { raftId, nodeId: this.name, addr: this.addr };
-    const changeKey = () => Promise.resolve(0);
-    await seedGroup({ log: this.#log.session(), snapshots: this.#snapshots.session(), changeKey }, self, store);
+    await seedGroup({ log: this.#log.session(), snapshots: this.#snapshots.session() }, self, store);
     this.#latest = this.#world.newGroup();
     this.#identity = { raftId, members: [], recoveredAt: this.#latest, isAlone: true };
     await this.start();

@@ -1,5 +1,7 @@
 /** Makes findings of facts. Each cause is told once, and what follows from it is left out. Pure. */
+
 import { type DoctorReport, type Finding, groupNodesMax } from '../../model/doctor.ts';
+import { isManagerProblem } from '../../model/manager-problem.ts';
 import { type ClusterFacts, commandsIn, type Examined, namesOf, on, restart } from './facts.ts';
 import { isProbed, packetFindings, pairsOf } from './packets.ts';
 
@@ -135,6 +137,7 @@ function reportedFindings({ node, name }: Examined, packets: readonly Finding[],
   const advised = packets.flatMap(({ remedy }) => remedy.flatMap((step) => (step.on === name ? step.run : [])));
   return (node.networkProblems ?? []).flatMap(({ message }): readonly Finding[] => {
     const told = { node: name, problem: `${name} reports: ${message}` };
+    if (isManagerProblem(message)) return [{ check: 'disk', node: name, problem: message, remedy: [] }];
     if (isDiskWarning(message)) return [{ check: 'disk', ...told, remedy: on(manager, prune) }];
     const commands = commandsIn(message);
     if (commands.length === 0) return [{ check: 'nodes', ...told, remedy: on(name, restart) }];

@@ -4,6 +4,9 @@
  * member that knows no leader for a while asks the other managers whether it is still a member.
  * Only the leader's own answer counts; silence, errors and refusals change nothing. The answer also
  * has the address of a leader that joined after the end of this member's log.
+ *
+ * A member that has lost entries asks to be removed. It keeps its log until then: the leader refuses
+ * while the others are no majority without it.
  */
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
@@ -13,7 +16,10 @@ import type { RaftMember } from './member.ts';
 import type { Member } from './members.ts';
 
 export interface MembershipGuardOptions {
-  readonly raft: Pick<RaftMember, 'leader' | 'isMember' | 'members' | 'learnAddresses' | 'onLeadership' | 'onRemoved'>;
+  readonly raft: Pick<
+    RaftMember,
+    'leader' | 'isMember' | 'members' | 'learnAddresses' | 'onLeadership' | 'onRemoved' | 'health'
+  >;
   readonly self: Member;
   /** The managers that are known before the log names them. */
   readonly members: readonly Member[];
@@ -104,7 +110,7 @@ export class MembershipGuard {
     this.#asking = false;
     if (!this.#running) return;
     if (typeof answer === 'object') {
-      log.warn('the raft group has removed this manager while it was away', { raftId: self.raftId });
+      log.warn('the raft group has removed this manager, which joins again', { raftId: self.raftId });
       this.stop();
       return obsolete(answer.recoveredAt);
     }
@@ -127,8 +133,12 @@ export class MembershipGuard {
       if (theirs < recoveredAt) return 'unknown';
       if (redirect === undefined) {
         if (raftId !== self.raftId || theirs !== recoveredAt) return { recoveredAt: theirs };
-        if (this.#running) raft.learnAddresses(answer.members);
-        return 'member';
+        if (!this.#running) return 'member';
+        raft.learnAddresses(answer.members);
+        if (!raft.health.hasLostEntries) return 'member';
+        const leader = dialer.dial(addr);
+        await leader.leaveRaft({ nodeId: self.nodeId }).finally(() => leader.close());
+        return { recoveredAt };
       }
       addr = redirect;
       if (addr === self.addr) break;

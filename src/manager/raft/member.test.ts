@@ -1,8 +1,9 @@
-import type { Message } from 'raft-ts';
+import type { Message, OpenedLog } from 'raft-ts';
 import { MemoryBus, MemoryLogStore, MemorySnapshotStore, type Network, VirtualRuntime } from 'raft-ts/sim';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
+import { messageOf } from '../../lib/errors.ts';
 import { silentLog } from '../../lib/log.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
 import { TaskState } from '../../model/task-state.ts';
@@ -14,7 +15,7 @@ import type { Member } from './members.ts';
 
 interface Host {
   readonly self: Member;
-  readonly log: MemoryLogStore;
+  log: MemoryLogStore;
   readonly snapshots: MemorySnapshotStore;
   store: MemoryStore;
   raft: RaftMember;
@@ -33,6 +34,8 @@ class World {
   readonly hosts: Host[] = [];
   /** Sees every message that is sent. True: it is lost. */
   loses: (message: Message) => boolean = () => false;
+  /** By Raft id: how long a sync takes, where not 1 ms. */
+  readonly syncMs = new Map<number, () => number>();
   readonly #cut = new Set<number>();
   readonly #bus: MemoryBus;
 
@@ -64,7 +67,7 @@ class World {
   }
 
   async start(self: Member, members: readonly Member[] | undefined, options: Tuning = {}): Promise<Host> {
-    const log = new MemoryLogStore({ runtime: this.runtime, syncDelayMs: () => 1 });
+    const log = new MemoryLogStore({ runtime: this.runtime, syncDelayMs: () => this.syncMs.get(self.raftId)?.() ?? 1 });
     const disk = { self, log, snapshots: new MemorySnapshotStore() };
     const host = {
       ...disk,
@@ -78,6 +81,15 @@ class World {
     this.#bus.leave(host.self.raftId);
     host.log.crash();
     Object.assign(host, await this.#open(host, {}));
+  }
+
+  /** Restarts the host on a log that has only `earlier`. */
+  async putBack(host: Host, earlier: OpenedLog): Promise<void> {
+    await host.raft.close({ transfer: false });
+    host.log = new MemoryLogStore({ runtime: this.runtime });
+    await host.log.open();
+    await this.wait(host.log.append({ ...earlier, sync: true }));
+    await this.restart(host);
   }
 
   async #open(
@@ -396,6 +408,90 @@ describe('timing', () => {
     await world.runtime.advance(60_000);
     expect(types).toContain('heartbeat');
     expect(types).not.toContain('vote');
+  });
+});
+
+describe('disks', () => {
+  const failureOf = (world: World, host: Host, id: string) => world.wait(create(host, id).then(() => '', messageOf));
+
+  test('a leader whose write hangs hands over, names its disk, and leads no more until the write ends', async () => {
+    const world = new World(50);
+    const [first, second, third] = await world.three();
+    world.syncMs.set(1, () => 40_000);
+    expect(await failureOf(world, first, 't1')).toMatch(/^manager node-1 waits for its disk.*may have been made/);
+    const next = world.leader();
+    expect(next).not.toBe(first);
+    await world.wait(create(next, 't2'));
+    expect(world.hosts.map(({ raft }) => raft.health.isOutdated())).toEqual([true, false, false]);
+    world.cut(next);
+    let hasLed = false;
+    first.raft.onLeadership((isLeader) => (hasLed ||= isLeader));
+    await world.runtime.advance(20_000);
+    expect(hasLed).toBe(false);
+    world.syncMs.clear();
+    world.heal(next);
+    await world.runtime.advance(25_000);
+    expect(first.raft.health.problem()).toBe('');
+    for (const host of [first, second, third]) expect(taskIds(host)).toEqual(['t1', 't2']);
+  });
+
+  test('the lead stays where it is while all disks are slow, also when the own one is the slowest', async () => {
+    const world = new World(51);
+    const [first] = await world.three();
+    const { term } = first.raft.status();
+    for (const [id, ms] of [9_000, 1_500, 4_000].entries()) world.syncMs.set(id + 1, () => ms);
+    for (let count = 0; count < 10; count++) expect(await failureOf(world, first, `t${count}`)).toContain('its disk');
+    expect(first.raft.status()).toMatchObject({ role: 'leader', term });
+  });
+
+  test('a write that waits for the disks of the followers names one of them', async () => {
+    const world = new World(52);
+    const [first] = await world.three();
+    for (const id of [2, 3]) world.syncMs.set(id, () => 20_000);
+    expect(await failureOf(world, first, 't1')).toMatch(/^manager node-2 answers, but does not store/);
+  });
+
+  test('a member that was put back votes for no log that lacks what it lost', async () => {
+    const world = new World(53);
+    const [first, second, third] = await world.three();
+    await world.runtime.advance(1_000);
+    const earlier = second.log.durable;
+    world.cut(third);
+    await world.wait(create(first, 't1'));
+    await world.putBack(second, earlier);
+    await world.runtime.until(() => second.raft.health.hasLostEntries, { limitMs: 1_000 });
+    expect(second.raft.health.problem()).toContain('put back to an older state');
+    world.cut(first);
+    world.heal(third);
+    await world.runtime.advance(20_000);
+    expect([second, third].map(({ raft }) => raft.isLeader())).toEqual([false, false]);
+    world.heal(first);
+    await world.runtime.advance(10_000);
+    expect(world.hosts.map(taskIds)).toEqual([['t1'], ['t1'], ['t1']]);
+    expect(second.raft.health.problem()).toBe('');
+    expect(second.raft.leader()?.nodeId).toBe('node-1');
+  });
+
+  test('a member that has committed what the others lost says so for as long as they disagree', async () => {
+    const world = new World(54);
+    const [first, second, third] = await world.three();
+    await world.runtime.advance(1_000);
+    const earlier = second.log.durable;
+    world.cut(third);
+    for (const id of ['t1', 't2', 't3']) await world.wait(create(first, id));
+    world.cut(first);
+    await world.putBack(second, earlier);
+    world.heal(third);
+    await world.runtime.advance(5_000);
+    const next = world.leader();
+    world.heal(first);
+    for (let count = 0; count < 10; count++) {
+      await world.runtime.advance(5_000);
+      expect(first.raft.health.problem()).toMatch(/^manager node-1 disagrees with the leader.*recover --force/);
+      expect(first.raft.health.isOutdated()).toBe(true);
+      await world.wait(create(next, `later${count}`));
+    }
+    expect(taskIds(first)).toEqual(['t1', 't2', 't3']);
   });
 });
 

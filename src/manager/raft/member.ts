@@ -10,7 +10,6 @@
 
 import type { ConfState, LogStore, NodeState, Runtime, SnapshotStore, Transport } from 'raft-ts';
 import { emptyConf, RaftNode } from 'raft-ts';
-import { BoundedCache } from '../../lib/bounded-cache.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { deadline } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
@@ -27,6 +26,7 @@ import type { Proposer } from '../store/port.ts';
 import type { MemoryStore } from '../store/store.ts';
 import { AppliedWaiters } from './applied.ts';
 import { fromRaft, fromTransfer } from './errors.ts';
+import { Health, type HealthOptions } from './health.ts';
 import type { Member } from './members.ts';
 import { isIn, Members } from './members.ts';
 import { MembershipChanges } from './membership-changes.ts';
@@ -36,6 +36,8 @@ import { StoreMachine } from './store-machine.ts';
 
 /** `storage.ts` and `rpc` have the real ones, the simulator has its own. */
 export interface RaftPorts {
+  /** Of log and snapshots, for messages. */
+  readonly directory?: string;
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
   readonly transport: Transport;
@@ -76,11 +78,10 @@ const proposalLimitMs = 5_000;
 const proposalsMax = 8_192;
 /** How long a stopping leader waits for the leadership transfer: about one election. */
 const transferLimitMs = 1_000;
-/** A hostile member may send impossible messages all the time. */
-const reportEveryMs = 60_000;
 
 export class RaftMember implements Proposer, Consensus {
   readonly commitSeconds = new Histogram([0.001, 0.0025, 0.005, 0.01, 0.025, 0.1, 0.5, 2.5]);
+  readonly health: Health;
   readonly #options: RaftMemberOptions;
   readonly #members: Members;
   readonly #changes: MembershipChanges;
@@ -114,6 +115,8 @@ export class RaftMember implements Proposer, Consensus {
       isLeader: () => this.isLeader(),
     });
     this.#applied = new AppliedWaiters(clock);
+    this.health = healthOf(options, this.#members, () => (this.#stop.signal.aborted ? undefined : this.#node));
+    this.health.onChange(() => this.#notify());
     store.setProposer(this);
   }
 
@@ -125,7 +128,7 @@ export class RaftMember implements Proposer, Consensus {
     const first: ConfState = { ...emptyConf, voters: [self.raftId] };
     const node = await RaftNode.open<ApplyResult>({
       id: self.raftId,
-      ...ports,
+      ...this.health.watch(ports),
       machine: new StoreMachine({
         store,
         members: this.#members,
@@ -139,7 +142,7 @@ export class RaftMember implements Proposer, Consensus {
       ...defined({ forceNewCluster, tickMs, electionTicks }),
       snapshotEveryEntries,
       keepEntries,
-      onImpossible: impossibleMessageLogger(this.#options, this.#members),
+      onImpossible: (message, reason) => this.health.impossible(message, reason),
     });
     this.#node = node;
     if (bootstrap && this.#members.conf.voters.length === 0) this.#members.restored(first, this.#members.list());
@@ -168,7 +171,7 @@ export class RaftMember implements Proposer, Consensus {
       this.commitSeconds.add((this.#options.clock.monotonic() - start) / 1_000);
       return result;
     } catch (error) {
-      throw fromRaft(error);
+      throw this.health.explain(fromRaft(error));
     } finally {
       this.#proposals -= 1;
     }
@@ -181,7 +184,7 @@ export class RaftMember implements Proposer, Consensus {
   leader(): Leader | undefined {
     const member = this.#members.get(this.#state.leader);
     // A removed member gets no further entries, so its store must not be read any more.
-    const isOutdated = this.#removal.isRemoved || this.#stop.signal.aborted;
+    const isOutdated = this.#removal.isRemoved || this.health.hasLostEntries || this.#stop.signal.aborted;
     return member === undefined || isOutdated ? undefined : { nodeId: member.nodeId, addr: member.addr };
   }
 
@@ -201,7 +204,7 @@ export class RaftMember implements Proposer, Consensus {
   }
 
   waitApplied(version: number, limitMs: number): Promise<void> {
-    return this.#applied.wait(version, limitMs);
+    return this.#applied.wait(version, limitMs).catch((error) => Promise.reject(this.health.explain(error)));
   }
 
   announceCommit(): void {
@@ -212,7 +215,7 @@ export class RaftMember implements Proposer, Consensus {
     return this.#members.list().map((member) => ({
       ...member,
       leader: member.raftId === this.#state.leader,
-      reachability: this.#reachability(member),
+      reachability: reachabilityOf(member, this.#options, { leader: this.#state.leader, node: this.#node }),
     }));
   }
 
@@ -255,6 +258,7 @@ export class RaftMember implements Proposer, Consensus {
       await deadline(this.#options.clock, transferLimitMs, this.transferLeadership(), late).catch(() => {});
     }
     await node.close();
+    this.health.close();
     if (this.#stop.signal.aborted) return;
     this.#stop.abort(new ClusterError('unavailable', 'this manager is stopping'));
     this.#applied.close(new ClusterError('unavailable', 'this manager is stopping'));
@@ -273,19 +277,6 @@ export class RaftMember implements Proposer, Consensus {
     if (this.#node === undefined || this.#stop.signal.aborted)
       throw new ClusterError('unavailable', 'this manager is stopping');
     return this.#node;
-  }
-
-  /**
-   * The leader knows every member's reachability. Followers know the leader's, and infer the rest
-   * from node status.
-   */
-  #reachability({ raftId, nodeId }: Member): RaftMemberInfo['reachability'] {
-    if (raftId === this.#options.self.raftId) return 'reachable';
-    if (this.isLeader() || raftId === this.#state.leader)
-      return this.#node?.isReachable(raftId) ? 'reachable' : 'unreachable';
-    const state = this.#options.store.view.get('node', nodeId)?.status.state;
-    if (state === 'ready') return 'reachable';
-    return state === 'down' ? 'unreachable' : 'unknown';
   }
 
   #membersChanged(): void {
@@ -328,13 +319,27 @@ export class RaftMember implements Proposer, Consensus {
   }
 }
 
-function impossibleMessageLogger({ clock, log }: RaftMemberOptions, members: Members) {
-  const reportedMs = new BoundedCache<number, number>(1_000);
-  return ({ from: raftId }: { readonly from: number }, reason: string): void => {
-    const now = clock.monotonic();
-    if (now - (reportedMs.get(raftId) ?? Number.NEGATIVE_INFINITY) < reportEveryMs) return;
-    reportedMs.set(raftId, now);
-    const manager = members.get(raftId)?.nodeId ?? 'unknown';
-    log.error('dropped a message that no correct manager sends', { raftId, manager, reason });
+/**
+ * The leader knows every member's reachability. Followers know the leader's, and infer the rest
+ * from node status.
+ */
+function reachabilityOf(
+  { raftId, nodeId }: Member,
+  { self, store }: RaftMemberOptions,
+  { leader, node }: { readonly leader: number; readonly node: RaftNode<ApplyResult> | undefined },
+): RaftMemberInfo['reachability'] {
+  if (raftId === self.raftId) return 'reachable';
+  if (leader === self.raftId || leader === raftId) return node?.isReachable(raftId) ? 'reachable' : 'unreachable';
+  const state = store.view.get('node', nodeId)?.status.state;
+  if (state === 'ready') return 'reachable';
+  return state === 'down' ? 'unreachable' : 'unknown';
+}
+
+function healthOf(options: RaftMemberOptions, members: Members, node: HealthOptions['node']): Health {
+  const { self, store, ports, clock, log } = options;
+  const nameOf = (raftId: number) => {
+    const nodeId = (raftId === self.raftId ? self : members.get(raftId))?.nodeId ?? `number ${raftId}`;
+    return store.view.get('node', nodeId)?.description?.hostname ?? nodeId;
   };
+  return new Health({ raftId: self.raftId, directory: ports.directory ?? 'raft', nameOf, node, clock, log });
 }

@@ -8,7 +8,11 @@ import type { RaftStorage } from './storage.ts';
  * The group has one member, `self`, which finds the state as its newest snapshot. Its log continues
  * after the version of the state, so that no version of an object is used twice.
  */
-export async function seedGroup({ log, snapshots }: RaftStorage, self: Member, store: MemoryStore): Promise<void> {
+export async function seedGroup(
+  { log, snapshots }: Pick<RaftStorage, 'log' | 'snapshots'>,
+  self: Member,
+  store: MemoryStore,
+): Promise<void> {
   const index = store.view.version;
   const conf = { ...emptyConf, voters: [self.raftId] };
   const snapshot = await snapshots.create({ term: 1, index, conf }, store.snapshot({ members: [self] }));

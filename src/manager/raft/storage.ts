@@ -7,6 +7,7 @@ import type { Random } from '../../lib/random.ts';
 import { createSealer, type DataKey } from '../../pki/sealer.ts';
 
 export interface RaftStorage {
+  readonly directory: string;
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
   /**
@@ -30,6 +31,7 @@ export function openRaftStorage({ directory, random, dataKeys, ...rest }: RaftSt
   const files = createFileSnapshotStore({ directory: join(directory, 'snapshots'), sealer, ...rest });
   const incoming = new Incoming(files);
   return {
+    directory,
     log,
     snapshots: {
       create: (meta, chunks) => files.create(meta, chunks),

@@ -1,0 +1,66 @@
+/**
+ * Notices that this member has lost entries which it acknowledged, as when its disk was put back to
+ * a snapshot. It may have forgotten votes as well. So it no longer hears the leaders that count on
+ * what it lost, wins no election, and votes only for a log that has what it lost. That ends when it
+ * joins again under a new id (`guard.ts`), or when a later leader has repaired its log.
+ */
+import type { EntryId, Message, Status, Transport } from 'raft-ts';
+
+export interface LostEntriesOptions {
+  /** Undefined while the member does not run. */
+  readonly status: () => Status | undefined;
+  /** `isLost` has changed. */
+  readonly onChange: () => void;
+}
+
+export class LostEntries {
+  readonly #options: LostEntriesOptions;
+  /** The term of the leader that proved the loss, and the last index that it counts on. */
+  #lost: EntryId | undefined;
+
+  constructor(options: LostEntriesOptions) {
+    this.#options = options;
+  }
+
+  get isLost(): boolean {
+    return this.#lost !== undefined;
+  }
+
+  watch(transport: Transport): Transport {
+    return {
+      send: (to, batch) => transport.send(to, batch),
+      sendSnapshot: (message, chunks, signal) => transport.sendSnapshot(message, chunks, signal),
+      setPeers: (peers) => transport.setPeers(peers),
+      onUnreachable: (handle) => transport.onUnreachable(handle),
+      onSnapshot: (handle) => transport.onSnapshot(handle),
+      close: () => transport.close(),
+      onMessages: (handle) =>
+        transport.onMessages((messages) => {
+          for (const message of messages) if (message.type === 'heartbeat') this.#examine(message);
+          const lost = this.#lost;
+          handle(lost === undefined ? messages : messages.filter((message) => isSafe(message, lost)));
+        }),
+    };
+  }
+
+  /** A heartbeat commits only what this member has acknowledged to its sender, in its term. */
+  #examine({ term, commit }: Message & { readonly type: 'heartbeat' }): void {
+    const own = this.#options.status();
+    if (own === undefined || term < own.term) return;
+    const before = this.#lost;
+    if (commit > 0 && (term > own.term || commit > own.lastIndex)) {
+      const proof = { term, index: commit };
+      if (before === undefined || reaches(proof, before)) this.#lost = proof;
+    } else if (before !== undefined && own.lastTerm > before.term) this.#lost = undefined;
+    if (this.isLost !== (before !== undefined)) this.#options.onChange();
+  }
+}
+
+function isSafe(message: Message, lost: EntryId): boolean {
+  if (message.type === 'vote') return reaches(message.last, lost);
+  return message.type !== 'vote-ack' && message.term > lost.term;
+}
+
+function reaches(one: EntryId, other: EntryId): boolean {
+  return one.term > other.term || (one.term === other.term && one.index >= other.index);
+}
