@@ -100,7 +100,7 @@ module.exports = {
       severity: 'error',
       from: {
         path: '^(packages/raft-ts/src/core|src/(lib|model|tasks|scheduler|stack|manager/(store|orchestrator|allocator|placement|dispatcher|controlapi)))/',
-        pathNot: '^src/(lib/real|lib/installation|stack/read)\\.ts$|\\.test\\.ts$|/testing/',
+        pathNot: '^src/(lib/real|lib/installation|lib/user-file|stack/read)\\.ts$|\\.test\\.ts$|/testing/',
       },
       to: { dependencyTypes: ['core'], pathNot: '^(node:)?(buffer|net)$' },
     },

@@ -1,6 +1,7 @@
 /** The environment of a command. Tests pass their own, `main.ts` passes the process. */
 import type { Client, Endpoint } from '../client/index.ts';
 import type { Cancel, Clock } from '../lib/clock.ts';
+import type { FileKind } from '../lib/user-file.ts';
 import type { TerminalSize } from '../model/node-stream.ts';
 
 export interface Output {
@@ -27,8 +28,8 @@ export interface World {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
   readonly clock: Clock;
-  /** Everything on standard input. */
-  readStdin(): Promise<Buffer>;
+  /** Everything on standard input. Errors: `invalid` beyond the limit of its kind. */
+  readStdin(kind: FileKind): Promise<Buffer>;
   /** The first line of standard input. On a terminal it shows `prompt` and hides the input. */
   readLine(prompt: string): Promise<string>;
   readonly terminal: Terminal;

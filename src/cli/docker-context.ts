@@ -3,10 +3,11 @@
  * one as an archive for `docker context import`. `--context` reads those of Docker's client.
  */
 import { createHash } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Endpoint, TlsFiles } from '../client/index.ts';
+import { decodeText } from '../lib/decode.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
+import { codeOf, type FileKind, readUserFile } from '../lib/user-file.ts';
 import type { World } from './context.ts';
 
 /** Where Docker's client keeps its configuration. */
@@ -21,7 +22,8 @@ export function dockerFolder(env: World['env']): string {
 export async function readContext(env: World['env'], name: string): Promise<Endpoint> {
   const folder = join(dockerFolder(env), 'contexts');
   const id = createHash('sha256').update(name).digest('hex');
-  const meta = await readFile(join(folder, 'meta', id, 'meta.json'), 'utf8').catch((cause) => {
+  const meta = await readText(join(folder, 'meta', id, 'meta.json'), 'a file of settings').catch((cause) => {
+    if (codeOf(cause) !== 'ENOENT') throw cause;
     const advice = `import it with "docker context import ${name} FILE", FILE being from "tscluster access create"`;
     throw new ClusterError('not_found', `there is no context "${name}" in ${folder}: ${advice}`, { cause });
   });
@@ -44,9 +46,13 @@ export async function endpointOf(env: World['env'], host: string): Promise<Endpo
 }
 
 async function readTls(folder: string): Promise<TlsFiles> {
-  const pem = (name: string) => readFile(join(folder, `${name}.pem`), 'utf8');
+  const pem = (name: string) => readText(join(folder, `${name}.pem`), 'a file of certificates or keys');
   const [ca, cert, key] = await Promise.all([pem('ca'), pem('cert'), pem('key')]);
   return { ca, cert, key };
+}
+
+async function readText(path: string, kind: FileKind): Promise<string> {
+  return decodeText(await readUserFile(path, kind), path);
 }
 
 export function contextArchive(name: string, host: string, { ca, cert, key }: TlsFiles): Buffer {

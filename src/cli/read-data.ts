@@ -1,27 +1,10 @@
-import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
-import { ClusterError } from '../lib/errors.ts';
+import { type FileKind, readUserFile } from '../lib/user-file.ts';
 import type { Context } from './context.ts';
 
-/** The bytes of a file, or of standard input for `-`. */
-export async function readData(ctx: Context, file: string): Promise<Buffer> {
-  if (file === '-') return ctx.readStdin();
-  try {
-    return await readFile(resolve(ctx.cwd, file));
-  } catch (error) {
-    throw fileError(file, error);
-  }
-}
+export { fileError } from '../lib/user-file.ts';
 
-export function fileError(file: string, error: unknown): ClusterError {
-  const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined;
-  const reasons: Readonly<Record<string, string>> = {
-    ENOENT: 'no such file or directory',
-    EEXIST: 'it exists already',
-    EACCES: 'permission denied',
-    ENOTDIR: 'not a directory',
-    EISDIR: 'is a directory',
-  };
-  const reason = reasons[String(code)] ?? (error instanceof Error ? error.message : String(error));
-  return new ClusterError('invalid', `open ${file}: ${reason}`, { cause: error });
+/** The bytes of a file, or of standard input for `-`. */
+export function readData(ctx: Context, file: string, kind: FileKind): Promise<Buffer> {
+  return file === '-' ? ctx.readStdin(kind) : readUserFile(resolve(ctx.cwd, file), kind, file);
 }

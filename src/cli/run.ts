@@ -5,6 +5,7 @@
  */
 import { type Command, CommanderError, Option } from 'commander';
 import { type Client, defaultHost, type Endpoint, formatAddress } from '../client/index.ts';
+import { suggestion } from '../lib/suggestion.ts';
 import { findCommand, normalizeFlags } from './argv.ts';
 import type { Context, World } from './context.ts';
 import { describeError } from './describe-error.ts';
@@ -12,7 +13,7 @@ import { CliError, exitCodes } from './failure.ts';
 import { substituteFor, translate } from './habits.ts';
 import { matches, type Noun, nouns, topVerbs, type Verb } from './program.ts';
 import { rootCommand } from './root-command.ts';
-import { argumentError, suggestion, usageHint } from './usage.ts';
+import { argumentError, usageHint } from './usage.ts';
 
 export type ExitCode = number;
 

@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import type { Cancel } from '../lib/clock.ts';
 import { realClock } from '../lib/real.ts';
+import { readUserStream } from '../lib/user-file.ts';
 import type { Terminal, World } from './context.ts';
 import { CliError } from './failure.ts';
 
@@ -16,11 +17,7 @@ export function realWorld(): World {
     env: process.env,
     cwd: process.cwd(),
     clock: realClock,
-    async readStdin() {
-      const chunks: Buffer[] = [];
-      for await (const chunk of process.stdin) chunks.push(chunk as Buffer);
-      return Buffer.concat(chunks);
-    },
+    readStdin: (kind) => readUserStream(process.stdin, kind, 'standard input'),
     readLine,
     terminal,
     async createClient(endpoint) {
@@ -82,6 +79,9 @@ function fullScreen(): Cancel {
   return leave;
 }
 
+/** Far more than any token or key. */
+const lineBytesMax = 64 * 1024;
+
 function readLine(prompt: string): Promise<string> {
   const { stdin, stdout } = process;
   const isTerminal = stdin.isTTY === true;
@@ -89,6 +89,11 @@ function readLine(prompt: string): Promise<string> {
   const lines = createInterface({ input: stdin, output: nowhere, terminal: isTerminal });
   if (isTerminal) stdout.write(prompt);
   const line = new Promise<string>((resolve, reject) => {
+    let size = 0;
+    stdin.on('data', (chunk: Buffer) => {
+      size += chunk.length;
+      if (size > lineBytesMax) reject(new CliError('Error: the line is too long: enter only the token or key'));
+    });
     lines.once('line', resolve);
     lines.once('line', () => lines.close());
     lines.once('close', () => reject(new CliError('Error: nothing was entered')));

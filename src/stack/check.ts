@@ -4,6 +4,7 @@
  */
 import { messageOf } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
+import { suggestion } from '../lib/suggestion.ts';
 import type { Data } from './document.ts';
 import { type Path, PathError } from './location.ts';
 import { fileShape, type Shape } from './schema.ts';
@@ -102,8 +103,11 @@ function conformObject(value: unknown, shape: Extract<Shape, { kind: 'object' }>
     const known = Object.hasOwn(shape.keys, key) ? shape.keys[key] : undefined;
     if (item === null || (known === undefined && key.startsWith('x-'))) continue;
     const inner = { ...below(position, key), words: [...position.words, key] };
-    if (known === undefined && !shape.open)
-      throw new PathError(inner.path, `: Additional property ${key} is not allowed`);
+    if (known === undefined && !shape.open) {
+      const meant = suggestion(key, Object.keys(shape.keys));
+      const advice = meant === undefined ? '' : `: did you mean ${meant}?`;
+      throw new PathError(inner.path, `: Additional property ${key} is not allowed${advice}`);
+    }
     if (known === undefined || known.kind === 'anything') position.ignored.add(inner.words.join('.'));
     entries.push([key, known === undefined ? item : conform(item, known, inner)]);
   }

@@ -10,8 +10,8 @@ export interface StackFile {
   readonly configs: Readonly<Record<string, FileEntry>>;
 }
 
-/** The file must exist unless `required` is false. */
-export type EnvFile = string | { readonly path: string; readonly required: false };
+/** The file must exist unless `required` is false. Without a format it has Compose's syntax. */
+export type EnvFile = string | { readonly path: string; readonly required?: false; readonly format?: 'raw' };
 export type Pairs = Readonly<Record<string, string>>;
 /** A name without a value takes it from the environment of the command. */
 export type Environment = Readonly<Record<string, string | null>>;

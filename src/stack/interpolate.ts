@@ -2,6 +2,21 @@ import { isRecord } from '../lib/record.ts';
 import { type Path, PathError } from './location.ts';
 
 export type Variables = Readonly<Record<string, string | undefined>>;
+export type LookUp = (name: string) => string | undefined;
+/** Hears of a variable that is replaced by nothing, because it is not set and has no default. */
+type OnUnset = (name: string, isBraced: boolean) => void;
+
+export function lookUpIn(variables: Variables | LookUp): LookUp {
+  if (typeof variables === 'function') return variables;
+  return (name) => (Object.hasOwn(variables, name) ? variables[name] : undefined);
+}
+
+/** Its message quotes the text. */
+export class InterpolationError extends PathError {
+  constructor(path: Path, text: string) {
+    super(path, `: invalid interpolation format: "${text}"; you may need to escape any $ with another $`);
+  }
+}
 
 /** Applies `change` to every string in `data`, recursively. */
 export function changeTexts(data: unknown, path: Path, change: (text: string, path: Path) => string): unknown {
@@ -22,10 +37,9 @@ const nestingMax = 20;
  * stays as it is: scripts in stack files contain `$?` and `$(date)`. Docker refuses those, or drops
  * the `$` when a variable follows.
  */
-export function interpolate(text: string, variables: Variables, path: Path = []): string {
+export function interpolate(text: string, variables: Variables | LookUp, path: Path = [], onUnset?: OnUnset): string {
   if (!text.includes('$')) return text;
-  const bad = (detail: string) =>
-    new PathError(path, `: invalid interpolation format: "${detail}"; you may need to escape any $ with another $`);
+  const expansion = { lookUp: lookUpIn(variables), path, onUnset, whole: text };
   let result = '';
   let at = 0;
   while (at < text.length) {
@@ -39,44 +53,50 @@ export function interpolate(text: string, variables: Variables, path: Path = [])
       at = dollar + 2;
     } else if (rest.startsWith('{')) {
       const end = closingBrace(text, dollar + 1);
-      if (end < 0) throw bad(text);
-      result += expand(text.slice(dollar + 2, end), { variables, path, bad, whole: text });
+      if (end < 0) throw new InterpolationError(path, text);
+      result += expand(text.slice(dollar + 2, end), expansion);
       at = end + 1;
     } else {
-      result += name === undefined ? '$' : (variables[name] ?? '');
+      result += name === undefined ? '$' : valueOf(name, false, expansion);
       at = dollar + 1 + (name?.length ?? 0);
     }
   }
   return result;
 }
 
+/** Braces in a default pair up, as in `${A:-{"a":1}}`. If they do not, the last one ends it. */
 function closingBrace(text: string, open: number): number {
-  let depth = 0;
+  let [depth, last] = [0, -1];
   for (let at = open; at < text.length; at++) {
-    if (text[at] === '{' && (depth === 0 || text[at - 1] === '$')) depth++;
-    else if (text[at] === '}' && --depth === 0) return at;
-    if (depth > nestingMax) return -1;
+    if (text[at] === '{' && ++depth > nestingMax) return -1;
+    if (text[at] !== '}') continue;
+    last = at;
+    if (--depth === 0) break;
   }
-  return -1;
+  return last;
 }
 
 interface Expansion {
-  readonly variables: Variables;
+  readonly lookUp: LookUp;
   readonly path: Path;
+  readonly onUnset: OnUnset | undefined;
   readonly whole: string;
-  bad(detail: string): PathError;
 }
 
-function expand(body: string, { variables, path, whole, bad }: Expansion): string {
-  const name = namePattern.exec(body)?.[0];
-  if (name === undefined) throw bad(whole);
-  const value = variables[name];
+function valueOf(name: string, isBraced: boolean, { lookUp, onUnset }: Expansion): string {
+  const value = lookUp(name);
+  if (value === undefined) onUnset?.(name, isBraced);
+  return value ?? '';
+}
+
+function expand(body: string, expansion: Expansion): string {
+  const { lookUp, path, onUnset, whole } = expansion;
+  const name = namePattern.exec(body)?.[0] ?? '';
+  if (name !== '' && body === name) return valueOf(name, true, expansion);
   const operator = /^(:?[-?+])(.*)$/s.exec(body.slice(name.length));
-  if (operator === null) {
-    if (body !== name) throw bad(whole);
-    return value ?? '';
-  }
-  const word = () => interpolate(operator[2] ?? '', variables, path);
+  if (name === '' || operator === null) throw new InterpolationError(path, whole);
+  const value = lookUp(name);
+  const word = () => interpolate(operator[2] ?? '', lookUp, path, onUnset);
   const kind = operator[1] ?? '';
   const isSet = kind.startsWith(':') ? value !== undefined && value !== '' : value !== undefined;
   switch (kind.at(-1)) {

@@ -3,6 +3,9 @@ import { ClusterError } from '../lib/errors.ts';
 /** Keys from the top of a stack file down to a value. */
 export type Path = readonly string[];
 
+/** Paths as a tree. A key without keys below it ends a path. */
+export interface PathTree extends Map<string, PathTree> {}
+
 /** An error at a path of the file. `locatedError` adds the file's name and the line. */
 export class PathError extends ClusterError {
   readonly path: Path;
@@ -26,6 +29,22 @@ export function at<T>(path: Path, act: () => T): T {
   }
 }
 
-export function locatedError(error: PathError, file: string, line: number): ClusterError {
-  return new ClusterError('invalid', `${file}:${line}: ${error.message}`, { cause: error });
+/** A variable that was replaced by nothing. */
+export interface Unset {
+  readonly name: string;
+  readonly path: Path;
+}
+
+interface Place {
+  readonly name: string;
+  readonly line: number;
+  readonly unset: readonly Unset[];
+}
+
+/** Also names the variables that the wrong value lacks, which are the likely cause. */
+export function locatedError(error: PathError, { name, line, unset }: Place): ClusterError {
+  const inside = unset.filter(({ path }) => error.path.every((key, depth) => path[depth] === key));
+  const names = [...new Set(inside.map((variable) => variable.name))];
+  const hint = names.length === 0 ? '' : ` (not set in the shell or in .env: ${names.join(', ')})`;
+  return new ClusterError('invalid', `${name}:${line}: ${error.message}${hint}`, { cause: error });
 }

@@ -6,52 +6,46 @@
 import { compareStrings } from '../lib/compare.ts';
 import { asList, isRecord } from '../lib/record.ts';
 import type { Data, ServiceEntry, StackFile } from './document.ts';
-import type { Path } from './location.ts';
+import type { PathTree } from './location.ts';
 
 export interface MergePart {
   readonly file: StackFile;
   /** Paths whose values from earlier files are dropped. */
-  readonly cleared: readonly Path[];
+  readonly cleared: PathTree;
 }
 
 export function mergeFiles(parts: readonly MergePart[]): StackFile {
-  return parts.reduce((base, { file, cleared }) => mergeTwo(without(base, cleared), file), emptyFile);
-}
-
-const emptyFile: StackFile = { services: {}, networks: {}, volumes: {}, secrets: {}, configs: {} };
-
-function mergeTwo(base: StackFile, other: StackFile): StackFile {
+  const section = <T>(key: keyof StackFile, merge: (base: T, other: T) => T): Record<string, T> => {
+    const entries = new Map<string, T>();
+    for (const { file, cleared } of parts) {
+      const dropped = cleared.get(key);
+      if (dropped?.size === 0) entries.clear();
+      for (const [name, paths] of dropped ?? []) {
+        const entry = entries.get(name);
+        if (entry === undefined || paths.size === 0) entries.delete(name);
+        else entries.set(name, without(entry, paths));
+      }
+      for (const [name, entry] of Object.entries(file[key] as Readonly<Record<string, T>>)) {
+        const base = entries.get(name);
+        entries.set(name, base === undefined ? entry : merge(base, entry));
+      }
+    }
+    return Object.fromEntries(entries);
+  };
   return {
-    services: mergeMaps(base.services, other.services, mergeService),
-    networks: mergeMaps(base.networks, other.networks, overlay),
-    volumes: mergeMaps(base.volumes, other.volumes, overlay),
-    secrets: mergeMaps(base.secrets, other.secrets, overlay),
-    configs: mergeMaps(base.configs, other.configs, overlay),
+    services: section('services', mergeService),
+    networks: section('networks', overlay),
+    volumes: section('volumes', overlay),
+    secrets: section('secrets', overlay),
+    configs: section('configs', overlay),
   };
 }
 
 /** `value` without the values at `paths`. */
-export function without<T>(value: T, paths: readonly Path[]): T {
-  return paths.reduce((rest: unknown, path) => withoutOne(rest, path), value) as T;
-}
-
-function withoutOne(value: unknown, [key, ...deeper]: Path): unknown {
-  if (key === undefined || !isRecord(value) || !Object.hasOwn(value, key)) return value;
-  const { [key]: inner, ...rest } = value;
-  return deeper.length === 0 ? rest : { ...rest, [key]: withoutOne(inner, deeper) };
-}
-
-function mergeMaps<T>(
-  base: Readonly<Record<string, T>>,
-  other: Readonly<Record<string, T>>,
-  merge: (a: T, b: T) => T,
-): Record<string, T> {
-  const result: Record<string, T> = { ...base };
-  for (const [key, value] of Object.entries(other)) {
-    const existing = Object.hasOwn(base, key) ? base[key] : undefined;
-    result[key] = existing === undefined ? value : merge(existing, value);
-  }
-  return result;
+export function without<T>(value: T, paths: PathTree | undefined): T {
+  if (paths === undefined || !isRecord(value)) return value;
+  const kept = Object.entries(value).filter(([key]) => paths.get(key)?.size !== 0);
+  return Object.fromEntries(kept.map(([key, inner]) => [key, without(inner, paths.get(key))])) as T;
 }
 
 function overlay<T extends object>(base: T, other: T): T {
@@ -99,8 +93,10 @@ export function mergeService(base: ServiceEntry, other: ServiceEntry): ServiceEn
 }
 
 export function mergeValue(base: unknown, other: unknown): unknown {
-  if (Array.isArray(base) && Array.isArray(other))
-    return [...base, ...other.filter((item) => isRecord(item) || !base.includes(item))];
+  if (Array.isArray(base) && Array.isArray(other)) {
+    const known = new Set(base);
+    return [...base, ...other.filter((item) => isRecord(item) || !known.has(item))];
+  }
   if (!isRecord(base) || !isRecord(other)) return other;
   const result: Record<string, unknown> = { ...base };
   for (const [key, value] of Object.entries(other)) {

@@ -4,6 +4,7 @@ import { invalid } from '../lib/errors.ts';
 import { asList, isRecord } from '../lib/record.ts';
 import { propagations } from '../model/rules/mount.ts';
 import { startConditions } from '../model/service-labels.ts';
+import type { Budget } from './budget.ts';
 import type {
   Data,
   Deploy,
@@ -25,7 +26,7 @@ import { parseBytes, splitWords } from './values.ts';
 /** Makes paths of the file absolute; `~` is the user's home. */
 export type PathResolver = (path: string) => string;
 
-export function normalize(data: Data, paths: PathResolver): StackFile {
+export function normalize(data: Data, paths: PathResolver, budget: Budget): StackFile {
   const section = <T>(key: string, read: (value: Data, name: string) => T): Record<string, T> => {
     const entries = isRecord(data[key]) ? Object.entries(data[key]) : [];
     return Object.fromEntries(
@@ -33,7 +34,7 @@ export function normalize(data: Data, paths: PathResolver): StackFile {
     );
   };
   return {
-    services: section('services', (value) => normalizeService(value, paths)),
+    services: section('services', (value) => normalizeService(value, paths, budget)),
     networks: section('networks', (value, name) => withIpam(topLevel(value, name))),
     volumes: section('volumes', topLevel),
     secrets: section('secrets', (value, name) => withFile(topLevel(value, name), paths)),
@@ -70,7 +71,7 @@ function withFile(value: Data, paths: PathResolver): Data {
   return typeof value['file'] === 'string' ? { ...value, file: paths(value['file']) } : value;
 }
 
-type Reader = (value: unknown, paths: PathResolver) => unknown;
+type Reader = (value: unknown, paths: PathResolver, budget: Budget) => unknown;
 
 const readers: Readonly<Record<string, Reader>> = {
   command: words,
@@ -89,7 +90,12 @@ const readers: Readonly<Record<string, Reader>> = {
     return typeof value['file'] === 'string' ? { ...value, file: paths(value['file']) } : value;
   },
   extra_hosts: extraHosts,
-  ports: (value) => asList(value).flatMap((port, index) => at([String(index)], () => ports(port))),
+  ports: (value, _paths, budget) =>
+    asList(value).flatMap((port, index) => {
+      const range = at([String(index)], () => ports(port));
+      budget.spend(JSON.stringify(range).length);
+      return range;
+    }),
   volumes: (value, paths) => asList(value).map((volume, index) => at([String(index)], () => volumeUse(volume, paths))),
   networks: networkUses,
   secrets: (value) => asList(value).map(fileUse),
@@ -102,10 +108,10 @@ const readers: Readonly<Record<string, Reader>> = {
     isRecord(value) && value['labels'] !== undefined ? { ...value, labels: pairs(value['labels']) } : value,
 };
 
-function normalizeService(value: Data, paths: PathResolver): ServiceEntry {
+function normalizeService(value: Data, paths: PathResolver, budget: Budget): ServiceEntry {
   const entries = Object.entries(value).map(([key, part]) => [
     key,
-    at([key], () => readers[key]?.(part, paths) ?? part),
+    at([key], () => readers[key]?.(part, paths, budget) ?? part),
   ]);
   return withDeploy(Object.fromEntries(entries) as Data);
 }
@@ -129,7 +135,11 @@ function withoutNothing(value: Data): Data {
 function envFile(value: unknown, paths: PathResolver): EnvFile {
   if (!isRecord(value)) return paths(String(value));
   const path = paths(String(value['path']));
-  return value['required'] === false ? { path, required: false } : path;
+  const { required, format = '' } = value;
+  if (format !== '' && format !== 'raw')
+    throw invalid(`unsupported format "${String(format)}": use raw, or no format for Compose's syntax`);
+  if (required !== false && format === '') return path;
+  return { path, ...(required === false && { required }), ...(format === 'raw' && { format }) };
 }
 
 function dependencies(value: unknown): ServiceEntry['depends_on'] {

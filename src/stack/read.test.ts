@@ -410,7 +410,7 @@ test('what config prints is the same stack on a machine with nothing of this one
   const files = {
     'stack.yml':
       'services: { a: { image: "x:$TAG", env_file: one, environment: [FROM_SHELL, "PRICE=$$5"], ports: ["8080:80"], depends_on: [b] }, b: { image: y } }',
-    one: 'A=$x',
+    one: 'A=$$x',
   };
   const env = { TAG: '3', FROM_SHELL: 'here' };
   const text = renderStack((await load(files, { env })).file, { interpolated: true });

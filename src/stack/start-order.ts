@@ -5,35 +5,66 @@ import type { ConvertInput } from './names.ts';
 
 /** Converts `depends_on` with conditions to the label that delays a service's first start. */
 export function startOrder(key: string, { stack, file }: ConvertInput): Pairs {
-  const before = new Set<string>();
-  const follow = (name: string) => {
-    for (const [other] of conditionsOf(file, name)) {
-      if (before.has(other)) continue;
-      before.add(other);
-      follow(other);
-    }
-  };
-  follow(key);
-  if (before.has(key)) throw new PathError(['depends_on'], ': it waits for a service that waits for it');
+  if (orderOf(file).circular === key) throw new PathError(['depends_on'], ': it waits for a service that waits for it');
   const text = conditionsOf(file, key).map(([name, { condition }]) => `${stack}_${name}=${condition}`);
   return text.length === 0 ? {} : { [dependsOnLabel]: text.sort().join(',') };
 }
 
 /** True when another service waits for this one to complete: it exists to run once. */
 export function runsOnce(key: string, file: StackFile): boolean {
-  return Object.keys(file.services).some((other) =>
-    conditionsOf(file, other).some(
-      ([name, { condition }]) => name === key && condition === 'service_completed_successfully',
-    ),
-  );
+  return orderOf(file).awaited.has(key);
 }
 
 /**
  * Docker's stacks have no conditions. A file with conditions was written for `docker compose`, so
  * `restart: "no"` has its meaning there.
  */
-export function hasConditions({ services }: StackFile): boolean {
-  return Object.values(services).some(({ depends_on: before = [] }) => !isList(before));
+export function hasConditions(file: StackFile): boolean {
+  return orderOf(file).hasConditions;
+}
+
+interface Order {
+  readonly hasConditions: boolean;
+  /** The services that another one waits for to complete. */
+  readonly awaited: ReadonlySet<string>;
+  /** A service that waits for itself, through others. */
+  readonly circular: string | undefined;
+}
+
+/** Every service asks, so the file is searched only once. */
+const orders = new WeakMap<StackFile, Order>();
+
+function orderOf(file: StackFile): Order {
+  const known = orders.get(file);
+  if (known !== undefined) return known;
+  const conditions = Object.keys(file.services).flatMap((key) => conditionsOf(file, key));
+  const completed = conditions.filter(([, { condition }]) => condition === 'service_completed_successfully');
+  const order = {
+    hasConditions: Object.values(file.services).some(({ depends_on: before = [] }) => !isList(before)),
+    awaited: new Set(completed.map(([name]) => name)),
+    circular: findCircle(file),
+  };
+  orders.set(file, order);
+  return order;
+}
+
+/** Depth first, without recursion: a chain may be as long as the file. */
+function findCircle(file: StackFile): string | undefined {
+  const states = new Map<string, 'entered' | 'left'>();
+  const steps = Object.keys(file.services)
+    .sort()
+    .reverse()
+    .map((key) => ({ key, leaves: false }));
+  for (let step = steps.pop(); step !== undefined; step = steps.pop()) {
+    const { key, leaves } = step;
+    if (leaves) states.set(key, 'left');
+    if (states.get(key) === 'entered') return key;
+    if (states.has(key)) continue;
+    states.set(key, 'entered');
+    steps.push({ key, leaves: true });
+    for (const [other] of conditionsOf(file, key)) steps.push({ key: other, leaves: false });
+  }
+  return undefined;
 }
 
 /** Ignores services that are not in the file, or whose profile is inactive. */

@@ -1,54 +1,62 @@
 /** Parses YAML to plain data and remembers the line of each value. */
 import {
+  Composer,
+  type CST,
   isAlias,
   isMap,
   isScalar,
   isSeq,
+  Lexer,
   LineCounter,
   type ParsedNode,
-  parseAllDocuments,
+  Parser,
   type ScalarTag,
   type Tags,
-  type YAMLParseError,
+  type YAMLMap,
 } from 'yaml';
-import { ClusterError, invalid } from '../lib/errors.ts';
+import { garbledAdvice, isGarbled } from '../lib/decode.ts';
+import { type ClusterError, invalid } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
+import { quote } from '../lib/text.ts';
+import { unfoldedMax } from './budget.ts';
 import type { Data } from './document.ts';
-import type { Path } from './location.ts';
+import type { Path, PathTree } from './location.ts';
 
 export interface ParsedYaml {
   readonly data: Data;
+  /** Characters plus values, when every alias is expanded. */
+  readonly size: number;
   /**
    * Paths of values with the tag `!reset` or `!override`, which drop the values of earlier files.
    */
-  readonly cleared: readonly Path[];
+  readonly cleared: PathTree;
   readonly warnings: readonly string[];
   /** How many keys of `path` are in the text, and the line of the last one. */
   locate(path: Path): { readonly depth: number; readonly line: number };
 }
 
-/** Size of the data when every alias is expanded: characters plus values. */
-const unfoldedMax = 32 * 1024 * 1024;
+const depthMax = 100;
+const tooDeep = `it may be nested at most ${depthMax} levels deep`;
 
 interface Built {
   readonly data: unknown;
   readonly size: number;
+  readonly depth: number;
 }
 
-export function parseYaml(text: string): ParsedYaml {
-  const { documents, lines } = parseIndented(text);
+export function parseYaml(written: string): ParsedYaml {
+  const parsed = parseIndented(written.replace(/\r\n?/g, '\n'));
+  const { documents, lines } = parsed;
   const [document] = documents;
   const problem = document?.errors[0];
-  if (problem !== undefined) {
-    const [summary = ''] = problem.message.split('\n');
-    throw new ClusterError('invalid', `invalid YAML: ${summary.replace(/:$/, '')}`, { cause: problem });
-  }
+  if (problem !== undefined) throw wrongAt(lines, problem.pos[0], problem.message);
   if (isEmpty(document?.contents ?? null)) throw invalid('the file is empty');
-  const builder = new Builder();
-  const { data } = builder.build(document?.contents ?? null, []);
+  const builder = new Builder(parsed);
+  const { data, size } = builder.build(document?.contents ?? null, []);
   if (!isRecord(data)) throw invalid('Top-level object must be a mapping');
   return {
     data,
+    size,
     cleared: builder.cleared,
     warnings: documents.slice(1).some(({ contents }) => !isEmpty(contents))
       ? ['Only the first of the documents that --- separates is read']
@@ -67,7 +75,32 @@ export function parseYaml(text: string): ParsedYaml {
   };
 }
 
+function wrongAt(lines: LineCounter, offset: number, problem: string, advice = ''): ClusterError {
+  const { line, col } = lines.linePos(offset);
+  return invalid(`invalid YAML: ${problem} at line ${line}, column ${col}${advice === '' ? '' : `: ${advice}`}`);
+}
+
+/** What comes along when a file is copied from a web page or a chat. */
+const pasted: readonly (readonly [RegExp, string])[] = [
+  [/^```/m, 'has a Markdown fence: remove it'],
+  [
+    /^(?:[ -]*|[ \w.-]+:)[\u00a0\u2000-\u200b\u202f\u3000\ufeff]/m,
+    'has a no-break or other special space: use plain spaces',
+  ],
+];
+
+/** For errors. A pasted mark confuses the parser, which then complains of something else. */
+export function likelyCause(text: string): string {
+  for (const [pattern, advice] of pasted) {
+    const found = pattern.exec(text);
+    if (found !== null) return ` (line ${text.slice(0, found.index).split('\n').length} ${advice})`;
+  }
+  return '';
+}
+
 const repairsMax = 100;
+/** Each repair parses the whole text again. */
+const repairedCharsMax = 8 * 1024 * 1024;
 
 /**
  * Docker accepts lines inside quotes and brackets without indentation. The library does not, so
@@ -77,8 +110,8 @@ function parseIndented(text: string) {
   const first = parseLines(text);
   const rows = text.split('\n');
   let parsed = first;
-  for (let repairs = 0; repairs < repairsMax; repairs++) {
-    const row = outdentedRow(parsed.documents[0]?.errors[0]);
+  for (let repairs = 0; repairs < Math.min(repairsMax, repairedCharsMax / text.length); repairs++) {
+    const row = outdentedRow(parsed);
     if (row === undefined) return parsed;
     if (rows[row] === undefined) return first;
     rows[row] = `${' '.repeat(40)}${rows[row]}`;
@@ -87,16 +120,33 @@ function parseIndented(text: string) {
   return first;
 }
 
+type Parsed = ReturnType<typeof parseLines>;
+
 function parseLines(text: string) {
   const lines = new LineCounter();
   const customTags = (tags: Tags) => tags.map(keepingText);
-  return { documents: [...parseAllDocuments(text, { lineCounter: lines, customTags })], lines };
+  // The library's search for repeated keys takes quadratic time.
+  const composer = new Composer({ customTags, uniqueKeys: false });
+  return { documents: [...composer.compose(tokensOf(text, lines))], lines, text };
+}
+
+/** Stops at the limit of depth, before anything recurses. */
+function* tokensOf(text: string, lines: LineCounter): Generator<CST.Token> {
+  const parser = new Parser(lines.addNewLine);
+  lines.addNewLine(0);
+  for (const lexeme of new Lexer().lex(text)) {
+    yield* parser.next(lexeme);
+    // The stack also holds the document and a scalar.
+    if (parser.stack.length > depthMax + 2) throw wrongAt(lines, parser.offset, tooDeep);
+  }
+  yield* parser.end();
 }
 
 /** The row that needs indentation, counted from 0. Undefined for other problems. */
-function outdentedRow(problem: YAMLParseError | undefined): number | undefined {
-  const line = problem?.linePos?.[0].line;
-  if (problem === undefined || line === undefined) return undefined;
+function outdentedRow({ documents, lines }: Parsed): number | undefined {
+  const problem = documents[0]?.errors[0];
+  if (problem === undefined) return undefined;
+  const { line } = lines.linePos(problem.pos[0]);
   if (problem.code === 'BAD_INDENT' && problem.message.startsWith('Flow ')) return line - 1;
   return problem.code === 'MISSING_CHAR' && /closing .quote/.test(problem.message) ? line : undefined;
 }
@@ -123,60 +173,99 @@ function keepingText(tag: Tags[number]): Tags[number] {
  * Visits every node once, in the order of the text, so that anchors are built before their aliases.
  */
 class Builder {
-  readonly cleared: Path[] = [];
+  readonly cleared: PathTree = new Map();
   readonly offsets = new WeakMap<object, Map<string, number>>();
+  /** Undefined while the anchor's value is being built. */
   readonly #anchors = new Map<string, Built | undefined>();
+  readonly #parsed: Parsed;
+
+  constructor(parsed: Parsed) {
+    this.#parsed = parsed;
+  }
 
   build(node: ParsedNode | null, path: Path): Built {
-    if (node === null) return { data: null, size: 1 };
-    if (isAlias(node)) return this.#repeated(node.source);
+    if (node === null) return { data: null, size: 1, depth: 0 };
+    if (isAlias(node)) return this.#repeated(node, node.source);
     if (node.anchor !== undefined) this.#anchors.set(node.anchor, undefined);
     const built = this.#buildHere(node, path);
-    if (built.size > unfoldedMax) throw invalid('invalid YAML: its aliases expand to too much text');
+    if (built.depth > depthMax) throw this.#wrong(node, tooDeep);
     if (node.anchor !== undefined) this.#anchors.set(node.anchor, built);
     return built;
   }
 
-  #repeated(anchor: string): Built {
+  #wrong(node: ParsedNode, problem: string, advice?: string): ClusterError {
+    return wrongAt(this.#parsed.lines, node.range[0], problem, advice);
+  }
+
+  #repeated(node: ParsedNode, anchor: string): Built {
     const built = this.#anchors.get(anchor);
-    if (built === undefined) throw invalid(`invalid YAML: the alias *${anchor} contains itself`);
-    return built;
+    if (built !== undefined) return built;
+    if (this.#anchors.has(anchor)) throw this.#wrong(node, `the alias *${anchor} contains itself`);
+    const advice = `define &${anchor} earlier in this file, or quote a text that begins with *`;
+    throw this.#wrong(node, `unknown anchor '${anchor}' referenced`, advice);
   }
 
   #buildHere(node: ParsedNode, path: Path): Built {
     const values = new Map<string, unknown>();
     const offsets = new Map<string, number>();
-    let size = 1;
+    let [size, depth] = [1, 1];
     const add = (key: string, item: ParsedNode | null, offset: number): unknown => {
       const built = this.build(item, [...path, key]);
       size += built.size + key.length;
+      depth = Math.max(depth, built.depth + 1);
+      if (size > unfoldedMax) throw this.#wrong(node, 'its aliases expand to too much text');
       values.set(key, built.data);
       offsets.set(key, offset);
       return built.data;
     };
     let data: object;
     if (isMap<ParsedNode, ParsedNode | null>(node)) {
-      const merged: unknown[] = [];
-      for (const { key, value } of node.items) {
-        const name = isScalar(key) ? (key.source ?? String(key.value)) : String(key);
-        if (value?.tag === '!reset' || value?.tag === '!override') this.cleared.push([...path, name]);
+      let merged: unknown = null;
+      for (const { name, key, value } of this.#entries(node)) {
+        if (value?.tag === '!reset' || value?.tag === '!override') this.#clear([...path, name]);
         if (value?.tag === '!reset') continue;
         const found = add(name, value, key.range[0]);
-        if (name !== '<<') continue;
-        merged.push(...(Array.isArray(found) ? (found as unknown[]) : [found]));
-        values.delete(name);
+        if (name === '<<') merged = found;
       }
-      for (const source of merged) this.#merge(source, values, offsets);
+      values.delete('<<');
+      for (const source of [merged].flat()) this.#merge(source, values, offsets);
       data = Object.fromEntries(values);
     } else if (isSeq<ParsedNode>(node)) {
       for (const [index, item] of node.items.entries()) add(String(index), item, item.range[0]);
       data = [...values.values()];
     } else {
       const value = isScalar(node) ? node.value : null;
-      return { data: value, size: typeof value === 'string' ? value.length + 1 : 1 };
+      return { data: value, size: typeof value === 'string' ? this.#checked(node, value).length + 1 : 1, depth: 0 };
     }
     this.offsets.set(data, offsets);
-    return { data, size };
+    return { data, size, depth };
+  }
+
+  *#entries(node: YAMLMap<ParsedNode, ParsedNode | null>) {
+    const names = new Set<string>();
+    for (const { key, value } of node.items) {
+      const written = isScalar(key) ? key.source : this.#parsed.text.slice(key.range[0], key.range[1]);
+      const name = this.#checked(key, written);
+      if (names.has(name)) throw this.#wrong(key, 'Map keys must be unique', `remove one ${quote(name)}`);
+      names.add(name);
+      yield { name, key, value };
+    }
+  }
+
+  #checked(node: ParsedNode, text: string): string {
+    if (isGarbled(text)) throw invalid(`line ${this.#parsed.lines.linePos(node.range[0]).line} ${garbledAdvice}`);
+    return text;
+  }
+
+  /** A path inside one that is cleared already adds nothing. */
+  #clear(path: Path): void {
+    let tree = this.cleared;
+    for (const key of path) {
+      const inner: PathTree = tree.get(key) ?? new Map();
+      if (tree.has(key) && inner.size === 0) return;
+      tree.set(key, inner);
+      tree = inner;
+    }
   }
 
   /** A mapping's own keys win, then those of the mapping that is named first. */

@@ -62,7 +62,7 @@ test('--context takes address and certificates from where docker context import 
   write(host);
   expect(await endpointsOf(['--context', 'x'])).toEqual({
     asked: [],
-    stderr: expect.stringContaining('cannot use the context "x": ENOENT'),
+    stderr: expect.stringContaining('cannot use the context "x": open '),
   });
   writeTls(files);
   expect((await endpointsOf(['--context', 'x'])).asked).toEqual([{ host, tls }]);

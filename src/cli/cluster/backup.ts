@@ -61,7 +61,7 @@ async function orUnlockKey(client: Client): Promise<string> {
 export async function readBackup(ctx: Context, file: string): Promise<Buffer> {
   if (file === '-')
     throw new CliError('Error: standard input is needed for the token: save the backup to a file first');
-  const bytes = await readData(ctx, file);
+  const bytes = await readData(ctx, file, 'a backup');
   checkBackupFormat(bytes);
   return bytes;
 }

@@ -2,6 +2,7 @@ import { createHash, X509Certificate } from 'node:crypto';
 import type { Command } from 'commander';
 import type { ApiNode, ApiSwarm, Client } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
+import { decodeText } from '../../lib/decode.ts';
 import { defined } from '../../lib/defined.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
@@ -93,7 +94,7 @@ async function rotate(ctx: Context, options: Options): Promise<void> {
       "Error: rotating to an external CA requires the `--ca-cert` flag to specify the external CA's cert",
     );
   const read = async (file: string | undefined) =>
-    file === undefined ? '' : (await readData(ctx, file)).toString('utf8');
+    file === undefined ? '' : decodeText(await readData(ctx, file, 'a file of certificates or keys'), file);
   const given = { SigningCACert: await read(caCert), SigningCAKey: await read(caKey) };
   const client = await ctx.client();
   await changeCluster(client, ({ CAConfig, ...spec }) => ({

@@ -16,7 +16,7 @@ export function define(command: Command, ctx: Context): void {
     .option('-l, --label <label>', 'Config labels', collectLabel)
     .option('--template-driver <driver>', 'Template driver')
     .action(async (name: string, file: string, options: Options) => {
-      const data = await readData(ctx, file);
+      const data = await readData(ctx, file, 'a config');
       const { ID } = await (await ctx.client()).configs.create({
         Name: name,
         Labels: labelMap(options.label),

@@ -42,8 +42,9 @@ function withoutQuotes(text: string): string {
   );
 }
 
+/** Blanks inside are matched too, or each of them would begin a search for the end. */
 function withoutEscapes(text: string): string {
-  return text.replace(/\\(?:[\r\n]|(.?))|^[ \t]+|[ \t]+$/gs, '$1');
+  return text.replace(/\\(?:[\r\n]|(.?))|^[ \t]+|[ \t]+$|([ \t]+)/gs, '$1$2');
 }
 
 /** Whether the entry sets a variable. U+FFFD stands for bytes that are not UTF-8. */

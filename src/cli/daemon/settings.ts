@@ -3,11 +3,12 @@
  * `EnvironmentFile`. `init`, `join` and `restore` save their flags there. Flags and variables of
  * the process override it.
  */
-import { readFileSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { ClusterError } from '../../lib/errors.ts';
 import { isPackaged } from '../../lib/installation.ts';
+import { checkSize, codeOf, fileError } from '../../lib/user-file.ts';
 import {
   type DaemonFlagValues,
   type DaemonOptions,
@@ -15,7 +16,6 @@ import {
   parseDaemonOptions,
 } from '../../node/daemon-options.ts';
 import type { World } from '../context.ts';
-import { fileError } from '../read-data.ts';
 import { entriesOf, isAssignment } from './env-file.ts';
 
 export const hostSettingsPath = '/etc/tscluster/daemon.env';
@@ -45,12 +45,13 @@ export function readSettings(flags: DaemonFlagValues, env: World['env']): Settin
 
 function read(path: string): Settings {
   try {
+    checkSize(statSync(path).size, 'a file of settings', path);
     const text = readFileSync(path, 'utf8');
     return { path, text, variables: parseVariables(text) };
   } catch (error) {
+    if (error instanceof ClusterError) throw error;
     // Only root can read the file. Other users learn later that a daemon needs root.
-    if (!['ENOENT', 'ENOTDIR', 'EACCES'].includes((error as NodeJS.ErrnoException).code ?? ''))
-      throw fileError(path, error);
+    if (!['ENOENT', 'ENOTDIR', 'EACCES'].includes(codeOf(error))) throw fileError(path, error);
     return { path, text: '', variables: {} };
   }
 }
@@ -66,7 +67,7 @@ export function parseVariables(text: string): Variables {
  */
 export function withVariables(text: string, variables: Variables): string {
   const replaced = entriesOf(text).filter(({ name }) => Object.hasOwn(variables, name));
-  const kept = replaced.reduceRight((rest, { start, end }) => rest.slice(0, start) + rest.slice(end), text);
+  const kept = [0, ...replaced.map(({ end }) => end)].map((from, at) => text.slice(from, replaced[at]?.start)).join('');
   const added = Object.entries(variables).map(([name, value]) => `${name}="${value.replace(/["\\$`]/g, '\\$&')}"\n`);
   const result = [kept, kept === '' || kept.endsWith('\n') ? '' : '\n', ...added].join('');
   const found = parseVariables(result);

@@ -2,9 +2,10 @@
  * Names the settings that have no effect, or not the one that was meant. No value is quoted,
  * because it may contain a password. Pure.
  */
+
+import { suggestion } from '../../lib/suggestion.ts';
 import { daemonFlags } from '../../node/daemon-options.ts';
 import type { World } from '../context.ts';
-import { suggestion } from '../usage.ts';
 import { type Entry, entriesOf, isAssignment } from './env-file.ts';
 import type { Settings } from './settings.ts';
 

@@ -29,7 +29,7 @@ async function createSecret(ctx: Context, name: string, file: string | undefined
   if (options.driver === undefined && file === undefined) {
     throw invalid("secret data is missing: name a file, or '-' for standard input");
   }
-  const data = file === undefined ? undefined : await readData(ctx, file);
+  const data = file === undefined ? undefined : await readData(ctx, file, 'a secret');
   if (data?.length === 0) throw invalid(`the content of secret "${name}" is empty`);
   const { ID } = await (await ctx.client()).secrets.create({
     Name: name,

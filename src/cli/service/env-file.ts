@@ -1,4 +1,6 @@
-import { parse } from '../../stack/env-lines.ts';
+import { decodeText } from '../../lib/decode.ts';
+import { parseRaw } from '../../stack/env-lines.ts';
+import { lookUpIn } from '../../stack/interpolate.ts';
 import type { Context } from '../context.ts';
 import { readData } from '../read-data.ts';
 
@@ -9,9 +11,10 @@ import { readData } from '../read-data.ts';
 export async function readEnvFiles(ctx: Context, files: readonly string[]): Promise<string[]> {
   const lines: string[] = [];
   for (const file of files) {
-    const values = parse((await readData(ctx, file)).toString('utf8'), file);
-    for (const [name, written] of Object.entries(values)) {
-      const value = written ?? ctx.env[name];
+    const shown = file === '-' ? 'standard input' : file;
+    const assignments = parseRaw(decodeText(await readData(ctx, file, 'an env file'), shown), shown);
+    for (const [name, written] of new Map(assignments.map((one) => [one.name, one.value]))) {
+      const value = written ?? lookUpIn(ctx.env)(name);
       if (value !== undefined) lines.push(`${name}=${value}`);
     }
   }

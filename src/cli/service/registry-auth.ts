@@ -1,8 +1,9 @@
 /** The logins that `docker login` keeps: in Docker's `config.json`, or with a credential helper. */
-import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { decodeText } from '../../lib/decode.ts';
 import { invalid, messageOf } from '../../lib/errors.ts';
 import { isRecord } from '../../lib/record.ts';
+import { codeOf, readUserFile } from '../../lib/user-file.ts';
 import { credentialsIn, type RegistryCredentials, registryOf, registryOfAddress } from '../../model/registry-auth.ts';
 import type { World } from '../context.ts';
 import { dockerFolder } from '../docker-context.ts';
@@ -36,8 +37,8 @@ async function headerFor(ctx: Command, registry: string): Promise<string | undef
     ctx.stderr.write(`WARNING: cannot get the login for ${registry} that ${file} names: ${messageOf(error)}\n`);
     return undefined;
   };
-  const bytes = await readFile(file).catch((error: NodeJS.ErrnoException) =>
-    error.code === 'ENOENT' ? undefined : warn(error),
+  const bytes = await readUserFile(file, 'a file of settings').catch((error: unknown) =>
+    codeOf(error) === 'ENOENT' ? undefined : warn(error),
   );
   const config = parseConfig(file, bytes);
   const helper = entryFor(section(config, 'credhelpers'), server) ?? section(config, 'credsstore') ?? '';
@@ -53,8 +54,7 @@ async function headerFor(ctx: Command, registry: string): Promise<string | undef
 
 /** Errors never quote the file, as those of `JSON.parse` do: it contains passwords. */
 function parseConfig(file: string, bytes: Buffer = Buffer.alloc(0)): Fields {
-  // PowerShell writes UTF-16. The decoder drops a byte order mark.
-  const text = new TextDecoder(bytes[0] === 0xff ? 'utf-16le' : 'utf-8').decode(bytes);
+  const text = decodeText(bytes, file);
   let config: unknown;
   let where = '';
   try {

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { printable } from '../../lib/text.ts';
 import { type LoadedStack, loadStack } from '../../stack/index.ts';
 import type { Context } from '../context.ts';
 import { collect } from '../options.ts';
@@ -20,9 +21,9 @@ export async function load(
     files: options.composeFile ?? [],
     cwd: ctx.cwd,
     environment: ctx.env,
-    readStdin: () => ctx.readStdin(),
+    readStdin: (kind) => ctx.readStdin(kind),
     skipInterpolation: options.skipInterpolation === true,
   });
-  for (const warning of loaded.warnings) ctx.stderr.write(`${warning}\n`);
+  for (const warning of loaded.warnings) ctx.stderr.write(`${printable(warning)}\n`);
   return loaded;
 }

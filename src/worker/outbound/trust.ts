@@ -3,11 +3,13 @@
  * files are read for each connection, so a new certificate needs no restart.
  */
 import { createHash, X509Certificate } from 'node:crypto';
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createSecureContext, rootCertificates, type SecureContext } from 'node:tls';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
+import { decodeText } from '../../lib/decode.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { codeOf, readUserFile } from '../../lib/user-file.ts';
 import type { Environment } from './proxy.ts';
 
 /** Debian and Ubuntu, Fedora and RHEL, SUSE, Alpine. */
@@ -63,7 +65,7 @@ export async function filesIn(folder: string): Promise<TlsFiles> {
 /** Naming any CA turns off those of Node.js, so they are named too. */
 async function systemCas(env: Environment): Promise<readonly string[]> {
   const paths = [...systemBundles, env['SSL_CERT_FILE'], env['NODE_EXTRA_CA_CERTS']];
-  const texts = paths.map(async (path) => (path ? readFile(path, 'latin1').catch(() => '') : ''));
+  const texts = paths.map(async (path) => (path ? read(path).catch(() => '') : ''));
   return [...rootCertificates, ...(await Promise.all(texts))];
 }
 
@@ -83,10 +85,12 @@ async function readCas(path: string): Promise<string> {
   }
 }
 
-function read(path: string): Promise<string> {
-  return readFile(path, 'latin1').catch((error: NodeJS.ErrnoException) => {
-    throw unusable(`cannot read ${path}: ${error.code}`);
+async function read(path: string): Promise<string> {
+  const bytes = await readUserFile(path, 'a file of certificates or keys').catch((error: unknown) => {
+    throw unusable(`cannot read ${path}: ${codeOf(error) || messageOf(error)}`);
   });
+  // PowerShell writes UTF-16. DER, which is no text, begins otherwise.
+  return bytes[0] === 0xff || bytes[0] === 0xfe ? decodeText(bytes, path) : bytes.toString('latin1');
 }
 
 /** Retryable, because the files may be in the middle of their renewal. */

@@ -1,12 +1,13 @@
 /** Docker's volume plugins: where they announce themselves, and their protocol, JSON over HTTP. */
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { join, parse } from 'node:path';
 import type { Clock } from '../../lib/clock.ts';
+import { decodeText } from '../../lib/decode.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { isRecord } from '../../lib/record.ts';
+import { readUserFile } from '../../lib/user-file.ts';
 import { Outbound, type Server } from '../outbound/outbound.ts';
 import { hostOf, portOf } from '../outbound/proxy.ts';
 
@@ -116,7 +117,7 @@ interface SpecFile {
 /** A plugin's unix socket, or its server. */
 async function addressIn(file: string): Promise<string | Server> {
   if (file.endsWith('.sock')) return file;
-  const text = await readFile(file, 'utf8');
+  const text = decodeText(await readUserFile(file, 'a file of settings'), file);
   const { Addr, TLSConfig: tls }: SpecFile = file.endsWith('.json') ? JSON.parse(text) : { Addr: text.trim() };
   if (!URL.canParse(Addr)) throw new Error(`${file} has no address like unix:///PATH or tcp://HOST:PORT`);
   const url = new URL(Addr);

@@ -1,0 +1,66 @@
+/** Reads the files that users give. Each kind has a limit, which LIMITS.md lists. */
+import { createReadStream } from 'node:fs';
+import { stat } from 'node:fs/promises';
+import { ClusterError, invalid, messageOf } from './errors.ts';
+
+const mebibyte = 1024 * 1024;
+
+const bytesMax = {
+  'a stack file': 4 * mebibyte,
+  'an env file': mebibyte,
+  'a secret': 511_999,
+  'a config': 1_023_999,
+  'a file of settings': mebibyte,
+  'a file of certificates or keys': 4 * mebibyte,
+  'a backup': 1024 * mebibyte,
+} as const;
+
+export type FileKind = keyof typeof bytesMax;
+
+/** `name`: the file in messages. Errors: `invalid`, with the system's error as the cause. */
+export async function readUserFile(path: string, kind: FileKind, name = path): Promise<Buffer> {
+  try {
+    checkSize((await stat(path)).size, kind, name);
+    // Pipes and devices have no size, and a file may grow.
+    return await readUserStream(createReadStream(path), kind, name);
+  } catch (error) {
+    throw error instanceof ClusterError ? error : fileError(name, error);
+  }
+}
+
+/** Stops reading at the limit. */
+export async function readUserStream(chunks: AsyncIterable<Uint8Array>, kind: FileKind, name: string): Promise<Buffer> {
+  const read: Uint8Array[] = [];
+  let size = 0;
+  for await (const chunk of chunks) {
+    size += chunk.length;
+    checkSize(size, kind, name);
+    read.push(chunk);
+  }
+  return Buffer.concat(read);
+}
+
+export function checkSize(size: number, kind: FileKind, name: string): void {
+  const max = bytesMax[kind];
+  if (size <= max) return;
+  const limit = max % mebibyte === 0 ? `${max / mebibyte} MiB` : `${max} bytes`;
+  throw invalid(`${name} is too large: ${kind} may have at most ${limit}`);
+}
+
+const reasons: Readonly<Record<string, string>> = {
+  ENOENT: 'no such file or directory',
+  EEXIST: 'it exists already',
+  EACCES: 'permission denied',
+  ENOTDIR: 'not a directory',
+  EISDIR: 'is a directory',
+};
+
+export function fileError(file: string, error: unknown): ClusterError {
+  return new ClusterError('invalid', `open ${file}: ${reasons[codeOf(error)] ?? messageOf(error)}`, { cause: error });
+}
+
+/** The system's code of an error, also behind a `fileError`. Empty if it has none. */
+export function codeOf(error: unknown): string {
+  const own = error instanceof ClusterError ? error.cause : error;
+  return typeof own === 'object' && own !== null && 'code' in own ? String(own.code) : '';
+}
