@@ -1,3 +1,4 @@
+import type { NodeForecast } from '../model/explain.ts';
 import type { NodeSpec } from '../model/spec.ts';
 import { enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
@@ -20,6 +21,12 @@ export class NodesClient {
 
   async update(id: string, version: number, spec: NodeSpec): Promise<void> {
     await this.#http.json('POST', `/nodes/${enc(id)}/update`, { query: { version }, body: spec });
+  }
+
+  /** What an update would do, or without `spec` the removal. */
+  dryRun(id: string, spec?: NodeSpec): Promise<NodeForecast> {
+    const change = spec === undefined ? { query: { remove: 1 } } : { body: spec };
+    return this.#http.json('POST', `/tscluster/nodes/${enc(id)}/dry-run`, change);
   }
 
   async readmit(id: string): Promise<void> {

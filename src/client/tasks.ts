@@ -18,6 +18,13 @@ export class TasksClient {
     return this.#http.json('GET', `/tasks/${enc(id)}`);
   }
 
+  /** `task`: `SERVICE.SLOT`, or an id. */
+  move(task: string, to: { node: string | undefined; withoutData: true | undefined }): Promise<{ Hostname: string }> {
+    return this.#http.json('POST', `/tscluster/tasks/${enc(task)}/move`, {
+      query: { node: to.node, withoutData: to.withoutData && 1 },
+    });
+  }
+
   explain(id: string): Promise<TaskExplanation> {
     return this.#http.json('GET', `/tscluster/tasks/${enc(id)}/explain`);
   }

@@ -3,14 +3,12 @@
  * applied only if its object still has the spec that the forecast started from.
  */
 import { pinImage, withDefaultTag } from '../client/image.ts';
-import type { ApiNode, ApiService, Client } from '../client/index.ts';
+import type { ApiService, Client } from '../client/index.ts';
 import { ClusterError, invalid } from '../lib/errors.ts';
 import { quote } from '../lib/text.ts';
-import { taskRow } from '../live/rows.ts';
-import { groupBy, hasEnded } from '../live/select.ts';
 import { sameService, sameSpec } from '../model/equal.ts';
 import type { ServiceSpec } from '../model/spec.ts';
-import { describeMove, describeUpdate } from './plan-text.ts';
+import { describeUpdate } from './plan-text.ts';
 import type { Plan } from './protocol.ts';
 
 export interface Action extends Plan {
@@ -73,47 +71,19 @@ function changedSpec({ Spec, PreviousSpec }: ApiService, { kind, value }: Reques
   }
 }
 
-const activation: Plan = {
-  effects: ['The node accepts tasks again, and global services start on it.', 'Running tasks do not move back.'],
-  warnings: [],
-};
-
 async function nodeAction(client: Client, { kind, id }: Request): Promise<Action> {
   const node = await client.nodes.inspect(id);
   const Availability = kind === 'drain' ? 'drain' : 'active';
+  const { Effects, Warnings } = await client.nodes.dryRun(node.ID, { ...node.Spec, Availability });
   return {
-    ...(kind === 'drain' ? await planDrain(client, node) : activation),
+    effects: Effects,
+    warnings: Warnings,
     async apply() {
       const now = await client.nodes.inspect(node.ID);
       if (!sameSpec(now.Spec, node.Spec)) throw changedSince('node');
       await client.nodes.update(node.ID, now.Version.Index, { ...now.Spec, Availability });
     },
   };
-}
-
-/** Asks the scheduler, one service after the other, what a constraint against the node would do. */
-async function planDrain(client: Client, { ID, Spec }: ApiNode): Promise<Plan> {
-  const [tasks, services] = await Promise.all([client.tasks.list({ node: [ID] }), client.services.list()]);
-  const present = groupBy(
-    tasks.map(taskRow).filter((task) => !hasEnded(task)),
-    ({ serviceId }) => serviceId,
-  );
-  const moves: Plan[] = [];
-  for (const service of services.filter((one) => present.has(one.ID))) {
-    const { Forecast } = await client.services.dryRun(avoiding(service.Spec, ID), service.ID);
-    moves.push(describeMove(Forecast, service.Spec, present.get(service.ID) ?? []));
-  }
-  const last = `The node accepts no tasks until you activate it.${Spec.Role === 'manager' ? ' It stays a manager.' : ''}`;
-  return {
-    effects: [...moves.flatMap(({ effects }) => effects), last],
-    warnings: moves.flatMap(({ warnings }) => warnings),
-  };
-}
-
-function avoiding(spec: ServiceSpec, nodeId: string): ServiceSpec {
-  const { Placement } = spec.TaskTemplate;
-  const Constraints = [...(Placement?.Constraints ?? []), `node.id!=${nodeId}`];
-  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, Placement: { ...Placement, Constraints } } };
 }
 
 function changedSince(noun: string): ClusterError {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { apiService } from '../live/testing/source.ts';
-import { describeMove, describeUpdate } from './plan-text.ts';
+import { describeUpdate } from './plan-text.ts';
 
 const web = (replicas: number) => apiService('web', replicas, replicas).Spec;
 const nothing = { Created: [], More: 0, Kept: 0, Replaced: 0, Removed: 0 };
@@ -34,22 +34,10 @@ test('scaling to zero is a warning', () => {
   expect(warnings).toEqual(['web will have no tasks.']);
 });
 
-test('scale and drain do not claim the work of an unfinished update', () => {
+test('scaling does not claim the work of an unfinished update', () => {
   const forecast = { ...nothing, Created: [on('web.1', 'n1'), on('web.2', ''), on('web.3', 'n1')], Replaced: 2 };
   expect(describeUpdate(forecast, { from: web(2), to: web(3), rollback: false }).effects.slice(1)).toEqual([
     'Starts 1 new task.',
     'An earlier update has yet to replace 2 tasks.',
   ]);
-  expect(describeMove(forecast, web(3), [{ slot: 1 }])).toEqual({
-    effects: ['web: moves 1 task elsewhere.'],
-    warnings: [],
-  });
-});
-
-test('a drain promises no move to a service that never restarts', () => {
-  const TaskTemplate = { ...web(1).TaskTemplate, RestartPolicy: { Condition: 'none' } } as const;
-  expect(describeMove(nothing, { ...web(1), TaskTemplate }, [{ slot: 1 }])).toEqual({
-    effects: [],
-    warnings: ['web will lose 1 task, because its restart condition is "none".'],
-  });
 });

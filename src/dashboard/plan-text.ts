@@ -1,6 +1,6 @@
 /** Says in sentences what a change will do. Pure. */
+import { listed } from '../lib/text.ts';
 import { count } from '../live/health.ts';
-import type { TaskRow } from '../live/state.ts';
 import { effectiveUpdateConfig, replicasOf } from '../model/defaults.ts';
 import { formatDuration } from '../model/duration.ts';
 import { sameSpec } from '../model/equal.ts';
@@ -13,8 +13,6 @@ interface Update {
   readonly to: ServiceSpec;
   readonly rollback: boolean;
 }
-
-const namesMax = 5;
 
 export function describeUpdate(forecast: Forecast, { from, to, rollback }: Update): Plan {
   const { Created, More, Kept, Replaced, Removed } = forecast;
@@ -39,41 +37,6 @@ export function describeUpdate(forecast: Forecast, { from, to, rollback }: Updat
       unplaced(forecast),
       stopsAll && !onlyScales && `${to.Name} will be unavailable until a new task has started.`,
       Removed > 0 && Kept + Created.length === 0 && `${to.Name} will have no tasks.`,
-    ),
-  };
-}
-
-/**
- * `forecast` is that of the service without the drained node, and `tasks` are its tasks there. The
- * text names no nodes, because the moves of other services change the scheduler's choice.
- */
-export function describeMove(
-  forecast: Forecast,
-  { Name, Mode, TaskTemplate }: ServiceSpec,
-  tasks: readonly Pick<TaskRow, 'slot'>[],
-): Plan {
-  if (Mode.Replicated === undefined) {
-    const what = Mode.ReplicatedJob === undefined ? 'its task here stops' : 'its tasks here start again elsewhere';
-    return { effects: [`${Name}: ${what}.`], warnings: [] };
-  }
-  if (TaskTemplate.RestartPolicy?.Condition === 'none') {
-    return {
-      effects: [],
-      warnings: [`${Name} will lose ${count(tasks.length, 'task')}, because its restart condition is "none".`],
-    };
-  }
-  // During an update, the forecast also lists tasks of other nodes.
-  const here = new Set(tasks.map(({ slot }) => `${Name}.${slot}`));
-  const pending = forecast.Created.filter((task) => here.has(task.Name) && task.NodeID === '');
-  const placed = here.size - pending.length;
-  const stuck = unplaced({ Created: pending });
-  const volumes = (TaskTemplate.ContainerSpec.Mounts ?? []).filter(({ Type }) => Type === 'volume');
-  const names = listed(volumes.map(({ Source, Target }) => Source || Target));
-  return {
-    effects: sentences(placed > 0 && `${Name}: moves ${count(placed, 'task')} elsewhere.`),
-    warnings: sentences(
-      stuck && `${stuck} The drain stops its tasks here all the same.`,
-      volumes.length > 0 && `${Name} mounts ${names}. Data in local volumes stays on this node.`,
     ),
   };
 }
@@ -120,18 +83,13 @@ function pace(replaced: number, config: UpdateConfig | undefined): string[] {
   ];
 }
 
-function unplaced({ Created }: Pick<Forecast, 'Created'>): string | false {
+function unplaced({ Created }: Forecast): string | false {
   const tasks = Created.filter(({ NodeID }) => NodeID === '');
   return tasks[0] !== undefined && `${listed(tasks.map(({ Name }) => Name))} will stay pending: ${tasks[0].Err}.`;
 }
 
 function hostsOf({ Created }: Forecast): string {
   return listed([...new Set(Created.map(({ Hostname }) => Hostname))].filter((name) => name !== '').sort());
-}
-
-function listed(names: readonly string[]): string {
-  const shown = names.length > namesMax ? [...names.slice(0, namesMax), 'others'] : names;
-  return new Intl.ListFormat('en-GB').format(shown);
 }
 
 function sentences(...candidates: readonly (string | false)[]): string[] {

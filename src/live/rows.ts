@@ -26,6 +26,7 @@ export function nodeRow({ ID, Spec, Description, Status, ManagerStatus }: ApiNod
 /** `service` must come from a list with `status`. */
 export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): ServiceRow {
   const { Spec, ServiceStatus, UpdateStatus } = service;
+  const data = ServiceStatus?.TsCluster;
   const update = UpdateStatus && {
     state: UpdateStatus.State ?? '',
     message: UpdateStatus.Message ?? '',
@@ -45,7 +46,7 @@ export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): S
       (port) => `${port.PublishedPort ?? '*'}:${port.TargetPort}/${port.Protocol}`,
     ),
     canRollBack: service.PreviousSpec !== undefined,
-    ...defined({ update: update ?? undefined }),
+    ...defined({ update: update ?? undefined, dataWarning: data?.DataWaits[0] ?? data?.DataCopies[0] }),
   };
 }
 

@@ -44,6 +44,8 @@ export interface ServiceRow {
   /** Such as `8080:80/tcp`. */
   readonly ports: readonly string[];
   readonly canRollBack: boolean;
+  /** A task waits for its data, or a volume has a second copy: a sentence, with the remedy. */
+  readonly dataWarning?: string;
   /** The last rolling update. `state` is Docker's: `updating`, `paused`, `rollback_started`, … */
   readonly update?: { readonly state: string; readonly message: string; readonly at: number };
 }

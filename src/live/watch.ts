@@ -158,6 +158,9 @@ async function readAll(source: ClusterSource, state: ClusterState): Promise<Clus
 }
 
 async function readStale(source: ClusterSource, state: ClusterState, stale: Stale): Promise<ClusterState> {
+  // No event reports that a copy of a volume was removed.
+  const warned = stale.managers ? [...state.services.values()].filter((row) => row.dataWarning !== undefined) : [];
+  for (const { id } of warned.slice(0, idsMax)) stale.services.add(id);
   const [nodes, services, tasks] = await Promise.all([
     stale.managers ? readManagers(source, state) : [],
     stale.services.size > 0 ? source.services.list({ id: [...stale.services] }, { status: true }) : [],

@@ -1,18 +1,20 @@
-/** What a manager knows from its store and its Raft member. There is no series per task. */
+/** What a manager knows from its store and its Raft member. Healthy tasks have no series. */
 import type { Clock } from '../lib/clock.ts';
 import { Pace } from '../lib/pace.ts';
 import type { ManagerBackend } from '../model/control.ts';
-import type { Node } from '../model/objects.ts';
+import type { Node, Task } from '../model/objects.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { countTasks, type TaskCounts } from '../tasks/count.ts';
-import { hostnameOf } from '../tasks/name.ts';
+import { dataOf, spareCopies } from '../tasks/home.ts';
+import { displayName, hostnameOf } from '../tasks/name.ts';
 import { type Failures, failureReasons } from './failures.ts';
 import { counter, gauge, histogram, type Sample } from './text.ts';
 
 /** The services after these are summed under a name that no service can have. */
 const servicesMax = 1_000;
+const dataSeriesMax = 1_000;
 const others = { service: '(other)', stack: '' };
 
 export function raftMetrics(manager: ManagerBackend, nodeId: string): string {
@@ -60,6 +62,8 @@ export async function serviceMetrics(
   { failures, clock }: { failures: Failures; clock: Clock },
 ): Promise<string> {
   const rows: ServiceRow[] = [];
+  const waits: Sample[] = [];
+  const copies: Sample[] = [];
   const pace = new Pace(clock);
   for (const service of [...view.list('service')]) {
     const counts = countTasks(view, service);
@@ -67,6 +71,10 @@ export async function serviceMetrics(
     // A job that is done lacks no tasks, and must not trigger an alert.
     const desired = service.jobStatus === undefined ? counts.desired : counts.running;
     rows.push({ id: service.id, labels, ...counts, desired });
+    for (const slot of dataOf(view, service)) {
+      if (slot.wait !== '') waits.push(dataSample(labels, slot));
+      copies.push(...spareCopies(view, service, slot).map((copy) => dataSample(labels, copy)));
+    }
     if (pace.spend(1 + counts.desired)) await pace.pause();
   }
   const rest = rows.splice(servicesMax);
@@ -81,5 +89,19 @@ export async function serviceMetrics(
     gauge('tscluster_service_replicas_desired', 'Tasks that should run.', desired),
     gauge('tscluster_service_replicas_running', 'Tasks that run.', running),
     counter('tscluster_task_failures_total', 'Tasks that failed, or whose node went down.', failed),
+    gauge(
+      'tscluster_task_waiting_for_data',
+      '1 while the task waits for the node with its volume. To start it empty: tscluster task move --without-data TASK',
+      waits.slice(0, dataSeriesMax),
+    ),
+    gauge(
+      'tscluster_volume_spare_copy',
+      '1 while the node has a copy of the volume that its task does not use.',
+      copies.slice(0, dataSeriesMax),
+    ),
   ].join('');
+}
+
+function dataSample(labels: typeof others, { task, volume, node }: { task: Task; volume: string; node: Node }): Sample {
+  return [{ ...labels, task: displayName(task, undefined), volume, node: hostnameOf(node), node_id: node.id }, 1];
 }

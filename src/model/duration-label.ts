@@ -3,8 +3,8 @@ import { invalid } from '../lib/errors.ts';
 import { durationMs } from './duration.ts';
 import type { Labels } from './spec.ts';
 
-export interface DurationLabel {
-  readonly name: string;
+export interface DurationLabel<Name extends string> {
+  readonly name: Name;
   /** Milliseconds, capped at the maximum. Undefined if the label is absent or invalid. */
   read(labels: Labels | undefined): number | undefined;
   /** Errors: `invalid`. */
@@ -12,7 +12,7 @@ export interface DurationLabel {
 }
 
 /** `max`: a duration. */
-export function durationLabel(name: string, max?: string): DurationLabel {
+export function durationLabel<Name extends string>(name: Name, max?: string): DurationLabel<Name> {
   const textOf = (labels: Labels = {}) => (Object.hasOwn(labels, name) ? labels[name] : undefined);
   const maxMs = (max === undefined ? undefined : durationMs(max)) ?? Number.POSITIVE_INFINITY;
   return {

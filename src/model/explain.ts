@@ -87,3 +87,10 @@ export interface Forecast {
   /** Tasks that stop without a replacement. */
   readonly Removed: number;
 }
+
+/** What a change of a node would do, in sentences; nothing was written. */
+export interface NodeForecast {
+  readonly Effects: readonly string[];
+  /** About tasks that would not run, and data that they would not have. */
+  readonly Warnings: readonly string[];
+}

@@ -13,6 +13,7 @@ import { failoverDelayMs } from '../model/service-labels.ts';
 import { isTerminal, stateName, TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { countTasks } from '../tasks/count.ts';
+import { dataNotes, homeOf } from '../tasks/home.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { outputField } from '../tasks/output.ts';
 import { currentTask, isGlobal, slotOf, slotsOf, tasksInSlot } from '../tasks/slot.ts';
@@ -21,7 +22,7 @@ import { ClusterIndex } from './cluster-index.ts';
 import type { FitContext } from './node-fit.ts';
 import { nodeFitOf, nodeFits } from './node-fit.ts';
 import { groupKey, isReady } from './node-info.ts';
-import { homeOf, waitsForHome } from './volume-affinity.ts';
+import { wayHome } from './volume-affinity.ts';
 import { whyThere } from './why-there.ts';
 
 /** The most tasks in one answer. Running tasks are omitted first. */
@@ -121,7 +122,7 @@ function explain(task: Task, context: Context): TaskExplanation {
   const node = view.get('node', task.nodeId);
   const { text, until } = waitsFor(task, node, context);
   const spec = view.get('service', task.serviceId)?.spec;
-  const home = isOnNode(task) ? homeOf(task, { view, spec }) : undefined;
+  const home = spec !== undefined && isOnNode(task) ? homeOf(view, task, spec) : undefined;
   const here = home !== undefined && home.node === node ? `its volume "${home.volume}" is here; ` : '';
   const data = task.dataWarning === undefined ? here : `${task.dataWarning}; `;
   return {
@@ -141,8 +142,11 @@ function explain(task: Task, context: Context): TaskExplanation {
 }
 
 function nodesFor(task: Task, context: Context) {
-  if (task.pinned !== true) return nodeFits(task, context);
-  return [nodeFitOf(task.nodeId, task, context)].filter((one) => one !== undefined);
+  const { info, wait } = wayHome(task, { ...context, spec: context.view.get('service', task.serviceId)?.spec });
+  // Other nodes do not help a task that waits for its data.
+  const only = task.pinned === true ? task.nodeId : wait && info?.node.id;
+  if (only === undefined) return nodeFits(task, context);
+  return [nodeFitOf(only, task, context)].filter((one) => one !== undefined);
 }
 
 interface Wait {
@@ -156,7 +160,7 @@ function waitsFor(task: Task, node: Node | undefined, { view, index, now }: Cont
   if (!isWanted(task)) return { text: 'its container to stop' };
   if (state === TaskState.new) return { text: `its addresses: ${err || 'they are being allocated'}` };
   if (state < TaskState.assigned) {
-    const until = waitsForHome(task, { view, index, now, spec: view.get('service', task.serviceId)?.spec });
+    const { until } = wayHome(task, { view, index, now, spec: view.get('service', task.serviceId)?.spec }).wait ?? {};
     const text = `a node: ${err || 'it is being scheduled'}`;
     return until === undefined || until === Number.POSITIVE_INFINITY ? { text } : { text, until };
   }
@@ -248,6 +252,8 @@ function findings(view: ClusterView, service: Service, { current, troubled, desi
   if (lost.length > 0) found.push(`${plural(lost.length, 'task')} on nodes that are down`);
   const moved = current.filter((task) => task.dataWarning !== undefined).slice(0, tasksMax);
   found.push(...moved.map((task) => `${displayName(task, undefined)} ${task.dataWarning}`));
+  const { waits, copies } = dataNotes(view, service);
+  found.push(...waits, ...copies);
   if (service.endpointError !== undefined) found.push(`some addresses or ports are missing: ${service.endpointError}`);
   if (current.length === 0 && desired > 0) found.push('no task has been created yet: is there a leader?');
   if (current.length === 0 && isGlobal(service)) {
@@ -290,6 +296,6 @@ function givenUpText(service: Service, tasks: readonly Task[]): string {
   return `${plural(tasks.length, 'slot')} not restarted, as the restart policy says (${why})`;
 }
 
-function plural(count: number, noun: string): string {
+export function plural(count: number, noun: string): string {
   return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

@@ -11,6 +11,7 @@ export { explainService, explainTask } from './explain.ts';
 export { filtersFor, firstRefusal, hasRoom } from './filters.ts';
 
 export { forecast } from './forecast.ts';
+export { forecastNodeRemoval, forecastNodeUpdate } from './node-forecast.ts';
 export { failureWindowMs, groupKey, NodeInfo } from './node-info.ts';
 
 export { explanation } from './refusal-text.ts';
@@ -18,4 +19,4 @@ export type { Placement } from './schedule.ts';
 export { confirmGroup, scheduleGroup } from './schedule.ts';
 export { comesFirst } from './start-order.ts';
 
-export { dataWarningAt, sendHome } from './volume-affinity.ts';
+export { dataWarningAt, sendHome, successorOf } from './volume-affinity.ts';

@@ -73,7 +73,8 @@ describe('a service of one replica with a plain volume', () => {
     await keeps(world, 'n2', { name: 'data', usedBy: 'db.1', usedAt: 7 });
     await world.spec('db', { TaskTemplate: db(), Labels: patient });
     expect(why(world)).toMatchObject({
-      WaitsFor: 'a node: waiting for node n2, which has its volume "data" (1 node not available for new tasks)',
+      WaitsFor:
+        'a node: waiting for node n2, which has its volume "data" (it is down); to start it empty instead: tscluster task move --without-data db.1',
       Until: world.clock.time + 600_000,
     });
     await world.advance(599_000);
@@ -85,8 +86,13 @@ describe('a service of one replica with a plain volume', () => {
 
   test.each([
     ['returns when there is room', 0, 'n2', []],
-    ['then moves and says so', 1, 'n1', ['db.1 moved without its data: volume "data" was last used on node n2']],
-  ])('waits five minutes for a full node, and %s', async (_, Replicas, node, Findings) => {
+    [
+      'then moves and says so',
+      1,
+      'n1',
+      ['db.1 moved without its data: volume "data" was last used on node n2', expect.stringContaining('another copy')],
+    ],
+  ])('with a failover delay waits five minutes for a full node, and %s', async (_, Replicas, node, Findings) => {
     const world = await worldOf(2);
     await keeps(world, 'n2', { name: 'data', usedBy: 'db.1', usedAt: 7 });
     const EndpointSpec = {
@@ -94,7 +100,7 @@ describe('a service of one replica with a plain volume', () => {
     } as const;
     const other = { TaskTemplate: nginx({ Placement: { Constraints: ['node.hostname==n2'] } }), EndpointSpec };
     await world.spec('other', other);
-    await world.spec('db', { TaskTemplate: db(), EndpointSpec });
+    await world.spec('db', { TaskTemplate: db(), EndpointSpec, Labels: { 'tscluster.failover-delay': '0s' } });
     await world.advance(290_000);
     expect(nodesOf(world)).toEqual([]);
     await world.spec('other', { ...other, Mode: { Replicated: { Replicas } } });
@@ -136,16 +142,6 @@ describe('a service of one replica with a plain volume', () => {
     const errors = [...world.store.view.list('task')].map(({ status }) => status.err);
     expect(errors.join()).toContain('--force --update-order stop-first');
     expect(await deploy('db:2', 'stop-first', 1)).toEqual([[home, 'db:2']]);
-  });
-
-  test('leaves a node that is drained, and does not wait for it', async () => {
-    const world = await worldOf(2);
-    await world.spec('db', { TaskTemplate: db(), Labels: patient });
-    const [home = ''] = nodesOf(world);
-    await world.node(home, { Availability: 'drain' });
-    await world.advance(60_000);
-    expect(nodesOf(world)).toEqual([home === 'n1' ? 'n2' : 'n1']);
-    expect(why(world)?.Placement).toContain('moved without its data');
   });
 
   test.each<[string, Mount, Labels]>([

@@ -4,7 +4,7 @@ import { invalid } from '../lib/errors.ts';
 import { parseDuration } from '../model/duration.ts';
 import { hostLabels, securityOption } from '../model/rules/host.ts';
 import { serviceRules } from '../model/rules/service.ts';
-import { stickyLabel } from '../model/service-labels.ts';
+import { drainDelayLabel, failoverDelayLabel, progressDeadlineLabel, stickyLabel } from '../model/service-labels.ts';
 import type {
   ConfigReference,
   ContainerSpec,
@@ -67,6 +67,9 @@ function ownLabels(entry: ServiceEntry): Labels {
   const text = (value: boolean | undefined) => (value === undefined ? undefined : String(value));
   return defined({
     [stickyLabel]: text(entry['x-sticky']),
+    [failoverDelayLabel.name]: entry['x-failover-delay'],
+    [drainDelayLabel.name]: entry['x-drain-delay'],
+    [progressDeadlineLabel.name]: entry['x-progress-deadline'],
     [hostLabels.devices]: [...(entry.devices ?? []), ...sharedGpus(entry)].join(',') || undefined,
     [hostLabels.deviceRules]: entry.device_cgroup_rules?.join(','),
     [hostLabels.privileged]: text(entry.privileged || undefined),

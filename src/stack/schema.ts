@@ -255,6 +255,9 @@ const service = object({
   volumes: list(volume),
   volumes_from: refused('Define the volume under the top-level `volumes` and name it in each service that shares it.'),
   working_dir: text,
+  'x-drain-delay': duration,
+  'x-failover-delay': duration,
+  'x-progress-deadline': duration,
   'x-sticky': boolean,
 });
 

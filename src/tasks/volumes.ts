@@ -1,7 +1,7 @@
 /** Resolves a task's volumes and their definitions. Pure. */
 import { jobSizeOf, replicasOf } from '../model/defaults.ts';
 import type { Node, Task } from '../model/objects.ts';
-import { isSticky } from '../model/service-labels.ts';
+import { failoverDelayLabel, isSticky } from '../model/service-labels.ts';
 import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { expandTemplate } from '../model/template.ts';
 import type { ClusterView } from '../model/view.ts';
@@ -83,6 +83,11 @@ export function ownsVolume(view: Volumes, spec: ServiceSpec): boolean {
     spec: TaskTemplate,
   };
   return ownVolumes(view, task, spec).length > 0;
+}
+
+/** Whether its tasks wait for their nodes without limit. */
+export function waitsForData(view: Volumes, spec: ServiceSpec): boolean {
+  return ownsVolume(view, spec) && failoverDelayLabel.read(spec.Labels) === undefined;
 }
 
 export interface VolumeDefinition {

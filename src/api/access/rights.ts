@@ -89,6 +89,7 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'POST /tscluster/halt': 'full',
   'GET /tscluster/health': 'read',
   'GET /tscluster/members': 'read',
+  'POST /tscluster/nodes/:id/dry-run': 'read',
   'POST /tscluster/nodes/:id/readmit': 'full',
   'POST /tscluster/plan/check': 'full', // shows whether guessed data is that of a secret
   'GET /tscluster/recovery': 'full', // asks all managers
@@ -98,6 +99,7 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'GET /tscluster/services/:id/history': 'read',
   'POST /tscluster/services/:id/rollback': 'full',
   'GET /tscluster/tasks/:id/explain': 'read',
+  'POST /tscluster/tasks/:id/move': 'full',
   'GET /tscluster/usage': 'read',
   'GET /version': 'read',
   'GET /volumes': 'read',

@@ -42,6 +42,12 @@ export function nodeRoutes(app: FastifyInstance, context: ApiContext): void {
     return respond.empty(reply);
   });
 
+  app.post('/tscluster/nodes/:id/dry-run', async (request, reply) => {
+    const control = controlOf(context, request);
+    const change = flag(request, 'remove') ? {} : { spec: decodeBody(request.body, nodeSpec) };
+    return respond.json(reply, await control.call('node.dryRun', { id: pathId(request), ...change }));
+  });
+
   app.post('/tscluster/nodes/:id/readmit', async (request, reply) => {
     await controlOf(context, request).call('node.readmit', { id: pathId(request) });
     return respond.empty(reply);

@@ -13,6 +13,7 @@ import { publishMode } from '../../model/ports.ts';
 import type { PortConfig, ServiceMode, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { countTasks } from '../../tasks/count.ts';
+import { dataNotes } from '../../tasks/home.ts';
 import { head, time } from '../common.ts';
 
 /** `ingressPool`: the cluster's. */
@@ -126,7 +127,9 @@ function convertUpdateStatus(status: UpdateStatus) {
 
 export function serviceStatus(view: ClusterView, service: Service) {
   const { running, desired, completed } = countTasks(view, service);
-  return { RunningTasks: running, DesiredTasks: desired, CompletedTasks: completed };
+  const { waits, copies } = dataNotes(view, service);
+  const data = waits.length + copies.length === 0 ? {} : { TsCluster: { DataWaits: waits, DataCopies: copies } };
+  return { RunningTasks: running, DesiredTasks: desired, CompletedTasks: completed, ...data };
 }
 
 export function modeName(mode: ServiceMode): string {

@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify';
+import { defined } from '../../lib/defined.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Node, Service, Task } from '../../model/objects.ts';
 import { stateName, stateOf } from '../../model/task-state.ts';
@@ -8,6 +9,7 @@ import { taskName } from '../../tasks/name.ts';
 import { outputField } from '../../tasks/output.ts';
 import { isRemnant } from '../../tasks/task.ts';
 import { isUpToDate } from '../../tasks/up-to-date.ts';
+import { controlOf } from '../access/rights.ts';
 import { jsonArray, memoJson } from '../cache.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { type Filters, parseFilters } from '../filters.ts';
@@ -55,6 +57,12 @@ export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
   app.get('/tscluster/tasks/:id/explain', (request, reply) => {
     const view = freshView(context);
     return respond.json(reply, explainTask(view, lookup(view, 'task', pathId(request)), context.clock.now()));
+  });
+
+  app.post('/tscluster/tasks/:id/move', async (request, reply) => {
+    const to = { withoutData: flag(request, 'withoutData'), ...defined({ node: param(request, 'node') || undefined }) };
+    const { hostname } = await controlOf(context, request).call('task.move', { task: pathId(request), ...to });
+    return respond.json(reply, { Hostname: hostname });
   });
 
   app.get('/tasks/:id', (request, reply) => {

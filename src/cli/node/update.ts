@@ -1,13 +1,17 @@
 import type { Command } from 'commander';
 import { invalid } from '../../lib/errors.ts';
+import { printable } from '../../lib/text.ts';
+import type { NodeForecast } from '../../model/explain.ts';
 import type { Availability, NodeRole, NodeSpec } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
 import { collect, collectLabel, labelMap } from '../options.ts';
+import { printWarnings } from '../output/warnings.ts';
 import { changeNode } from './change.ts';
 import { resolveNode } from './self.ts';
 
 interface Options {
   readonly availability?: string;
+  readonly dryRun?: true;
   readonly labelAdd?: string[];
   readonly labelRm?: string[];
   readonly role?: string;
@@ -18,14 +22,26 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS] NODE')
     .argument('<node>')
     .option('--availability <availability>', 'Availability of the node ("active", "pause", "drain")')
+    .option('--dry-run', 'Show what would become of its tasks and their data, and change nothing')
     .option('--label-add <label>', 'Add or update a node label (key=value)', collectLabel)
     .option('--label-rm <key>', 'Remove a node label if exists', collect)
     .option('--role <role>', 'Role of the node ("worker", "manager")')
     .action(async (name: string, options: Options) => {
       const client = await ctx.client();
-      await changeNode(client, await resolveNode(client, name), (spec) => changed(spec, options));
+      const id = await resolveNode(client, name);
+      const preview = async () => client.nodes.dryRun(id, changed((await client.nodes.inspect(id)).Spec, options));
+      if (options.dryRun === true) return showForecast(ctx, await preview());
+      // An older leader has no preview, and the update reports its own errors.
+      const forecast = await preview().catch(() => ({}));
+      await changeNode(client, id, (spec) => changed(spec, options));
       ctx.stdout.write(`${name}\n`);
+      printWarnings(ctx, forecast);
     });
+}
+
+function showForecast(ctx: Context, forecast: NodeForecast): void {
+  for (const line of ['Dry run, nothing was changed.', ...forecast.Effects]) ctx.stdout.write(`${printable(line)}\n`);
+  printWarnings(ctx, forecast);
 }
 
 /** The daemon checks role and availability. */

@@ -6,6 +6,7 @@ import type { PortConfig } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
 import { type Column, printList } from './table.ts';
 import { imageWithoutDigest, naturally, shortId } from './text.ts';
+import { printDataWarnings } from './warnings.ts';
 
 export interface ServiceListOptions {
   readonly format?: string;
@@ -19,6 +20,7 @@ export function printServices(ctx: Context, services: readonly ApiService[], opt
     return;
   }
   printList(ctx, columns, sorted, { format: options.format });
+  if (options.format === undefined) printDataWarnings(ctx, sorted);
 }
 
 const column = (field: string, header: string, value: (service: ApiService) => unknown): Column<ApiService> => ({

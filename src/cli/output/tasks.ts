@@ -11,6 +11,7 @@ import { hostText } from './services.ts';
 import { type Column, printList } from './table.ts';
 import { capitalize, imageWithoutDigest, naturally, shortId } from './text.ts';
 import { ago } from './time.ts';
+import { printDataWarnings } from './warnings.ts';
 
 export interface TaskListOptions {
   readonly format?: string;
@@ -46,7 +47,8 @@ export async function printTasks(
   options: TaskListOptions & { readonly fullIds?: boolean },
   known?: Referents,
 ): Promise<void> {
-  const rows = rowsOf(tasks, options.resolve ? (known ?? (await fetchReferents(ctx))) : { services: [], nodes: [] });
+  const referents = options.resolve ? (known ?? (await fetchReferents(ctx))) : { services: [], nodes: [] };
+  const rows = rowsOf(tasks, referents);
   if (options.quiet === true) {
     for (const { task } of rows) {
       ctx.stdout.write(`${options.trunc && options.fullIds !== true ? shortId(task.ID) : task.ID}\n`);
@@ -54,7 +56,13 @@ export async function printTasks(
     return;
   }
   printList(ctx, columns(ctx, options), rows, { format: options.format });
-  if (!options.trunc && options.format === undefined) await printFailures(ctx, rows);
+  if (options.format !== undefined) return;
+  if (!options.trunc) await printFailures(ctx, rows);
+  const shown = new Set(tasks.map(({ ServiceID }) => ServiceID));
+  printDataWarnings(
+    ctx,
+    referents.services.filter(({ ID }) => shown.has(ID)),
+  );
 }
 
 /** These go to the error stream, so that scripts read Docker's table and nothing else. */
@@ -72,7 +80,7 @@ async function printFailures(ctx: Context, rows: readonly Row[]): Promise<void> 
 
 async function fetchReferents(ctx: Context): Promise<Referents> {
   const client = await ctx.client();
-  const [services, nodes] = await Promise.all([client.services.list(), client.nodes.list()]);
+  const [services, nodes] = await Promise.all([client.services.list({}, { status: true }), client.nodes.list()]);
   return { services, nodes };
 }
 

@@ -1,9 +1,17 @@
-import type { ApiInfo } from '../../client/index.ts';
+import type { ApiInfo, ApiService } from '../../client/index.ts';
 import { printableLines } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
 
-export function printWarnings(ctx: Context, { Warnings }: ApiInfo): void {
+export function printWarnings(ctx: Context, { Warnings }: { readonly Warnings?: readonly string[] | null }): void {
   for (const warning of Warnings ?? []) ctx.stderr.write(`WARNING: ${printableLines(warning)}\n`);
+}
+
+/** `services` must come from a list with `status`. */
+export function printDataWarnings(ctx: Context, services: readonly ApiService[]): void {
+  for (const { ServiceStatus } of services) {
+    const { DataWaits = [], DataCopies = [] } = ServiceStatus?.TsCluster ?? {};
+    printWarnings(ctx, { Warnings: [...DataWaits, ...DataCopies] });
+  }
 }
 
 /**
@@ -11,5 +19,5 @@ export function printWarnings(ctx: Context, { Warnings }: ApiInfo): void {
  * just been typed.
  */
 export function printFirstWarnings(ctx: Context, info: ApiInfo): void {
-  printWarnings(ctx, { ...info, Warnings: [...(info.Swarm.TsCluster?.AddressNotes ?? []), ...(info.Warnings ?? [])] });
+  printWarnings(ctx, { Warnings: [...(info.Swarm.TsCluster?.AddressNotes ?? []), ...(info.Warnings ?? [])] });
 }

@@ -86,7 +86,7 @@ export function addCommonFlags(command: Command): void {
     .option('--dry-run', 'Show the placement that would result, and change nothing')
     .option(
       '--failover-delay <duration>',
-      'Time to wait for a node that is down before its tasks are replaced (default 0s)',
+      'Time to wait for a node that is down before its tasks are replaced (default 0s; no limit for a task with its own volume)',
       duration,
     )
     .option('-q, --quiet', 'Suppress progress output')

@@ -9,7 +9,7 @@ import { forecast } from '../../scheduler/index.ts';
 import type { Handler } from './context.ts';
 import { nameTaken } from './names.ts';
 import { resolveReferences } from './references.ts';
-import { checkImmutable, normal, updateWarnings } from './service.ts';
+import { checkImmutable, normal, tieNotice, updateWarnings } from './service.ts';
 
 const unnamed = 'unnamed';
 
@@ -22,5 +22,6 @@ export const dryRunService: Handler<'service.dryRun'> = ({ store }, request) =>
     serviceRules.check(given);
     const spec = resolveReferences(tx, given, service?.id);
     const desired = { spec, now: tx.now, ...defined({ service }) };
-    return { warnings: updateWarnings(tx, spec), forecast: forecast(tx, desired) };
+    const warnings = [...updateWarnings(tx, spec), ...tieNotice(tx, spec, service?.spec)];
+    return { warnings, forecast: forecast(tx, desired) };
   });

@@ -17,7 +17,7 @@ import type { ControlApiOptions, Handler } from './context.ts';
 import { dryRunService } from './dry-run.ts';
 import { listImages, pruneImages } from './images.ts';
 import { createNetwork, removeNetwork } from './network.ts';
-import { openStream, readmitNode, removeNode, updateNode } from './node.ts';
+import { dryRunNode, openStream, readmitNode, removeNode, updateNode } from './node.ts';
 import { checkPlan } from './plan.ts';
 import {
   createConfig,
@@ -28,6 +28,7 @@ import {
   updateSecret,
 } from './secrets-and-configs.ts';
 import { createService, removeService, rollbackService, updateService } from './service.ts';
+import { moveTask } from './task.ts';
 import { createVolume, listVolumes, removeVolume } from './volumes.ts';
 
 export type { ControlApiOptions } from './context.ts';
@@ -38,6 +39,7 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'service.rollback': rollbackService,
   'service.dryRun': dryRunService,
   'service.remove': removeService,
+  'task.move': moveTask,
   'secret.create': createSecret,
   'secret.update': updateSecret,
   'secret.remove': removeSecret,
@@ -53,6 +55,7 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'image.prune': pruneImages,
   'plan.check': checkPlan,
   'node.update': updateNode,
+  'node.dryRun': dryRunNode,
   'node.readmit': readmitNode,
   'node.remove': removeNode,
   'cluster.update': updateCluster,

@@ -6,6 +6,7 @@ import type { Cluster, Node } from '../../model/objects.ts';
 import type { NodeSpec } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { forecastNodeRemoval, forecastNodeUpdate } from '../../scheduler/index.ts';
 import type { Transaction } from '../store/port.ts';
 import { quarantineNodeNetwork } from '../store/quarantine.ts';
 import { longestCertExpiry } from './cluster.ts';
@@ -28,6 +29,16 @@ export const updateNode: Handler<'node.update'> = async (options, request) => {
   });
   return {};
 };
+
+export const dryRunNode: Handler<'node.dryRun'> = (options, request) =>
+  options.store.transact((tx) => {
+    const node = lookup(tx, 'node', request.id);
+    if (request.spec === undefined) return forecastNodeRemoval(tx, node);
+    const spec = { ...request.spec, Labels: request.spec.Labels ?? {} };
+    checkNodeSpec(spec);
+    if (node.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(options, tx, node);
+    return forecastNodeUpdate(tx, node, spec, tx.now);
+  });
 
 /** Other changes of the node do not restart the drain. */
 function drained(node: Node, spec: NodeSpec, now: number): Pick<Node, 'drainedAt'> {

@@ -14,7 +14,7 @@ import { revisionsOf } from '../../model/revisions.ts';
 import { serviceRules } from '../../model/rules/service.ts';
 import type { ServiceMode, ServiceSpec } from '../../model/spec.ts';
 import { manualRollbackMessage, respecced, rolledBack } from '../../model/update.ts';
-import { isDriverKnown, ownDrivers } from '../../tasks/volumes.ts';
+import { isDriverKnown, ownDrivers, waitsForData } from '../../tasks/volumes.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import { quarantineAddresses } from '../store/quarantine.ts';
 import { dropRevisions, keepRevision } from '../store/revisions.ts';
@@ -33,7 +33,7 @@ export const createService: Handler<'service.create'> = async ({ store, random }
     const spec = resolveReferences(tx, given);
     const more = { ...defined({ registryAuth: auth }), ...jobStatusAfter(undefined, spec, tx.now) };
     tx.create('service', { id, spec, specVersion: 1, ...more });
-    return { id, warnings: updateWarnings(tx, spec) };
+    return { id, warnings: [...updateWarnings(tx, spec), ...tieNotice(tx, spec)] };
   });
 };
 
@@ -50,7 +50,7 @@ export const updateService: Handler<'service.update'> = async ({ store }, reques
     const draft = respecced(service, spec, tx.now, auth ?? keptAuth(service, spec, request.registryAuthFrom));
     if (draft.revision !== service.revision) keepRevision(tx, service);
     tx.update('service', draft);
-    return { warnings: updateWarnings(tx, spec) };
+    return { warnings: [...updateWarnings(tx, spec), ...tieNotice(tx, spec, service.spec)] };
   });
 };
 
@@ -143,6 +143,14 @@ export function updateWarnings(
     ...(['', 'NONE', 'CMD', 'CMD-SHELL'].includes(probe)
       ? []
       : [`health is not checked: a test begins with CMD or CMD-SHELL, not with "${probe}"`]),
+  ];
+}
+
+/** Said once: when a service gets a volume that its tasks wait for. */
+export function tieNotice(tx: Transaction, spec: ServiceSpec, before?: ServiceSpec): string[] {
+  if (!waitsForData(tx, spec) || (before !== undefined && waitsForData(tx, before))) return [];
+  return [
+    `service ${spec.Name} is tied to a node by its volume: while that node is down, drained or full, its task waits. If the files may be lost, set --failover-delay (x-failover-delay in a stack file)`,
   ];
 }
 

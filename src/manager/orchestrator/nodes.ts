@@ -11,6 +11,7 @@ import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { hasRoom, NodeInfo } from '../../scheduler/index.ts';
 import { isOnNode, isWanted } from '../../tasks/task.ts';
 import { isSettled } from '../../tasks/up-to-date.ts';
+import { waitsForData } from '../../tasks/volumes.ts';
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
@@ -27,9 +28,13 @@ export function examine(task: Task, view: ClusterView, now: number): Finding {
   if (task.nodeId === '' || isTerminal(task.status.state)) return 'fine';
   const node = view.get('node', task.nodeId);
   if (node === undefined) return 'node removed';
-  if (node.status.state === 'down') return now >= node.status.since + orphanAfterMs ? 'node down too long' : 'fine';
-  if (node.spec.Availability !== 'active' || !mayEvict(task)) return 'fine';
   const service = view.get('service', task.serviceId);
+  if (node.status.state === 'down') {
+    if (now < node.status.since + orphanAfterMs) return 'fine';
+    // Its slot waits without limit, and the container may still run.
+    return isWanted(task) && service !== undefined && waitsForData(view, service.spec) ? 'fine' : 'node down too long';
+  }
+  if (node.spec.Availability !== 'active' || !mayEvict(task)) return 'fine';
   // Check the service's constraints, not the task's copy. Leave outdated tasks to the update loop.
   if (service === undefined || !isSettled(task, service)) return 'fine';
   return constraintsMatch(service.spec.TaskTemplate.Placement?.Constraints, node) ? 'fine' : 'constraints';

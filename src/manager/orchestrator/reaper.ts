@@ -12,6 +12,7 @@ import type { Service, Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { isUpdating } from '../../model/update.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
+import { showsHome } from '../../tasks/home.ts';
 import { parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../tasks/slot.ts';
 import { endedByItself, isHistory, isKept, isOnNode } from '../../tasks/task.ts';
 import type { Step } from '../store/commit-loop.ts';
@@ -35,7 +36,10 @@ export function decideReap(tasks: readonly Task[], service: Service | undefined,
   if (max < 0) return unwanted;
   const excess = Math.max(0, history.length - max);
   const evidence = evidenceOf(history, service);
-  const old = history.slice(0, -1).filter((task) => isHistory(task) && !evidence.has(task));
+  // Until a later task runs, only this one knows the node that a user chose for the data.
+  const home = history.findLast(showsHome);
+  const isNeeded = (task: Task) => evidence.has(task) || (task === home && task.movesTo !== undefined);
+  const old = history.slice(0, -1).filter((task) => isHistory(task) && !isNeeded(task));
   return [...unwanted, ...old.slice(0, excess)];
 }
 
@@ -54,9 +58,13 @@ function evidenceOf(history: readonly Task[], service: Service): ReadonlySet<Tas
   return new Set(history.filter((task) => belongsToUpdate(task) && endedByItself(task)).slice(-crashesMax));
 }
 
-/** When the quarantine of the task's addresses expires. The task must be kept until then. */
-export function quarantinedUntil({ attachments = [], status, meta }: Task): number {
-  return attachments.length > 0 && isTerminal(status.state) ? meta.updatedAt + quarantineMs : 0;
+/**
+ * When the quarantine of the task's addresses expires. The task must be kept until then. So must
+ * one with a named volume, which its node may not have reported yet.
+ */
+export function quarantinedUntil({ attachments = [], spec, status, meta }: Task): number {
+  const hasVolume = spec.ContainerSpec.Mounts?.some(({ Type, Source }) => Type === 'volume' && Source) === true;
+  return (attachments.length > 0 || hasVolume) && isTerminal(status.state) ? meta.updatedAt + quarantineMs : 0;
 }
 
 export class ReaperLoop implements LeaderLoop {

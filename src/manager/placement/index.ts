@@ -10,6 +10,7 @@ import { type Clock, timerAt } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
+import { sameSpec } from '../../model/equal.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ChangeEvent } from '../../model/view.ts';
@@ -72,6 +73,8 @@ class PlacementLoop implements LeaderLoop {
    * Some tasks wait for another service to start, so any task or service that changes may matter.
    */
   #hasWaiting = false;
+  /** Some tasks wait for their data, so a change of their service may release them. */
+  #waitsForData = false;
   /** When the first task stops waiting for the node with its data. */
   #wakeAt = Number.POSITIVE_INFINITY;
   #cancelWake = () => {};
@@ -100,6 +103,7 @@ class PlacementLoop implements LeaderLoop {
     for (const event of events) {
       if (event.table === 'node') this.#recordNode(event.before, event.after);
       else if (event.table === 'task') this.#recordTask(event.before, event.after);
+      if (this.#waitsForData && changesSpec(event)) this.#retryEvery();
       if (this.#hasWaiting && affectsStartOrder(event)) this.#stale = true;
     }
     return this.#stale;
@@ -108,6 +112,10 @@ class PlacementLoop implements LeaderLoop {
   *#tryAll(): Generator<undefined, void> {
     if (!this.#isBuilt) yield* this.#build();
     this.#isBuilt = true;
+    this.#retryEvery();
+  }
+
+  #retryEvery(): void {
     this.#retryAll = true;
     this.#stale = true;
   }
@@ -115,8 +123,7 @@ class PlacementLoop implements LeaderLoop {
   #recordNode(before: Node | undefined, after: Node | undefined): void {
     if (after !== undefined) this.#index.putNode(after);
     else if (before !== undefined) this.#index.removeNode(before.id);
-    this.#retryAll = true;
-    this.#stale = true;
+    this.#retryEvery();
   }
 
   #recordTask(before: Task | undefined, after: Task | undefined): void {
@@ -126,6 +133,7 @@ class PlacementLoop implements LeaderLoop {
     }
     if (after !== undefined && isPending(after)) {
       if (this.#pending.put(after)) this.#stale = true;
+      else if (before?.movesTo !== after.movesTo) this.#retryEvery();
     } else if (before !== undefined && isPending(before)) {
       this.#pending.delete(before);
     }
@@ -168,6 +176,7 @@ class PlacementLoop implements LeaderLoop {
     if (!this.#stale) return;
     this.#stale = false;
     const freed = this.#retryAll ? undefined : this.#freed;
+    if (this.#retryAll) this.#waitsForData = false;
     this.#retryAll = false;
     this.#freed = new Set();
     this.#hasWaiting = false;
@@ -204,6 +213,7 @@ class PlacementLoop implements LeaderLoop {
     const err = explanation(refusals);
     const refused = [...home.waiting, ...unplaced.map((task) => ({ task, err }))];
     for (const { task } of refused) group.noteTried(task.id);
+    if (home.waiting.length > 0) this.#waitsForData = true;
     this.#wake(Math.min(...home.waiting.map(({ until }) => until)));
     return [...home.placed, ...placed, ...refused.filter((one) => !explained(one.task, one.err))];
   }
@@ -215,8 +225,7 @@ class PlacementLoop implements LeaderLoop {
     this.#cancelWake();
     this.#cancelWake = timerAt(this.#options.clock, at, () => {
       this.#wakeAt = Number.POSITIVE_INFINITY;
-      this.#retryAll = true;
-      this.#stale = true;
+      this.#retryEvery();
       this.#loop.trigger();
     });
   }
@@ -268,10 +277,15 @@ function affectsStartOrder(event: ChangeEvent): boolean {
   return event.table === 'service';
 }
 
+function changesSpec({ table, before, after }: ChangeEvent): boolean {
+  return table === 'service' && !sameSpec(before?.spec ?? {}, after?.spec ?? {});
+}
+
 function write(tx: Transaction, item: Placement | Refused): void {
   const task = tx.get('task', item.task.id);
   if (task === undefined || !isPending(task)) return;
   if ('err' in item) return writeRefusal(tx, task, item.err);
+  if (task.movesTo !== item.task.movesTo) return;
   const node = tx.get('node', item.nodeId);
   // Check the node again, since it may have changed. Reservations are checked only in the index.
   if (node === undefined || firstRefusal(filtersFor(task), new NodeInfo(node)) !== undefined) {

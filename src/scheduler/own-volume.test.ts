@@ -1,0 +1,304 @@
+/** A task waits for the node with its own volume, until its owner decides otherwise. */
+import { describe, expect, test } from 'vitest';
+import { silentLog } from '../lib/log.ts';
+import { seededRandom } from '../lib/random.ts';
+import { createControlApi } from '../manager/controlapi/index.ts';
+import { nginx, obedient, rests, World, worldOf } from '../manager/orchestrator/testing/world.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import { TaskState } from '../model/task-state.ts';
+import { dataNotes } from '../tasks/home.ts';
+import { ownsVolume } from '../tasks/volumes.ts';
+import { explainService } from './explain.ts';
+
+const day = 24 * 3600_000;
+const db = (Source = 'data', more = {}, Image = 'db:1') => ({
+  ContainerSpec: { Image, Mounts: [{ Type: 'volume', Source, Target: '/d' }] as const },
+  ...more,
+});
+const specOf = (change: Partial<ServiceSpec> = {}) => ({
+  ...{ Name: 'db', Labels: {}, TaskTemplate: db(), Mode: { Replicated: { Replicas: 1 } } },
+  ...change,
+});
+const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } });
+const unused = () => expect.fail();
+const keys = { makeJoinToken: unused, makeUnlockKey: unused, signAccess: unused, changeRoot: unused };
+const control = ({ store }: World) => createControlApi({ store, random: seededRandom(1), log: silentLog, ...keys });
+const nodesOf = (world: World, id = 'db') => world.running(id).map(({ nodeId }) => nodeId);
+const notes = (world: World) => dataNotes(world.store.view, world.get('db') ?? expect.fail());
+
+/** What the node reports. `world.node` forgets it. */
+async function keeps(world: World, id: string, usedBy = 'db.1', usedAt = 1) {
+  await world.store.transact((tx) => {
+    const volumes = usedBy === '' ? [] : [{ name: 'data', usedBy, usedAt }];
+    tx.update('node', { ...(tx.get('node', id) ?? expect.fail()), volumes });
+  });
+  await world.settle();
+}
+
+/** `db` runs on n1. Like a node of the first release, n1 reports no volumes. */
+async function running(change: Partial<ServiceSpec> = {}, others = ['n2']) {
+  const world = await worldOf(1);
+  await world.spec('db', specOf(change));
+  for (const id of others) await world.node(id);
+  return world;
+}
+
+async function move(world: World, to: { node?: string; withoutData?: boolean }, task = 'db.1') {
+  const { hostname } = await control(world).call('task.move', { task, withoutData: false, ...to });
+  await world.settle();
+  return hostname;
+}
+
+test.each<[string, Partial<ServiceSpec>, boolean]>([
+  ['one replica', {}, true],
+  ['a job that runs once', { Mode: { ReplicatedJob: {} } }, true],
+  ['a name for each slot', { ...replicas(3), TaskTemplate: db('d{{.Task.Slot}}') }, true],
+  ['one name for all replicas', replicas(3), false],
+  ['a name for each task', { TaskTemplate: db('d{{.Task.ID}}') }, false],
+  ['a name for each node', { TaskTemplate: db('d{{.Node.ID}}') }, false],
+  ['no name', { TaskTemplate: db('') }, false],
+  ['a global service', { Mode: { Global: {} } }, false],
+  ['x-sticky: false', { Labels: { 'tscluster.sticky': 'false' } }, false],
+])("whether a volume is a task's own: %s", (_, change, isOwn) => {
+  expect(ownsVolume(new World().store.view, specOf(change))).toBe(isOwn);
+});
+
+describe('a task with its own volume', () => {
+  test('waits for a silent node for days, and goes on in its container', async () => {
+    const world = await running();
+    const [task] = world.running('db');
+    await world.node('n1', { state: 'down' });
+    await world.advance(3 * day);
+    const wait =
+      'db.1 is waiting for node n1, which has its volume "data" (it is down); to start it empty instead: tscluster task move --without-data db.1';
+    expect(explainService(world.store.view, world.get('db') ?? expect.fail(), 0).Findings).toContain(wait);
+    await world.node('n1');
+    expect(world.tasks('db').filter(({ nodeId }) => nodeId !== '')).toEqual([task]);
+    expect(notes(world)).toEqual({ waits: [], copies: [] });
+  });
+
+  test.each([
+    ['drained', { Availability: 'drain' }, { Availability: 'active' }],
+    ['paused', { Availability: 'pause' }, { Availability: 'active' }],
+    ['down', { state: 'down' }, {}],
+    ['insufficient resources', { resources: { MemoryBytes: 1 } }, { resources: { MemoryBytes: 8e9 } }],
+    ['constraints', { Labels: { disk: 'no' } }, { Labels: {} }],
+  ] as const)('waits after a failure and an update while its node says: %s', async (why, fault, cure) => {
+    const needs = {
+      Resources: { Reservations: { MemoryBytes: 1e9 } },
+      Placement: { Constraints: ['node.labels.disk!=no'] },
+    };
+    const world = await running({ TaskTemplate: db('data', needs) });
+    await world.cluster(1);
+    await keeps(world, 'n1');
+    const [task] = world.running('db');
+    await world.node('n1', fault);
+    await keeps(world, 'n1');
+    await world.report(task?.id ?? '', TaskState.failed);
+    await world.advance(day);
+    await world.spec('db', { TaskTemplate: db('data', needs, 'db:2') });
+    await rests(world, 0);
+    await world.start();
+    await world.advance(day);
+    expect(nodesOf(world)).toEqual([]);
+    expect(notes(world).waits).toEqual([expect.stringContaining(why)]);
+    await world.store.transact((tx) => {
+      const node = tx.get('node', 'n1') ?? expect.fail();
+      const { resources = node.description?.resources ?? {}, ...spec } = { resources: undefined, ...cure };
+      const description = { ...(node.description ?? expect.fail()), resources };
+      tx.update('node', {
+        ...node,
+        description,
+        spec: { ...node.spec, ...spec },
+        status: { ...node.status, state: 'ready' },
+      });
+    });
+    await world.advance(60_000);
+    expect(world.running('db')).toMatchObject([{ nodeId: 'n1', spec: { ContainerSpec: { Image: 'db:2' } } }]);
+  });
+
+  test('stops in a drain and starts there again, also as one of several replicas', async () => {
+    const world = await running({ ...replicas(2), TaskTemplate: db('d{{.Task.Slot}}') });
+    await world.node('n1', { Availability: 'drain' });
+    await world.advance(day);
+    expect(nodesOf(world)).toEqual([]);
+    await world.node('n1', { Availability: 'active' });
+    expect(nodesOf(world)).toEqual(['n1', 'n1']);
+  });
+
+  test('does not start beside the task that an update replaced while the node was silent', async () => {
+    const world = await running();
+    await world.node('n1', { state: 'down' });
+    await world.spec('db', { TaskTemplate: db('data', {}, 'db:2') });
+    world.agent = (task) => (task.desired >= TaskState.shutdown ? undefined : obedient(task));
+    await world.node('n1');
+    expect(nodesOf(world)).toEqual([]);
+    world.agent = obedient;
+    await world.settle();
+    expect(nodesOf(world)).toEqual(['n1']);
+  });
+
+  test('finds its node after it was scaled to nothing, before the node has reported the volume', async () => {
+    const world = await running();
+    await world.service('busy', 3, nginx({ Placement: { Constraints: ['node.hostname==n1'] } }));
+    await world.spec('db', replicas(0));
+    await world.spec('db', replicas(1));
+    expect(nodesOf(world)).toEqual(['n1']);
+  });
+
+  test('does not wait for the volume of a service that its constraints keep apart', async () => {
+    const world = await worldOf(2);
+    await keeps(world, 'n1', 'other.1');
+    await world.spec('db', { TaskTemplate: db('data', { Placement: { Constraints: ['node.hostname==n2'] } }) });
+    expect(nodesOf(world)).toEqual(['n2']);
+  });
+
+  test.each([
+    ['its node is removed', (world: World) => world.removeNode('n1')],
+    ['it is no longer sticky', (world: World) => world.spec('db', { Labels: { 'tscluster.sticky': 'false' } })],
+    ['it gets a failover delay', (world: World) => world.spec('db', { Labels: { 'tscluster.failover-delay': '0s' } })],
+  ])('stops waiting when %s', async (_, release) => {
+    const world = await running();
+    await world.node('n1', { state: 'down' });
+    await release(world);
+    expect(nodesOf(world)).toContain('n2');
+  });
+
+  test('gets no node when its service is removed while it waits', async () => {
+    const world = await running();
+    await world.node('n1', { state: 'down' });
+    await world.removeService('db');
+    expect(world.tasks('db').map(({ nodeId }) => nodeId)).not.toContain('n2');
+  });
+
+  test('waits for a drained node as long as its failover delay says', async () => {
+    const world = await running({ Labels: { 'tscluster.failover-delay': '10m' } });
+    await world.node('n1', { Availability: 'drain' });
+    await world.advance(590_000);
+    expect(nodesOf(world)).toEqual([]);
+    await world.advance(60_000);
+    expect(nodesOf(world)).toEqual(['n2']);
+  });
+});
+
+test.each([{ state: 'down' }, { Availability: 'drain' }] as const)(
+  'replicas that share a name leave at once: %o',
+  async (fault) => {
+    const world = await running(replicas(2));
+    await world.node('n1', fault);
+    await world.advance(5_000);
+    expect(nodesOf(world).filter((id) => id === 'n2')).toHaveLength(2);
+  },
+);
+
+describe('task move', () => {
+  test('starts a waiting task empty, once: it waits for its new node, too', async () => {
+    const world = await running({}, ['n2', 'n3']);
+    await world.node('n1', { state: 'down' });
+    const host = await move(world, { withoutData: true });
+    await world.node('n1');
+    expect(nodesOf(world)).toEqual([host]);
+    await world.node(host, { Availability: 'drain' });
+    await world.advance(day);
+    expect(nodesOf(world)).toEqual([]);
+    expect(notes(world).waits).toEqual([expect.stringContaining(`node ${host}`)]);
+  });
+
+  test('returns to the old copy, and the warning stays until a copy is removed', async () => {
+    const world = await running({ Labels: { 'tscluster.failover-delay': '1m' } });
+    await world.cluster(0);
+    await world.node('n1', { state: 'down' });
+    await move(world, { withoutData: true });
+    await world.node('n1');
+    await keeps(world, 'n1');
+    await keeps(world, 'n2', 'db.1', 2);
+    await world.spec('db', { TaskTemplate: db('data', {}, 'db:2') });
+    await world.advance(day);
+    expect(notes(world).copies).toEqual([
+      'db.1 uses its volume "data" on node n2, and node n1 has another copy; to return to that copy: tscluster task move --node n1 db.1; to delete it: tscluster volume rm --node n1 data',
+    ]);
+    world.agent = (task) => (task.nodeId === 'n1' ? undefined : obedient(task));
+    await move(world, { node: 'n1' });
+    await world.advance(300_000);
+    await world.report(world.tasks('db').at(-1)?.id ?? '', TaskState.rejected);
+    world.agent = obedient;
+    await world.advance(60_000);
+    expect(nodesOf(world)).toEqual(['n1']);
+    expect(notes(world).copies).toEqual([expect.stringContaining('node n2 has another copy')]);
+    await keeps(world, 'n2', '');
+    expect(notes(world).copies).toEqual([]);
+  });
+
+  test.each([
+    ['db.1', {}, 'name a node'],
+    ['db.1', { withoutData: true }, 'does not wait for its data'],
+    ['db.1', { node: 'n2' }, 'n2 has no copy'],
+    ['db.1', { node: 'n3', withoutData: true }, 'n3 has a copy'],
+    ['db.1', { node: 'n3' }, 'db.1 cannot move: no suitable node'],
+    ['db.2', { node: 'n2' }, 'no plain volume of its own'],
+    ['db', { node: 'n2' }, 'a name such as db.1'],
+  ])('of %s with %o is refused, and stops nothing', async (task, to, message) => {
+    const world = await running({}, ['n2', 'n3']);
+    await world.node('n3', { Availability: 'pause' });
+    await keeps(world, 'n3');
+    await expect(move(world, to, task)).rejects.toThrow(message);
+    expect(nodesOf(world)).toEqual(['n1']);
+  });
+});
+
+test('a service is told once that it is tied to a node', async () => {
+  const world = await worldOf(1);
+  const { id, warnings } = await control(world).call('service.create', { spec: specOf() });
+  expect(warnings).toEqual([expect.stringContaining('service db is tied to a node')]);
+  const version = world.get(id)?.meta.version ?? 0;
+  const spec = specOf({ TaskTemplate: db('data', {}, 'db:2') });
+  expect(await control(world).call('service.update', { id, version, spec })).toEqual({ warnings: [] });
+});
+
+describe('the preview of a node', () => {
+  const preview = (world: World, change?: object) => {
+    const { spec } = world.store.view.get('node', 'n1') ?? expect.fail();
+    return control(world).call('node.dryRun', { id: 'n1', ...(change && { spec: { ...spec, ...change } }) });
+  };
+
+  test('says what a drain does to each service, and writes nothing', async () => {
+    const world = await running({}, []);
+    await world.service('cache', 2, db('cache'));
+    await world.service('big', 2, nginx({ Resources: { Reservations: { MemoryBytes: 3e9 } } }));
+    await world.service('once', 1, nginx({ RestartPolicy: { Condition: 'none' } }));
+    await world.spec('late', { TaskTemplate: db('late'), Labels: { 'tscluster.failover-delay': '10m' } });
+    await world.node('n2', { resources: { MemoryBytes: 4e9 } });
+    const { commits } = world;
+    expect(await preview(world, { Availability: 'drain' })).toEqual({
+      Effects: [
+        'cache: moves 2 tasks elsewhere.',
+        'big: moves 1 task elsewhere.',
+        'The node accepts no tasks until you activate it.',
+      ],
+      Warnings: [
+        'db.1 will stop and wait for this node, which has its volume "data"; to start it empty instead: tscluster task move --without-data db.1',
+        'cache will start elsewhere without the files that it has here in cache.',
+        expect.stringMatching(/^big.\d will stay pending: no suitable node/),
+        'once will lose 1 task, because its restart condition is "none".',
+        'late.1 will stop and wait for this node, which has its volume "late". After 10 minutes it will start elsewhere without it.',
+      ],
+    });
+    expect(world.commits).toBe(commits);
+  });
+
+  test('names the data that a pause, a label or a removal concerns', async () => {
+    const world = await running({ TaskTemplate: db('data', { Placement: { Constraints: ['node.labels.a!=b'] } }) });
+    await keeps(world, 'n1');
+    expect((await preview(world, { Labels: { a: 'c' } })).Warnings).toEqual([]);
+    expect((await preview(world, { Labels: { a: 'b' } })).Warnings).toEqual([
+      expect.stringContaining('db.1 will stop'),
+    ]);
+    expect((await preview(world, { Availability: 'pause' })).Warnings).toEqual([expect.stringContaining('"data"')]);
+    expect((await preview(world)).Warnings).toEqual([
+      'db.1 loses its volume "data" with node n1, and starts empty on another node.',
+      'The files of these volumes stay on the disk of n1: data.',
+    ]);
+    await keeps(world, 'n2');
+    expect((await preview(world)).Warnings[0]).toContain('starts with the other copy on node n2');
+  });
+});

@@ -1,0 +1,177 @@
+/**
+ * The home of a task: the node that has the files of its plain volume. Global tasks never move and
+ * need none. Pure.
+ */
+import { constraintsMatch } from '../model/constraint.ts';
+import type { Node, Service, Task } from '../model/objects.ts';
+import { isSticky } from '../model/service-labels.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import { TaskState } from '../model/task-state.ts';
+import type { ClusterView } from '../model/view.ts';
+import type { KnownVolume } from '../model/volume.ts';
+import { displayName, hostnameOf } from './name.ts';
+import { currentTask, slotsOf } from './slot.ts';
+import { isLive, isLost, isOnNode, isPending, isRunningOn } from './task.ts';
+import { ownsVolume, ownVolumes, plainVolumes, volumesOf } from './volumes.ts';
+
+export interface Home {
+  /** It may have been removed. */
+  readonly nodeId: string;
+  readonly volume: string;
+  /** No other replica has a volume of this name. */
+  readonly isOwn: boolean;
+}
+
+/**
+ * Where the task's slot used its volume last, and where else a copy is: the best first. Empty: the
+ * task has no data yet. `spec` is the service's.
+ */
+export function homesOf(view: ClusterView, task: Task, spec: ServiceSpec): readonly Home[] {
+  if (task.pinned === true || !isSticky(spec.Labels)) return [];
+  const own = ownVolumes(view, task, spec);
+  const isOwn = own.length > 0;
+  const volumes = isOwn ? own : plainVolumes(view, task);
+  return [
+    // The nodes' reports may lag behind the slot's history.
+    ...volumes.flatMap((volume) => lastNodeOfSlot(view, task, volume).map((nodeId) => ({ nodeId, volume, isOwn }))),
+    ...volumes.flatMap((volume) =>
+      keepersOf(view, task, volume, isOwn).map(({ id }) => ({ nodeId: id, volume, isOwn })),
+    ),
+  ];
+}
+
+/** The first home that is still a node of the cluster. */
+export function homeOf(view: ClusterView, task: Task, spec: ServiceSpec): (Home & { readonly node: Node }) | undefined {
+  for (const home of homesOf(view, task, spec)) {
+    const node = view.get('node', home.nodeId);
+    if (node !== undefined) return { ...home, node };
+  }
+  return undefined;
+}
+
+/** Whether the task is evidence of where the data of its slot is. */
+export function showsHome({ movesTo, runningSince, status }: Task): boolean {
+  return movesTo !== undefined || runningSince !== undefined || status.state === TaskState.starting;
+}
+
+function lastNodeOfSlot(view: ClusterView, task: Task, name: string): readonly string[] {
+  if (task.movesTo !== undefined) return [task.movesTo];
+  const earlier = view
+    .tasksOfSlot(task.serviceId, task.slot)
+    .filter((other) => other.id !== task.id && showsHome(other))
+    .filter((other) => volumesOf(other, undefined).some((volume) => volume.name === name));
+  // A task that returned with its node may have outlived its replacement.
+  const last = earlier.findLast((other) => isRunningOn(other, view.get('node', other.nodeId))) ?? earlier.at(-1);
+  return last === undefined ? [] : [last.movesTo ?? last.nodeId];
+}
+
+/**
+ * The nodes that report the volume: the slot's copies first, then the last used. A task that owns
+ * the name also takes another service's copy, unless its constraints keep the two apart.
+ */
+function keepersOf(view: ClusterView, task: Task, name: string, isOwn: boolean): readonly Node[] {
+  const slot = displayName(task, undefined);
+  return copiesOf(view, name)
+    .filter(
+      ({ node, usedBy }) => usedBy === slot || (isOwn && constraintsMatch(task.spec.Placement?.Constraints, node)),
+    )
+    .sort((one, other) => Number(other.usedBy === slot) - Number(one.usedBy === slot) || other.usedAt - one.usedAt)
+    .map(({ node }) => node);
+}
+
+export function copiesOf(view: ClusterView, name: string): (KnownVolume & { readonly node: Node })[] {
+  return [...view.nodesWithVolume(name)].flatMap((node) => {
+    const volume = node.volumes?.find((one) => one.name === name);
+    return volume === undefined ? [] : [{ ...volume, node }];
+  });
+}
+
+const waitPrefix = 'waiting for node ';
+
+/** `why`: what keeps the task from its home. */
+export function waitText(node: Node, volume: string, why: string): string {
+  return `${waitPrefix}${hostnameOf(node)}, which has its volume "${volume}" (${why})`;
+}
+
+export function startEmptyText(task: Task): string {
+  return `to start it empty instead: tscluster task move --without-data ${displayName(task, undefined)}`;
+}
+
+/** A slot that has data of its own on a node. */
+export interface SlotData {
+  /** Its current task. */
+  readonly task: Task;
+  readonly volume: string;
+  readonly node: Node;
+  /** What it waits for, and how to end the wait. Empty: it does not wait for its data. */
+  readonly wait: string;
+}
+
+export function dataOf(view: ClusterView, service: Service): readonly SlotData[] {
+  if (!ownsVolume(view, service.spec)) return [];
+  return slotsOf(view.tasksOfService(service.id), (id) => view.get('node', id)).flatMap(({ tasks }) => {
+    const task = currentTask(tasks);
+    // Under another id, the task itself counts as history.
+    const home = task && homeOf(view, { ...task, id: '' }, service.spec);
+    if (task === undefined || home?.isOwn !== true) return [];
+    const { node, volume } = home;
+    if (isPending(task) && task.status.err.startsWith(waitPrefix))
+      return [{ task, node, volume, wait: task.status.err }];
+    const isAway = task.nodeId === node.id && isLive(task) && isLost(task, node);
+    const wait = isAway ? `${waitText(node, volume, `it is ${node.status.state}`)}; ${startEmptyText(task)}` : '';
+    return [{ task, node, volume, wait }];
+  });
+}
+
+/** A copy of a slot's volume that its task does not use. */
+export interface SpareCopy {
+  readonly task: Task;
+  readonly volume: string;
+  readonly home: Node;
+  readonly node: Node;
+}
+
+/** A copy that a slot of another service, or another replica, used last is theirs. */
+export function spareCopies(
+  view: ClusterView,
+  { spec }: Service,
+  { task, node: home }: SlotData,
+): readonly SpareCopy[] {
+  const slot = displayName(task, undefined);
+  const isSpare = (usedBy: string) => usedBy === slot || view.serviceByName(usedBy.split('.')[0] ?? '') === undefined;
+  return ownVolumes(view, task, spec).flatMap((volume) => {
+    const copies = copiesOf(view, volume);
+    // A node reports a new volume some seconds after its task began.
+    if (!isOnNode(task) && !copies.some(({ node }) => node.id === home.id)) return [];
+    const spares = copies.filter(({ node, usedBy }) => node.id !== home.id && isSpare(usedBy));
+    return spares.map(({ node }) => ({ task, volume, home, node }));
+  });
+}
+
+/** The most sentences of each kind for one service. */
+const notesMax = 10;
+
+export interface DataNotes {
+  readonly waits: readonly string[];
+  readonly copies: readonly string[];
+}
+
+/** What users have to know about the data of a service, and what they can do. */
+export function dataNotes(view: ClusterView, service: Service): DataNotes {
+  const slots = dataOf(view, service);
+  const waiting = slots.filter(({ wait }) => wait !== '');
+  const spares = slots.flatMap((slot) => spareCopies(view, service, slot));
+  return {
+    waits: waiting.slice(0, notesMax).map(({ task, wait }) => `${displayName(task, undefined)} is ${wait}`),
+    copies: spares.slice(0, notesMax).map(spareText),
+  };
+}
+
+function spareText({ task, volume, home, node }: SpareCopy): string {
+  const [slot, host] = [displayName(task, undefined), hostnameOf(node)];
+  return (
+    `${slot} uses its volume "${volume}" on node ${hostnameOf(home)}, and node ${host} has another copy; ` +
+    `to return to that copy: tscluster task move --node ${host} ${slot}; ` +
+    `to delete it: tscluster volume rm --node ${host} ${volume}`
+  );
+}
