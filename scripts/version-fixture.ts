@@ -1,168 +1,188 @@
 /**
- * Writes samples of this version's files and messages, for `test/versions.test.ts`: every later
- * version must read them. Run it once before a release (`design/versions.md`).
+ * `version-fixture.ts COMMIT` runs that release on three test hosts. It keeps the files of one host,
+ * a sample of each message and the API's answers, for `test/versions.test.ts`. Needs root.
  */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { isUtf8 } from 'node:buffer';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join, relative } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { instantNetwork, MemoryBus } from 'raft-ts/sim';
-import { MemoryFileSystem } from 'raft-ts/wal';
-import { version } from '../src/lib/installation.ts';
-import { silentLog } from '../src/lib/log.ts';
-import { realClock, realRandom } from '../src/lib/real.ts';
-import { newNode } from '../src/manager/ca/ca.ts';
-import { RaftMember } from '../src/manager/raft/member.ts';
-import { raftRuntime } from '../src/manager/raft/runtime.ts';
-import { openRaftStorage } from '../src/manager/raft/storage.ts';
-import { createStore, type MemoryStore } from '../src/manager/store/store.ts';
-import { tableNames } from '../src/model/objects.ts';
-import { newCluster } from '../src/node/founding.ts';
-import { sealBackup } from '../src/pki/backup.ts';
-import { createFileTaskDb } from '../src/worker/task-db-file.ts';
+import { execute, type Host, Hosts, projectDir, until } from '../test/e2e/hosts.ts';
+import { serveLocalImages } from '../test/e2e/images.ts';
+import { buildPrevious, releases } from '../test/e2e/previous-version.ts';
+import { busyboxImage, pushImage } from '../test/fixtures/images.ts';
 
-const addresses = { listenAddr: '0.0.0.0:2377', advertiseAddr: '10.0.0.1:2377' };
-const network = { addressPools: ['10.0.0.0/8'], subnetSize: 24, dataPathPort: 4789 };
-const pools = { gatewayPools: ['10.248.0.0/14'], ingressPool: '10.255.0.0/16' };
+const commit = releases.find((one) => one.startsWith(process.argv[2] ?? '?'));
+if (commit === undefined) throw new Error(`name one of the releases in test/e2e/previous-version.ts`);
+const hosts = await Hosts.up({ prefix: 'tsfix', network: '10.187.0', count: 3 });
+const [n1, n2, n3] = [hosts.host(1), hosts.host(2), hosts.host(3)];
+const program = await buildPrevious(hosts.dir, commit);
+const root = dirname(dirname(program));
+const [recorder, recording, fullDisk] = [join(root, 'record.js'), join(root, 'messages'), join(root, 'full')];
 
-const spec = { ContainerSpec: { Image: 'nginx:1.27', Env: ['A=1'] }, RestartPolicy: { Condition: 'any', Delay: 0 } };
-const serviceSpec = {
-  Name: 'web',
-  Labels: { tier: 'front' },
-  TaskTemplate: spec,
-  Mode: { Replicated: { Replicas: 2 } },
-};
-const status = { state: 512, timestamp: 1_767_225_600_000, message: 'started', err: '' } as const;
-const endpoint = { Mode: 'vip' } as const;
-const description = {
-  hostname: 'host2',
-  platform: { architecture: 'x86_64', os: 'linux' },
-  resources: { NanoCPUs: 2e9, MemoryBytes: 4 * 2 ** 30 },
-  engine: { version, labels: { rack: '1' }, plugins: [{ type: 'Volume', name: 'local' }] },
-};
+/** Runs in each daemon. It notes what the release sends, and makes it take snapshots early. */
+const recorderText = `
+import { appendFileSync, existsSync, promises } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { managerMethods } from './dist/rpc/services.js';
+for (const [name, method] of Object.entries(managerMethods))
+  for (const side of ['request', 'response']) {
+    const serialize = method[side + 'Serialize'];
+    method[side + 'Serialize'] = (document) => {
+      appendFileSync(${JSON.stringify(recording)}, JSON.stringify([name + ' ' + side, document]) + '\\n');
+      return serialize(document);
+    };
+  }
+const { statfs } = promises;
+if (existsSync(${JSON.stringify(fullDisk)})) promises.statfs = async (path) => ({ ...(await statfs(path)), bavail: 0 });
+syncBuiltinESMExports();
+const raft = await import('./dist/manager/raft/member.js').catch(() => import('./dist/manager/raft/manager.js'));
+const member = raft.RaftMember ?? raft.RaftManager;
+const { open } = member;
+member.open = (options) => open.call(member, { ...options, snapshotEveryEntries: 40 });
+`;
 
-/** One object of each table at least; the tasks share their spec. */
-async function fill(store: MemoryStore): Promise<void> {
-  await store.transact((tx) => {
-    tx.create('node', { ...newNode('node2', 'worker', 'active', tx.now), description });
-    tx.create('network', { id: 'network1', spec: { Name: 'shop', Labels: {}, Driver: 'overlay' } });
-    tx.create('secret', { id: 'secret1', spec: { Name: 'password', Labels: {}, Data: 'czNjcmV0' } });
-    tx.create('config', { id: 'config1', spec: { Name: 'settings', Labels: {}, Data: 'eA==' } });
-    tx.create('service', { id: 'service1', spec: serviceSpec, specVersion: 1 });
-    tx.create('revision', { id: 'revision1', serviceId: 'service1', number: 1, spec: serviceSpec, since: tx.now });
-    const access = { fingerprint: 'f', caPem: '', expiresAt: tx.now };
-    tx.create('access', { id: 'access1', name: 'laptop', readOnly: true, ...access });
-    for (const slot of [1, 2]) tx.create('task', { ...taskOf(slot), restarts: [] });
-  });
+const isLater = commit !== releases[0];
+const flags = isLater ? ['--api-addr', '0.0.0.0:2376'] : [];
+const start = (host: Host) =>
+  host.startEngine(process.execPath, ['--import', recorder, program, 'daemon', ...host.daemonFlags, ...flags]);
+
+/** The release's own command line. */
+async function cli(host: Host, line: string, input = ''): Promise<string> {
+  const env = { TSCLUSTER_HOST: `unix://${host.socket}`, HOME: root };
+  const { code, stdout, stderr } = await execute(process.execPath, [program, ...line.split(' ')], { input, env });
+  if (code !== 0) throw new Error(`${line}: ${stderr.split('\n')[0]}`);
+  return stdout.trim();
 }
 
-function taskOf(slot: number) {
-  const names = { serviceId: 'service1', serviceName: 'web', serviceLabels: serviceSpec.Labels };
+async function api(host: Host, path: string): Promise<unknown> {
+  return JSON.parse((await execute('curl', ['-s', '--unix-socket', host.socket, `http://localhost${path}`])).stdout);
+}
+
+const shows = (line: string, pattern: RegExp) =>
+  until(`${line} shows ${pattern}`, async () => pattern.test(await n1.ok(line.split(' '))) || undefined);
+
+/** Commands go to a follower, which passes them on as calls. */
+async function fill(): Promise<void> {
+  await cli(n1, 'init');
+  await cli(n1, 'update --node-grace 5m');
+  await cli(n2, `join --token ${await cli(n1, 'join-token manager -q')} ${n1.address}:2377`);
+  await cli(n3, `join --token ${await cli(n1, 'join-token worker -q')} ${n2.address}:2377`);
+  await cli(n2, 'secret create password -', 's3cret');
+  await cli(n2, 'config create settings -', 'a=1');
+  await cli(n2, 'network create shop');
+  await cli(n2, 'node update --label-add disk=ssd n1');
+  const create = 'service create -q --stop-grace-period 1s --name';
+  const uses = '--network shop --secret password --config settings --mount source=data,target=/data';
+  await cli(n2, `${create} web --mode global -p 8080:80 ${uses} nginx`);
+  await cli(n2, `${create} job --mode global-job busybox seq 3`);
+  await cli(n2, `${create} evicted --constraint node.labels.disk==ssd busybox sleep 9999`);
+  await cli(n2, 'node update --label-rm disk n1');
+  await shows('service ps evicted', /Rejected/);
+  await cli(n2, 'service update -d --label-add tier=front web');
+  await cli(n2, 'service logs job');
+  await cli(n2, 'node promote n3');
+  await shows('node ls', /n3.*Reachable/);
+  await cli(n2, 'node demote n3');
+  await shows('node ls --format {{.Hostname}}:{{.ManagerStatus}}.', /n3:\./);
+}
+
+/** Sends the messages that `fill` has not. Most of the later ones fail in the first release. */
+async function useTheRest(): Promise<void> {
+  const stack = 'services: {a: {image: busybox, deploy: {replicas: 0}}}';
+  const lines = [
+    ...['stack deploy -c - stack', 'service update --dry-run --replicas 1 stack_a', 'service scale -d stack_a=0'],
+    ...['service rollback -d stack_a', 'stack rm stack', 'secret create s -', 'secret rm s', 'config create c -'],
+    ...['config rm c', 'volume create shared', 'volume create gone', 'volume ls', 'volume rm gone', 'image ls'],
+    ...['access create laptop', 'access create gone', 'access rm gone', 'exec web.n3 true', 'top web.n3'],
+    ...['stats --no-stream', 'ca --rotate -q', 'node readmit n3'],
+  ];
+  for (const line of lines) await cli(n2, line, stack).catch((error: unknown) => console.error(String(error)));
+  const curl = (path: string, ...args: string[]) =>
+    execute('curl', ['-s', '-m', '3', '--unix-socket', n2.socket, ...args, `http://localhost${path}`]);
+  const post = (path: string, body: string) => curl(path, '-H', 'Content-Type: application/json', '-d', body);
+  await curl('/services/web/logs?stdout=1&follow=1');
+  await curl('/tscluster/usage');
+  await post('/tscluster/containers/web.n3/forward?port=80', '{}');
+  const exec = await post('/containers/web.n3/exec', '{"Cmd":["sleep","9"],"Tty":true,"AttachStdout":true}');
+  const path = `/exec/${/"Id":"(\w+)"/.exec(exec.stdout)?.[1]}`;
+  await Promise.all([post(`${path}/start`, '{"Tty":true}'), post(`${path}/resize?h=10&w=10`, '{}')]);
+  // With a full disk, a node offers its unused images.
+  await cli(n2, 'service create -q --name once --mode global-job busybox:other true');
+  await cli(n2, 'service rm once');
+  await n3.stop();
+  writeFileSync(fullDisk, '');
+  await start(n3);
+  rmSync(fullDisk);
+  await shows('node ls', /n3 +Ready/);
+  await cli(n2, 'image prune -af').catch(() => {});
+}
+
+/** By path. Text stays readable, anything else is gzip in base64. */
+function filesOf(host: Host): Record<string, string | { gzip: string }> {
+  const dataDir = join(host.dir, 'data');
+  const files = readdirSync(dataDir, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
+  return Object.fromEntries(
+    files.map(({ parentPath, name }) => {
+      const bytes = readFileSync(join(parentPath, name));
+      const isText = isUtf8(bytes) && !bytes.includes(0);
+      const content = isText ? bytes.toString() : { gzip: gzipSync(bytes).toString('base64') };
+      return [relative(dataDir, join(parentPath, name)), content];
+    }),
+  );
+}
+
+/** By call and direction: the longest message of each kind, which has the most fields. */
+function messages(): Record<string, object[]> {
+  const longest = new Map<string, string>();
+  for (const line of readFileSync(recording, 'utf8').trimEnd().split('\n')) {
+    const [way, { kind, method, message, request, token }] = JSON.parse(line);
+    const key = [way, kind, method, message?.kind, request?.kind, token === ''].join();
+    if (line.length > (longest.get(key)?.length ?? 0)) longest.set(key, line);
+  }
+  const byWay: Record<string, object[]> = {};
+  for (const line of [...longest.values()].sort()) {
+    const [way, document] = JSON.parse(line);
+    byWay[way] = [...(byWay[way] ?? []), document];
+  }
+  return byWay;
+}
+
+async function lockedManager(): Promise<object> {
+  await start(n1);
+  await cli(n1, 'update --autolock');
+  const key = await cli(n1, 'unlock-key -q');
+  const isLocked = () => readFileSync(join(n1.dir, 'data/identity.json'), 'utf8').includes('"sealed"');
+  await until('a sealed identity', async () => isLocked() || undefined);
+  await n1.stop();
   return {
-    id: `task${slot}`,
-    ...names,
-    slot,
-    nodeId: 'node2',
-    spec,
-    specVersion: 1,
-    endpoint,
-    desired: 512,
-    status,
-  } as const;
-}
-
-async function main(): Promise<void> {
-  const founder = { clock: realClock, random: realRandom, addresses, network: { ...network, ...pools } };
-  const { nodeId, identity, bootstrap } = newCluster({ ...addresses, availability: '' }, founder);
-  const fileSystem = new MemoryFileSystem();
-  const store = createStore({ proposer: null, now: () => realClock.now() });
-  const runtime = raftRuntime(realClock, realRandom);
-  const self = { raftId: 1, nodeId, addr: addresses.advertiseAddr };
-  const dataKeys = identity.raft?.dataKeys ?? [];
-  const transport = new MemoryBus(instantNetwork(runtime)).join(1);
-  const storage = openRaftStorage({ directory: '/raft', random: realRandom, dataKeys, fileSystem });
-  const ports = { ...storage, transport, runtime };
-  const raft = await RaftMember.open({ self, store, ports, clock: realClock, log: silentLog, bootstrap: true });
-  if (!raft.isLeader()) await new Promise<void>((resolve) => void raft.onLeadership((leads) => leads && resolve()));
-  await bootstrap(store);
-  await fill(store);
-  await raft.replaceFiles(store.view.version); // all of it is in a snapshot
-  await store.transact((tx) => {
-    const service = tx.get('service', 'service1');
-    if (service !== undefined)
-      tx.update('service', { ...service, spec: { ...serviceSpec, Labels: {} }, specVersion: 2 });
-    tx.remove('task', 'task2');
-  });
-  await raft.close();
-  const cluster = store.view.cluster();
-  if (cluster === undefined) throw new Error('there is no cluster');
-  const fixture = {
-    version,
-    ...{ identity, raft: await filesOf(fileSystem, ['/raft/log', '/raft/snapshots']) },
-    objects: Object.fromEntries(tableNames.map((table) => [table, [...store.view.list(table)]])),
-    backup: await packed(sealBackup(cluster, store.snapshot(), realClock.now())),
-    tasks: await taskJournal(),
-    messages: { agent: agentMessages, manager: managerMessages },
+    key,
+    files: Object.fromEntries(Object.entries(filesOf(n1)).filter(([path]) => /^(raft|identity)/.test(path))),
   };
-  const path = join(import.meta.dirname, `../test/fixtures/versions/${version}.json`);
+}
+
+try {
+  process.chdir(root); // `access create` writes a file
+  writeFileSync(recorder, recorderText);
+  await serveLocalImages(hosts);
+  await pushImage(hosts.mirrors[0] ?? '', 'library/busybox:other', await busyboxImage());
+  await Promise.all(hosts.hosts.map(start));
+  await fill();
+  await useTheRest();
+  await cli(n2, 'node rm --force n3');
+  await until('n3 knows', async () => n3.logTail().includes('removed') || undefined);
+  const answers: Record<string, unknown> = {};
+  for (const path of ['/swarm', '/nodes', '/services', '/tasks', '/secrets', '/configs', '/networks'])
+    answers[path] = await api(n1, path);
+  const backupFile = join(hosts.dir, 'backup');
+  if (isLater) await cli(n1, `backup ${backupFile}`);
+  await n1.stop();
+  const files = filesOf(n1);
+  const later = isLater && { backup: readFileSync(backupFile, 'base64'), locked: await lockedManager() };
+  await cli(n2, 'leave --force').catch(() => {});
+  const fixture = { commit, files, answers, messages: messages(), ...later };
+  const path = join(projectDir, `test/fixtures/versions/${commit.slice(0, 7)}.json`);
   writeFileSync(path, `${JSON.stringify(fixture, undefined, 1)}\n`);
+} finally {
+  await hosts.down();
 }
-
-async function filesOf(files: MemoryFileSystem, folders: readonly string[]): Promise<Record<string, string>> {
-  const result: Record<string, string> = {};
-  for (const folder of folders)
-    for (const name of await files.list(folder)) {
-      const bytes = files.peek(`${folder}/${name}`);
-      if (bytes !== undefined) result[`${folder}/${name}`] = gzipSync(bytes).toString('base64');
-    }
-  return result;
-}
-
-async function packed(chunks: AsyncIterable<Uint8Array>): Promise<string> {
-  const all: Uint8Array[] = [];
-  for await (const chunk of chunks) all.push(chunk);
-  return Buffer.concat(all).toString('base64');
-}
-
-async function taskJournal(): Promise<string> {
-  const folder = mkdtempSync(join(tmpdir(), 'fixture-'));
-  const path = join(folder, 'tasks');
-  const db = createFileTaskDb({ path });
-  await db.load();
-  await db.write([{ kind: 'put', entry: { task: taskOf(1), status, bootId: 'boot' } }]);
-  await db.close();
-  const text = readFileSync(path, 'utf8');
-  rmSync(folder, { recursive: true });
-  return text;
-}
-
-const agentMessages = [
-  { kind: 'hello', description, addr: '10.0.0.2' },
-  { kind: 'describe', description },
-  { kind: 'beat' },
-  { kind: 'leaving' },
-  { kind: 'status', reports: [{ taskId: 'task1', status }] },
-  { kind: 'networkAck', version: 1, problems: [{ serviceId: 'service1', message: 'port 80 is taken' }] },
-  {
-    kind: 'log',
-    subscription: 's',
-    lines: [{ taskId: 'task1', stream: 'stdout', time: '2026-01-01T00:00:00Z', text: 'x' }],
-  },
-  { kind: 'logEnd', subscription: 's', error: '' },
-];
-const set = { kind: 'full', appliesTo: 0, resultsIn: 1, tasks: [taskOf(1)], secrets: [], configs: [] };
-const managerMessages = [
-  { kind: 'welcome', session: 'x', heartbeatMs: 1_000 },
-  { kind: 'beatAck', heartbeatMs: 1_000 },
-  { kind: 'redirect', leader: null },
-  { kind: 'removed' },
-  { kind: 'assignments', set: { ...set, removedTasks: [], removedSecrets: [], removedConfigs: [] } },
-  { kind: 'statusAck', reports: [{ taskId: 'task1', state: 512 }] },
-  { kind: 'managers', peers: [{ nodeId: 'node1', addr: '10.0.0.1:2377' }] },
-  { kind: 'role', role: 'worker' },
-  { kind: 'certificate', issuerKey: '', trustRoot: '' },
-  { kind: 'logClose', subscription: 's' },
-];
-
-await main();
 process.exit(0);
