@@ -49,9 +49,7 @@ test.each([
   ['a second name of a file elsewhere', [entry('web', { type: '1', target: '/etc/passwd' })]],
   ['what follows the end', [entry('web'), Buffer.alloc(1024), entry('a')]],
 ])('%s is refused', async (_what, parts) => {
-  await expect(check(Buffer.concat(parts))).rejects.toThrow(
-    /^the archive that the container's tar has made is refused/,
-  );
+  await expect(check(Buffer.concat(parts))).rejects.toThrow(/^the archive of the container is refused/);
 });
 
 test.each(['gnu', 'posix', 'ustar'])('what tar makes passes as it is: %s', async (format) => {

@@ -1,19 +1,28 @@
 /**
- * Validates the entry names of an archive from a container's untrusted `tar`. Clients unpack it, so
- * every name must be at or below the requested path. Extractors interpret unusual headers
- * differently, so only headers that `tar -c` writes are accepted.
+ * Validates the entry names of an archive from a node, or from a container's untrusted `tar`.
+ * Clients unpack it, so every name must be at or below the requested path. Extractors interpret
+ * unusual headers differently, so only headers that `tar -c` writes are accepted.
  */
 import { invalid } from '../../lib/errors.ts';
+import {
+  blockBytes,
+  checksumOf,
+  extensionBytesMax,
+  extensionRecords,
+  numberOf,
+  shortNameChars,
+  textAt,
+  toByteString,
+} from '../../lib/tar.ts';
 
-const blockBytes = 512;
-/** The largest long name or extended header of one file. */
-const extensionBytesMax = 1024 * 1024;
 const nameCharsMax = 4096;
 /** Bounds the total length of remembered link names, since an archive may be endless. */
 const linkCharsMax = 64 * 1024 * 1024;
-const shortNameChars = 100;
 
-/** Streams the archive of `base`. Throws `invalid` before yielding unsafe bytes. */
+/**
+ * Streams the archive of `base`. Only in that of `/`, names begin with a slash, as in Docker.
+ * Throws `invalid` before yielding unsafe bytes.
+ */
 export async function* checkedArchive(archive: AsyncIterable<Buffer>, base: string): AsyncGenerator<Buffer> {
   const check = new ArchiveCheck(base);
   for await (const bytes of archive) {
@@ -24,6 +33,7 @@ export async function* checkedArchive(archive: AsyncIterable<Buffer>, base: stri
 
 class ArchiveCheck {
   readonly #base: readonly string[];
+  readonly #isRoot: boolean;
   readonly #links = new Set<string>();
   #linkChars = 0;
   /** Remaining content bytes of the current entry. */
@@ -39,7 +49,8 @@ class ArchiveCheck {
   #hasEnded = false;
 
   constructor(base: string) {
-    this.#base = partsOf(bytesOf(base));
+    this.#base = partsOf(toByteString(base));
+    this.#isRoot = base === '/';
   }
 
   read(bytes: Buffer): void {
@@ -73,7 +84,8 @@ class ArchiveCheck {
     }
     if (this.#hasEnded || !isSound(block)) throw broken('a header is damaged');
     const type = String.fromCharCode(block[156] || 48);
-    const size = numberAt(block, 124, 12);
+    const size = numberOf(block, 'size');
+    if (size === undefined) throw broken('a header is damaged');
     const padded = Math.ceil(size / blockBytes) * blockBytes;
     if ('LKx'.includes(type)) {
       if (size === 0 || size > extensionBytesMax) throw broken('a name is too long');
@@ -113,18 +125,12 @@ class ArchiveCheck {
   }
 
   #extend(type: string, text: string): void {
-    if (type === 'L') this.#names.push(text.replace(/\0.*$/s, ''));
-    if (type === 'K') this.#targets.push(text.replace(/\0.*$/s, ''));
-    if (type !== 'x') return;
-    for (let at = 0; at < text.length; ) {
-      const length = Number(/^\d{1,7}(?= )/.exec(text.slice(at, at + 8))?.[0] ?? 0);
-      const [, key = '', value = ''] = /^\d+ ([^=]+)=(.*)\n$/s.exec(text.slice(at, at + length)) ?? [];
-      if (key === '' || at + length > text.length || key.startsWith('GNU.sparse'))
-        throw broken('it has facts of a file that are not understood');
+    const records = extensionRecords(type, text);
+    if (records === undefined) throw broken('it has facts of a file that are not understood');
+    for (const [key, value] of records) {
       if (key === 'path') this.#names.push(value);
       if (key === 'linkpath') this.#targets.push(value);
       if (key === 'size') this.#sizes.push(Number(value));
-      at += length;
     }
   }
 
@@ -132,7 +138,8 @@ class ArchiveCheck {
   #checked(name: string): string {
     const parts = partsOf(name);
     const isBelow = this.#base.every((part, at) => parts[at] === part);
-    if (name.startsWith('/') || parts.includes('..') || name.includes('\0') || name.length > nameCharsMax || !isBelow)
+    const isAbsolute = name.startsWith('/') && !this.#isRoot;
+    if (isAbsolute || parts.includes('..') || name.includes('\0') || name.length > nameCharsMax || !isBelow)
       throw refused(name, `is not in ${JSON.stringify(this.#base.join('/') || '.')}`);
     let folder = '';
     for (const part of parts.slice(0, -1)) {
@@ -143,33 +150,16 @@ class ArchiveCheck {
   }
 }
 
-/** Names are compared as bytes, one Latin-1 character each. */
-function bytesOf(name: string): string {
-  return Buffer.from(name).toString('latin1');
-}
-
 function partsOf(name: string): string[] {
   return name.split('/').filter((part) => part !== '' && part !== '.');
 }
 
-function textAt(block: Buffer, at: number, length: number): string {
-  return block.toString('latin1', at, at + length).replace(/\0.*$/s, '');
-}
-
-function numberAt(block: Buffer, at: number, length: number): number {
-  // Large numbers are binary.
-  if (block[at] === 0x80 && block.readUInt32BE(at + 1) === 0 && block[at + 5] === 0) return block.readUIntBE(at + 6, 6);
-  const [, digits] = /^ *([0-7]+)[ \0]*$/.exec(block.toString('latin1', at, at + length)) ?? [];
-  if (digits === undefined) throw broken('a header is damaged');
-  return Number.parseInt(digits, 8);
-}
-
 function isSound(block: Buffer): boolean {
-  let sum = 8 * 32; // its own field counts as spaces
-  for (const [at, byte] of block.entries()) if (at < 148 || at >= 156) sum += byte;
   const format = block.toString('latin1', 257, 263);
   const isKnown = format === 'ustar\0' || (format === 'ustar ' && block[345] === 0);
-  return isKnown && numberAt(block, 148, 8) === sum && block.subarray(500).every((byte) => byte === 0);
+  return (
+    isKnown && numberOf(block, 'checksum') === checksumOf(block) && block.subarray(500).every((byte) => byte === 0)
+  );
 }
 
 function refused(name: string, why: string): Error {
@@ -178,5 +168,5 @@ function refused(name: string, why: string): Error {
 }
 
 function broken(why: string): Error {
-  return invalid(`the archive that the container's tar has made is refused: ${why}`);
+  return invalid(`the archive of the container is refused: ${why}`);
 }

@@ -1,0 +1,243 @@
+/**
+ * The tar format. Writes GNU's headers, and reads those of ustar, GNU and pax. File names are
+ * bytes, so they are kept as strings with one Latin-1 character for each byte.
+ */
+import { invalid } from './errors.ts';
+
+export const blockBytes = 512;
+/** The largest long name or extended header of one file. */
+export const extensionBytesMax = 1024 * 1024;
+export const shortNameChars = 100;
+
+/** In the order of their flags, from `0`. */
+export const entryTypes = ['file', 'hardLink', 'link', 'character', 'block', 'folder', 'pipe'] as const;
+
+export interface TarEntry {
+  readonly name: string;
+  readonly type: (typeof entryTypes)[number];
+  /** The permission bits. */
+  readonly mode: number;
+  readonly uid: number;
+  readonly gid: number;
+  /** The bytes that follow the header. Only a file has any. */
+  readonly size: number;
+  /** Seconds since the epoch. */
+  readonly modifiedAt: number;
+  /** Of a link or a hard link. */
+  readonly target: string;
+  /** Of a device. */
+  readonly major: number;
+  readonly minor: number;
+}
+
+/** Offset and length of each number in a header. */
+const numbers = {
+  mode: [100, 8],
+  uid: [108, 8],
+  gid: [116, 8],
+  size: [124, 12],
+  modifiedAt: [136, 12],
+  checksum: [148, 8],
+  major: [329, 8],
+  minor: [337, 8],
+} as const;
+const entryNumbers = ['mode', 'uid', 'gid', 'size', 'modifiedAt', 'major', 'minor'] as const;
+
+export function toByteString(text: string): string {
+  return Buffer.from(text).toString('latin1');
+}
+
+export function toBytes(name: string): Buffer {
+  return Buffer.from(name, 'latin1');
+}
+
+/** The zeros after content of this size. */
+export function padding(size: number): Buffer {
+  return Buffer.alloc((blockBytes - (size % blockBytes)) % blockBytes);
+}
+
+/** All that comes before the content of an entry. */
+export function tarHeader(entry: TarEntry): Buffer {
+  const long = (flag: string, text: string) => {
+    if (text.length < shortNameChars) return [];
+    const size = text.length + 1;
+    return [
+      headerBlock({ ...entry, name: '././@LongLink', target: '', size }, flag),
+      toBytes(`${text}\0`),
+      padding(size),
+    ];
+  };
+  const own = headerBlock(entry, String(entryTypes.indexOf(entry.type)));
+  return Buffer.concat([...long('K', entry.target), ...long('L', entry.name), own]);
+}
+
+function headerBlock(entry: TarEntry, flag: string): Buffer {
+  const block = Buffer.alloc(blockBytes);
+  const write = (field: keyof typeof numbers, value: number) => {
+    const [at, length] = numbers[field];
+    const digits = value.toString(8).padStart(length - 1, '0');
+    if (digits.length < length) return void block.write(digits, at);
+    block.writeBigUInt64BE(BigInt(value), at + length - 8);
+    block[at] = 0x80;
+  };
+  block.write(entry.name, 0, shortNameChars, 'latin1');
+  block.write(flag, 156);
+  block.write(entry.target, 157, shortNameChars, 'latin1');
+  block.write('ustar  ', 257);
+  for (const field of entryNumbers) write(field, entry[field]);
+  write('checksum', checksumOf(block));
+  return block;
+}
+
+export function checksumOf(block: Buffer): number {
+  // Its own field counts as spaces.
+  return block.reduce((sum, byte, at) => sum + (at >= 148 && at < 156 ? 32 : byte), 0);
+}
+
+export function textAt(block: Buffer, at: number, length: number): string {
+  return block.toString('latin1', at, at + length).replace(/\0.*$/s, '');
+}
+
+/** Undefined: the field is empty, damaged, negative or too large. */
+export function numberOf(block: Buffer, field: keyof typeof numbers): number | undefined {
+  const [at, length] = numbers[field];
+  // Large numbers are binary.
+  if (block[at] === 0x80) return wholeNumber(Number(`0x${block.toString('hex', at + 1, at + length)}`));
+  const [, digits] = /^ *([0-7]+)[ \0]*$/.exec(block.toString('latin1', at, at + length)) ?? [];
+  return digits === undefined ? undefined : Number.parseInt(digits, 8);
+}
+
+function wholeNumber(value: number): number | undefined {
+  return Number.isSafeInteger(value) && value >= 0 ? value : undefined;
+}
+
+/**
+ * The keys and values of an extension: a long name (`L`), a long target (`K`) or pax records.
+ * Undefined: it is damaged, or describes a sparse file.
+ */
+export function extensionRecords(flag: string, text: string): (readonly [string, string])[] | undefined {
+  if (flag === 'L' || flag === 'K') return [[flag === 'L' ? 'path' : 'linkpath', text.replace(/\0.*$/s, '')]];
+  const records: (readonly [string, string])[] = [];
+  for (let at = 0; at < text.length; ) {
+    const length = Number(/^\d{1,7}(?= )/.exec(text.slice(at, at + 8))?.[0] ?? 0);
+    const [, key = '', value = ''] = /^\d+ ([^=]+)=(.*)\n$/s.exec(text.slice(at, at + length)) ?? [];
+    if (key === '' || at + length > text.length || key.startsWith('GNU.sparse')) return undefined;
+    records.push([key, value]);
+    at += length;
+  }
+  return records;
+}
+
+const paxKeys = ['path', 'linkpath', 'size', 'uid', 'gid', 'mtime'];
+const sparseAdvice = 'make the archive without --sparse';
+
+/**
+ * The entries of an archive. Content that the caller has not read is skipped. Errors: `invalid`,
+ * also from the content.
+ */
+export async function* readTar(
+  archive: AsyncIterable<Buffer>,
+): AsyncGenerator<{ readonly entry: TarEntry; readonly content: AsyncIterable<Buffer> }> {
+  const input = new Input(archive);
+  const overrides = new Map<string, string>();
+  while (overrides.size > 0 || (await input.hasMore())) {
+    const block = await input.read(blockBytes);
+    if (block.every((byte) => byte === 0)) break;
+    if (numberOf(block, 'checksum') !== checksumOf(block))
+      throw damaged('a header is damaged; send a tar archive, plain or compressed with gzip');
+    const flag = String.fromCharCode(block[156] || 48);
+    if ('LKxg'.includes(flag)) {
+      const size = numberOf(block, 'size') ?? Number.POSITIVE_INFINITY;
+      if (size > extensionBytesMax) throw damaged(`an extended header has more than ${extensionBytesMax} bytes`);
+      const records = extensionRecords(
+        flag,
+        (await input.read(size + padding(size).length)).toString('latin1', 0, size),
+      );
+      if (records === undefined) throw damaged(`an extended header is not understood; ${sparseAdvice}`);
+      // Docker ignores global records, too. `git archive` writes one.
+      for (const [key, value] of flag === 'g' ? [] : records)
+        if (paxKeys.includes(key) && value !== '') overrides.set(key, value);
+      continue;
+    }
+    const entry = entryOf(block, flag, overrides);
+    overrides.clear();
+    const end = input.position + entry.size;
+    yield { entry, content: input.until(end) };
+    for await (const _ of input.until(end + padding(entry.size).length));
+  }
+  while (await input.hasMore()) await input.read(input.buffered);
+}
+
+function entryOf(block: Buffer, flag: string, overrides: ReadonlyMap<string, string>): TarEntry {
+  // GNU has times where ustar has the first part of the name.
+  const prefix = block.toString('latin1', 257, 263) === 'ustar\0' ? textAt(block, 345, 155) : '';
+  const name = overrides.get('path') ?? `${prefix && `${prefix}/`}${textAt(block, 0, shortNameChars)}`;
+  const target = overrides.get('linkpath') ?? textAt(block, 157, shortNameChars);
+  if (`${name}${target}`.includes('\0')) throw damaged('a name has a null byte');
+  // Old archives mark a folder by its name only. `7` is a file as well.
+  const type = /[07]/.test(flag) ? (name.endsWith('/') ? 'folder' : 'file') : entryTypes[flag.charCodeAt(0) - 48];
+  if (type === undefined)
+    throw damaged(flag === 'S' ? `it has a sparse file; ${sparseAdvice}` : `it has an entry of an unknown type`);
+  const number = (field: (typeof entryNumbers)[number], key: string = field) => {
+    const text = overrides.get(key);
+    const value = text === undefined ? numberOf(block, field) : wholeNumber(Math.floor(Number(text)));
+    if (value === undefined && field === 'size') throw damaged('a size is wrong');
+    return value ?? 0;
+  };
+  return {
+    name,
+    type,
+    target,
+    mode: number('mode') % 0o10000,
+    uid: number('uid'),
+    gid: number('gid'),
+    size: type === 'file' ? number('size') : 0,
+    modifiedAt: number('modifiedAt', 'mtime'),
+    major: number('major'),
+    minor: number('minor'),
+  };
+}
+
+function damaged(why: string): Error {
+  return invalid(`cannot read the archive: ${why}`);
+}
+
+/** Cuts the chunks of a stream at any position. */
+class Input {
+  position = 0;
+  readonly #chunks: AsyncIterator<Buffer>;
+  #rest: Buffer = Buffer.alloc(0);
+
+  constructor(source: AsyncIterable<Buffer>) {
+    this.#chunks = source[Symbol.asyncIterator]();
+  }
+
+  get buffered(): number {
+    return this.#rest.length;
+  }
+
+  async hasMore(): Promise<boolean> {
+    while (this.#rest.length === 0) {
+      const next = await this.#chunks.next();
+      if (next.done === true) return false;
+      this.#rest = next.value;
+    }
+    return true;
+  }
+
+  async *until(end: number): AsyncGenerator<Buffer> {
+    while (this.position < end) {
+      if (!(await this.hasMore())) throw damaged('it ends in the middle of an entry');
+      const part = this.#rest.subarray(0, end - this.position);
+      this.#rest = this.#rest.subarray(part.length);
+      this.position += part.length;
+      yield part;
+    }
+  }
+
+  async read(count: number): Promise<Buffer> {
+    const parts: Buffer[] = [];
+    for await (const part of this.until(this.position + count)) parts.push(part);
+    return Buffer.concat(parts);
+  }
+}
