@@ -12,6 +12,7 @@ import { run } from '../run.ts';
 import { isMissing, removeTree } from '../storage/files.ts';
 import { readInRoot } from '../storage/rootfs.ts';
 import { processIn } from './cgroups.ts';
+import { outputUntil } from './command-output.ts';
 import type { ExecutorContext } from './context.ts';
 import { TasksService } from './gen/containerd/tasks.ts';
 import { type OciProcess, processSpec } from './process.ts';
@@ -61,7 +62,7 @@ export class Commands {
     request: ExecId,
     { pid, pipes }: { readonly pid: number; readonly pipes: OpenPipes | undefined },
   ): Execution {
-    const { containerd } = this.#context;
+    const { containerd, clock } = this.#context;
     const released = new AbortController();
     const exitCode = containerd.call(TasksService.wait, request, { timeoutMs: 0, signal: released.signal }).then(
       ({ exitStatus }) => exitStatus,
@@ -72,10 +73,11 @@ export class Commands {
       },
     );
     void Promise.allSettled([exitCode, pipes?.ended]).then(() => this.#remove(request, pipes));
+    const output = (pipe: Socket | undefined) => (pipe === undefined ? empty() : outputUntil(exitCode, pipe, clock));
     return {
       pid,
-      stdout: pipes?.stdout ?? empty(),
-      stderr: pipes?.stderr ?? empty(),
+      stdout: output(pipes?.stdout),
+      stderr: output(pipes?.stderr),
       exitCode,
       write: (bytes) => new Promise((resolve) => writeTo(pipes?.stdin, bytes, resolve)),
       endInput: async () => {
