@@ -136,7 +136,8 @@ function tmpfsMount(mount: Mount): OciMount {
 }
 
 function readOnlyFile(source: string, destination: string): OciMount {
-  return { destination, type: 'bind', source, options: ['bind', 'rprivate', 'ro', 'nosuid', 'nodev', 'noexec'] };
+  // It may be a script, and the tmpfs that it lies on is usually `noexec`.
+  return { destination, type: 'bind', source, options: ['bind', 'rprivate', 'ro', 'nosuid', 'nodev', 'exec'] };
 }
 
 /** The task's secrets and configs; one that has not arrived yet may still come. */
