@@ -1,5 +1,5 @@
 /** Says in sentences what a change will do. Pure. */
-import { listed } from '../lib/text.ts';
+import { listed } from '../lib/listed.ts';
 import { count } from '../live/health.ts';
 import { effectiveUpdateConfig, replicasOf } from '../model/defaults.ts';
 import { formatDuration } from '../model/duration.ts';

@@ -1,5 +1,5 @@
 /** Says in sentences what changing or removing a node would do to its tasks and their data. Pure. */
-import { listed } from '../lib/text.ts';
+import { listed } from '../lib/listed.ts';
 import { constraintsMatch } from '../model/constraint.ts';
 import { effectiveRestartPolicy } from '../model/defaults.ts';
 import { humanDuration } from '../model/duration.ts';
