@@ -167,6 +167,7 @@ export interface ApiNode extends ApiObject {
     readonly CDIDevices?: readonly string[];
     readonly NetworkProblems?: readonly ApiNetworkProblem[];
     readonly Readmission?: { readonly AskedAt?: string; readonly AllowedUntil?: string };
+    readonly FailoverBraked?: boolean;
   };
 }
 

@@ -113,4 +113,6 @@ export interface NodeStatus {
   readonly addr: string;
   /** When the state last changed, ms since the epoch. */
   readonly since: number;
+  /** It went down together with many others, and the brake still holds its tasks in place. */
+  readonly braked?: true;
 }

@@ -50,6 +50,11 @@ export interface Task extends StoreObject {
    */
   readonly updateBegunAt?: number;
   /**
+   * When its slot began to move off a drained node, or after an eviction, ms. Also set on further
+   * attempts, until one runs.
+   */
+  readonly moveBegunAt?: number;
+  /**
    * How many consecutive tasks of this slot failed soon after their start, just before this one.
    */
   readonly failures?: number;

@@ -37,10 +37,11 @@ function tlsInfo({ issuerName, issuerKey, trustRoot }: NodeCertificate) {
   return { TrustRoot: trustRoot, CertIssuerSubject: issuerName, CertIssuerPublicKey: issuerKey };
 }
 
-/** Fields that Docker does not have: addresses, certificate, network problems, readmission. */
-function ownFacts({ network, description, networkProblems = [], readmission }: Node) {
+/** Fields that Docker does not have: addresses, certificate, network problems, readmission, brake. */
+function ownFacts({ network, description, networkProblems = [], readmission, status }: Node) {
   const certificate = description?.certificate;
-  if ([network, certificate, networkProblems[0], readmission].every((fact) => fact === undefined)) return {};
+  if ([network, certificate, networkProblems[0], readmission, status.braked].every((fact) => fact === undefined))
+    return {};
   const problems = networkProblems.map(({ serviceId, networkId, message }) => ({
     ...defined({ ServiceID: serviceId, NetworkID: networkId }),
     Message: message,
@@ -56,7 +57,7 @@ function ownFacts({ network, description, networkProblems = [], readmission }: N
       ...defined({ DataPathAddr: description?.dataPathAddr }),
       NetworkProblems: problems,
       ...defined({ Allows: description?.allows, Runtimes: description?.runtimes, CDIDevices: description?.cdiDevices }),
-      ...defined({ Readmission: readmission && convertReadmission(readmission) }),
+      ...defined({ Readmission: readmission && convertReadmission(readmission), FailoverBraked: status.braked }),
     },
   };
 }

@@ -33,6 +33,15 @@ export function problemWarnings(
   return [
     ...generalProblems(info.hostname, info.networks?.problems),
     ...stored.flatMap((node) => generalProblems(hostnameOf(node), node.networkProblems)),
+    ...brakeWarnings(stored),
+  ];
+}
+
+function brakeWarnings(nodes: readonly Node[]): readonly string[] {
+  const count = nodes.filter(({ status }) => status.braked === true).length;
+  if (count === 0) return [];
+  return [
+    `many nodes fell silent together, so the tasks of ${count} of them are not replaced yet: check the network of the managers; to replace the tasks of a node now, drain it`,
   ];
 }
 

@@ -55,7 +55,7 @@ function columns({ self, cluster, isTable }: Shown): Column<ApiNode>[] {
     column('ID', 'ID', (node) => (isTable && node.ID === self ? `${node.ID} *` : node.ID)),
     column('Self', 'SELF', (node) => node.ID === self, false),
     column('Hostname', 'HOSTNAME', (node) => node.Description.Hostname ?? ''),
-    column('Status', 'STATUS', (node) => capitalize(node.Status.State ?? '') + (isTable ? readmissionNote(node) : '')),
+    column('Status', 'STATUS', (node) => capitalize(node.Status.State ?? '') + (isTable ? statusNote(node) : '')),
     column('Availability', 'AVAILABILITY', (node) => capitalize(node.Spec.Availability)),
     column('ManagerStatus', 'MANAGER STATUS', managerStatus),
     column('TLSStatus', 'TLS STATUS', (node) => tlsStatus(node, cluster), cluster?.RootRotationInProgress === true),
@@ -63,7 +63,8 @@ function columns({ self, cluster, isTable }: Shown): Column<ApiNode>[] {
   ];
 }
 
-function readmissionNote({ TsCluster }: ApiNode): string {
+function statusNote({ TsCluster }: ApiNode): string {
+  if (TsCluster?.FailoverBraked === true) return ' (failover braked)';
   return TsCluster?.Readmission?.AskedAt === undefined ? '' : ' (asks to be readmitted)';
 }
 
