@@ -24,6 +24,7 @@ import { Rotation } from './ca/rotation-loop.ts';
 import { type Consensus, noLeaderMessage } from './consensus.ts';
 import { createControlApi } from './controlapi/index.ts';
 import { createDispatcher } from './dispatcher/index.ts';
+import { Leases } from './dispatcher/leases.ts';
 import { Recall } from './group.ts';
 import type { Leadership } from './leadership.ts';
 import { createLogBroker } from './logs/index.ts';
@@ -196,8 +197,12 @@ export class Manager {
   #assemble(): Leadership {
     const { store, clock, random, log, consensus, nodeId, dialer } = this.#options;
     const { recoveredAt = 0, onLaterGroup = () => {} } = this.#options;
+    // A follower passes the barrier too.
+    const confirmLead = () => consensus.readBarrier().then(() => void this.#leading());
+    const leases = new Leases({ store, clock, confirmLead });
     const dispatcher = createDispatcher({
       nodeId,
+      leases,
       store: attributed(store, 'dispatcher'),
       clock,
       random,
@@ -224,6 +229,7 @@ export class Manager {
     const hasSession = (id: string) => dispatcher.hasSession(id);
     this.#loops = [
       new Recall({ view: store.view, consensus, dialer, clock, recoveredAt, onLaterGroup, hasSession }),
+      leases,
       dispatcher,
       createAllocator({ store: attributed(store, 'allocator'), clock, log: log.part('allocator') }),
       createPlacement({ store: attributed(store, 'scheduler'), clock, log: log.part('placement') }),

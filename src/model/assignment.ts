@@ -3,6 +3,7 @@
  * (`src/rpc/session.ts`).
  */
 import { defined } from '../lib/defined.ts';
+import type { LeaseGrant, LeaseRequest } from './lease.ts';
 import type { NetworkSet } from './network.ts';
 import type { NodeReply, NodeRequest } from './node-request.ts';
 import type { NetworkProblem, NodeCertificate, NodeDescription, Task, TaskStatus } from './objects.ts';
@@ -116,6 +117,8 @@ export type AgentMessage =
   | { readonly kind: 'hello'; readonly description: NodeDescription; readonly addr: string }
   | { readonly kind: 'describe'; readonly description: NodeDescription }
   | { readonly kind: 'beat' }
+  /** For exclusive tasks. The answer is `leased`, or none. */
+  | ({ readonly kind: 'lease' } & LeaseRequest)
   /** The daemon is shutting down cleanly. Its containers keep running, and it will reconnect. */
   | { readonly kind: 'leaving' }
   | { readonly kind: 'status'; readonly reports: readonly TaskReport[] }
@@ -161,6 +164,7 @@ export type ManagerMessage =
   | { readonly kind: 'removed' }
   /** Answers a description with `halting`, once no node routes to the tasks of this one. */
   | { readonly kind: 'withdrawn' }
+  | ({ readonly kind: 'leased' } & LeaseGrant)
   | { readonly kind: 'assignments'; readonly set: AssignmentSet }
   /** Sent before the assignments that need it. */
   | { readonly kind: 'network'; readonly set: NetworkSet }

@@ -91,6 +91,8 @@ export interface NodeDescription {
   readonly certificate?: NodeCertificate;
   /** Its host shuts down, so it stops its containers. */
   readonly halting?: true;
+  /** Its version knows the leases of exclusive tasks, as an agent and as a manager. */
+  readonly leases?: true;
 }
 
 export interface NodeCertificate {

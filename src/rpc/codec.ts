@@ -13,7 +13,7 @@ import { imageDetailsCharsMax, imagesMax } from '../model/image.ts';
 import { parseAddress } from '../model/ip.ts';
 import { type FromNode, processesMax, type ToNode } from '../model/node-stream.ts';
 import { usageStepsMax } from '../model/usage.ts';
-import { knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
+import { anonymousVolumesMax, knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
 import type { Group, IssueRequest, LogsAsk, LogsMessage, RaftJoinRequest } from './port.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -96,7 +96,12 @@ const status = shape({
   timestamp,
   message: text,
   err: text,
-  container: optional(shape({ containerId: short, pid: whole, exitCode: whole, gateway: optional(address) })),
+  container: optional(
+    shape({
+      ...{ containerId: short, pid: whole, exitCode: whole, gateway: optional(address) },
+      anonymousVolumes: optional(list(shape({ name: short, target: short }), anonymousVolumesMax)),
+    }),
+  ),
   ports: optional(list(port, 1000)),
   halted: optional(set),
   output: optional(shape({ log: text, healthCheck: optional(text) })),
@@ -120,6 +125,7 @@ const description = bounded(
       plugins: list(shape({ type: short, name: short }), 1000),
     }),
     halting: optional(set),
+    leases: optional(set),
     allows: optional(list(short, 100)),
     cdiDevices: optional(list(short, 1000)),
     runtimes: optional(list(short, 1000)),
@@ -139,6 +145,7 @@ const volumeFacts = shape({
   ...{ ...knownVolume, createdAt: timestamp, labels: dictionary(text), options: dictionary(text) },
   sizeBytes: optional(whole),
   driver: optional(short),
+  taskId: optional(short),
 });
 const image = shape({ name: short, digest: short, storedAt: timestamp, usedAt: optional(timestamp), sizeBytes: whole });
 const texts: Check = (value) => Array.isArray(value) && value.every(text);
@@ -157,6 +164,7 @@ const agentMessages: Readonly<Record<AgentMessage['kind'], Check>> = {
   hello: shape({ description, addr: short }),
   describe: shape({ description }),
   beat: isRecord,
+  lease: shape({ askedAt: number, held: list(short, 10_000), wanted: list(short, 10_000) }),
   leaving: isRecord,
   status: shape({ reports: list(shape({ taskId: short, status }), 1000) }),
   networkAck: shape({ version: count, problems: list(networkProblem, networkProblemsMax) }),
@@ -191,6 +199,7 @@ const records: Check = (value) => Array.isArray(value) && value.every(isRecord);
 const tasks: Check = (value) => Array.isArray(value) && value.every(shape({ status: shape({ state: whole }) }));
 /** Checks only the structure that agents need to reach the records. Unknown message kinds pass. */
 const managerMessages = new Map<unknown, Check>([
+  ['leased', shape({ askedAt: number, taskIds: texts })],
   [
     'assignments',
     shape({

@@ -20,6 +20,7 @@ export type FilterName =
   | 'hostAccess'
   | 'runtime'
   | 'device'
+  | 'exclusive'
   | 'constraint'
   | 'platform'
   | 'hostPort'
@@ -123,7 +124,12 @@ function hostFilters({ serviceLabels }: Task): readonly Filter[] {
   // Few services have these labels, and this runs for every task.
   if (!hostLabelNames.some((name) => Object.hasOwn(serviceLabels, name))) return [];
   const access = hostAccess(serviceLabels);
-  return [...accessFilter(access), ...runtimeFilter(access), ...deviceFilter(access)];
+  return [...accessFilter(access), ...runtimeFilter(access), ...deviceFilter(access), ...exclusiveFilter(access)];
+}
+
+/** An older agent would run the task without a lease. */
+function exclusiveFilter({ isExclusive }: HostAccess): readonly Filter[] {
+  return isExclusive ? [{ name: 'exclusive', passes: ({ node }) => node.description?.leases === true }] : [];
 }
 
 function accessFilter(access: HostAccess): readonly Filter[] {

@@ -85,6 +85,8 @@ export function refusalWords(filter: FilterName, info: NodeInfo, task: Task, vie
       return runtimeWords(info.node, task);
     case 'device':
       return deviceWords(info.node, task);
+    case 'exclusive':
+      return { reason: 'its version cannot run exclusive tasks', remedy: 'upgrade tscluster on it' };
     case 'constraint':
       return constraintWords(info.node, task);
     case 'platform':

@@ -32,6 +32,8 @@ export function reason(name: FilterName, count: number): string {
       return `missing runtime on ${nodes}`;
     case 'device':
       return `missing device on ${nodes}`;
+    case 'exclusive':
+      return `version too old for exclusive tasks on ${nodes}`;
     case 'constraint':
       return `scheduling constraints not satisfied on ${nodes}`;
     case 'platform':

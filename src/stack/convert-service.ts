@@ -76,6 +76,7 @@ function ownLabels(entry: ServiceEntry): Labels {
     [hostLabels.pid]: entry.pid,
     [hostLabels.ipc]: entry.ipc,
     [hostLabels.runtime]: entry.runtime,
+    [hostLabels.exclusive]: text(entry['x-exclusive'] || undefined),
   });
 }
 

@@ -73,6 +73,7 @@ export interface ServiceEntry {
   /** `2` or `all`, or as in `deploy`. */
   readonly gpus?: string | readonly GpuUse[];
   /** Extension: whether tasks return to the node with their volume. */
+  readonly 'x-exclusive'?: boolean;
   readonly 'x-sticky'?: boolean;
   readonly credential_spec?: { readonly config?: string; readonly file?: string; readonly registry?: string };
 }

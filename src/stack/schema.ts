@@ -258,6 +258,7 @@ const service = object({
   'x-drain-delay': duration,
   'x-failover-delay': duration,
   'x-progress-deadline': duration,
+  'x-exclusive': boolean,
   'x-sticky': boolean,
 });
 

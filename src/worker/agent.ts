@@ -41,6 +41,7 @@ import { NodeTasks } from './node-tasks.ts';
 import { Reporter } from './reporter.ts';
 import { ManagerSession } from './session.ts';
 import type { TaskDb } from './task-db.ts';
+import { TaskLeases } from './task-leases.ts';
 import { UsageHistory } from './usage-history.ts';
 import { VolumeReports } from './volume-reports.ts';
 
@@ -128,6 +129,7 @@ class NodeAgent implements Agent {
   readonly #streams: ManagerStreams;
   readonly #usage: UsageHistory | undefined;
   readonly #networks: NodeNetworks;
+  readonly #leases: TaskLeases;
   readonly #tasks: NodeTasks;
   readonly #volumes: VolumeReports;
   readonly #images: ImageCollector | undefined;
@@ -143,7 +145,8 @@ class NodeAgent implements Agent {
     this.#options = options;
     const { clock, random, log, executor, examiner, db, dialer, addr, managers } = options;
     this.#reporter = new Reporter(clock, (error) => log.error('reporting task statuses', { error }));
-    this.#tasks = new NodeTasks({ executor, db, reporter: this.#reporter, clock, random, log });
+    this.#leases = new TaskLeases({ watchdog: executor.watchdog, session: () => this.#session, clock, log });
+    this.#tasks = new NodeTasks({ executor, db, reporter: this.#reporter, leases: this.#leases, clock, random, log });
     const send = (message: AgentMessage) => this.#session.send(message);
     this.#logs = new LogSubscriptions({ executor, clock, send });
     const running = () => this.tasks().flatMap(({ task, status }) => (status.state === TaskState.running ? task : []));
@@ -269,6 +272,7 @@ class NodeAgent implements Agent {
   async #disconnect(): Promise<void> {
     this.#logs.closeAll();
     this.#streams.closeAll();
+    this.#leases.stop();
     this.#volumes.stop();
     this.#usage?.stop();
     this.#stopWatching?.();
@@ -292,6 +296,7 @@ class NodeAgent implements Agent {
     this.#inbox.reset();
     this.#networks.reset();
     this.#reporter.session((reports) => this.#session.send({ kind: 'status', reports }));
+    this.#leases.ask();
     this.#volumes.opened();
     this.#images?.start();
     this.#options.log.debug('registered with the managers');
@@ -312,6 +317,8 @@ class NodeAgent implements Agent {
         return;
       case 'withdrawn':
         return this.#halt.proceed();
+      case 'leased':
+        return this.#leases.granted(message);
       case 'statusAck':
         return this.#reporter.acknowledged(message.reports);
       case 'managers':

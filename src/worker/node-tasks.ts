@@ -22,6 +22,7 @@ import type { Executor } from './executor/port.ts';
 import { lastOutput } from './last-output.ts';
 import type { Reporter } from './reporter.ts';
 import type { StoredTask, TaskDb, TaskDbChange } from './task-db.ts';
+import type { TaskLeases } from './task-leases.ts';
 import { TaskManager } from './task-manager.ts';
 import { TaskWriter } from './task-writer.ts';
 
@@ -30,6 +31,8 @@ export interface NodeTasksOptions {
   /** Closed by `close`. */
   readonly db: TaskDb;
   readonly reporter: Pick<Reporter, 'has' | 'put' | 'forget'>;
+  /** Absent: no task will start. */
+  readonly leases?: Pick<TaskLeases, 'guard'>;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -241,13 +244,15 @@ export class NodeTasks {
   // Task managers.
 
   #manage({ task, status, bootId }: StoredTask, { isResumed }: { readonly isResumed: boolean }): void {
-    const { executor, clock, random } = this.#options;
+    const { executor, leases, clock, random } = this.#options;
     assert(!this.#tasks.has(task.id), `task ${task.id} has two managers: its container would start twice`);
-    const controller = executor.controller(task, this.#dependencies);
+    const lost = bootId !== '' && bootId !== this.#bootId;
+    const own = executor.controller(task, this.#dependencies);
+    const controller = leases?.guard(task, own, !lost && !isTerminal(status.state)) ?? own;
     const manager = new TaskManager({
       task,
       status,
-      lost: bootId !== '' && bootId !== this.#bootId,
+      lost,
       isResumed,
       controller,
       lastOutput: () => lastOutput({ executor, clock }, task.id, controller.failedProbe?.()),

@@ -107,7 +107,8 @@ export class ManagerSession {
   }
 
   #completed(host: NodeDescription): NodeDescription {
-    return { reads: readableKinds(), ...host, ...defined({ certificate: this.#options.certificate() }) };
+    const certificate = this.#options.certificate();
+    return { reads: readableKinds(), ...host, leases: true, ...defined({ certificate }) };
   }
 
   /** Replaces the session, e.g. after a gap or to present a new certificate. */

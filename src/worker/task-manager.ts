@@ -209,7 +209,7 @@ export class TaskManager {
       return;
     }
     if (this.#status.state === TaskState.running) {
-      await controller.start(signal);
+      await controller.start(signal, (why) => this.#status.explain(why));
       this.#lost = false;
       await this.#status.reachWithContainer(TaskState.running, { message: 'started' });
       return;
@@ -224,7 +224,7 @@ export class TaskManager {
       `task ${this.task.id} would start again in state ${this.#status.state}`,
     );
     if (this.#status.state < TaskState.starting) this.#status.reach(TaskState.starting, 'starting');
-    await this.#options.controller.start(signal);
+    await this.#options.controller.start(signal, (why) => this.#status.explain(why));
     await this.#status.reachWithContainer(TaskState.running, { message: 'started' });
   }
 

@@ -9,6 +9,7 @@ import type { NetworkStateDriver } from '../../src/worker/network/network-driver
 import { applyTaskDbChange, type StoredTask, type TaskDb, type TaskDbChange } from '../../src/worker/task-db.ts';
 import { NodeIdentity } from './certificates.ts';
 import { createDialer } from './dialer.ts';
+import { HostWatchdog } from './leases.ts';
 import { ProcessClock } from './process-clock.ts';
 import type { Stops } from './stops.ts';
 import type { World } from './world.ts';
@@ -22,6 +23,7 @@ export class AgentHost {
   readonly executor: MemoryExecutor;
   readonly #world: World;
   readonly #disk: TaskDisk;
+  readonly #watchdog: HostWatchdog;
   readonly identity: NodeIdentity | undefined;
   #memoryBytes = memoryDescription.resources.MemoryBytes ?? 0;
   #managers: readonly ManagerPeer[];
@@ -56,6 +58,7 @@ export class AgentHost {
       networksMs: [1, 200],
     });
     this.#disk = new TaskDisk(clock, random);
+    this.#watchdog = new HostWatchdog(clock, this.executor);
     this.identity = world.root && new NodeIdentity(world, this.name, world.root);
     this.#managers = [1, 2, 3].map((manager) => ({ nodeId: `m${manager}`, addr: `m${manager}:2377` }));
   }
@@ -89,7 +92,10 @@ export class AgentHost {
       addr: this.#addr,
       dialer: { dial: (addr) => ((this.#attempts += 1), createDialer(this.#world, clock).dial(addr)) },
       managers: this.#managers,
-      executor: guarded(sabotage.executor?.(this.executor, this.name) ?? this.executor, clock, stops),
+      executor: {
+        ...guarded(sabotage.executor?.(this.executor, this.name) ?? this.executor, clock, stops),
+        watchdog: this.#watchdog,
+      },
       network: networks && guardedNetwork(sabotage.network?.(networks, this.name) ?? networks, clock),
       db: this.#disk.open(clock),
       clock,
@@ -121,6 +127,7 @@ export class AgentHost {
   powerOff(): void {
     this.#end();
     this.executor.reboot();
+    this.#watchdog.powerOff();
     this.#world.network.powerOff(this.name);
   }
 

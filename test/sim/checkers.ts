@@ -10,6 +10,7 @@ import type { ChangeEvent, ClusterView } from '../../src/model/view.ts';
 import { Addresses } from './addresses.ts';
 import { slowMs } from './agent-host.ts';
 import { Doubles } from './doubles.ts';
+import { OneWriter } from './leases.ts';
 import type { ManagerHost } from './manager-host.ts';
 import type { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
@@ -44,6 +45,7 @@ export class Checkers {
   readonly #away = new Map<string, { readonly leader: ProcessClock; readonly since: number }>();
   readonly #addresses: Addresses;
   readonly #doubles: Doubles;
+  readonly #oneWriter: OneWriter;
   #newest = 0;
   #newestWork = 0;
 
@@ -53,6 +55,7 @@ export class Checkers {
     this.#group = group;
     this.#addresses = new Addresses(world);
     this.#doubles = new Doubles(world);
+    this.#oneWriter = new OneWriter(world);
   }
 
   /** The number of allocated resources. */
@@ -77,6 +80,7 @@ export class Checkers {
     if (!commit.events.every(clearsAway)) this.#newestWork = commit.version;
     this.#addresses.committed(commit.events);
     this.#doubles.committed(commit.events);
+    this.#oneWriter.committed(commit.events);
     this.#world.stops.committed(commit.events);
     for (const event of commit.events) this.#world.trace(`${host} v${commit.version} ${describe(event)}`);
   }
@@ -85,6 +89,7 @@ export class Checkers {
   step(): void {
     this.#raftIsSafe();
     this.#doubles.step();
+    this.#oneWriter.step();
     this.#noLongDoubles();
     this.#absenceIsNoticed();
     this.#steps += 1;
@@ -189,7 +194,7 @@ export class Checkers {
       if (!steady || clock === undefined || !away) this.#away.delete(agent.name);
       else if (known?.leader !== clock) this.#away.set(agent.name, { leader: clock, since: now });
       else {
-        const state = leader.process?.store.view.get('node', agent.name)?.status.state;
+        const state = leader.process?.store.view.get('node', agent.name)?.status.state ?? 'down';
         const limitMs = state === 'disconnected' ? goodbyeLimitMs : awayLimitMs;
         if (state !== 'down' && now - known.since > limitMs)
           world.fail(`${agent.name} is away for ${limitMs} ms and still ${state}`);
@@ -200,7 +205,7 @@ export class Checkers {
   /** A slot may run twice while a node is unreachable, but not for long after the cluster heals. */
   #noLongDoubles(): void {
     const now = this.#world.clock.monotonic();
-    if (!this.#world.calm) return this.#doubleSince.clear();
+    if (!this.#world.calm || this.#world.agents.some(({ clock }) => clock?.frozen)) return this.#doubleSince.clear();
     // A start-first service runs twice for as long as the old container takes to stop.
     const limitMs = doubleLimitMs + (this.#world.slowContainers ? slowMs[1] : 0);
     const running = this.#world.runningSlots();

@@ -9,6 +9,7 @@ import { between, type Random, seededRandom } from '../../src/lib/random.ts';
 import type { ControlMethod, ControlRequest, ControlResponse, ManagerBackend } from '../../src/model/control.ts';
 import type { Service } from '../../src/model/objects.ts';
 import type { NodeRole, ServiceMode, ServiceSpec, TaskSpec } from '../../src/model/spec.ts';
+import { exclusive } from './leases.ts';
 import type { World } from './world.ts';
 
 const patienceMs = 20_000;
@@ -284,6 +285,8 @@ export class Client {
     return {
       Name: `service-${number}`,
       Labels: {
+        // Not the services of the set-up, which scripted runs share.
+        ...(this.#active && order === 'stop-first' && number % 2 === 0 ? exclusive : {}),
         ...(movesLate ? { 'tscluster.failover-delay': '8s' } : {}),
         ...(between(this.#random, 0, 3) === 0 ? { 'tscluster.drain-delay': '0s' } : {}),
       },

@@ -1,14 +1,17 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { invalid } from '../../lib/errors.ts';
+import { ClusterError, invalid } from '../../lib/errors.ts';
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
+import { isExclusive } from '../../model/lease.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Service } from '../../model/objects.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { explainService } from '../../scheduler/index.ts';
+import { hostnameOf } from '../../tasks/name.ts';
 import { controlOf, isReadOnly } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { jsonArray, memoJson, withMember } from '../cache.ts';
-import { type ApiContext, freshView } from '../context.ts';
+import { type ApiContext, freshView, manager } from '../context.ts';
 import { type Filters, parseFilters } from '../filters.ts';
 import { maskService } from '../passwords.ts';
 import { flag, param, pathId, versionParam } from '../query.ts';
@@ -44,6 +47,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
   app.post('/services/create', async (request, reply) => {
     const control = controlOf(context, request);
     const spec = decodeBody(request.body, serviceSpec);
+    checkLeases(context, spec);
     const { id, warnings } = await control.call('service.create', { spec, ...credentials(request) });
     return respond.json(reply, { ID: id, Warnings: warnings.length > 0 ? warnings : null }, 201);
   });
@@ -55,6 +59,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
     if (!['', 'none', 'previous'].includes(target)) throw invalid(`unrecognized rollback option ${target}`);
     const rollback = target === 'previous';
     const spec = decodeBody(request.body, serviceSpec);
+    if (!rollback) checkLeases(context, spec);
     const auth = { ...credentials(request), registryAuthFrom: authSource(request) };
     const { warnings } = await control.call('service.update', {
       id: pathId(request),
@@ -121,4 +126,15 @@ function authSource(request: FastifyRequest): 'spec' | 'previous-spec' {
   const source = param(request, 'registryAuthFrom');
   if (source === '' || source === 'spec' || source === 'previous-spec') return source || 'spec';
   throw invalid('unsupported registryAuthFrom value');
+}
+
+/** Checked here, because an older leader would accept the label and ignore it. */
+function checkLeases(context: ApiContext, { Labels }: ServiceSpec): void {
+  if (!isExclusive(Labels)) return;
+  const old = [...manager(context).view.list('node')].filter(
+    ({ role, description }) => role === 'manager' && description !== undefined && description.leases !== true,
+  );
+  if (old.length === 0) return;
+  const text = `exclusive services need a newer version on every manager: upgrade ${old.map(hostnameOf).join(', ')}`;
+  throw new ClusterError('failed_precondition', text);
 }

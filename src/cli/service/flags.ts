@@ -13,6 +13,7 @@ export interface CommonFlags {
   readonly dryRun?: boolean;
   readonly endpointMode?: string;
   readonly entrypoint?: string;
+  readonly exclusive?: boolean;
   readonly failoverDelay?: number;
   readonly gpus?: number | 'all';
   readonly healthCmd?: string;
@@ -84,6 +85,7 @@ export function addCommonFlags(command: Command): void {
       duration,
     )
     .option('--dry-run', 'Show the placement that would result, and change nothing')
+    .option('--exclusive', 'Never run two tasks of a replica at once: a node that loses the managers stops its task')
     .option(
       '--failover-delay <duration>',
       'Time to wait for a node that is down before its tasks are replaced (default 0s; no limit for a task with its own volume)',

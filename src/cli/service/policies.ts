@@ -66,7 +66,7 @@ export function updateConfig(
 /** Flags that become labels: Docker's spec has no field for them. */
 export function flagLabels(flags: CommonFlags): Labels {
   const { updateProgressDeadline, failoverDelay, drainDelay } = flags;
-  const { device, deviceCgroupRule, securityOpt, privileged, pid, ipc, runtime } = flags;
+  const { device, deviceCgroupRule, securityOpt, privileged, pid, ipc, runtime, exclusive } = flags;
   return {
     ...defined({
       [hostLabels.devices]: device?.join(','),
@@ -76,6 +76,7 @@ export function flagLabels(flags: CommonFlags): Labels {
       [hostLabels.pid]: pid,
       [hostLabels.ipc]: ipc,
       [hostLabels.runtime]: runtime,
+      [hostLabels.exclusive]: exclusive === undefined ? undefined : String(exclusive),
     }),
     ...(updateProgressDeadline === undefined
       ? {}

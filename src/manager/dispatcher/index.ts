@@ -37,6 +37,7 @@ import { Assignments } from './assignments.ts';
 import { Certificates } from './certificates.ts';
 import { Heartbeats, registrationWindows } from './heartbeat.ts';
 import { StatusIntake } from './intake.ts';
+import type { Leases } from './leases.ts';
 import { type DispatcherLimits, defaultDispatcherLimits } from './limits.ts';
 import { Liveness } from './liveness.ts';
 import { Networks } from './network/index.ts';
@@ -58,6 +59,8 @@ export interface DispatcherOptions {
   readonly managers: () => readonly ManagerPeer[];
   /** Which certificate nodes should have. */
   readonly certificate: () => DesiredCertificate | undefined;
+  /** Absent: no exclusive task starts. */
+  readonly leases?: Leases;
   readonly limits?: Partial<DispatcherLimits>;
 }
 
@@ -152,12 +155,12 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
 
   accept(stream: Duplex<ManagerMessage, AgentMessage>, identity: Identity, peerAddress: string): void {
     if (!this.#running) return redirect(stream);
-    const { clock, store } = this.#options;
+    const { clock, store, leases } = this.#options;
     if (isRemovedNode(store.view, identity.nodeId)) return sendRemoved(stream);
     const refusal = this.#admission.refusal(identity.nodeId);
     if (refusal !== undefined) return stream.close(refusal);
     const { helloLimitMs } = this.#limits;
-    this.#admission.opened(new Session({ stream, identity, peerAddress, clock, helloLimitMs, events: this }));
+    this.#admission.opened(new Session({ stream, identity, peerAddress, clock, helloLimitMs, leases, events: this }));
   }
 
   hasSession(nodeId: string): boolean {

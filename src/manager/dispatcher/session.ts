@@ -7,6 +7,7 @@ import {
   reportsPerMessageMax,
   type TaskReport,
 } from '../../model/assignment.ts';
+import type { LeaseRequest } from '../../model/lease.ts';
 import type { NodeReply } from '../../model/node-request.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import type { KnownVolume } from '../../model/volume.ts';
@@ -37,6 +38,7 @@ export interface SessionOptions {
   readonly clock: Clock;
   readonly helloLimitMs: number;
   readonly events: SessionEvents;
+  readonly leases?: { answer(session: Session, request: LeaseRequest): Promise<void> } | undefined;
 }
 
 type Hello = Extract<AgentMessage, { kind: 'hello' }>;
@@ -50,17 +52,19 @@ export class Session {
   readonly peerAddress: string;
   readonly #stream: Duplex<ManagerMessage, AgentMessage>;
   readonly #events: SessionEvents;
+  readonly #leases: SessionOptions['leases'];
   readonly #clock: Clock;
   readonly #cancelHello: Cancel;
   /** Messages received while the hello is still deferred. */
   #waiting: AgentMessage[] | undefined;
   #state: 'opened' | 'registered' | 'closed' = 'opened';
 
-  constructor({ stream, identity, peerAddress, clock, helloLimitMs, events }: SessionOptions) {
+  constructor({ stream, identity, peerAddress, clock, helloLimitMs, events, leases }: SessionOptions) {
     this.nodeId = identity.nodeId;
     this.peerAddress = peerAddress;
     this.#stream = stream;
     this.#events = events;
+    this.#leases = leases;
     this.#clock = clock;
     this.#cancelHello = clock.timer(helloLimitMs, () =>
       this.close(new ClusterError('deadline', 'no hello from the agent')),
@@ -115,6 +119,8 @@ export class Session {
         return this.#events.describe(this, message.description);
       case 'beat':
         return this.#events.heartbeat(this);
+      case 'lease':
+        return void this.#leases?.answer(this, message);
       case 'leaving':
         return this.#events.leaving(this);
       case 'status':

@@ -7,6 +7,7 @@
 
 import { DueQueue } from '../../lib/due.ts';
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
+import { isExclusive, leaseWaitMs } from '../../model/lease.ts';
 import { quarantineMs } from '../../model/network.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
@@ -59,12 +60,16 @@ function evidenceOf(history: readonly Task[], service: Service): ReadonlySet<Tas
 }
 
 /**
- * When the quarantine of the task's addresses expires. The task must be kept until then. So must
- * one with a named volume, which its node may not have reported yet.
+ * The task must be kept until the quarantine of its addresses, and any lease, have expired. A named
+ * volume has the same delay, because its node may not have reported it yet.
  */
-export function quarantinedUntil({ attachments = [], spec, status, meta }: Task): number {
+export function quarantinedUntil({ attachments = [], status, meta, spec, serviceLabels }: Task): number {
   const hasVolume = spec.ContainerSpec.Mounts?.some(({ Type, Source }) => Type === 'volume' && Source) === true;
-  return (attachments.length > 0 || hasVolume) && isTerminal(status.state) ? meta.updatedAt + quarantineMs : 0;
+  const mayHoldLease = status.state === TaskState.orphaned && isExclusive(serviceLabels);
+  return Math.max(
+    (attachments.length > 0 || hasVolume) && isTerminal(status.state) ? meta.updatedAt + quarantineMs : 0,
+    mayHoldLease ? meta.updatedAt + leaseWaitMs(spec) : 0,
+  );
 }
 
 export class ReaperLoop implements LeaderLoop {

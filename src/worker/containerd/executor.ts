@@ -60,6 +60,7 @@ import { chooseSnapshotter } from './snapshotter.ts';
 import { StoredImages } from './stored-images.ts';
 import { TaskStates } from './task-state.ts';
 import { cgroupMeter, processesOf, usageOf } from './usage.ts';
+import { ShellWatchdog } from './watchdog.ts';
 
 export type { ResolvedImage } from './image-store.ts';
 export type { RegistryAuth } from './registry/auth.ts';
@@ -132,6 +133,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
   readonly volumes: Volumes;
   readonly images: StoredImages;
   readonly forwarding: LogForwarding;
+  readonly watchdog: ShellWatchdog;
   readonly #options: ContainerdExecutorOptions;
   readonly #containerd: Containerd;
   readonly meter = cgroupMeter((taskId) => `${this.#context.cgroupParent}/${taskId}`);
@@ -171,6 +173,8 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     const states = new TaskStates(join(stateDir, 'tasks'));
     const earlierUsersOf = (name: string) => states.usersOf(name);
     this.volumes = new Volumes({ directory: join(stateDir, 'volumes'), clock, earlierUsersOf });
+    this.watchdog = new ShellWatchdog({ stateDir, clock, cgroupOf: (id) => `${this.#context.cgroupParent}/${id}` });
+    const broken = (path: string, reason: string) => log.warn('a description of devices is left out', { path, reason });
     this.#context = {
       containerd: this.#containerd,
       clock,
@@ -189,7 +193,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
       accounts: { of: (key, read) => this.#perImage.run(key, () => this.#accountsOf(key, read)) },
       platform,
       cgroupParent: options.cgroupParent ?? '/tscluster',
-      devices: { allowed: options.allows ?? [], broken: (path, reason) => this.#noteBroken(path, reason) },
+      devices: { allowed: options.allows ?? [], broken },
       scratchDirectory: join(stateDir, 'scratch'),
       initProgram,
       canProtectSubmounts: () => this.#runc.canProtectSubmounts(host.kernel),
@@ -245,10 +249,6 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
 
   watchDescription(changed: () => void): () => void {
     return watchNode(this.#context, changed);
-  }
-
-  #noteBroken(path: string, reason: string): void {
-    this.#options.log.warn('a description of devices is left out', { path, reason });
   }
 
   /** The kernel makes a new one at every boot. */
@@ -352,6 +352,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     const record = await states.container(taskId);
     const snapshotter = record?.snapshotter ?? (await this.#chooseSnapshotter());
     await runtime.removeRecord(taskId, snapshotter);
+    this.watchdog.remove(taskId);
     await network.detach(taskId);
     await Promise.all([taskFiles.remove(taskId), this.#options.apiRelay?.release(taskId)]);
     await volumes.removeOf(taskId);

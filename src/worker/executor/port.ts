@@ -47,9 +47,9 @@ export interface Controller {
   /**
    * Process running; with a health check: resolves when first healthy. Idempotent: already running
    * = fine, and a process that has ended since it was started (in this boot) is not started again:
-   * `wait` returns its exit. An abort leaves everything as it is.
+   * `wait` returns its exit. An abort leaves everything as it is. `explain` shows why it waits.
    */
-  start(signal: AbortSignal): Promise<void>;
+  start(signal: AbortSignal, explain?: (why: string) => void): Promise<void>;
   /**
    * Resolves when the container's process has ended, also when that was before this agent started.
    */
@@ -146,7 +146,17 @@ export interface ProblemSource {
   onProblems(handle: () => void): void;
 }
 
+/** Kills containers at a deadline, whatever becomes of the agent. Times are monotonic. */
+export interface Watchdog {
+  /** Sets or moves the deadline of a prepared container. */
+  set(taskId: string, killAt: number): Promise<void>;
+  /** Also if an earlier agent set it. */
+  get(taskId: string): number | undefined;
+}
+
 export interface Executor {
+  /** Absent: its containers end with the agent's process. */
+  readonly watchdog?: Watchdog;
   /** Absent: it stores no images. */
   readonly images?: NodeImages;
   /** Absent: it keeps no volumes. */

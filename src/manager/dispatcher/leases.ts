@@ -1,0 +1,113 @@
+/**
+ * The leader's side of leases (design/leases.md). It grants a task its lease only when no other
+ * task of the slot can still run. Only the monotonic clock counts, and nothing is stored.
+ */
+import type { Clock } from '../../lib/clock.ts';
+import { isExclusive, type LeaseRequest, leaseWaitMs } from '../../model/lease.ts';
+import type { Task } from '../../model/objects.ts';
+import { isTerminal, TaskState } from '../../model/task-state.ts';
+import { slotKey, slotOf } from '../../tasks/slot.ts';
+import { isOnNode, isWanted } from '../../tasks/task.ts';
+import type { LeaderLoop, Store } from '../store/port.ts';
+import type { Session } from './session.ts';
+
+export interface LeasesOptions {
+  readonly store: Pick<Store, 'view' | 'subscribe'>;
+  readonly clock: Clock;
+  /** Resolves when a quorum has confirmed, after the call, that this manager still leads. */
+  readonly confirmLead: () => Promise<void>;
+}
+
+interface Holder {
+  /** When its container is certain to be gone. */
+  readonly until: number;
+  /** An earlier leader may have granted it a lease, and this one has not. */
+  readonly isAssumed: boolean;
+}
+
+type Asker = Pick<Session, 'nodeId' | 'send'>;
+
+export class Leases implements LeaderLoop {
+  readonly name = 'leases';
+  readonly #options: LeasesOptions;
+  /** By slot, then by task. */
+  readonly #holders = new Map<string, Map<string, Holder>>();
+  /** Each has one request under way. Its agent repeats others. */
+  readonly #asking = new Set<Asker>();
+  #unsubscribe: (() => void) | undefined;
+
+  constructor(options: LeasesOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    const { store } = this.#options;
+    for (const task of store.view.list('task')) {
+      const mayRun = isOnNode(task) || task.status.state === TaskState.orphaned;
+      if (mayRun && task.desired > TaskState.ready && isExclusive(task.serviceLabels)) this.#hold(task, true);
+    }
+    this.#unsubscribe = store.subscribe(({ events }) => {
+      for (const { table, before, after } of events)
+        if (table === 'task' && before !== undefined && isExclusive(before.serviceLabels)) this.#changed(before, after);
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#unsubscribe?.();
+    this.#unsubscribe = undefined;
+  }
+
+  /** A leader that was deposed, and does not know it yet, gives no answer. */
+  async answer(session: Asker, { askedAt, held, wanted }: LeaseRequest): Promise<void> {
+    if (this.#asking.has(session)) return;
+    this.#asking.add(session);
+    try {
+      await this.#options.confirmLead();
+    } catch {
+      return;
+    } finally {
+      this.#asking.delete(session);
+    }
+    if (this.#unsubscribe === undefined) return;
+    const granted = (isHeld: boolean) => (id: string) => this.#grant(id, session.nodeId, isHeld);
+    const taskIds = [...held.filter(granted(true)), ...wanted.filter(granted(false))];
+    session.send({ kind: 'leased', askedAt, taskIds });
+  }
+
+  #grant(taskId: string, nodeId: string, isHeld: boolean): boolean {
+    const { store, clock } = this.#options;
+    const task = store.view.get('task', taskId);
+    if (task?.nodeId !== nodeId || !isExclusive(task.serviceLabels)) return false;
+    // A task that has to stop keeps its lease until it has.
+    if (!isOnNode(task) || !(isHeld || isWanted(task))) return false;
+    for (const [id, { until, isAssumed }] of this.#holders.get(keyOf(task)) ?? []) {
+      // A lease that is still valid proves that no earlier leader granted another.
+      if (id !== taskId && until > clock.monotonic() && !(isAssumed && isHeld)) return false;
+    }
+    this.#holders.delete(keyOf(task));
+    this.#hold(task, false);
+    return true;
+  }
+
+  #hold(task: Task, isAssumed: boolean): void {
+    const until = this.#options.clock.monotonic() + leaseWaitMs(task.spec);
+    const holders = this.#holders.get(keyOf(task)) ?? new Map<string, Holder>();
+    this.#holders.set(keyOf(task), holders.set(task.id, { until, isAssumed }));
+  }
+
+  /** A lease ends early when the agent reports the end of the task. No agent reports `orphaned`. */
+  #changed(task: Task, after: Task | undefined): void {
+    const holders = this.#holders.get(keyOf(task));
+    const holder = holders?.get(task.id);
+    if (holders === undefined || holder === undefined) return;
+    const { state } = (after ?? task).status;
+    const hasEnded = isTerminal(state) && state !== TaskState.orphaned;
+    if (hasEnded || holder.until <= this.#options.clock.monotonic()) holders.delete(task.id);
+    if (holders.size === 0) this.#holders.delete(keyOf(task));
+  }
+}
+
+/** By name, because a service that is removed and created again has the same storage. */
+function keyOf(task: Task): string {
+  return slotKey(task.serviceName, slotOf(task));
+}
