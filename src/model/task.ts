@@ -3,6 +3,7 @@ import type { NetworkAddresses, UpdateOrder } from './service.ts';
 import type { EndpointSpec, GenericResource, Labels, PortConfig, TaskSpec } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
 import type { DesiredState, TaskState } from './task-state.ts';
+import type { AnonymousVolume } from './volume.ts';
 
 export interface Task extends StoreObject {
   readonly serviceId: string;
@@ -127,4 +128,5 @@ export interface ContainerStatus {
    * tasks on the networks `host` and `none`.
    */
   readonly gateway?: string;
+  readonly anonymousVolumes?: readonly AnonymousVolume[];
 }

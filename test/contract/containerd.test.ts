@@ -110,7 +110,8 @@ test('a discarded task stays removed, although its exit is awaited and its log i
 describe('commands in containers', () => {
   test('have the privileges, user, variables and folder that are asked for', async () => {
     const task = makeTask({ Command: ['sleep', '1000'], Init: true, Env: ['A=1', 'B=1'] });
-    const controller = executor.controller(task, nothing);
+    const allowing = host.executor({ allows: ['privileged'] });
+    const controller = allowing.controller(task, nothing);
     await controller.prepare(never());
     await controller.start(never());
     const run = async (script: string, options: Partial<ExecOptions> = {}) => {
@@ -123,7 +124,7 @@ describe('commands in containers', () => {
         input: false,
         output: true,
       };
-      const command = await executor.exec(task.id, { ...plain, ...options, args: ['sh', '-c', script] });
+      const command = await allowing.exec(task.id, { ...plain, ...options, args: ['sh', '-c', script] });
       const chunks: Uint8Array[] = [];
       for await (const bytes of command.stdout) chunks.push(bytes);
       return Buffer.concat(chunks).toString();

@@ -7,6 +7,7 @@ import type { Mount, PortConfig } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { expandTemplate } from '../../model/template.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { mountsOf } from '../../tasks/anonymous-volumes.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { containerLabels, hostnameOf, taskName, templateContext } from '../../tasks/name.ts';
 import { time } from '../common.ts';
@@ -37,7 +38,7 @@ export function listedContainer(view: ClusterView, task: Task, now: number) {
     Status: statusText(view, task, now),
     HostConfig: { NetworkMode: networkMode(task) },
     NetworkSettings: { Networks: networksOf(view, task) },
-    Mounts: (task.spec.ContainerSpec.Mounts ?? []).map(convertMount),
+    Mounts: mountsOf(task).map(convertMount),
   };
 }
 
@@ -55,7 +56,7 @@ export function inspectedContainer(view: ClusterView, task: Task) {
     Name: `/${taskName(task)}`,
     RestartCount: 0,
     Platform: 'linux',
-    Mounts: (spec.ContainerSpec.Mounts ?? []).map(convertMount),
+    Mounts: mountsOf(task).map(convertMount),
     Config: convertConfig(view, task),
     HostConfig: {
       NetworkMode: networkMode(task),

@@ -4,6 +4,7 @@ import { hasIngressPorts } from '../../model/network.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { stateName } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { hiddenVolumes } from '../../tasks/anonymous-volumes.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { isOnNode } from '../../tasks/task.ts';
 import { memoJson } from '../cache.ts';
@@ -71,10 +72,11 @@ function unknownText({ id, spec, description, status }: Node): string {
   return `node ${name} is down: state unknown since ${time(status.since)}`;
 }
 
-function convertStatus({ id, shownContainerId = containerId(id), status, dataWarning = '' }: Task, unknown: string) {
+function convertStatus(task: Task, unknown: string) {
+  const { id, shownContainerId = containerId(id), status, dataWarning = '' } = task;
   const container = status.container;
   const ports = status.ports ?? [];
-  const err = [unknown, status.err, dataWarning].filter((text) => text !== '').join('; ');
+  const err = [unknown, status.err, dataWarning, ...hiddenVolumes(task)].filter((text) => text !== '').join('; ');
   return {
     Timestamp: time(status.timestamp),
     State: stateName(status.state),

@@ -163,8 +163,9 @@ function cleanStatus(status: TaskStatus): TaskStatus {
   };
 }
 
-function cleanContainer({ containerId, pid, exitCode, gateway }: ContainerStatus): ContainerStatus {
-  return { containerId, pid, exitCode, ...defined({ gateway }) };
+function cleanContainer({ containerId, pid, exitCode, gateway, ...rest }: ContainerStatus): ContainerStatus {
+  const anonymousVolumes = rest.anonymousVolumes?.map(({ name, target }) => ({ name, target }));
+  return { containerId, pid, exitCode, ...defined({ gateway, anonymousVolumes }) };
 }
 
 function cleanPort({ Protocol, TargetPort, PublishedPort, PublishMode, HostIP }: PortConfig): PortConfig {

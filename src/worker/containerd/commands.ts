@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
+import { hostAccess } from '../../model/rules/host.ts';
 import type { ExecOptions, Execution } from '../executor/port.ts';
 import { run } from '../run.ts';
 import { isMissing, removeTree } from '../storage/files.ts';
@@ -14,6 +15,7 @@ import { readInRoot } from '../storage/rootfs.ts';
 import { processIn } from './cgroups.ts';
 import { outputUntil } from './command-output.ts';
 import type { ExecutorContext } from './context.ts';
+import { checkAllowed } from './devices.ts';
 import { TasksService } from './gen/containerd/tasks.ts';
 import { type OciProcess, processSpec } from './process.ts';
 import { mergedEnvironment } from './spec.ts';
@@ -124,6 +126,7 @@ export class Commands {
   }
 
   async #specOf(taskId: string, options: ExecOptions) {
+    checkAllowed({ ...hostAccess(), isPrivileged: options.privileged }, this.#context.devices.allowed);
     const user = options.user === '' ? undefined : await this.#user(taskId, options.user);
     const all = this.#context.host.capabilities;
     return processSpec(this.#context.containerd, taskId, (process) => ({

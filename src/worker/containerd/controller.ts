@@ -10,6 +10,7 @@ import { stopGraceMs } from '../../model/defaults.ts';
 import { logLimits } from '../../model/log-options.ts';
 import type { ContainerStatus } from '../../model/objects.ts';
 import { hostPortsOf } from '../../model/ports.ts';
+import { hostAccess } from '../../model/rules/host.ts';
 import { taskRules } from '../../model/rules/service.ts';
 import { signalNumber } from '../../model/signal.ts';
 import type { PortConfig } from '../../model/spec.ts';
@@ -17,6 +18,7 @@ import type { Controller, Dependencies, Exit } from '../executor/port.ts';
 import { outOfMemory } from './cgroups.ts';
 import { ContainerHealth } from './container-health.ts';
 import type { ExecutorContext } from './context.ts';
+import { checkAllowed } from './devices.ts';
 import { Status } from './gen/containerd/task.ts';
 import type { TaskLog } from './logs/task-log.ts';
 import { Preparation, type Prepared } from './preparation.ts';
@@ -88,6 +90,7 @@ export class ContainerController implements Controller {
       const record = await this.#context.states.container(this.#task.id);
       return record?.health === undefined ? undefined : checkEarlyExit(exit);
     }
+    checkStillAllowed(this.#context, this.#task);
     await this.#startProcess();
     const healthy = this.#watchHealth();
     const ended = this.#watchExit();
@@ -105,6 +108,7 @@ export class ContainerController implements Controller {
     }
     await this.#load();
     if (this.#record === undefined) throw new ClusterError('not_found', `no container of task ${this.#task.id}`);
+    checkStillAllowed(this.#context, this.#task);
     void this.#watchHealth();
     return abortable(this.#watchExit(), signal);
   }
@@ -157,10 +161,11 @@ export class ContainerController implements Controller {
   async status(): Promise<ContainerStatus | undefined> {
     const { id } = this.#task;
     const exit = await this.#exited();
-    if (exit !== undefined) return { containerId: id, pid: exit.pid, exitCode: exit.exitCode };
-    await this.#load();
-    if (this.#record === undefined) return undefined;
-    return { containerId: id, pid: this.#pid, exitCode: 0, ...defined({ gateway: this.#record.gateway }) };
+    if (exit === undefined) await this.#load();
+    const { gateway, anonymousVolumes } = this.#record ?? {};
+    const always = { containerId: id, ...defined({ anonymousVolumes }) };
+    if (exit !== undefined) return { ...always, pid: exit.pid, exitCode: exit.exitCode };
+    return this.#record && { ...always, pid: this.#pid, exitCode: 0, ...defined({ gateway }) };
   }
 
   failedProbe(): string | undefined {
@@ -277,6 +282,11 @@ export class ContainerController implements Controller {
     const plan = this.#record?.health;
     return plan === undefined || this.#exit !== undefined ? undefined : this.#health.watch(plan);
   }
+}
+
+/** The daemon that prepared the container may have had other values of `--allow`. */
+function checkStillAllowed({ devices }: ExecutorContext, { serviceLabels }: AssignedTask): void {
+  checkAllowed(hostAccess(serviceLabels), devices.allowed);
 }
 
 /** Waits until the process exits or the stop grace period ends. */

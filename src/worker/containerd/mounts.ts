@@ -9,6 +9,7 @@ import { mountError } from '../../model/rules/mount.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { ConfigSpec, FileTarget, Mount, SecretSpec } from '../../model/spec.ts';
 import { expandMount, expandTemplate, type TemplateContext } from '../../model/template.ts';
+import type { AnonymousVolume } from '../../model/volume.ts';
 import { volumeFileSystem, volumePlugin } from '../../model/volume-options.ts';
 import { displayName } from '../../tasks/name.ts';
 import type { ApiRelay } from '../api-relay.ts';
@@ -32,6 +33,7 @@ export interface MountContext {
   /** Whether this node supports recursive read-only mounts. */
   canProtectSubmounts(): Promise<boolean>;
   withImage(work: (root: string) => Promise<void>): Promise<void>;
+  onAnonymous?(volume: AnonymousVolume): void;
 }
 
 export async function taskMounts(context: MountContext): Promise<readonly OciMount[]> {
@@ -116,6 +118,7 @@ async function volumeMount(context: MountContext, mount: Mount, at: number): Pro
     isDeclared: Boolean(options?.DriverConfig?.Name || options?.Labels?.[stackLabel]),
   };
   const source = await context.volumes.use(request, context.withImage, context.signal);
+  if (isAnonymous) context.onAnonymous?.({ name: request.name, target: mount.Target });
   const bind = ['rbind', 'rprivate', await access(context, mount)];
   return { destination: mount.Target, type: 'bind', source, options: bind };
 }

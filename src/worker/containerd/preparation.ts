@@ -8,6 +8,7 @@ import { hostAccess } from '../../model/rules/host.ts';
 import { signalNumber } from '../../model/signal.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { expandTemplate, type TemplateContext } from '../../model/template.ts';
+import { type AnonymousVolume, anonymousVolumesMax } from '../../model/volume.ts';
 import { templateContext } from '../../tasks/name.ts';
 import type { Dependencies } from '../executor/port.ts';
 import type { Sandbox, SandboxRequest } from '../network/network-driver.ts';
@@ -39,6 +40,7 @@ export class Preparation {
   readonly #context: ExecutorContext;
   readonly #task: AssignedTask;
   readonly #dependencies: Dependencies;
+  readonly #anonymous: AnonymousVolume[] = [];
 
   constructor(context: ExecutorContext, task: AssignedTask, dependencies: Dependencies) {
     this.#context = context;
@@ -115,6 +117,7 @@ export class Preparation {
       stopSignal: signalNumber(container.StopSignal || image.config.stopSignal),
       ports: [],
       ...nonEmpty({ volumes: this.#context.volumes.usedBy(id) }),
+      ...nonEmpty({ anonymousVolumes: this.#anonymous.slice(0, anonymousVolumesMax) }),
       ...defined({ gateway: sandbox.gateway, health }),
     };
     const labels = {
@@ -154,6 +157,8 @@ export class Preparation {
       signal,
       canProtectSubmounts: () => this.#context.canProtectSubmounts(),
       withImage: (work) => this.#withImage(image, work),
+      // The managers refuse a status with a text of more than 1,024 characters.
+      onAnonymous: ({ name, target }) => this.#anonymous.push({ name, target: target.slice(0, 1024) }),
     });
   }
 

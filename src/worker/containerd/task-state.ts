@@ -5,6 +5,7 @@
 import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { PortConfig } from '../../model/spec.ts';
+import type { AnonymousVolume } from '../../model/volume.ts';
 import type { Exit } from '../executor/port.ts';
 import { run } from '../run.ts';
 import { isMissing, readOrUndefined, removeTree, writeAtomically, writeSmallFile } from '../storage/files.ts';
@@ -20,6 +21,7 @@ export interface ContainerRecord {
   readonly health?: HealthPlan;
   /** Names of its volumes. */
   readonly volumes?: readonly string[];
+  readonly anonymousVolumes?: readonly AnonymousVolume[];
   /** It was told to stop because the host shuts down, so its exit does not end the task. */
   readonly halted?: true;
 }
