@@ -3,6 +3,7 @@
  * run here and nowhere else. This file only composes: `peer-api.ts` serves other nodes,
  * `backend.ts` the HTTP API.
  */
+import { convertObjects } from '../legacy/objects.ts';
 import { assert } from '../lib/assert.ts';
 
 import type { Clock } from '../lib/clock.ts';
@@ -151,6 +152,7 @@ export class Manager {
     const losses = this.#losses;
     await consensus.readBarrier(); // acting on an old copy would undo what the last leader did
     await bootstrap?.(attributed(store, 'leader'));
+    await convertObjects(attributed(store, 'leader'));
     await settleStamps(attributed(store, 'leader'), clock.now());
     if (losses !== this.#losses) return; // the next transition looks again
     this.#lossesWhenLed = losses;

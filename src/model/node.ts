@@ -89,6 +89,8 @@ export interface NodeDescription {
   readonly dataPathAddr?: string;
   /** The certificate in use. Absent: the node's version does not report it. */
   readonly certificate?: NodeCertificate;
+  /** The kinds that it can store as a manager (`kinds.ts`). Absent: those of its release. */
+  readonly reads?: readonly string[];
   /** Its host shuts down, so it stops its containers. */
   readonly halting?: true;
   /** Its version knows the leases of exclusive tasks, as an agent and as a manager. */

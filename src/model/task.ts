@@ -73,6 +73,8 @@ export interface Task extends StoreObject {
    * epoch. It leaves like a task of a drained node.
    */
   readonly evictedAt?: number;
+  /** The id under which the first release showed its container. Clients may have kept it. */
+  readonly shownContainerId?: string;
   /** The generic resources that the scheduler reserved for it: counts and names. */
   readonly genericResources?: readonly GenericResource[];
   /**

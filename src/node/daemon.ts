@@ -31,7 +31,7 @@ import { boundedLog } from './bounded-log.ts';
 import { handleBugs } from './bugs.ts';
 import { ClusterNode } from './cluster-node.ts';
 import { type DaemonOptions, optionWarnings } from './daemon-options.ts';
-import { lockDataDir } from './data-dir.ts';
+import { openDataDir } from './data-dir.ts';
 import { followLoad } from './engine-load.ts';
 import { haltAlone } from './halt.ts';
 import { listenOptionally } from './optional-listener.ts';
@@ -77,7 +77,7 @@ interface Start {
 async function startParts(options: DaemonOptions, { parts, log, halts, end }: Start): Promise<void> {
   await assertUnused(options.socket); // before anything is touched that the other one uses
   await mkdir(options.dataDir, { recursive: true, mode: 0o711 });
-  parts.add(await lockDataDir(options.dataDir));
+  parts.add(await openDataDir(options.dataDir));
   for (const line of checkPrograms({ hasContainerd: existsSync(options.containerd) })) log.warn(line);
   for (const line of optionWarnings(options)) log.warn(line);
   await warnOfPrivateMounts(log);

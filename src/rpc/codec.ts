@@ -126,6 +126,7 @@ const description = bounded(
     }),
     halting: optional(set),
     leases: optional(set),
+    reads: optional(list(short, 1000)),
     allows: optional(list(short, 100)),
     cdiDevices: optional(list(short, 1000)),
     runtimes: optional(list(short, 1000)),
@@ -322,7 +323,8 @@ export function decodeIssueRequest(document: object): IssueRequest {
 }
 
 export function decodeJoin(document: object): RaftJoinRequest {
-  if (!shape({ addr: endpoint, raftId: optional(number) })(document)) throw malformed('request to join');
+  if (!shape({ addr: endpoint, raftId: optional(number), reads: optional(list(short, 1000)) })(document))
+    throw malformed('request to join');
   return document as RaftJoinRequest;
 }
 

@@ -1,6 +1,7 @@
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { nanosToMs } from '../../model/defaults.ts';
+import { assertMayManage } from '../../model/kinds.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Cluster, Node } from '../../model/objects.ts';
 import type { NodeSpec } from '../../model/spec.ts';
@@ -24,6 +25,7 @@ export const updateNode: Handler<'node.update'> = async (options, request) => {
     const node = lookup(tx, 'node', request.id);
     checkVersion(node, request.version);
     if (node.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(options, tx, node);
+    if (node.spec.Role === 'worker' && spec.Role === 'manager') assertMayManage(tx, node);
     const { meta: _, drainedAt: _since, ...draft } = node;
     tx.update('node', { ...draft, spec, ...drained(node, spec, tx.now) });
   });

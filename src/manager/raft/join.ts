@@ -2,8 +2,10 @@
  * How a node joins the Raft group: it asks a manager, follows redirects to the leader, and waits
  * for the end of an election.
  */
+
 import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { readableKinds } from '../../model/kinds.ts';
 import type { Dialer, RaftJoinResponse } from '../../rpc/port.ts';
 
 export interface JoinOptions {
@@ -36,7 +38,7 @@ export async function joinGroup(options: JoinOptions): Promise<RaftJoinResponse>
     options.check();
     const peer = dialer.dial(addr);
     try {
-      const answer = await peer.joinRaft({ addr: options.addr });
+      const answer = await peer.joinRaft({ addr: options.addr, reads: readableKinds() });
       if ((answer.recoveredAt ?? 0) < options.recoveredAt)
         throw new ClusterError(
           'unavailable',
