@@ -200,6 +200,10 @@ export interface ManagerBackend extends Control {
    * because its copy may be old.
    */
   assertFresh(): void;
+  /** What is wrong with this manager's disk or log, and what to do. Empty: nothing. */
+  problem(): string;
+  /** Calls `handle` when `problem` changes. Returns the function that unsubscribes. */
+  onProblem(handle: () => void): () => void;
   /**
    * Calls `handle` after each commit with its changes. `handle` must only record them. Returns the
    * function that unsubscribes.

@@ -32,6 +32,7 @@ import { handleBugs } from './bugs.ts';
 import { ClusterNode } from './cluster-node.ts';
 import { type DaemonOptions, optionWarnings } from './daemon-options.ts';
 import { openDataDir } from './data-dir.ts';
+import { explainDisk } from './disk-errors.ts';
 import { followLoad } from './engine-load.ts';
 import { haltAlone } from './halt.ts';
 import { listenOptionally } from './optional-listener.ts';
@@ -64,7 +65,7 @@ export async function runDaemon(options: DaemonOptions, { halts = false } = {}):
     ended: ended.promise,
     clock: realClock,
     log,
-  });
+  }).catch((error: unknown) => Promise.reject(explainDisk(error, options.dataDir)));
 }
 
 interface Start {

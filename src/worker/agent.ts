@@ -29,7 +29,7 @@ import { TaskState } from '../model/task-state.ts';
 import type { Dialer } from '../rpc/port.ts';
 import { AssignmentInbox } from './assignments.ts';
 import type { Examiner } from './examiner.ts';
-import type { Executor } from './executor/port.ts';
+import type { Executor, ProblemSource } from './executor/port.ts';
 import { Halt } from './halt.ts';
 import { ImageCollector } from './image-collector.ts';
 import { LogSubscriptions } from './log-subscriptions.ts';
@@ -58,6 +58,8 @@ export interface AgentOptions {
   /** Absent: this node has no networks. */
   readonly network?: NetworkStateDriver | undefined;
   readonly examiner?: Examiner | undefined;
+  /** Problems of this node's manager, which the agent reports with its own. */
+  readonly managerProblems?: ProblemSource;
   /** Facts of this node's certificate, for the managers. */
   readonly certificate?: () => NodeCertificate;
   /** Closed by `stop` and `leave`. */
@@ -155,7 +157,7 @@ class NodeAgent implements Agent {
     this.#volumes = new VolumeReports({ volumes: executor.volumes, clock, log, send });
     const { images, forwarding } = executor;
     this.#images = images && new ImageCollector({ images, tasks: this.#tasks, clock, log, send });
-    const others = [this.#images, forwarding].filter((source) => source !== undefined);
+    const others = [this.#images, forwarding, options.managerProblems].filter((source) => source !== undefined);
     this.#networks = new NodeNetworks({ driver: options.network, others, clock, log, send });
     this.#session = new ManagerSession({
       dialer,

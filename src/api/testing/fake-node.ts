@@ -231,6 +231,8 @@ function backendOf(node: FakeNode): ManagerBackend {
     assertFresh() {
       if (!node.isFresh) throw new ClusterError('unavailable', 'The swarm does not have a leader.');
     },
+    problem: () => '',
+    onProblem: () => () => {},
     events: node.events,
     onCommit(handle) {
       node.commitListeners++;
