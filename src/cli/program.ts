@@ -305,6 +305,11 @@ export const nouns: readonly Noun[] = [
         summary: 'Say why a task is where it is, or what it waits for',
         load: () => import('./task/explain.ts'),
       },
+      {
+        name: 'move',
+        summary: 'Start a task without its data, or with another copy of it',
+        load: () => import('./task/move.ts'),
+      },
     ],
   },
   {

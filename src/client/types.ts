@@ -35,6 +35,8 @@ export interface ApiService extends ApiObject {
     readonly RunningTasks: number;
     readonly DesiredTasks: number;
     readonly CompletedTasks: number;
+    /** Sentences about tasks that wait for their data, and about second copies of a volume. */
+    readonly TsCluster?: { readonly DataWaits: readonly string[]; readonly DataCopies: readonly string[] };
   };
   readonly JobStatus?: { readonly JobIteration?: { readonly Index?: number }; readonly LastExecution?: string };
   /** A tscluster extension. */

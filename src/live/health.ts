@@ -71,10 +71,14 @@ export function health({ loaded, error, nodes, services }: ClusterState): Status
     ...finding('busy', having('Updating', 'Rolling back'), ['service', 'updating']),
   ];
   const [worst] = findings;
+  // A service that is down comes before one that only has a second copy of its volume.
+  const data = [...having('Down', 'Degraded'), ...services.values()].find((one) => one.dataWarning)?.dataWarning;
   if (worst !== undefined) {
     const list = new Intl.ListFormat('en-GB').format(findings.map(({ text }) => text));
-    return { level: worst.level, text: `${capitalized(list)}.` };
+    const level = data !== undefined && worst.level === 'busy' ? 'warning' : worst.level;
+    return { level, text: `${capitalized(list)}.${data === undefined ? '' : ` ${data}`}` };
   }
+  if (data !== undefined) return { level: 'warning', text: data };
   if (services.size === 0) return { level: 'ok', text: 'The cluster is ready for its first service.' };
   return { level: 'ok', text: `All is well: ${count(services.size, 'service')} on ${count(nodes.size, 'node')}.` };
 }

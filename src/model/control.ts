@@ -8,7 +8,7 @@ import type { Histogram } from '../lib/histogram.ts';
 import type { LogLine, LogQuery } from './assignment.ts';
 import type { ClusterChanges } from './cluster-spec.ts';
 import type { AuditRecord, EventSource } from './event.ts';
-import type { Forecast } from './explain.ts';
+import type { Forecast, NodeForecast } from './explain.ts';
 import type { ImageList } from './image.ts';
 import type { NetworkState } from './network.ts';
 import type { NodeStream } from './node-stream.ts';
@@ -54,6 +54,8 @@ export interface ControlMethods {
     response: { warnings: string[]; forecast: Forecast };
   };
   'service.remove': { request: { id: string }; response: Record<string, never> };
+  /** Sends a slot to another copy of its volume, or to an empty one. `task`: `db.1`, or an id. */
+  'task.move': { request: { task: string; node?: string; withoutData: boolean }; response: { hostname: string } };
   'secret.create': { request: Creating & { spec: SecretSpec }; response: { id: string } };
   'secret.update': { request: { id: string; version: number; spec: SecretSpec }; response: Record<string, never> };
   'secret.remove': { request: { id: string }; response: Record<string, never> };
@@ -80,6 +82,8 @@ export interface ControlMethods {
   /** Checks each step in this order as if the ones before it were done. Writes nothing. */
   'plan.check': { request: PlanRequest; response: Record<string, never> };
   'node.update': { request: { id: string; version: number; spec: NodeSpec }; response: Record<string, never> };
+  /** Checks an update, or without `spec` a removal, and says what it would do. Writes nothing. */
+  'node.dryRun': { request: { id: string; spec?: NodeSpec }; response: NodeForecast };
   /** Lets a node with an expired certificate renew it: once, within a day. */
   'node.readmit': { request: { id: string }; response: Record<string, never> };
   'node.remove': { request: { id: string; force: boolean }; response: Record<string, never> };

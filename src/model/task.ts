@@ -88,6 +88,8 @@ export interface Task extends StoreObject {
   readonly volumeDrivers?: readonly string[];
   /** For users: the scheduler assigned it to another node than the one with its local volume. */
   readonly dataWarning?: string;
+  /** A user chose this node for the slot's data: its tasks go there from now on (`task move`). */
+  readonly movesTo?: string;
   /** The cluster's default when the task was created. Absent: its spec has one. */
   readonly logDriver?: NonNullable<TaskSpec['LogDriver']>;
   /** Only failed tasks have it, and older ones lose it (`manager/orchestrator/outputs.ts`). */

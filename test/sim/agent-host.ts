@@ -8,6 +8,7 @@ import type { Controller, Dependencies, Executor } from '../../src/worker/execut
 import type { NetworkStateDriver } from '../../src/worker/network/network-driver.ts';
 import { applyTaskDbChange, type StoredTask, type TaskDb, type TaskDbChange } from '../../src/worker/task-db.ts';
 import { NodeIdentity } from './certificates.ts';
+import { HostVolumes } from './data.ts';
 import { createDialer } from './dialer.ts';
 import { HostWatchdog } from './leases.ts';
 import { ProcessClock } from './process-clock.ts';
@@ -24,6 +25,7 @@ export class AgentHost {
   readonly #world: World;
   readonly #disk: TaskDisk;
   readonly #watchdog: HostWatchdog;
+  readonly #volumes: HostVolumes;
   readonly identity: NodeIdentity | undefined;
   #memoryBytes = memoryDescription.resources.MemoryBytes ?? 0;
   #managers: readonly ManagerPeer[];
@@ -59,6 +61,7 @@ export class AgentHost {
     });
     this.#disk = new TaskDisk(clock, random);
     this.#watchdog = new HostWatchdog(clock, this.executor);
+    this.#volumes = new HostVolumes(world);
     this.identity = world.root && new NodeIdentity(world, this.name, world.root);
     this.#managers = [1, 2, 3].map((manager) => ({ nodeId: `m${manager}`, addr: `m${manager}:2377` }));
   }
@@ -93,7 +96,10 @@ export class AgentHost {
       dialer: { dial: (addr) => ((this.#attempts += 1), createDialer(this.#world, clock).dial(addr)) },
       managers: this.#managers,
       executor: {
-        ...guarded(sabotage.executor?.(this.executor, this.name) ?? this.executor, clock, stops),
+        ...this.#volumes.addTo(
+          guarded(sabotage.executor?.(this.executor, this.name) ?? this.executor, clock, stops),
+          clock,
+        ),
         watchdog: this.#watchdog,
       },
       network: networks && guardedNetwork(sabotage.network?.(networks, this.name) ?? networks, clock),

@@ -9,6 +9,7 @@ import { isTerminal, TaskState } from '../../src/model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../src/model/view.ts';
 import { Addresses } from './addresses.ts';
 import { slowMs } from './agent-host.ts';
+import { Homes } from './data.ts';
 import { Doubles } from './doubles.ts';
 import { OneWriter } from './leases.ts';
 import type { ManagerHost } from './manager-host.ts';
@@ -46,6 +47,7 @@ export class Checkers {
   readonly #addresses: Addresses;
   readonly #doubles: Doubles;
   readonly #oneWriter: OneWriter;
+  readonly #homes: Homes;
   #newest = 0;
   #newestWork = 0;
 
@@ -56,6 +58,7 @@ export class Checkers {
     this.#addresses = new Addresses(world);
     this.#doubles = new Doubles(world);
     this.#oneWriter = new OneWriter(world);
+    this.#homes = new Homes(world);
   }
 
   /** The number of allocated resources. */
@@ -81,6 +84,7 @@ export class Checkers {
     this.#addresses.committed(commit.events);
     this.#doubles.committed(commit.events);
     this.#oneWriter.committed(commit.events);
+    this.#homes.committed(commit.events);
     this.#world.stops.committed(commit.events);
     for (const event of commit.events) this.#world.trace(`${host} v${commit.version} ${describe(event)}`);
   }
@@ -90,6 +94,7 @@ export class Checkers {
     this.#raftIsSafe();
     this.#doubles.step();
     this.#oneWriter.step();
+    this.#homes.step();
     this.#noLongDoubles();
     this.#absenceIsNoticed();
     this.#steps += 1;

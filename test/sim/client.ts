@@ -9,6 +9,7 @@ import { between, type Random, seededRandom } from '../../src/lib/random.ts';
 import type { ControlMethod, ControlRequest, ControlResponse, ManagerBackend } from '../../src/model/control.ts';
 import type { Service } from '../../src/model/objects.ts';
 import type { NodeRole, ServiceMode, ServiceSpec, TaskSpec } from '../../src/model/spec.ts';
+import { isSingle, withData } from './data.ts';
 import { exclusive } from './leases.ts';
 import type { World } from './world.ts';
 
@@ -84,7 +85,8 @@ export class Client {
   async createService(replicas: number): Promise<void> {
     const backend = this.#backend();
     if (backend === undefined) return;
-    const spec = this.#newSpec(backend, replicas);
+    const number = this.#count;
+    const spec = withData(this.#newSpec(backend, replicas), number);
     const answer = await this.#call(backend, 'service.create', { spec });
     if (answer === undefined) return;
     this.#services.set(answer.id, { certain: fingerprint(spec), removing: false });
@@ -215,7 +217,7 @@ export class Client {
   #scale(backend: ManagerBackend, service: Service): Promise<void> {
     // A published port is taken once per node.
     const isHost = service.spec.EndpointSpec?.Ports?.[0]?.PublishMode === 'host';
-    const most = isHost ? this.#world.agents.length : replicasMax;
+    const most = isHost ? this.#world.agents.length : isSingle(service.spec) ? 1 : replicasMax;
     // Global services cannot be scaled, and to scale a job is to run it again: both are changed
     // like any other.
     if (service.spec.Mode.Replicated === undefined) return this.#update(backend, service);

@@ -23,6 +23,7 @@ import type { NetworkStateDriver } from '../../src/worker/network/network-driver
 import { AgentHost } from './agent-host.ts';
 import { Checkers } from './checkers.ts';
 import { Client } from './client.ts';
+import { Owners } from './data.ts';
 import { Faults } from './faults.ts';
 import { ManagerHost } from './manager-host.ts';
 import { SimNetwork } from './network.ts';
@@ -74,6 +75,7 @@ export class World {
   readonly root: Authority | undefined;
   readonly client: Client;
   readonly faults: Faults;
+  readonly #owners: Owners;
   /** By Raft group: members of one do not hear those of another. */
   readonly #buses = new Map<number, MemoryBus>();
   readonly #checkers = new Map<number, Checkers>();
@@ -100,6 +102,7 @@ export class World {
     this.#agentLookup = new Map(this.agents.map((agent) => [agent.name, agent]));
     this.client = new Client(this, seed);
     this.faults = new Faults(this, seed);
+    this.#owners = new Owners(this, seed);
     new Workload(this, seed).start();
     const skews = seededRandom(seed * 8 + 7);
     for (const { name } of [...this.managers, ...this.agents])
@@ -112,9 +115,11 @@ export class World {
     this.trace('faults begin');
     this.faults.start();
     this.client.start();
+    this.#owners.start();
     await this.pass(faultsMs);
     this.trace('faults end');
     this.client.stop();
+    this.#owners.stop();
     this.faults.stop();
     this.network.healAll();
     await this.until(

@@ -60,8 +60,8 @@ async function findServices(
   names: readonly string[],
 ): Promise<{ services: ApiService[]; missing: string[] }> {
   const [byId, byName] = await Promise.all([
-    client.services.list({ id: [...names] }),
-    client.services.list({ name: [...names] }),
+    client.services.list({ id: [...names] }, { status: true }),
+    client.services.list({ name: [...names] }, { status: true }),
   ]);
   const services: ApiService[] = [];
   const missing: string[] = [];
