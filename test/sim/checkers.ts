@@ -12,6 +12,7 @@ import { slowMs } from './agent-host.ts';
 import { Homes } from './data.ts';
 import { Doubles } from './doubles.ts';
 import { OneWriter } from './leases.ts';
+import { Failovers } from './failovers.ts';
 import type { ManagerHost } from './manager-host.ts';
 import type { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
@@ -28,6 +29,8 @@ const doubleLimitMs = 15_000;
  */
 const awayLimitMs = 12_000;
 const goodbyeLimitMs = 35_000;
+/** A node that starts the tasks of a lost one has 15 s instead of 3 s. */
+const busyLimitMs = 24_000;
 /** The interval in steps between full state comparisons, the most expensive check. */
 const replicaCheckEvery = 100;
 
@@ -48,6 +51,7 @@ export class Checkers {
   readonly #doubles: Doubles;
   readonly #oneWriter: OneWriter;
   readonly #homes: Homes;
+  readonly failovers: Failovers;
   #newest = 0;
   #newestWork = 0;
 
@@ -59,6 +63,7 @@ export class Checkers {
     this.#doubles = new Doubles(world);
     this.#oneWriter = new OneWriter(world);
     this.#homes = new Homes(world);
+    this.failovers = new Failovers(world);
   }
 
   /** The number of allocated resources. */
@@ -85,6 +90,7 @@ export class Checkers {
     this.#doubles.committed(commit.events);
     this.#oneWriter.committed(commit.events);
     this.#homes.committed(commit.events);
+    this.failovers.committed(commit.events);
     this.#world.stops.committed(commit.events);
     for (const event of commit.events) this.#world.trace(`${host} v${commit.version} ${describe(event)}`);
   }
@@ -95,6 +101,7 @@ export class Checkers {
     this.#doubles.step();
     this.#oneWriter.step();
     this.#homes.step();
+    this.failovers.step();
     this.#noLongDoubles();
     this.#absenceIsNoticed();
     this.#steps += 1;
@@ -200,7 +207,8 @@ export class Checkers {
       else if (known?.leader !== clock) this.#away.set(agent.name, { leader: clock, since: now });
       else {
         const state = leader.process?.store.view.get('node', agent.name)?.status.state ?? 'down';
-        const limitMs = state === 'disconnected' ? goodbyeLimitMs : awayLimitMs;
+        const silentLimitMs = this.failovers.isBusy(agent.name, awayLimitMs) ? busyLimitMs : awayLimitMs;
+        const limitMs = state === 'disconnected' ? goodbyeLimitMs : silentLimitMs;
         if (state !== 'down' && now - known.since > limitMs)
           world.fail(`${agent.name} is away for ${limitMs} ms and still ${state}`);
       }

@@ -1,6 +1,7 @@
 /** Injects faults. The seed decides their kind, time and duration. Every fault heals by itself. */
 import { between, type Random, seededRandom } from '../../src/lib/random.ts';
 import type { ManagerHost } from './manager-host.ts';
+import { drawStorm } from './storms.ts';
 import type { World } from './world.ts';
 
 /** Starts a fault and returns the function that heals it. */
@@ -55,10 +56,11 @@ export class Faults {
   }
 
   #begin(): void {
-    this.#start(...this.#draw());
+    if (between(this.#random, 0, 11) === 0) this.#start(...drawStorm(this.#world, this.#random));
+    else this.#start(...this.#draw());
   }
 
-  #start(name: string, fault: Fault): void {
+  #start(name: string, fault: Fault, ms?: number): void {
     if (this.#pending.has(name)) return;
     // Usually preserves a quorum, so that the leader's loops are exercised.
     const managersHit = [...this.#pending.keys()].filter(hitsManager).length;
@@ -71,7 +73,7 @@ export class Faults {
       this.#world.trace(`end of ${name}`);
       undo();
     };
-    const cancel = this.#world.clock.timer(between(this.#random, ...lengthMs), end);
+    const cancel = this.#world.clock.timer(ms ?? between(this.#random, ...lengthMs), end);
     this.#pending.set(name, end);
   }
 

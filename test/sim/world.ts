@@ -248,7 +248,7 @@ export class World {
     return (
       this.faults.none &&
       this.network.healthy &&
-      this.agents.every((agent) => agent.connected) &&
+      this.agents.every((agent) => agent.connected && agent.clock?.frozen === false) &&
       this.managers.every(({ process }) => process !== undefined)
     );
   }
