@@ -56,7 +56,11 @@ interface View {
   /** The addresses that the service's name resolves to. */
   readonly addresses: readonly string[];
   readonly virtual: readonly string[];
-  readonly tasks: readonly { readonly hostname: string; readonly addresses: readonly string[] }[];
+  readonly tasks: readonly {
+    readonly name: string;
+    readonly hostname: string;
+    readonly addresses: readonly string[];
+  }[];
   /** All of its tasks, also those on other networks only. */
   readonly hostnames: ReadonlySet<string>;
 }
@@ -64,7 +68,11 @@ interface View {
 function viewOf(service: Service, network: string, { endpoints, networks }: Truth): View {
   const own = endpoints.filter((endpoint) => endpoint.service === service.name);
   const here = own.filter(({ addresses }) => addresses.has(network));
-  const tasks = here.map((task) => ({ hostname: hostnameOf(task), addresses: task.addresses.get(network) ?? [] }));
+  const tasks = here.map((task) => ({
+    name: task.name,
+    hostname: hostnameOf(task),
+    addresses: task.addresses.get(network) ?? [],
+  }));
   const virtual = service.dnsrr ? [] : (service.vips.get(network) ?? []);
   return {
     suffix: `.${networks.get(network)}`,
@@ -100,10 +108,10 @@ function onNetwork(service: Service, view: View): readonly Expectation[] {
   found.push(...resolves(`tasks.${service.name}${suffix}`, all));
   for (const address of virtual)
     found.push(...answersOne(address, view.hostnames), pointsTo(address, service.name + suffix));
-  for (const { hostname, addresses } of tasks) {
-    found.push(...resolves(hostname + suffix, addresses));
+  for (const { name, hostname, addresses } of tasks) {
+    found.push(...resolves(hostname + suffix, addresses), ...resolves(name + suffix, addresses));
     for (const address of addresses)
-      found.push(...answersOne(address, new Set([hostname])), pointsTo(address, hostname + suffix));
+      found.push(...answersOne(address, new Set([hostname])), pointsTo(address, name + suffix));
   }
   return found;
 }

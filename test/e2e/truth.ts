@@ -9,6 +9,8 @@ export interface HostPort {
 
 export interface Endpoint {
   readonly taskId: string;
+  /** `web.1.ID`, or with the node's id in place of a slot. */
+  readonly name: string;
   readonly service: string;
   readonly node: string;
   /** Network id → addresses. */
@@ -61,6 +63,7 @@ interface ApiTask {
   readonly ID: string;
   readonly ServiceID: string;
   readonly NodeID?: string;
+  readonly Slot?: number;
   readonly DesiredState: string;
   readonly Status: { readonly State: string; readonly PortStatus?: { readonly Ports?: readonly ApiPort[] } };
   readonly NetworksAttachments?: readonly { readonly Network: { readonly ID: string }; readonly Addresses: string[] }[];
@@ -132,6 +135,7 @@ function readTask(task: ApiTask, service: string, node: string): Endpoint {
   const attachments = (task.NetworksAttachments ?? []).filter(({ Network }) => Network.ID !== 'ingress');
   return {
     taskId: task.ID,
+    name: `${service}.${task.Slot || task.NodeID}.${task.ID}`,
     service,
     node,
     addresses: new Map(attachments.map((one) => [one.Network.ID, one.Addresses.map(plain)])),

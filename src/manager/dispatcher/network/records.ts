@@ -122,9 +122,10 @@ function gatewayOf(task: Task, node: Node | undefined): string | undefined {
   return subnet !== undefined && contains(subnet, gateway) ? gateway : undefined;
 }
 
+/** Reverse lookups give the first one. */
 function namesOf(task: Task, node: Node | undefined): readonly string[] {
   const name = taskName(task);
-  const names = [task.id.slice(0, 12), name];
+  const names = [name, task.id.slice(0, 12)];
   const hostname = hostnameOf(task, node);
   return hostname === '' || names.includes(hostname) ? names : [...names, hostname];
 }

@@ -61,7 +61,7 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
         taskId: task.id,
         nodeId: task.nodeId,
         serviceId: task.serviceId,
-        names: [task.id.slice(0, 12), `${task.serviceName}.${task.slot || task.nodeId}.${task.id}`],
+        names: [`${task.serviceName}.${task.slot || task.nodeId}.${task.id}`, task.id.slice(0, 12)],
         attachments: task.attachments ?? [],
         ...defined({ gateway: task.status.container?.gateway }),
         active: active(task, nodeOf(task)),
