@@ -5,7 +5,7 @@ const { enableCompileCache, flushCompileCache } = require('node:module');
 const args = process.argv.slice(2);
 // The full bundle runs every command, so a service that has one of these names only costs time.
 const needsNode = args.some((word) => ['daemon', 'dev', 'dashboard', 'backup', 'restore'].includes(word));
-const bundle = args[0] === 'names' ? 'names' : needsNode ? 'full' : 'client';
+const bundle = ['names', '__copy'].includes(args[0]) ? 'names' : needsNode ? 'full' : 'client';
 
 const { HOME, XDG_CACHE_HOME = HOME && `${HOME}/.cache` } = process.env;
 const caches = process.getuid() === 0 ? '/var/cache' : XDG_CACHE_HOME;

@@ -70,17 +70,21 @@ export class ContainersClient {
     return this.#http.stream('GET', `/v${apiVersion}/containers/${enc(container)}/archive`, { query: { path } });
   }
 
-  /** Unpacks an archive into a folder of a container. */
-  async putArchive(container: string, path: string, upload: Readable): Promise<void> {
-    await this.#http.json('PUT', `/containers/${enc(container)}/archive`, { query: { path }, upload });
+  /** Unpacks an archive into a folder of a container. `copyUIDGID`: for the container's user. */
+  async putArchive(container: string, path: string, upload: Readable, copyUIDGID = false): Promise<void> {
+    const query = { path, copyUIDGID, noOverwriteDirNonDir: true };
+    await this.#http.json('PUT', `/containers/${enc(container)}/archive`, { query, upload });
   }
 
   /** Errors: `not_found`. */
   async isDirectory(container: string, path: string): Promise<boolean> {
-    const { mode, linkTarget } = await this.#pathStat(container, path);
-    if (linkTarget === '') return mode >= goDirectory;
-    const target = await this.#pathStat(container, posix.resolve(posix.dirname(path), linkTarget));
-    return target.mode >= goDirectory;
+    return (await this.#pathStat(container, path)).mode >= goDirectory;
+  }
+
+  /** Where a link leads, or else the path itself. Errors: `not_found`. */
+  async followLink(container: string, path: string): Promise<string> {
+    const { linkTarget } = await this.#pathStat(container, path);
+    return linkTarget === '' ? path : posix.resolve(posix.dirname(path), linkTarget);
   }
 
   async #pathStat(container: string, path: string): Promise<{ readonly mode: number; readonly linkTarget: string }> {

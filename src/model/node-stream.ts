@@ -35,6 +35,46 @@ export interface ExecRequest {
   readonly output: boolean;
 }
 
+/** `cp`. The node answers with `pathStat`. A tar archive follows, and `exit` if all went well. */
+export interface CopyRequest {
+  readonly kind: 'copy';
+  readonly taskId: string;
+  /** `pack`: the node sends the archive of `path`. `unpack`: it receives one for that folder. */
+  readonly action: 'stat' | 'pack' | 'unpack';
+  /** Absolute. With `/` or `/.` at its end, a link stands for its folder. */
+  readonly path: string;
+  /** Unpacked files belong to the container's user, unless that is root. */
+  readonly givesToUser?: boolean;
+  /** Unpacking replaces no folder by something else, nor the reverse. */
+  readonly keepsTypes?: boolean;
+}
+
+export interface PathStat {
+  /** The raw `st_mode`. */
+  readonly mode: number;
+  readonly size: number;
+  /** Ms since the epoch. */
+  readonly changedAt: number;
+  /** Empty unless it is a link. */
+  readonly linkTarget: string;
+}
+
+/** One run of a health check. Times are ms since the epoch. */
+export interface HealthResult {
+  readonly startedAt: number;
+  readonly endedAt: number;
+  /** -1: it did not start, or took too long. */
+  readonly exitCode: number;
+  readonly output: string;
+}
+
+export interface HealthLog {
+  /** Failures in a row that count towards the retries. */
+  readonly failingStreak: number;
+  /** Oldest first. */
+  readonly results: readonly HealthResult[];
+}
+
 /** A process of a container, as its host sees it. */
 export interface ProcessInfo {
   readonly pid: number;
@@ -73,6 +113,9 @@ export interface Usage {
 /** Manager → node: a request first. */
 export type ToNode =
   | ExecRequest
+  | CopyRequest
+  /** Answered with `health`. */
+  | { readonly kind: 'queryHealth'; readonly taskId: string }
   /** Answered with `processes`. */
   | { readonly kind: 'top'; readonly taskId: string }
   /** Answered with `usage` each second. Another one replaces the list. */
@@ -97,6 +140,9 @@ export type FromNode =
   | { readonly kind: 'hello'; readonly id: string; readonly refusal?: string }
   | { readonly kind: 'started'; readonly pid: number }
   | { readonly kind: 'exit'; readonly exitCode: number }
+  | { readonly kind: 'pathStat'; readonly stat: PathStat }
+  /** Without `log`: the node runs no health check in this container. */
+  | { readonly kind: 'health'; readonly log?: HealthLog }
   | { readonly kind: 'processes'; readonly processes: readonly ProcessInfo[] }
   /** By task. Null: its container does not run. */
   | { readonly kind: 'usage'; readonly usages: Readonly<Record<string, Usage | null>> }
@@ -117,3 +163,5 @@ export type ManagerStream = ByteStream<FromNode, ToNode>;
 export const nodeStreamsMax = 64;
 /** Processes of one container in one answer. */
 export const processesMax = 1_000;
+/** Results of a health check that a node keeps, as Docker does. */
+export const healthResultsMax = 5;

@@ -11,7 +11,7 @@ import { type AgentMessage, type ManagerMessage, networkProblemsMax } from '../m
 import { groupNodesMax, probedPortsMax } from '../model/doctor.ts';
 import { imageDetailsCharsMax, imagesMax } from '../model/image.ts';
 import { parseAddress } from '../model/ip.ts';
-import { type FromNode, processesMax, type ToNode } from '../model/node-stream.ts';
+import { type FromNode, healthResultsMax, processesMax, type ToNode } from '../model/node-stream.ts';
 import { usageStepsMax } from '../model/usage.ts';
 import { anonymousVolumesMax, knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
 import type { Group, IssueRequest, LogsAsk, LogsMessage, RaftJoinRequest } from './port.ts';
@@ -271,10 +271,13 @@ const probeResult = shape({
   heard: list(shape({ path: short, nodeId: short }), 3 * groupNodesMax),
   ports: list(shape({ port: portNumber, isAnswered: flag }), probedPortsMax),
 });
+const healthResult = shape({ startedAt: timestamp, endedAt: timestamp, exitCode: whole, output: text });
 const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   hello: shape({ id: short, refusal: optional(short) }),
   started: shape({ pid: whole }),
   exit: shape({ exitCode: whole }),
+  pathStat: shape({ stat: shape({ mode: whole, size: number, changedAt: number, linkTarget: text }) }),
+  health: shape({ log: optional(shape({ failingStreak: whole, results: list(healthResult, healthResultsMax) })) }),
   processes: shape({ processes: list(processInfo, processesMax) }),
   usage: shape({ usages: dictionary((value) => value === null || usage(value)) }),
   rates: shape({ usage: shape({ host: rates, tasks: dictionary(rates), history }) }),

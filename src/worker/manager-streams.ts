@@ -5,17 +5,25 @@
 import { abortable } from '../lib/abortable.ts';
 import { ByteStream, type Channel, channels } from '../lib/byte-stream.ts';
 import { type Clock, sleep } from '../lib/clock.ts';
+import { defined } from '../lib/defined.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
-import { type ExecRequest, type ManagerStream, nodeStreamsMax, type ToNode, type Usage } from '../model/node-stream.ts';
+import {
+  type CopyRequest,
+  type ExecRequest,
+  type ManagerStream,
+  nodeStreamsMax,
+  type ToNode,
+  type Usage,
+} from '../model/node-stream.ts';
 import type { UsageQuery } from '../model/usage.ts';
 import type { Dialer, Peer } from '../rpc/port.ts';
 import type { Examiner } from './examiner.ts';
-import type { Execution, Executor } from './executor/port.ts';
+import type { Connection, Execution, Executor } from './executor/port.ts';
 import type { UsageHistory } from './usage-history.ts';
 
 export interface ManagerStreamsOptions {
-  readonly executor: Pick<Executor, 'exec' | 'processes' | 'usage' | 'connect'>;
+  readonly executor: Pick<Executor, 'exec' | 'processes' | 'usage' | 'connect' | 'copies' | 'healthLogs'>;
   readonly history?: UsageHistory | undefined;
   /** Absent: this node has no real disk or network to examine. */
   readonly examiner?: Examiner | undefined;
@@ -134,6 +142,10 @@ export class ManagerStreams {
     switch (request.kind) {
       case 'exec':
         return this.#exec(stream, request);
+      case 'copy':
+        return this.#copy(stream, request);
+      case 'queryHealth':
+        return this.#health(stream, request.taskId);
       case 'top':
         return this.#top(stream, request.taskId);
       case 'stats':
@@ -153,6 +165,18 @@ export class ManagerStreams {
         // A newer manager may send unknown requests.
         throw new ClusterError('unimplemented', `this node cannot do ${(request as ToNode).kind}: update it`);
     }
+  }
+
+  async #copy(stream: ManagerStream, request: CopyRequest): Promise<void> {
+    const copy = await this.#options.executor.copies?.start(request, stream.ended);
+    if (copy === undefined) throw new ClusterError('unimplemented', 'the runtime of this node copies no files');
+    stream.send({ kind: 'pathStat', stat: copy.stat });
+    await relay(stream, copy);
+    stream.send({ kind: 'exit', exitCode: 0 });
+  }
+
+  async #health(stream: ManagerStream, taskId: string): Promise<void> {
+    stream.send({ kind: 'health', ...defined({ log: this.#options.executor.healthLogs?.get(taskId) }) });
   }
 
   async #top(stream: ManagerStream, taskId: string): Promise<void> {
@@ -210,14 +234,7 @@ export class ManagerStreams {
     const connection = await this.#options.executor.connect(request.taskId, request.port);
     stream.send({ kind: 'connected' });
     stream.ended.addEventListener('abort', () => connection.destroy());
-    const input = async () => {
-      for await (const { bytes } of stream.chunks()) {
-        if (bytes.length === 0) return connection.end();
-        await connection.write(bytes);
-      }
-    };
-    input().catch(() => {}); // the client has gone, and the connection with it
-    for await (const bytes of connection.output) await stream.write(channels.output, bytes);
+    await relay(stream, connection);
   }
 
   async #exec(stream: ManagerStream, request: ExecRequest): Promise<void> {
@@ -263,6 +280,18 @@ export class ManagerStreams {
     const [oldest] = this.#detached.add(stream);
     if (this.#detached.size > detachedMax) oldest?.close();
   }
+}
+
+/** Passes bytes both ways until the output has ended. */
+async function relay(stream: ManagerStream, connection: Omit<Connection, 'destroy'>): Promise<void> {
+  const input = async () => {
+    for await (const { bytes } of stream.chunks()) {
+      if (bytes.length === 0) return connection.end();
+      await connection.write(bytes);
+    }
+  };
+  input().catch(() => {}); // the client has gone, and the connection with it
+  for await (const bytes of connection.output) await stream.write(channels.output, bytes);
 }
 
 /**

@@ -197,7 +197,7 @@ describe('our client', () => {
     expect(await host.ok(['exec', 'web.1', 'ls', '/tmp/real'])).toBe('linked\nnew\n');
   });
 
-  test('a container whose tar lies writes nothing beside what was asked for', async () => {
+  test("a container's own tar is not asked", async () => {
     const folder = join(host.dir, 'home');
     await execute('mkdir', ['-p', folder]);
     for (const name of ['passwd', 'planted']) await writeFile(join(host.dir, name), name);
@@ -205,8 +205,8 @@ describe('our client', () => {
     await host.ok(['cp', join(host.dir, 'lies.tar'), 'web.1:/tmp/lies.tar']);
     const lie = "rm -f $(which tar); printf '#!/bin/sh\ncat /tmp/lies.tar' > /bin/tar; chmod +x /bin/tar";
     await host.ok(['exec', 'web.1', 'sh', '-c', lie]);
-    expect((await host.cli(['cp', 'web.1:/etc/passwd', folder])).code).not.toBe(0);
-    expect(await readdir(folder)).not.toContain('planted');
+    await host.ok(['cp', 'web.1:/etc/passwd', folder]);
+    expect(await readdir(folder)).toEqual(['passwd']);
   });
 
   test("reaches a port that only the container's own programs reach", async () => {

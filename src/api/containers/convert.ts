@@ -2,6 +2,7 @@
 import { defined } from '../../lib/defined.ts';
 import { humanDuration } from '../../model/duration.ts';
 import { macOf, withoutPrefix } from '../../model/ip.ts';
+import type { HealthLog } from '../../model/node-stream.ts';
 import type { NetworkAddresses, Task } from '../../model/objects.ts';
 import type { Mount, PortConfig } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
@@ -42,8 +43,8 @@ export function listedContainer(view: ClusterView, task: Task, now: number) {
   };
 }
 
-/** The answer to `docker inspect`. */
-export function inspectedContainer(view: ClusterView, task: Task) {
+/** The answer to `docker inspect`. `log`: what the node has said of the health check. */
+export function inspectedContainer(view: ClusterView, task: Task, log?: HealthLog) {
   const { spec, status } = task;
   const [Path = '', ...Args] = commandOf(task);
   return {
@@ -51,7 +52,7 @@ export function inspectedContainer(view: ClusterView, task: Task) {
     Created: time(task.meta.createdAt),
     Path,
     Args,
-    State: convertState(task),
+    State: convertState(task, log),
     Image: digestOf(spec.ContainerSpec.Image),
     Name: `/${taskName(task)}`,
     RestartCount: 0,
@@ -91,10 +92,10 @@ function statusText(view: ClusterView, task: Task, now: number): string {
   return `Up ${humanDuration(Math.max(0, now - startedAt(task)))}${shown}`;
 }
 
-function convertState(task: Task) {
+function convertState(task: Task, log: HealthLog | undefined) {
   const { state, timestamp, err, container } = task.status;
   const hasEnded = isTerminal(state);
-  const health = healthOf(task);
+  const health = healthOf(task, log);
   return {
     Status: stateOf(task),
     Running: !hasEnded,
@@ -107,8 +108,18 @@ function convertState(task: Task) {
     Error: err,
     StartedAt: hasEnded && task.runningSince === undefined ? never : time(startedAt(task)),
     FinishedAt: hasEnded ? time(timestamp) : never,
-    ...(health === undefined ? {} : { Health: { Status: health, FailingStreak: 0, Log: [] } }),
+    ...(health === undefined ? {} : { Health: { Status: health, ...convertHealthLog(log) } }),
   };
+}
+
+function convertHealthLog({ failingStreak, results }: HealthLog = { failingStreak: 0, results: [] }) {
+  const Log = results.map(({ startedAt, endedAt, exitCode, output }) => ({
+    Start: time(startedAt),
+    End: time(endedAt),
+    ExitCode: exitCode,
+    Output: output,
+  }));
+  return { FailingStreak: failingStreak, Log };
 }
 
 function exitCodeOf({ status }: Task): number {
@@ -119,10 +130,10 @@ function startedAt({ runningSince, status }: Task): number {
   return runningSince ?? status.timestamp;
 }
 
-/** Undefined: the service's spec has no health check. That of the image is not known here. */
-export function healthOf({ spec, status }: Task): 'starting' | 'healthy' | 'unhealthy' | undefined {
+/** Undefined: it has no health check. Only the node's `log` shows that of the image. */
+export function healthOf({ spec, status }: Task, log?: HealthLog): 'starting' | 'healthy' | 'unhealthy' | undefined {
   const [test = 'NONE'] = spec.ContainerSpec.Healthcheck?.Test ?? [];
-  if (test === 'NONE') return undefined;
+  if (test === 'NONE' && log === undefined) return undefined;
   if (isTerminal(status.state)) return 'unhealthy';
   return status.state === TaskState.running ? 'healthy' : 'starting';
 }

@@ -1,6 +1,6 @@
 /**
  * The containers of the whole cluster. Lists and details come from this manager's copy of the
- * state: nodes are asked only for the ids of their images.
+ * state: nodes are asked only for the ids of their images, and for the results of health checks.
  */
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
@@ -16,6 +16,7 @@ import { convertTask } from '../tasks/convert.ts';
 import { unknown } from '../volumes/convert.ts';
 import { inspectedContainer, listedContainer } from './convert.ts';
 import { findContainer, serviceNamed } from './find.ts';
+import { healthLogOf } from './health-log.ts';
 import { filterKeys, selectContainers } from './select.ts';
 
 export function containerRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -30,10 +31,12 @@ export function containerRoutes(app: FastifyInstance, context: ApiContext): void
     );
   });
 
-  app.get('/containers/:id/json', (request, reply) => {
+  app.get('/containers/:id/json', async (request, reply) => {
     const view = freshView(context);
     const reference = pathId(request);
-    const container = { ...inspectedContainer(view, findContainer(view, reference)), ...sizes(request) };
+    const task = findContainer(view, reference);
+    const log = await healthLogOf(context, task);
+    const container = { ...inspectedContainer(view, task, log), ...sizes(request) };
     const object = swarmObject(view, reference);
     return respond.json(reply, object === undefined ? container : { ...object, ...container, Id: object.ID });
   });

@@ -1,23 +1,32 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { lstat, mkdtemp, rename, rm, stat, symlink } from 'node:fs/promises';
-import { basename, dirname, join, posix, resolve } from 'node:path';
+import { lstat, mkdtemp, realpath, rename, rm, stat } from 'node:fs/promises';
+import { dirname, join, posix, resolve } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 import { isKind } from '../../lib/errors.ts';
+import { toByteString } from '../../lib/tar.ts';
 import { writeTo } from '../../lib/write-to.ts';
+import { pack } from '../../node/copy/pack.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { fileError } from '../read-data.ts';
 
+interface Options {
+  readonly archive?: boolean;
+  readonly followLink?: boolean;
+}
+
 export function define(command: Command, ctx: Context): void {
   command
-    .usage('CONTAINER:SOURCE DESTINATION|-\n       tscluster cp SOURCE|- CONTAINER:DESTINATION')
+    .usage('[OPTIONS] CONTAINER:SOURCE DESTINATION|-\n       tscluster cp [OPTIONS] SOURCE|- CONTAINER:DESTINATION')
     .argument('<source>')
     .argument('<destination>')
-    .action((source: string, destination: string) => copy(ctx, source, destination));
+    .option('-a, --archive', "Give the files to the container's user (default: they keep their owner)")
+    .option('-L, --follow-link', 'If SOURCE is a link, copy what it leads to')
+    .action((source: string, destination: string, options: Options) => copy(ctx, source, destination, options));
 }
 
 interface ContainerPath {
@@ -29,22 +38,31 @@ interface ContainerPath {
 function inContainer(text: string): ContainerPath | undefined {
   const [, container, path] = /^([^:./][^:/]*):(.*)$/s.exec(text) ?? [];
   if (container === undefined || path === undefined) return undefined;
-  return { container, path: posix.join('/', path) + (meansContents(path) ? '/.' : '') };
+  return { container, path: absolute('/', path) };
 }
 
-/** As in Docker, `folder/.` is what the folder contains. */
-function meansContents(path: string): boolean {
-  return path === '.' || path.endsWith('/.');
+/** As in Docker, `folder/.` is what the folder contains, and `link/` is where the link leads. */
+function absolute(folder: string, path: string): string {
+  const clean = posix.resolve(folder, path);
+  if (clean === '/') return '/.';
+  if (posix.basename(path) === '.') return `${clean}/.`;
+  return path.endsWith('/') ? `${clean}/` : clean;
 }
 
-async function copy(ctx: Context, source: string, destination: string): Promise<void> {
+async function copy(ctx: Context, source: string, destination: string, options: Options): Promise<void> {
   const [from, to] = [inContainer(source), inContainer(destination)];
-  if ((from === undefined) === (to === undefined))
+  if (from === undefined && to !== undefined) return upload(ctx, await ctx.client(), { ...to, from: source }, options);
+  if (from === undefined || to !== undefined)
     throw new CliError('Error: exactly one of the two must be in a container: CONTAINER:PATH');
-  const client = await ctx.client();
-  if (from !== undefined)
-    await download(ctx, client.containers.archive(from.container, from.path), { ...from, to: destination });
-  else if (to !== undefined) await upload(ctx, client, { ...to, from: source });
+  const { containers } = await ctx.client();
+  const { container } = from;
+  const fetch = (path: string, to: string) => download(ctx, containers.archive(container, path), { path, to });
+  const linked = options.followLink === true ? await containers.followLink(container, from.path) : from.path;
+  if (linked === from.path) return fetch(linked, destination);
+  // The copy has the name of the link.
+  if (await containers.isDirectory(container, linked)) return fetch(`${from.path}/`, destination);
+  const isIntoFolder = destination !== '-' && (await isDirectory(resolve(ctx.cwd, destination)));
+  return fetch(linked, isIntoFolder ? join(destination, posix.basename(from.path)) : destination);
 }
 
 async function download(
@@ -72,32 +90,31 @@ async function download(
 
 async function upload(
   ctx: Context,
-  client: Client,
-  { container, path, from }: ContainerPath & { readonly from: string },
+  { containers }: Client,
+  { container, path: given, from }: ContainerPath & { readonly from: string },
+  options: Options,
 ) {
-  const put = (directory: string, archive: Readable) => client.containers.putArchive(container, directory, archive);
-  if (from === '-') return put(path, Readable.from(ctx.terminal.read(new AbortController().signal)));
-  const source = resolve(ctx.cwd, from);
-  await lstat(source).catch(failedAt(from));
-  const [parent, name] = meansContents(from) ? [source, '.'] : [dirname(source), basename(source)];
-  if (await client.containers.isDirectory(container, path).catch(orMissing))
-    return pack(['-C', parent, '-cf', '-', '--', name], (archive) => put(path, archive));
-  if (await isDirectory(source)) {
-    const exec = { Env: [], User: '0:0', WorkingDir: '/', Privileged: false, Tty: false };
-    const quiet = { AttachStdin: false, AttachStdout: true, AttachStderr: true };
-    const id = await client.containers.createExec(container, { Cmd: ['mkdir', path], ...exec, ...quiet });
-    await once((await client.containers.attachExec(id, { Tty: false })).resume(), 'end');
-    return pack(['-C', source, '-cf', '-', '.'], (archive) => put(path, archive));
+  const put = (folder: string, archive: Iterable<Buffer> | AsyncIterable<unknown>) =>
+    containers.putArchive(container, folder, Readable.from(archive), options.archive);
+  if (from === '-') return put(given, ctx.terminal.read(new AbortController().signal));
+  const named = absolute(ctx.cwd, from);
+  const source = options.followLink === true ? await realpath(named).catch(failedAt(from)) : named;
+  const isFolder = (await lstat(source).catch(failedAt(from))).isDirectory();
+  const path = await containers.followLink(container, given).catch(orMissing(given));
+  const isIntoFolder = await containers.isDirectory(container, path).catch(orMissing(false));
+  if (!isIntoFolder && !isFolder) checkFileName(path);
+  const own = posix.resolve(path);
+  const [folder, name] = isIntoFolder ? [path, posix.basename(named)] : [posix.dirname(own), posix.basename(own)];
+  // A file that cannot be read ends the archive. Its error says more than the node's answer.
+  let failure: unknown;
+  function* archive() {
+    try {
+      yield* pack(toByteString(source), toByteString(name));
+    } catch (error) {
+      failure = error;
+    }
   }
-  checkFileName(path);
-  const scratch = await mkdtemp(join(ctx.env['TMPDIR'] ?? '/tmp', 'tscluster-cp-'));
-  try {
-    await symlink(source, join(scratch, posix.basename(path))); // its new name
-    const args = ['-C', scratch, '-chf', '-', '--', posix.basename(path)];
-    await pack(args, (archive) => put(posix.dirname(path), archive));
-  } finally {
-    await rm(scratch, { recursive: true, force: true });
-  }
+  await put(folder, archive()).finally(() => (failure === undefined ? undefined : Promise.reject(failure)));
 }
 
 /** A file must not take the name of the missing directory that it was meant to go into. */
@@ -111,9 +128,11 @@ function failedAt(file: string): (error: unknown) => never {
   };
 }
 
-function orMissing(error: unknown): false {
-  if (isKind(error, 'not_found')) return false;
-  throw error;
+function orMissing<T>(value: T): (error: unknown) => T {
+  return (error) => {
+    if (isKind(error, 'not_found')) return value;
+    throw error;
+  };
 }
 
 async function isDirectory(path: string): Promise<boolean> {
@@ -131,17 +150,6 @@ async function unpack(directory: string, archive: AsyncIterable<Buffer>): Promis
   const child = spawn('tar', args, { stdio: ['pipe', 'ignore', 'inherit'] });
   const ended = once(child, 'close') as Promise<[number]>;
   await pipeline(input, child.stdin);
-  await check(ended);
-}
-
-async function pack(args: readonly string[], send: (archive: Readable) => Promise<void>): Promise<void> {
-  const child = spawn('tar', args, { stdio: ['ignore', 'pipe', 'inherit'] });
-  const ended = once(child, 'close') as Promise<[number]>;
-  await send(child.stdout);
-  await check(ended);
-}
-
-async function check(ended: Promise<[number]>): Promise<void> {
   const [code] = await ended;
   if (code !== 0) throw new CliError(`Error: tar ended with ${code}`);
 }

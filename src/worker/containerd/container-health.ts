@@ -1,6 +1,8 @@
 /** The health of one container. An unhealthy one is stopped: the managers replace its task. */
 import { join } from 'node:path';
 import { isKind, messageOf } from '../../lib/errors.ts';
+import { formatDuration } from '../../model/duration.ts';
+import { type HealthResult, healthResultsMax } from '../../model/node-stream.ts';
 import type { ExecutorContext } from './context.ts';
 import { type HealthPlan, watchHealth } from './health.ts';
 import { captureOutput } from './probe-output.ts';
@@ -21,6 +23,7 @@ export class ContainerHealth {
   #healthy: Promise<void> | undefined;
   #isUnhealthy = false;
   #lastProbe = '';
+  readonly #log = { failingStreak: 0, results: [] as readonly HealthResult[] };
 
   constructor(context: ExecutorContext, container: CheckedContainer) {
     this.#context = context;
@@ -41,36 +44,44 @@ export class ContainerHealth {
     return this.#healthy;
   }
 
-  /** Output needs a pipe, which the probes of a healthy container do without. */
-  async #probeWithOutput({ args, timeoutMs }: HealthPlan, signal: AbortSignal): Promise<number> {
+  async #probe({ args, timeoutMs }: HealthPlan, signal: AbortSignal): Promise<number> {
     const { clock, states } = this.#context;
     const { id } = this.#container;
     const outputPipe = join(states.home(id), 'probe');
+    const startedAt = clock.now();
     // A full disk must not make the container unhealthy.
     const finish = await captureOutput(clock, outputPipe).catch(() => undefined);
-    const { code, result } = await execute(this.#context, id, args, {
-      timeoutMs,
-      signal,
-      ...(finish && { outputPipe }),
-    }).then(
-      (exitCode) => ({ code: exitCode, result: `exit code ${exitCode}` }),
-      async (error: unknown) => {
-        if (!isKind(error, 'unavailable')) return { code: -1, result: messageOf(error) };
+    let failure: string | undefined;
+    const limit = { timeoutMs, signal, ...(finish && { outputPipe }) };
+    const exitCode = await execute(this.#context, id, args, limit).catch(async (error: unknown) => {
+      if (isKind(error, 'unavailable')) {
         await finish?.();
         throw error;
-      },
-    );
-    this.#lastProbe = `${(await finish?.())?.trimEnd() ?? ''}\n(${result})`.trimStart();
-    return code;
+      }
+      const tooLong = `Health check exceeded timeout (${formatDuration(timeoutMs * 1e6)})`;
+      failure = isKind(error, 'deadline') ? tooLong : messageOf(error);
+      return -1;
+    });
+    const printed = (await finish?.()) ?? '';
+    // The end of the container has killed it.
+    if (signal.aborted) return exitCode;
+    this.#lastProbe = `${printed.trimEnd()}\n(${failure ?? `exit code ${exitCode}`})`.trimStart();
+    const output = [failure, printed].filter(Boolean).join(': ');
+    const results = [...this.#log.results, { startedAt, endedAt: clock.now(), exitCode, output }];
+    this.#log.results = results.slice(-healthResultsMax);
+    return exitCode;
   }
 
   #check(plan: HealthPlan): Promise<void> {
-    const { clock, log } = this.#context;
+    const { clock, log, healthLogs } = this.#context;
     const { id, ended, shutdown, stopped } = this.#container;
     const until = new AbortController();
     const stop = () => until.abort();
     stopped.addEventListener('abort', stop, { once: true });
     ended().then(stop, stop);
+    // It stays while the task is in the history.
+    if (!stopped.aborted) healthLogs.set(id, this.#log);
+    stopped.addEventListener('abort', () => healthLogs.delete(id), { once: true });
     return new Promise((resolve) => {
       const report = (health: string) => {
         log.info('container health', { task: id, health });
@@ -80,9 +91,11 @@ export class ContainerHealth {
           log.warn('stopping an unhealthy container', { task: id, error: messageOf(error) });
         });
       };
-      const probe = (timeoutMs: number, signal: AbortSignal, isDecisive: boolean) =>
-        isDecisive ? this.#probeWithOutput(plan, signal) : execute(this.#context, id, plan.args, { timeoutMs, signal });
-      watchHealth({ clock, plan, probe, report }, until.signal).catch((error: unknown) => {
+      const probe = (_timeoutMs: number, signal: AbortSignal) => this.#probe(plan, signal);
+      const count = (failures: number) => {
+        this.#log.failingStreak = failures;
+      };
+      watchHealth({ clock, plan, probe, count, report }, until.signal).catch((error: unknown) => {
         if (!until.signal.aborted) log.warn('checking health', { task: id, error: messageOf(error) });
       });
     });

@@ -5,6 +5,7 @@ import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { AssignedTask } from '../../model/assignment.ts';
 import type { LogLimits } from '../../model/log-options.ts';
+import type { HealthLog } from '../../model/node-stream.ts';
 import type { ApiRelay } from '../api-relay.ts';
 import type { NetworkDriver } from '../network/network-driver.ts';
 import type { TaskFiles } from '../storage/task-files.ts';
@@ -33,6 +34,8 @@ export interface ExecutorContext {
   readonly ociRuntimes: OciRuntimes;
   readonly images: ImageStore;
   readonly network: NetworkDriver;
+  /** By task. Each container's health check keeps its entry up to date. */
+  readonly healthLogs: Map<string, HealthLog>;
   readonly states: TaskStates;
   readonly volumes: Volumes;
   readonly taskFiles: TaskFiles;

@@ -18,7 +18,7 @@ import type { AssignedTask, LogLine, LogQuery } from '../../model/assignment.ts'
 import type { NodeInfo } from '../../model/control.ts';
 import { type LogLimits, logLimits } from '../../model/log-options.ts';
 import { logTarget } from '../../model/log-targets.ts';
-import type { ProcessInfo, Usage } from '../../model/node-stream.ts';
+import type { HealthLog, ProcessInfo, Usage } from '../../model/node-stream.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import type { GenericResource, Labels } from '../../model/spec.ts';
 import { isTerminal } from '../../model/task-state.ts';
@@ -43,6 +43,7 @@ import { Commands } from './commands.ts';
 import { Connections } from './connections.ts';
 import type { Accounts, ExecutorContext } from './context.ts';
 import { ContainerController } from './controller.ts';
+import { Copies } from './copies.ts';
 import { tryCrun } from './crun.ts';
 import { describeNode, watchNode } from './description.ts';
 import { describeHost, hostFacts, initProgram, limitWarnings, Runc } from './host.ts';
@@ -124,6 +125,7 @@ export interface ContainerdExecutor extends Executor {
 }
 
 const accountsMax = 256;
+const brokenDevices = 'a description of devices is left out';
 
 export function createContainerdExecutor(options: ContainerdExecutorOptions): ContainerdExecutor {
   return new ContainerdTaskExecutor(options);
@@ -133,7 +135,12 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
   readonly volumes: Volumes;
   readonly images: StoredImages;
   readonly forwarding: LogForwarding;
+<<<<<<< Updated upstream
   readonly watchdog: ShellWatchdog;
+=======
+  readonly copies: Copies;
+  readonly healthLogs = new Map<string, HealthLog>();
+>>>>>>> Stashed changes
   readonly #options: ContainerdExecutorOptions;
   readonly #containerd: Containerd;
   readonly meter = cgroupMeter((taskId) => `${this.#context.cgroupParent}/${taskId}`);
@@ -188,12 +195,17 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
       ociRuntimes: new OciRuntimes(options.runtimes),
       states,
       volumes: this.volumes,
+      healthLogs: this.healthLogs,
       taskFiles: new TaskFiles(stateDir),
       apiRelay: options.apiRelay,
       accounts: { of: (key, read) => this.#perImage.run(key, () => this.#accountsOf(key, read)) },
       platform,
       cgroupParent: options.cgroupParent ?? '/tscluster',
+<<<<<<< Updated upstream
       devices: { allowed: options.allows ?? [], broken },
+=======
+      devices: { allowed: options.allows ?? [], broken: (path, reason) => log.warn(brokenDevices, { path, reason }) },
+>>>>>>> Stashed changes
       scratchDirectory: join(stateDir, 'scratch'),
       initProgram,
       canProtectSubmounts: () => this.#runc.canProtectSubmounts(host.kernel),
@@ -205,6 +217,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     };
     this.images = new StoredImages(this.#context, stateDir);
     this.#commands = new Commands(this.#context, join(stateDir, 'commands'));
+    this.copies = new Copies(this.#context, join(stateDir, 'cp'));
     this.#connections = new Connections(join(stateDir, 'ports'));
   }
 

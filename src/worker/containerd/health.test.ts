@@ -66,6 +66,7 @@ describe('watching health', () => {
         clock,
         plan: { ...plan, ...changes },
         probe: async () => codeAt(clock.monotonic()),
+        count: () => {},
         report: (health) => reported.push(`${health} at ${clock.monotonic()}`),
       },
       stop.signal,

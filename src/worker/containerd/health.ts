@@ -72,9 +72,11 @@ export interface HealthOptions {
   readonly plan: HealthPlan;
   /**
    * Runs the check once: its exit code; rejects when it could not run or took longer than
-   * `timeoutMs`. `isDecisive`: if this one fails, the container is unhealthy.
+   * `timeoutMs`.
    */
-  probe(timeoutMs: number, signal: AbortSignal, isDecisive: boolean): Promise<number>;
+  probe(timeoutMs: number, signal: AbortSignal): Promise<number>;
+  /** Called after each probe that counts, with the number of failures in a row. */
+  count(failures: number): void;
   /** Called at every change, first from unknown. */
   report(health: Health): void;
 }
@@ -96,19 +98,18 @@ export async function watchHealth(options: HealthOptions, signal: AbortSignal): 
     const starting = health === undefined && clock.monotonic() - startedMs < graceMs;
     await sleep(clock, starting ? early.nextMs() : plan.intervalMs, signal);
     const counts = health !== undefined || clock.monotonic() - startedMs >= graceMs;
-    const isDecisive = counts && failures + 1 >= plan.retries;
     const code = await options
-      .probe(plan.timeoutMs, signal, isDecisive)
+      .probe(plan.timeoutMs, signal)
       .catch((error: unknown) => (isKind(error, 'unavailable') ? undefined : -1));
     if (signal.aborted) return;
     if (code === undefined) continue; // containerd is away, which says nothing about the container
-    if (code === 0) {
-      failures = 0;
-      if (health !== 'healthy') options.report('healthy');
+    if (code !== 0 && !counts) continue;
+    failures = code === 0 ? 0 : failures + 1;
+    options.count(failures);
+    if (failures >= plan.retries) return options.report('unhealthy');
+    if (code === 0 && health === undefined) {
       health = 'healthy';
-    } else if (counts) {
-      failures += 1;
-      if (failures >= plan.retries) return options.report('unhealthy');
+      options.report(health);
     }
   }
 }

@@ -7,7 +7,15 @@
 
 import type { AssignedConfig, AssignedSecret, AssignedTask, LogLine, LogQuery } from '../../model/assignment.ts';
 import type { ImageInventory, StoredImage } from '../../model/image.ts';
-import type { ExecRequest, ProcessInfo, TerminalSize, Usage } from '../../model/node-stream.ts';
+import type {
+  CopyRequest,
+  ExecRequest,
+  HealthLog,
+  PathStat,
+  ProcessInfo,
+  TerminalSize,
+  Usage,
+} from '../../model/node-stream.ts';
 import type { ContainerStatus, NetworkProblem, NodeDescription } from '../../model/objects.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { VolumeFacts } from '../../model/volume.ts';
@@ -78,8 +86,8 @@ export interface Execution {
   /** In the host's pid namespace. */
   readonly pid: number;
   /**
-   * Ends when every process has closed it, which may be after the command's exit. The command
-   * blocks while the stream is unread, so read each to its end.
+   * Ends when every process has closed it, or soon after the command's exit. The command blocks
+   * while the stream is unread, so read each to its end.
    */
   readonly stdout: AsyncIterable<Uint8Array>;
   /** Empty with a terminal. */
@@ -106,6 +114,11 @@ export interface Connection {
   end(): void;
   /** Closes both sides at once. */
   destroy(): void;
+}
+
+/** A `cp` that has begun. `output` throws if it fails. */
+export interface Copy extends Omit<Connection, 'destroy'> {
+  readonly stat: PathStat;
 }
 
 /** This node's named volumes. */
@@ -163,6 +176,13 @@ export interface Executor {
   readonly volumes?: NodeVolumes;
   /** Log forwarding problems. Absent: this executor does not forward logs. */
   readonly forwarding?: ProblemSource;
+  /**
+   * Copies with the daemon's rights, until `signal` aborts. Errors: `not_found` for the path;
+   * `unimplemented` where only the container's own programs can copy, as also without this.
+   */
+  readonly copies?: { start(request: CopyRequest, signal: AbortSignal): Promise<Copy> };
+  /** By task, for those with a health check. */
+  readonly healthLogs?: ReadonlyMap<string, HealthLog>;
   describe(): Promise<NodeDescription>;
   /** Calls `changed` when plugins or devices may have come or gone. The result ends the watch. */
   watchDescription?(changed: () => void): () => void;

@@ -1,0 +1,76 @@
+/**
+ * `cp` by the container's own `stat` and `tar`, with its rights. It serves where the node cannot
+ * copy: an older release, an old kernel, or a runtime such as gVisor that hides the files.
+ */
+import { posix } from 'node:path';
+import type { Readable } from 'node:stream';
+import { channels } from '../../lib/byte-stream.ts';
+import { ClusterError, invalid } from '../../lib/errors.ts';
+import type { CopyRequest, ExecRequest, NodeStream, PathStat } from '../../model/node-stream.ts';
+import { pass } from '../upgrade.ts';
+
+const errorCharsMax = 500;
+const statChunksMax = 16;
+
+export interface Transfer {
+  readonly stat: PathStat;
+  /** Yields the archive for `pack`. `input` is the archive for `unpack`. */
+  run(input?: Readable): AsyncIterable<Buffer>;
+}
+
+type Open = () => Promise<NodeStream>;
+
+export async function copyByPrograms(open: Open, request: CopyRequest): Promise<Transfer> {
+  const { taskId, action, path, givesToUser } = request;
+  // `tar` drops a slash at the end, and would take a link for itself.
+  const name = `${posix.basename(path) || '.'}${/.\/$/.test(path) ? '/.' : ''}`;
+  const args =
+    action === 'pack'
+      ? ['tar', '-C', posix.dirname(path), '-cf', '-', '--', name]
+      : ['tar', '-C', path, ...(givesToUser === true ? [] : ['-o']), '-xf', '-'];
+  return { stat: await statOf(open, request), run: (input) => run(open, taskId, args, input) };
+}
+
+async function statOf(open: Open, { taskId, action, path }: CopyRequest): Promise<PathStat> {
+  const args = ['stat', ...(action === 'unpack' ? ['-L'] : []), '-c', '%f %s %Y %N', '--', path];
+  const chunks: Uint8Array[] = [];
+  try {
+    // The container's own program answers, and may never stop.
+    for await (const bytes of run(open, taskId, args)) if (chunks.push(bytes) >= statChunksMax) break;
+  } catch (cause) {
+    // Only what `stat` says counts: crun uses the same words when the image has no `stat`.
+    const complaint = cause instanceof ClusterError && cause.kind === 'invalid' ? cause.message : '';
+    if (!/No such file|Not a directory/.test(complaint)) throw cause;
+    throw new ClusterError('not_found', 'no such file', { cause });
+  }
+  const [, mode, size, seconds, linkTarget = ''] =
+    /^(\w+) (\d+) (-?\d{1,12}) .*?(?: -> '?(.*?)'?)?$/s.exec(Buffer.concat(chunks).toString().trimEnd()) ?? [];
+  if (mode === undefined) throw invalid("cannot read the output of the container's stat");
+  return { mode: Number.parseInt(mode, 16), size: Number(size), changedAt: Number(seconds) * 1_000, linkTarget };
+}
+
+/** Runs a command as root and streams its output. Errors: `invalid` with its stderr. */
+async function* run(open: Open, taskId: string, args: readonly string[], input?: Readable): AsyncGenerator<Buffer> {
+  const stream = await open();
+  const request: ExecRequest = {
+    ...{ kind: 'exec', taskId, args, env: [], user: '0:0', directory: '/', privileged: false },
+    ...{ terminal: false, input: input !== undefined, output: true },
+  };
+  let exitCode: number | undefined;
+  let complaint = '';
+  stream.onMessage((message) => {
+    if (message.kind === 'exit') exitCode = message.exitCode;
+  });
+  stream.send(request);
+  if (input !== undefined) void pass(input, (bytes) => stream.write(channels.input, bytes));
+  try {
+    for await (const { channel, bytes } of stream.chunks()) {
+      if (channel === channels.output) yield Buffer.from(bytes);
+      else complaint = `${complaint}${Buffer.from(bytes).toString()}`.slice(0, errorCharsMax);
+    }
+  } finally {
+    stream.close();
+  }
+  if (exitCode === undefined) throw new ClusterError('unavailable', 'the connection to the node broke');
+  if (exitCode !== 0) throw invalid(complaint.trim() || `${args[0]} ended with ${exitCode}`);
+}

@@ -1,0 +1,94 @@
+/** `cp` and `inspect` with nodes that are older, silent or broken. */
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { ByteStream, channels, type Frame } from '../../lib/byte-stream.ts';
+import { deferred } from '../../lib/deferred.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import { realClock } from '../../lib/real.ts';
+import { tarHeader } from '../../lib/tar.ts';
+import { memoryDuplex } from '../../lib/testing/memory-duplex.ts';
+import type { FromNode, ManagerStream, ToNode } from '../../model/node-stream.ts';
+import { runContainer } from '../testing/container.ts';
+import { TestApi } from '../testing/fake-node.ts';
+
+let api: TestApi;
+beforeEach(async () => {
+  api = await TestApi.make();
+  await runContainer(api);
+});
+afterEach(() => api.app.close());
+
+function node(answer: (request: ToNode, stream: ManagerStream) => unknown): void {
+  api.node.openStream = async () => {
+    const { left, right } = memoryDuplex<Frame<FromNode>, Frame<ToNode>>(realClock);
+    const stream = new ByteStream(left);
+    stream.onMessage((request) => answer(request, stream));
+    return new ByteStream(right);
+  };
+}
+
+const folder = (name: string) =>
+  tarHeader({
+    name,
+    type: 'folder',
+    target: '',
+    mode: 0o755,
+    uid: 0,
+    gid: 0,
+    size: 0,
+    modifiedAt: 0,
+    major: 0,
+    minor: 0,
+  });
+const stat = { mode: 0o41777, size: 0, changedAt: 0, linkTarget: '' };
+
+test("an older node copies with the container's programs, and a slash means the folder there, too", async () => {
+  const commands: string[] = [];
+  node(async (request, stream) => {
+    if (request.kind !== 'exec') return stream.close(new ClusterError('unimplemented', 'this node cannot do copy'));
+    commands.push(request.args.join(' '));
+    await stream.write(channels.output, request.args[0] === 'tar' ? folder('link/./') : Buffer.from('41ed 0 0 link\n'));
+    stream.send({ kind: 'exit', exitCode: 0 });
+    stream.close();
+  });
+  expect((await api.app.inject('/containers/web/archive?path=/srv/link/')).rawPayload).toEqual(folder('link/./'));
+  expect(commands.at(-1)).toBe('tar -C /srv -cf - -- link/.');
+});
+
+test('where neither the node nor the image can copy, the error says why', async () => {
+  expect((await api.get('/containers/web/archive?path=/a')).body['message']).toMatch(
+    /^cp needs stat and tar in this image, because the runtime of this node copies no files\. exec: "stat"/,
+  );
+});
+
+test('an archive of a node is checked, too', async () => {
+  node(async (_request, stream) => {
+    stream.send({ kind: 'pathStat', stat });
+    await stream.write(channels.output, folder('other/'));
+  });
+  expect((await api.get('/containers/web/archive?path=/a')).body['message']).toContain('"other/" is not in "a"');
+});
+
+test('an upload that the node has not confirmed has failed', async () => {
+  node((_request, stream) => {
+    stream.send({ kind: 'pathStat', stat });
+    stream.close();
+  });
+  const headers = { 'content-type': 'application/x-tar' };
+  const reply = await api.app.inject({
+    method: 'PUT',
+    url: '/containers/web/archive?path=/a',
+    headers,
+    payload: folder('b/'),
+  });
+  expect([reply.statusCode, reply.json().message]).toEqual([503, 'the connection to the node broke']);
+});
+
+test('inspect does without a node that is silent, and closes its stream', async () => {
+  const asked = deferred<ManagerStream>();
+  node((_request, stream) => asked.resolve(stream));
+  const reply = api.get('/containers/web/json');
+  const { ended } = await asked.promise;
+  await api.node.clock.advance(2_000);
+  expect((await reply).body).toMatchObject({ State: { Running: true } });
+  await expect.poll(() => ended.aborted, { timeout: 30_000 }).toBe(true);
+});

@@ -1,0 +1,100 @@
+/**
+ * The process of one `cp`. It loads all of its code from the host, and then gets the container's
+ * root as its own, see `worker/containerd/copy-root.ts`. It prints the `PathStat`, and exchanges
+ * the archive with the daemon over a socket. It reports a failure as JSON on standard error.
+ */
+import { once } from 'node:events';
+import { lstatSync, readlinkSync, readSync, realpathSync, statSync, writeSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
+import { posix } from 'node:path';
+import { pipeline as pipe } from 'node:stream';
+import { pipeline } from 'node:stream/promises';
+import { createGunzip } from 'node:zlib';
+import { ClusterError, invalid, messageOf, toClusterError } from '../../lib/errors.ts';
+import { toByteString, toBytes } from '../../lib/tar.ts';
+import type { PathStat } from '../../model/node-stream.ts';
+import type { CopyJob } from '../../worker/containerd/copy-root.ts';
+import { cannot, hasCode } from './failure.ts';
+import { pack } from './pack.ts';
+import { unpack } from './unpack.ts';
+
+/** As many as the kernel follows. */
+const linksMax = 40;
+
+/** `args`: the job as JSON, and the descriptor that leads to the process that changes the root. */
+export async function runCopy([text = '', descriptor]: readonly string[]): Promise<void> {
+  const call = (line: string) => {
+    const answer = Buffer.alloc(1);
+    writeSync(Number(descriptor), `${line}\n`);
+    if (readSync(Number(descriptor), answer) === 0) throw new Error('the process that changes the root has ended');
+    if (answer[0] !== 0) throw Object.assign(new Error(`error ${answer[0]}`), { errno: -Number(answer[0]) });
+  };
+  try {
+    const job = JSON.parse(text) as CopyJob;
+    const socket = connect({ path: job.socket, allowHalfOpen: true }).on('error', () => {}); // its users fail
+    await once(socket, 'connect');
+    process.umask(0o022);
+    call('enter');
+    await copy(job, socket, (path, mode, device) => call(`${path.toString('hex')} ${mode} ${device}`));
+  } catch (error) {
+    const { kind, message } = toClusterError(error);
+    writeSync(2, `${JSON.stringify({ kind, message })}\n`);
+    process.exit(1);
+  }
+  process.exit(0);
+}
+
+async function copy(job: CopyJob, socket: Socket, mknod: (path: Buffer, mode: number, device: number) => void) {
+  const path = toByteString(job.path);
+  writeSync(1, `${JSON.stringify(statOf(path, job.action === 'unpack'))}\n`);
+  if (job.action === 'pack') await pipeline(pack(path, posix.basename(path) || '/'), socket);
+  if (job.action !== 'unpack') return;
+  const options = { owner: job.owner, keepsTypes: job.keepsTypes === true, draftName: job.draftName, mknod };
+  await unpack(uncompressed(socket), path, options).catch((error: unknown) => {
+    if (!hasCode((error as Error).cause, 'EROFS')) throw error;
+    const isMounted = job.mounts.some((mount) => `${resolved(path)}/`.startsWith(`${resolved(toByteString(mount))}/`));
+    const isRoot = job.hasReadOnlyRoot && !isMounted;
+    throw invalid(`${isRoot ? 'container rootfs' : 'mounted volume'} is marked read-only: ${messageOf(error)}`);
+  });
+}
+
+function statOf(path: string, followsLink: boolean): PathStat {
+  try {
+    const stats = (followsLink ? statSync : lstatSync)(toBytes(path));
+    const linkTarget = stats.isSymbolicLink() ? toBytes(resolved(path)).toString() : '';
+    return { mode: stats.mode, size: stats.size, changedAt: Math.floor(stats.mtimeMs), linkTarget };
+  } catch (error) {
+    if (hasCode(error, 'ENOENT', 'ENOTDIR')) throw new ClusterError('not_found', 'no such file');
+    throw cannot('read', path, error);
+  }
+}
+
+/** Where `path` leads after all links. As in Docker, its end need not exist. */
+function resolved(path: string, links = 0): string {
+  try {
+    return realpathSync.native(toBytes(path), 'latin1');
+  } catch (error) {
+    if (!hasCode(error, 'ENOENT', 'ENOTDIR') || links > linksMax) return path;
+  }
+  const folder = resolved(posix.dirname(path), links);
+  const own = posix.join(folder, posix.basename(path));
+  try {
+    return resolved(posix.resolve(folder, readlinkSync(toBytes(own), 'latin1')), links + 1);
+  } catch {
+    return own;
+  }
+}
+
+async function* uncompressed(socket: Socket): AsyncGenerator<Buffer> {
+  await once(socket, 'readable');
+  const first = socket.read() as Buffer | null;
+  if (first === null) return;
+  socket.unshift(first);
+  // One byte tells: this one is a control character, with which no name begins.
+  if (first[0] !== 0x1f) return yield* socket;
+  try {
+    yield* pipe(socket, createGunzip(), () => {});
+  } catch (error) {
+    throw invalid(`cannot read the archive: gzip: ${messageOf(error)}`);
+  }
+}
