@@ -182,11 +182,11 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   test('a drain says what cannot move, then what holds it up, and the service explains it', async () => {
     await visit(page, 'n4');
     await click(page, 'button', 'Drain');
-    for (const text of ['shop_db.1 will stay pending', 'mounts shop_data', /shop_api: moves \d/])
+    for (const text of ['shop_db.1 will stop and wait for this node', 'its volume "shop_data"', /shop_api: moves \d/])
       await sees(dialog(), text);
     await screenshot(page, 'drain');
     await confirm('Drain');
-    await sees(region(page, 'Drain'), 'Its replacement is pending: no suitable node');
+    await sees(region(page, 'Drain'), 'Its replacement is pending: waiting for node n4');
     await screenshot(page, 'node');
     await visit(page, 'shop_db');
     await sees(region(page, 'Pending'), /node\.hostname ?== ?n4/);

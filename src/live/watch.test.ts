@@ -80,3 +80,17 @@ test.each([
   for (const [at, state] of states.entries()) source.put('task', apiTask(`once.${at + 1}`, 'n1', state));
   expect(health(await after(250)).level).toBe(level);
 });
+
+test('the health line repeats what a service says of its data, until a copy is removed unannounced', async () => {
+  const { source, after } = await watched();
+  const saying = (RunningTasks: number, DataWaits: string[], DataCopies: string[]) => ({
+    ...apiService('db', RunningTasks, 1),
+    ServiceStatus: { RunningTasks, DesiredTasks: 1, CompletedTasks: 0, TsCluster: { DataWaits, DataCopies } },
+  });
+  source.put('service', saying(0, ['db.1 is waiting'], ['two copies']));
+  expect(health(await after(250))).toEqual({ level: 'critical', text: 'Service db is down. db.1 is waiting' });
+  source.put('service', saying(1, [], ['two copies']));
+  expect(health(await after(250))).toEqual({ level: 'warning', text: 'two copies' });
+  source.tables.service.set('db', apiService('db', 1, 1));
+  expect(health(await after(5_250)).level).toBe('ok');
+});

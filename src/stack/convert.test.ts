@@ -113,6 +113,16 @@ describe('a service', () => {
     expect(() => web('x-sticky: perhaps')).toThrow('services.web.x-sticky must be a boolean, not "perhaps"');
   });
 
+  test('the failover delay, the drain delay and the progress deadline have keys', () => {
+    expect(web('x-failover-delay: 10m\nx-drain-delay: 5s\nx-progress-deadline: 0')?.Labels).toMatchObject({
+      'tscluster.failover-delay': '10m',
+      'tscluster.drain-delay': '5s',
+      'tscluster.update.progress-deadline': '0',
+    });
+    expect(() => web('x-failover-delay: soon')).toThrow('x-failover-delay');
+    expect(() => web('x-drain-delay: 2m')).toThrow('at most 60s');
+  });
+
   test('named volumes belong to the stack, external ones do not', () => {
     const volumes =
       'volumes:\n  data: {driver: local, driver_opts: {type: nfs, device: "nas:/d"}, labels: {a: b}}\n  ext: {external: true}\n  named: {name: nn}';

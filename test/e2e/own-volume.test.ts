@@ -1,0 +1,100 @@
+/** A database on real hosts keeps its data through a stall and a drain, and leaves it only when told. */
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { beCalm, beQuick, containers, formCluster, nodeTable, running } from './cluster.ts';
+import { type Host, Hosts, hangMs, until } from './hosts.ts';
+import { serveLocalImages } from './images.ts';
+
+let hosts: Hosts;
+let manager: Host;
+let home: Host;
+let other: Host;
+
+const cli = (line: string) => manager.cli(line.split(' '));
+const ok = (line: string) => manager.ok(line.split(' '));
+const warnings = async (line = 'service ls') => (await cli(line)).stderr;
+const eventually = <T>(read: () => Promise<T>) => expect.poll(read, { timeout: hangMs, interval: 200 });
+const nodesOfDb = async () => (await running(manager, 'db')).map(({ node }) => node);
+const write = (row: string) => manager.ok(['exec', 'db.1', 'sh', '-c', `echo ${row} >> /data/rows`]);
+
+async function rowsOn({ name }: Host): Promise<string> {
+  await eventually(nodesOfDb).toEqual([name]);
+  return manager.ok(['exec', 'db.1', 'sh', '-c', 'cat /data/rows || true']);
+}
+
+beforeAll(async () => {
+  hosts = await Hosts.up({ prefix: 'tsov', network: '10.151.0', count: 3 });
+  manager = hosts.host(1);
+  await serveLocalImages(hosts);
+  await manager.start(['--metrics-addr', manager.address]);
+  await formCluster(hosts, 1);
+  await manager.ok(beCalm);
+  await ok('node update --availability drain n1');
+});
+afterAll(() => hosts?.down());
+
+test('a service with a volume says that it is tied to a node', async () => {
+  const create = 'service create -d --name db --stop-grace-period 0s --mount source=data,target=/data busybox sleep 1d';
+  expect(await warnings(create)).toContain('service db is tied to a node');
+  const { node } = await until('db runs', async () => (await running(manager, 'db'))[0]);
+  [home, other] = node === 'n2' ? [hosts.host(2), hosts.host(3)] : [hosts.host(3), hosts.host(2)];
+  await write('first');
+});
+
+test('it waits for a stalled daemon, says so, and goes on in the same container', async () => {
+  const before = await containers(hosts, home);
+  const pid = home.pid ?? expect.fail();
+  onTestFinished(() => void process.kill(pid, 'SIGCONT'));
+  await manager.ok(beQuick);
+  process.kill(pid, 'SIGSTOP');
+  const wait = `waiting for node ${home.name}, which has its volume "data" (it is down); to start it empty instead: tscluster task move --without-data db.1`;
+  await eventually(() => ok('service ps --no-trunc db')).toContain(wait);
+  await manager.ok(beCalm);
+  for (const line of ['service ls', 'service ps db']) expect(await warnings(line)).toBe(`WARNING: db.1 is ${wait}\n`);
+  expect(await ok('service explain db')).toContain(wait);
+  expect(await (await fetch(`http://${manager.address}:9323/metrics`)).text()).toContain(
+    `tscluster_task_waiting_for_data{service="db",stack="",task="db.1",volume="data",node="${home.name}",`,
+  );
+  process.kill(pid, 'SIGCONT');
+  expect(await rowsOn(home)).toBe('first\n');
+  await eventually(warnings).toBe('');
+  expect(await containers(hosts, home)).toEqual(before);
+});
+
+test('a drain names the data beforehand and when it begins, and the task returns to it', async () => {
+  const wait = 'db.1 will stop and wait for this node, which has its volume "data"';
+  expect(await warnings(`node update --dry-run --availability drain ${home.name}`)).toContain(wait);
+  expect(await nodeTable(manager)).toContainEqual(
+    expect.objectContaining({ hostname: home.name, availability: 'Active' }),
+  );
+  expect(await warnings(`node update --availability drain ${home.name}`)).toContain(wait);
+  await eventually(async () => (await containers(hosts, home)).size).toBe(0);
+  expect(await warnings()).toContain('(it is drained)');
+  await ok(`node update --availability active ${home.name}`);
+  expect(await rowsOn(home)).toBe('first\n');
+});
+
+test('its owner starts it empty, is warned of two copies, and returns to the old one', async () => {
+  await ok(`node update --availability drain ${home.name}`);
+  await eventually(warnings).toContain('task move --without-data db.1');
+  expect(await ok('task move --without-data db.1')).toContain(`on node ${other.name}, with an empty volume`);
+  expect(await rowsOn(other)).toBe('');
+  await write('second');
+  await ok(`node update --availability active ${home.name}`);
+  await eventually(warnings).toContain(`tscluster task move --node ${home.name} db.1`);
+  await ok(`task move --node ${home.name} db.1`);
+  expect(await rowsOn(home)).toBe('first\n');
+  await eventually(warnings).toContain(`tscluster volume rm --node ${other.name} data`);
+  await eventually(async () => (await cli(`volume rm --node ${other.name} data`)).code).toBe(0);
+  await eventually(warnings).toBe('');
+});
+
+test('removing its node names the data, and ends the wait', async () => {
+  await manager.ok(beQuick);
+  await home.losePower();
+  await eventually(warnings).toContain('(it is down)');
+  await manager.ok(beCalm);
+  expect(await warnings(`node rm ${home.name}`)).toContain(
+    `db.1 loses its volume "data" with node ${home.name}, and starts empty on another node.`,
+  );
+  expect(await rowsOn(other)).toBe('');
+});
