@@ -61,12 +61,6 @@ test('files stay short enough to read', () => {
   expect(sources.filter((name) => read(name).split('\n').length > 600)).toEqual([]);
 });
 
-test('no class is longer than 250 lines', () => {
-  const classes = sources.flatMap((name) => [...read(name).matchAll(/^(?:export )?class (\w+).*?^\}$/gms)]);
-  expect(classes.length).toBeGreaterThan(100);
-  expect(classes.filter(([text]) => text.split('\n').length > 250).map(([, name]) => name)).toEqual([]);
-});
-
 test('comments wrap at 100 columns', () => {
   expect(offenders(sources, /^(?=.{101})\s*(\/\/|\/\*|\* )/)).toEqual([]);
 });

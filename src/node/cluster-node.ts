@@ -53,6 +53,8 @@ export class ClusterNode implements NodeBackend {
   #member: Membership | undefined;
   /** An `init`, `join`, `leave` or `unlock` is under way. */
   #isBusy = false;
+  /** The membership has stopped, and its containers still run. */
+  #isStopped = false;
 
   constructor(options: ClusterNodeOptions) {
     this.#options = options;
@@ -76,11 +78,17 @@ export class ClusterNode implements NodeBackend {
   async stop(): Promise<void> {
     const member = this.#member;
     this.#member = undefined;
+    this.#isStopped ||= member !== undefined;
     await member?.stop();
   }
 
-  /** Stops the containers, because the host shuts down. A manager goes on until `stop`. */
+  /**
+   * Stops the containers, because the host shuts down. A manager goes on until `stop`. Errors:
+   * `unavailable` while no agent has the containers.
+   */
   async halt(): Promise<void> {
+    if (this.#isBusy) throw refused('busy');
+    if (this.#isStopped) throw refused('stopping');
     await this.#member?.halt();
   }
 
@@ -266,11 +274,13 @@ export class ClusterNode implements NodeBackend {
   async #run(identity: StoredIdentity, options: Parameters<Membership['start']>[0]): Promise<void> {
     const member = new Membership(this.#options, new MemberIdentity(this.#identities, identity));
     this.#member = member;
+    this.#isStopped = false;
     await member.start(options);
   }
 
   /** Removes what makes this node a member. Images, volumes and logs stay. */
   async #forget(): Promise<void> {
+    this.#isStopped = false;
     await this.#identities.remove();
     await removeRaftFiles(this.#options.dataDir);
     await rm(join(this.#options.dataDir, 'tasks'), { recursive: true, force: true });

@@ -49,3 +49,24 @@ test('a recovery keeps the data path address unless it names another', async () 
   await one.node.recover({ ...addresses, dataPathAddr: '127.0.1.2' });
   expect(underlay(one)).toBe('127.0.1.2');
 });
+
+test('a node that stops refuses a halt, which would reach no container', async () => {
+  const one = await host();
+  await one.node.halt();
+  await one.init();
+  const stopped = one.node.stop();
+  await expect(one.node.halt()).rejects.toThrow('The daemon is stopping');
+  await stopped;
+  await one.restart();
+  await one.node.halt();
+});
+
+test("a recovery answers only when the manager's new address is stored", async () => {
+  const one = await host();
+  await one.init();
+  for (let round = 0; round < 5; round++) {
+    const advertiseAddr = `127.0.0.1:${await freePort()}`;
+    await one.node.recover({ listenAddr: advertiseAddr, advertiseAddr });
+    expect(one.node.manager()?.members()).toMatchObject([{ addr: advertiseAddr }]);
+  }
+});

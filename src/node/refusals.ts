@@ -8,6 +8,7 @@ const messages = {
     'Swarm is encrypted and locked. Please unlock it first (tscluster unlock). With `--force`, this manager deletes its copy of the state and cannot back it up.',
   workerOnly: 'This node is not a swarm manager: a worker is never locked',
   busy: 'This node is joining or leaving a swarm: try again when that is done',
+  stopping: 'The daemon is stopping: try again when it has ended',
   notMember: 'This node is not part of a swarm',
   recoverNeedsManager:
     'This node is a worker and has no copy of the state: run this on a manager that is left. If none is, restore a backup on another machine (tscluster restore)',

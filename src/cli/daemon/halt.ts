@@ -1,7 +1,6 @@
 /** `tscluster daemon --halt`: asks the running daemon, which also tells the managers. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { ConnectionError } from '../../client/errors.ts';
 import { createClient } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
 import { isKind } from '../../lib/errors.ts';
@@ -39,7 +38,7 @@ async function ask(socketPath: string): Promise<boolean> {
     await client.halt();
     return true;
   } catch (error) {
-    if (error instanceof ConnectionError) return false;
+    if (isKind(error, 'unavailable')) return false; // no daemon, or one that stops
     throw error;
   } finally {
     client.close();
