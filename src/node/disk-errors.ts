@@ -37,7 +37,7 @@ export function explainDamage<E>(error: E, { directory, hasOthers }: RaftFiles):
   });
   if (damage === undefined) return error;
   const step = hasOthers
-    ? `If a majority of the managers runs, move ${directory} aside and start the daemon: it gets a new copy from them`
+    ? `If a majority of the managers runs without this one, move ${directory} aside and start the daemon: it gets a new copy from them`
     : `This is the only manager: move ${directory} and identity.json beside it aside, start the daemon, and run "tscluster restore" with the newest backup`;
   const message = `this manager's copy of the cluster's state in ${directory} cannot be used: ${damage}. ${step}. Keep the rest of the data directory: it contains volumes and backups. ${runbook}`;
   return new ClusterError('failed_precondition', message, { cause: error });

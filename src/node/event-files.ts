@@ -1,5 +1,6 @@
 import { appendFile, mkdir, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { messageOf } from '../lib/errors.ts';
 import type { SegmentFiles } from '../manager/events/segments.ts';
 import { readOrUndefined } from '../worker/storage/files.ts';
 
@@ -15,7 +16,10 @@ export function eventFiles(directory: string): SegmentFiles {
       return Promise.all(names.map(async (name) => ({ name, sizeBytes: (await stat(pathOf(name))).size })));
     },
     read: async (name) => (await readOrUndefined(pathOf(name))) ?? '',
-    append: (name, bytes) => appendFile(pathOf(name), bytes, { mode: 0o600 }),
+    append: (name, bytes) =>
+      appendFile(pathOf(name), bytes, { mode: 0o600 }).catch((cause: unknown) =>
+        Promise.reject(new Error(`${messageOf(cause)}: check the disk of ${pathOf(name)}`, { cause })),
+      ),
     remove: (name) => rm(pathOf(name), { force: true }),
   };
 }

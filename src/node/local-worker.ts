@@ -9,7 +9,7 @@ import { isTerminal, TaskState } from '../model/task-state.ts';
 import type { Dialer } from '../rpc/port.ts';
 import { type Agent, type AgentActivity, createAgent } from '../worker/agent.ts';
 import type { Examiner } from '../worker/examiner.ts';
-import type { Executor } from '../worker/executor/port.ts';
+import type { Executor, ProblemSource } from '../worker/executor/port.ts';
 import type { NetworkStateDriver } from '../worker/network/network-driver.ts';
 import type { TaskDb } from '../worker/task-db.ts';
 
@@ -34,6 +34,7 @@ export interface LocalWorkerOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
+  readonly managerProblems: ProblemSource;
   readonly certificate: () => NodeCertificate;
   readonly onRole: (role: NodeRole) => void;
   readonly onCertificate: (desired: DesiredCertificate) => void;

@@ -3,25 +3,30 @@
  * cluster desires another role, the node first gets a new certificate, then starts or removes its
  * manager. Failed steps are retried until they succeed or the desired role changes.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Clock } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
+import { Listeners } from '../lib/listeners.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
 import { openAlone } from '../manager/raft/alone.ts';
 import { joinGroup } from '../manager/raft/join.ts';
 import type { Store } from '../manager/store/port.ts';
 import type { FinalBackup } from '../model/control.ts';
+import type { NetworkProblem } from '../model/objects.ts';
 import type { NodeRole } from '../model/spec.ts';
 import { hasCurrentKeys, sealBackup } from '../pki/backup.ts';
 import { newDataKey } from '../pki/sealer.ts';
+import type { StoredIdentity } from '../pki/stored-identity.ts';
 import type { GrpcDialer } from '../rpc/client.ts';
 import type { Group, RaftJoinResponse, Route } from '../rpc/port.ts';
+import type { ProblemSource } from '../worker/executor/port.ts';
 import { Autolock } from './autolock.ts';
 import { Backups } from './backups.ts';
+import { explainDamage } from './disk-errors.ts';
 import { LocalManager } from './local-manager.ts';
 import type { MemberIdentity } from './member-identity.ts';
 import { assertFree } from './system.ts';
@@ -54,9 +59,11 @@ export type Bootstrap = (store: Store) => Promise<void>;
 
 const retryMs = 2_000;
 
-export class ManagerRole {
+export class ManagerRole implements ProblemSource {
   readonly #options: ManagerRoleOptions;
   readonly #backups: Backups;
+  readonly #problemHandlers = new Listeners();
+  readonly onProblems = this.#problemHandlers.add;
   #manager: LocalManager | undefined;
   /** The role that the managers sent last. */
   #desired: NodeRole | undefined;
@@ -85,7 +92,15 @@ export class ManagerRole {
   /** Warnings about this manager, for `info`. */
   get warnings(): readonly string[] {
     const { problem } = this.#backups;
-    return this.#manager === undefined || problem === '' ? [] : [`this manager keeps no new backups: ${problem}`];
+    if (this.#manager === undefined || problem === '') return [];
+    return [
+      `this manager keeps no new backups: ${problem}. Check the disk of ${join(this.#options.dataDir, 'backups')}`,
+    ];
+  }
+
+  problems(): readonly NetworkProblem[] {
+    const message = this.#manager?.backend.problem() ?? '';
+    return message === '' ? [] : [{ message }];
   }
 
   get desired(): NodeRole | undefined {
@@ -105,7 +120,7 @@ export class ManagerRole {
   /** Starts the manager. A node that is not in the Raft group yet joins it first. */
   async start(bootstrap?: Bootstrap): Promise<void> {
     const { dataDir, identity, random, serially } = this.#options;
-    if (bootstrap === undefined) this.#forgetLostLog();
+    if (bootstrap === undefined) forgetLostLog(this.#options);
     if (identity.current.raft === undefined) {
       await assertFree(identity.current.listenAddr); // before the others count on this manager
       await removeRaftFiles(dataDir); // a log belongs to one id
@@ -118,6 +133,8 @@ export class ManagerRole {
     // Persist the Raft id first, because the group issues it only once.
     if (bootstrap === undefined) await identity.save();
     const { nodeId, clusterId } = identity.subject;
+    const explain = <E>(error: E) =>
+      explainDamage(error, { directory: raftPath(dataDir), hasOthers: hasOtherManagers(identity.current) });
     const manager = await LocalManager.open({
       ...this.#options,
       dataDir: raftPath(dataDir),
@@ -126,9 +143,11 @@ export class ManagerRole {
       nodeId,
       clusterId,
       onObsolete: (obsolete) => serially(() => this.#startAnew(obsolete)),
+      onFatal: (error) => this.#options.onFatal(explain(error)),
       ...defined({ bootstrap }),
-    });
+    }).catch((error: unknown) => Promise.reject(explain(error)));
     this.#manager = manager;
+    manager.backend.onProblem(() => this.#problemHandlers.emit());
     const { isAlone, ...group } = raft;
     // The log now records the forced membership. Clear the flag, since others may join from here
     // on.
@@ -162,7 +181,7 @@ export class ManagerRole {
     const { dataDir, identity, clock, random, log } = this.#options;
     const { raft, advertiseAddr: addr } = identity.current;
     const directory = raftPath(dataDir);
-    if (raft === undefined || !existsSync(join(directory, 'log'))) return;
+    if (raft === undefined || !hasLog(dataDir)) return;
     const self = { raftId: raft.id, nodeId: identity.subject.nodeId, addr };
     const { store, close } = await openAlone({ self, directory, dataKeys: raft.dataKeys, clock, random, log });
     try {
@@ -207,6 +226,7 @@ export class ManagerRole {
     const manager = this.#manager;
     if (manager === undefined && identity.current.raft === undefined) return;
     this.#manager = undefined;
+    this.#problemHandlers.emit();
     this.#backups.stop();
     await manager?.stop();
     await removeRaftFiles(dataDir);
@@ -229,16 +249,6 @@ export class ManagerRole {
         }),
     });
     autolock.start();
-  }
-
-  /** A member without its log has forgotten its votes: under its old id it could vote twice. */
-  #forgetLostLog(): void {
-    const { dataDir, identity, log } = this.#options;
-    const { raft: known, managers, advertiseAddr, ...rest } = identity.current;
-    if (known === undefined || existsSync(join(raftPath(dataDir), 'log'))) return;
-    if (!managers.some(({ addr }) => addr !== advertiseAddr)) return; // no other manager can let it join again
-    log.warn('the raft log is gone: joining again as a new member', { raftId: known.id });
-    identity.current = { ...rest, managers, advertiseAddr };
   }
 
   #join(): Promise<RaftJoinResponse> {
@@ -304,6 +314,24 @@ export class ManagerRole {
 /** Log and snapshots of the manager. */
 export function raftPath(dataDir: string): string {
   return join(dataDir, 'raft');
+}
+
+/** A member without its log has forgotten its votes: under its old id it could vote twice. */
+function forgetLostLog({ dataDir, identity, log }: ManagerRoleOptions): void {
+  const { raft: known, ...rest } = identity.current;
+  if (known === undefined || hasLog(dataDir)) return;
+  if (!hasOtherManagers(identity.current)) return; // nobody can let it join again
+  log.warn('the raft log is gone: joining again as a new member', { raftId: known.id });
+  identity.current = rest;
+}
+
+function hasLog(dataDir: string): boolean {
+  const directory = join(raftPath(dataDir), 'log');
+  return existsSync(directory) && readdirSync(directory).some((name) => name.endsWith('.wal'));
+}
+
+function hasOtherManagers({ managers, advertiseAddr }: StoredIdentity): boolean {
+  return managers.some(({ addr }) => addr !== advertiseAddr);
 }
 
 /** Renames before deleting, so that a crash leaves no partial log. */

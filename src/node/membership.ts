@@ -231,6 +231,7 @@ export class Membership {
       log,
       addr: this.#addresses.nodeAddr,
       dataPathAddr: () => this.identity.current.dataPathAddr,
+      managerProblems: this.#role,
       certificate: () => certificateFacts(this.identity.current),
       onRole: (role) => this.#role.follow(role),
       onCertificate: (desired) => this.#certificate.follow(desired),

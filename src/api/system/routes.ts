@@ -42,7 +42,7 @@ export function systemRoutes(app: FastifyInstance, context: ApiContext): void {
 function healthProblem({ node }: ApiContext): string {
   try {
     node.manager()?.assertFresh();
-    return '';
+    return node.manager()?.problem() ?? '';
   } catch (error) {
     if (error instanceof ClusterError) return error.message;
     throw error;
