@@ -4,6 +4,7 @@
  */
 import { parseArgs } from 'node:util';
 import { realClock } from '../../src/lib/real.ts';
+import { optionsOf } from './seeds.ts';
 import { World } from './world.ts';
 
 const { values } = parseArgs({
@@ -11,10 +12,11 @@ const { values } = parseArgs({
 });
 const [first, last] = range(values.seeds ?? values.seed ?? '1..100');
 const began = realClock.monotonic();
+const onTrace = (line: string) => process.stdout.write(`${line}\n`);
 let failed = 0;
 let virtualMs = 0;
 for (let seed = first; seed <= last; seed++) {
-  const world = new World(seed, values.trace ? { onTrace: (line) => process.stdout.write(`${line}\n`) } : {});
+  const world = new World(seed, { ...optionsOf(seed), ...(values.trace && { onTrace }) });
   try {
     await world.simulate();
   } catch (error) {

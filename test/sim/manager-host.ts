@@ -1,10 +1,8 @@
 /**
  * A simulated manager: the real manager over the real Raft driver, on a simulated disk and network.
  */
-import { MemoryLogStore, MemorySnapshotStore } from 'raft-ts/sim';
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError, messageOf } from '../../src/lib/errors.ts';
-import { between } from '../../src/lib/random.ts';
 import { newNode } from '../../src/manager/ca/ca.ts';
 import { Manager } from '../../src/manager/manager.ts';
 import { MembershipGuard } from '../../src/manager/raft/guard.ts';
@@ -19,6 +17,8 @@ import { defaultClusterSpec } from '../../src/model/defaults.ts';
 import { recordRecovery } from '../../src/node/recovery.ts';
 import { openBackup } from '../../src/pki/backup.ts';
 import { clusterId, createDialer } from './dialer.ts';
+import type { ManagerAgent } from './manager-agent.ts';
+import { ManagerDisk } from './manager-disk.ts';
 import { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
 
@@ -46,12 +46,12 @@ const noRoot = { certPem: 'simulated', keyPem: 'simulated' };
 
 export class ManagerHost {
   readonly name: string;
+  readonly disk: ManagerDisk;
+  /** Set where this host also runs containers. */
+  agent: ManagerAgent | undefined;
   readonly #world: World;
   /** Until it has founded the group. */
   #founder: boolean;
-  #log: MemoryLogStore;
-  #snapshots = new MemorySnapshotStore();
-  #slowDisk = false;
   #identity: RaftIdentity | undefined;
   /** The latest group that this node has heard of. */
   #latest = 0;
@@ -62,21 +62,13 @@ export class ManagerHost {
     this.name = `m${number}`;
     this.#world = world;
     this.#founder = number === 1;
-    this.#log = this.#newLog();
+    this.disk = new ManagerDisk(world);
   }
 
   /** Whether every sync takes long. */
   slowDisk(slow: boolean): void {
-    this.#slowDisk = slow;
-  }
-
-  #newLog(): MemoryLogStore {
-    const { clock, random } = this.#world;
-    return new MemoryLogStore({ runtime: raftRuntime(clock, random), syncDelayMs: () => this.#syncMs() });
-  }
-
-  #syncMs(): number {
-    return between(this.#world.random, 0, this.#slowDisk ? 400 : 5);
+    this.disk.slow = slow;
+    this.agent?.slowDisk(slow);
   }
 
   get process(): Process | undefined {
@@ -105,6 +97,8 @@ export class ManagerHost {
     const clock = new ProcessClock(this.#world.clock, this.name, { skewMs: this.#world.skewOf(this.name) });
     this.#starting = clock;
     this.#world.network.boot(this.name);
+    clock.tieTo(() => this.agent?.clock);
+    this.agent?.start();
     this.#identity ??= this.#founder ? { raftId: 1, members: [], recoveredAt: 0 } : await this.#join(clock);
     await this.#open(clock, this.#identity);
   }
@@ -117,8 +111,7 @@ export class ManagerHost {
     const store = new MemoryStore({ now: () => clock.now(), defer: (run) => clock.defer(run) });
     store.subscribe((commit) => checkers.committed(this.name, commit));
     const ports: RaftPorts = {
-      log: this.#log.session(),
-      snapshots: this.#snapshots.session(),
+      ...this.disk.session(),
       transport: this.#world.busOf(recoveredAt).join(identity.raftId),
       runtime: raftRuntime(clock, random),
     };
@@ -184,10 +177,9 @@ export class ManagerHost {
     await store.restore(openBackup(file, managerToken).snapshot());
     const raftId = store.view.cluster()?.nextRaftId ?? 0;
     this.#founder = false;
-    this.#log = this.#newLog();
-    this.#snapshots = new MemorySnapshotStore();
+    this.disk.wipe();
     const self = { raftId, nodeId: this.name, addr: this.addr };
-    await seedGroup({ log: this.#log.session(), snapshots: this.#snapshots.session() }, self, store);
+    await seedGroup(this.disk.session(), self, store);
     this.#latest = this.#world.newGroup();
     this.#identity = { raftId, members: [], recoveredAt: this.#latest, isAlone: true };
     await this.start();
@@ -197,13 +189,26 @@ export class ManagerHost {
   #startAnew(process: Process): void {
     if (this.#process !== process) return;
     this.#world.trace(`${this.name} is no member any more and joins again`);
-    this.#end();
-    this.#world.network.reset(this.name);
+    this.kill();
+    this.loseLog();
+    this.#world.run(this.start());
+  }
+
+  /** The log is gone, so the next start joins under a new id. */
+  loseLog(): void {
     this.#identity = undefined;
     this.#founder = false;
-    this.#log = this.#newLog();
-    this.#snapshots = new MemorySnapshotStore();
-    this.#world.run(this.start());
+    this.disk.wipe();
+  }
+
+  /** Returns the function that puts the disk of the stopped host back to its state of now. */
+  async image(): Promise<() => void> {
+    const identity = this.#identity;
+    const files = await this.disk.copy();
+    return () => {
+      this.#identity = identity;
+      this.disk.files = files;
+    };
   }
 
   #others(): readonly string[] {
@@ -238,13 +243,22 @@ export class ManagerHost {
   crash(): void {
     this.#end();
     this.#world.network.powerOff(this.name);
-    if (this.#world.sabotage.emptyDisks !== true) return;
-    this.#log = this.#newLog();
-    this.#snapshots = new MemorySnapshotStore();
+    this.agent?.powerOff();
+    if (this.#world.sabotage.emptyDisks === true) this.disk.wipe();
+  }
+
+  /** The process dies. */
+  kill(): void {
+    this.#end();
+    this.#world.network.reset(this.name);
   }
 
   /** SIGTERM: leadership is handed over first. */
-  async stop(): Promise<void> {
+  stop(): Promise<void> {
+    return this.agent?.stop() ?? this.stopManager();
+  }
+
+  async stopManager(): Promise<void> {
     const process = this.#process;
     if (process === undefined) return;
     const close = async () => {
@@ -253,8 +267,7 @@ export class ManagerHost {
     };
     await Promise.race([close(), process.clock.killed]);
     if (this.#process !== process) return; // power was lost meanwhile
-    this.#end();
-    this.#world.network.reset(this.name);
+    this.kill();
   }
 
   #end(): void {
@@ -263,8 +276,7 @@ export class ManagerHost {
     this.#process = undefined;
     this.#starting = undefined;
     if (this.#identity !== undefined) this.#world.busOf(this.group).leave(this.#identity.raftId);
-    this.#log.crash();
-    this.#snapshots.crash();
+    this.disk.crash();
   }
 
   async #bootstrap(store: Store): Promise<void> {
@@ -277,8 +289,10 @@ export class ManagerHost {
         removedNodes: {},
         nextRaftId: 2,
       });
-      for (const { name } of this.#world.managers) tx.create('node', newNode(name, 'manager', 'drain', tx.now));
-      for (const { name } of this.#world.agents) tx.create('node', newNode(name, 'worker', 'active', tx.now));
+      for (const { name, agent } of this.#world.managers)
+        tx.create('node', newNode(name, 'manager', agent === undefined ? 'drain' : 'active', tx.now));
+      for (const { name } of this.#world.agents)
+        if (tx.get('node', name) === undefined) tx.create('node', newNode(name, 'worker', 'active', tx.now));
     });
   }
 }

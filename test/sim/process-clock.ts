@@ -20,6 +20,8 @@ export class ProcessClock implements Clock {
   #tellKilled = () => {};
   /** What waits for the end of the freeze, in order. */
   #waiting: (() => void)[] | undefined;
+  #isThawing = false;
+  #partner: () => ProcessClock | undefined = () => undefined;
 
   constructor(world: Clock, host: string, { skewMs }: ProcessClockOptions = { skewMs: 0 }) {
     this.host = host;
@@ -44,19 +46,34 @@ export class ProcessClock implements Clock {
     this.#tellKilled();
   }
 
+  /** For two parts of one process: `partner` freezes and thaws with this one. */
+  tieTo(partner: () => ProcessClock | undefined): void {
+    this.#partner = partner;
+  }
+
   freeze(): void {
-    if (this.#alive) this.#waiting ??= [];
+    if (!this.#alive || this.frozen) return;
+    this.#waiting = [];
+    this.#partner()?.freeze();
   }
 
   /** Runs the queued events in order, one per turn, before any new event. */
   thaw(): void {
+    if (this.#isThawing) return;
+    this.#isThawing = true;
+    this.#partner()?.thaw();
+    this.#runWaiting();
+  }
+
+  #runWaiting(): void {
     const run = this.#waiting?.shift();
     if (run === undefined) {
       this.#waiting = undefined;
+      this.#isThawing = false;
       return;
     }
     run();
-    this.#world.defer(() => this.thaw());
+    this.#world.defer(() => this.#runWaiting());
   }
 
   /** Delivers an external event to the process. */

@@ -1,11 +1,15 @@
 /** The seeds that the suites run, in groups of one test each. */
-import { World } from './world.ts';
+import { World, type WorldOptions } from './world.ts';
 
 const perTest = 20;
 
 export interface SeedGroup {
   readonly name: string;
   readonly seeds: readonly number[];
+}
+
+export function optionsOf(seed: number): WorldOptions {
+  return { hasAgentOnManager: seed % 3 === 0 };
 }
 
 /** Every `step`th seed from `first` to `last`. */
@@ -23,7 +27,7 @@ export async function failures(seeds: readonly number[]): Promise<readonly strin
   const failed: string[] = [];
   for (const seed of seeds) {
     try {
-      await new World(seed).simulate();
+      await new World(seed, optionsOf(seed)).simulate();
     } catch (error) {
       failed.push(`npm run sim -- --seed ${seed} --trace: ${error instanceof Error ? error.message : String(error)}`);
     }
