@@ -125,7 +125,6 @@ export interface ContainerdExecutor extends Executor {
 }
 
 const accountsMax = 256;
-const brokenDevices = 'a description of devices is left out';
 
 export function createContainerdExecutor(options: ContainerdExecutorOptions): ContainerdExecutor {
   return new ContainerdTaskExecutor(options);
@@ -135,12 +134,9 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
   readonly volumes: Volumes;
   readonly images: StoredImages;
   readonly forwarding: LogForwarding;
-<<<<<<< Updated upstream
   readonly watchdog: ShellWatchdog;
-=======
   readonly copies: Copies;
   readonly healthLogs = new Map<string, HealthLog>();
->>>>>>> Stashed changes
   readonly #options: ContainerdExecutorOptions;
   readonly #containerd: Containerd;
   readonly meter = cgroupMeter((taskId) => `${this.#context.cgroupParent}/${taskId}`);
@@ -201,11 +197,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
       accounts: { of: (key, read) => this.#perImage.run(key, () => this.#accountsOf(key, read)) },
       platform,
       cgroupParent: options.cgroupParent ?? '/tscluster',
-<<<<<<< Updated upstream
       devices: { allowed: options.allows ?? [], broken },
-=======
-      devices: { allowed: options.allows ?? [], broken: (path, reason) => log.warn(brokenDevices, { path, reason }) },
->>>>>>> Stashed changes
       scratchDirectory: join(stateDir, 'scratch'),
       initProgram,
       canProtectSubmounts: () => this.#runc.canProtectSubmounts(host.kernel),
