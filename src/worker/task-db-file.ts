@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { constants, type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { ClusterError } from '../lib/errors.ts';
+import { ClusterError, messageOf } from '../lib/errors.ts';
 import { type Log, silentLog } from '../lib/log.ts';
 import { syncFolder, writeSmallFile } from './storage/files.ts';
 import { applyTaskDbChange, type StoredTask, type TaskDb, type TaskDbChange } from './task-db.ts';
@@ -73,7 +73,11 @@ class FileTaskDb implements TaskDb {
       if (changes === undefined) bad += 1;
       else for (const change of changes) applyTaskDbChange(this.#tasks, change);
     }
-    if (bad > 0) this.#log.warn('task database: damaged lines were left out', { count: bad });
+    if (bad > 0)
+      this.#log.warn('task database: damaged lines were left out; the managers send these tasks again', {
+        path: this.#path,
+        count: bad,
+      });
     this.#size = Buffer.byteLength(text);
     this.#damaged = torn || bad > 0;
     return [...this.#tasks.values()];
@@ -110,7 +114,8 @@ class FileTaskDb implements TaskDb {
         for (const { resolve } of batch) resolve();
       } catch (error) {
         this.#damaged = true;
-        for (const { reject } of batch) reject(error);
+        const failure = new ClusterError('internal', `writing ${this.#path}: ${messageOf(error)}`, { cause: error });
+        for (const { reject } of batch) reject(failure);
       }
     }
     this.#draining = false; // in the turn that saw nothing waiting: no write can slip in between
