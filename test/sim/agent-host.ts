@@ -36,9 +36,8 @@ export class AgentHost {
   #attempts = 0;
   #process: { readonly clock: ProcessClock; readonly agent: Agent } | undefined;
 
-  constructor(world: World, number: number) {
-    this.name = `a${number}`;
-    const { name } = this;
+  constructor(world: World, number: number, name = `a${number}`) {
+    this.name = name;
     this.#addr = `10.1.0.${number}`;
     this.#world = world;
     const { clock, random } = world;

@@ -1,5 +1,6 @@
 /** Injects faults. The seed decides their kind, time and duration. Every fault heals by itself. */
 import { between, type Random, seededRandom } from '../../src/lib/random.ts';
+import { diskFault } from './disk-faults.ts';
 import type { ManagerHost } from './manager-host.ts';
 import { drawStorm } from './storms.ts';
 import type { World } from './world.ts';
@@ -83,6 +84,7 @@ export class Faults {
     const agent = pick(this.#random, agents);
     const any = pick(this.#random, [...managers, ...agents]).name;
     const other = pick(this.#random, managers).name;
+    if (between(this.#random, 0, 6) === 0) return diskFault(this.#world, this.#random, manager);
     switch (between(this.#random, 0, 15)) {
       case 0:
         return [`cable of ${any}`, () => (network.cut(any), () => network.heal(any))];

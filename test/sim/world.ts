@@ -25,6 +25,7 @@ import { Checkers } from './checkers.ts';
 import { Client } from './client.ts';
 import { Owners } from './data.ts';
 import { Faults } from './faults.ts';
+import { ManagerAgent } from './manager-agent.ts';
 import { ManagerHost } from './manager-host.ts';
 import { SimNetwork } from './network.ts';
 import type { ProcessClock } from './process-clock.ts';
@@ -49,6 +50,8 @@ export interface WorldOptions {
   readonly onTrace?: (line: string) => void;
   /** The root CA that signs the agents' certificates. If absent, the run uses no certificates. */
   readonly root?: Authority;
+  /** The last agent runs in the daemon of the first manager, and has its name. */
+  readonly hasAgentOnManager?: boolean;
 }
 
 const stepMs = 20;
@@ -98,7 +101,10 @@ export class World {
     this.network = new SimNetwork(this.clock, this.random, latenciesMaxMs[seed % latenciesMaxMs.length] ?? 0);
     this.stops = new Stops(this);
     this.managers = [1, 2, 3].map((number) => new ManagerHost(this, number));
-    this.agents = [1, 2, 3, 4, 5].map((number) => new AgentHost(this, number));
+    const shared = options.hasAgentOnManager === true ? this.managers[0] : undefined;
+    this.agents = [1, 2, 3, 4, 5].map((number) =>
+      number === 5 && shared !== undefined ? new ManagerAgent(this, number, shared) : new AgentHost(this, number),
+    );
     this.#agentLookup = new Map(this.agents.map((agent) => [agent.name, agent]));
     this.client = new Client(this, seed);
     this.faults = new Faults(this, seed);
@@ -257,7 +263,9 @@ export class World {
   get managersHealthy(): boolean {
     return this.managers.every(
       (host) =>
-        host.clock?.frozen === false && this.managers.every((other) => this.network.reaches(host.name, other.name)),
+        host.clock?.frozen === false &&
+        !host.disk.hangs &&
+        this.managers.every((other) => this.network.reaches(host.name, other.name)),
     );
   }
 
