@@ -11,6 +11,14 @@ export function nodeGraceMs(labels: Labels | undefined): number | undefined {
   return nodeGraceLabel.read(labels);
 }
 
+/** How long the tasks of many nodes that fell silent together stay in place. `0` = no brake. */
+export const failoverBrakeLabel = durationLabel('tscluster.failover-brake', '24h');
+const failoverBrakeDefaultMs = 30_000;
+
+export function failoverBrakeMs(labels: Labels | undefined): number {
+  return failoverBrakeLabel.read(labels) ?? failoverBrakeDefaultMs;
+}
+
 /** How long after expiry a node's certificate can be renewed without readmission. `0` = never. */
 export const certGraceLabel = durationLabel('tscluster.cert-grace');
 const certGraceDefaultMs = 90 * 24 * 3600_000;

@@ -1,6 +1,6 @@
 /** Merges and validates changes to the cluster spec. Pure. */
 import { invalid, unsupported } from '../lib/errors.ts';
-import { certGraceLabel, nodeGraceLabel, nodeGraceMs } from './cluster-labels.ts';
+import { certGraceLabel, failoverBrakeLabel, nodeGraceLabel, nodeGraceMs } from './cluster-labels.ts';
 import { defaultClusterSpec, nanosToMs } from './defaults.ts';
 import { logLimits } from './log-options.ts';
 import type { ClusterSpec } from './spec.ts';
@@ -41,6 +41,7 @@ export function checkClusterSpec(spec: ClusterSpec, stored: ClusterSpec): void {
   if (!Number.isSafeInteger(spec.Orchestration.TaskHistoryRetentionLimit)) throw invalid('invalid task history limit');
   checkNodeGrace(spec);
   certGraceLabel.check(spec.Labels);
+  failoverBrakeLabel.check(spec.Labels);
   checkRaft(spec.Raft);
 }
 

@@ -1,6 +1,12 @@
 import type { Command } from 'commander';
 import { defined } from '../../lib/defined.ts';
-import { addedAddressPools, addressPoolsLabel, certGraceLabel, nodeGraceLabel } from '../../model/cluster-labels.ts';
+import {
+  addedAddressPools,
+  addressPoolsLabel,
+  certGraceLabel,
+  failoverBrakeLabel,
+  nodeGraceLabel,
+} from '../../model/cluster-labels.ts';
 import { formatDuration } from '../../model/duration.ts';
 import type { ClusterSpec, Labels } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
@@ -16,6 +22,7 @@ interface Options {
   readonly certExpiry?: number;
   readonly certGrace?: number;
   readonly dispatcherHeartbeat?: number;
+  readonly failoverBrake?: number;
   readonly logDriver?: string;
   readonly logOpt?: string[];
   readonly nodeGrace?: number;
@@ -35,6 +42,11 @@ export function define(command: Command, ctx: Context): void {
     )
     .option('--dispatcher-heartbeat <duration>', 'Dispatcher heartbeat period (ns|us|ms|s|m|h)', duration)
     .option(
+      '--failover-brake <duration>',
+      'How long tasks stay in place when many nodes fall silent together (30s at first, 0s = no brake)',
+      duration,
+    )
+    .option(
       '--node-grace <duration>',
       'Time without a heartbeat after which a node is down (0s = three heartbeats)',
       duration,
@@ -46,13 +58,14 @@ export function define(command: Command, ctx: Context): void {
 }
 
 /** Settings that Docker's spec has no field for. */
-function changedLabels(labels: Labels, { addrPoolAdd = [], certGrace, nodeGrace }: Options): Labels {
+function changedLabels(labels: Labels, { addrPoolAdd = [], certGrace, failoverBrake, nodeGrace }: Options): Labels {
   const { [nodeGraceLabel.name]: grace, ...others } = labels;
   const kept = nodeGrace === undefined ? grace : nodeGrace === 0 ? undefined : formatDuration(nodeGrace);
   const pools = [...new Set([...addedAddressPools(labels), ...addrPoolAdd])].join(',');
   return {
     ...others,
     ...(certGrace === undefined ? {} : { [certGraceLabel.name]: formatDuration(certGrace) }),
+    ...(failoverBrake === undefined ? {} : { [failoverBrakeLabel.name]: formatDuration(failoverBrake) }),
     ...defined({ [nodeGraceLabel.name]: kept }),
     ...(pools === '' ? {} : { [addressPoolsLabel]: pools }),
   };

@@ -34,6 +34,7 @@ import { neededImages } from '../../tasks/images.ts';
 import type { LeaderLoop, Store } from '../store/port.ts';
 import { Admission } from './admission.ts';
 import { Assignments } from './assignments.ts';
+import { Brake } from './brake.ts';
 import { Certificates } from './certificates.ts';
 import { Heartbeats, registrationWindows } from './heartbeat.ts';
 import { StatusIntake } from './intake.ts';
@@ -84,6 +85,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   readonly #admission: Admission;
   readonly #heartbeats: Heartbeats;
   readonly #liveness: Liveness;
+  readonly #brake: Brake;
   readonly #writer: NodeWriter;
   readonly #intake: StatusIntake;
   readonly #networks: Networks;
@@ -103,7 +105,13 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#limits = { ...defaultDispatcherLimits, ...options.limits };
     this.#admission = new Admission({ view: store.view, clock, limits: this.#limits });
     this.#heartbeats = new Heartbeats(store.view, options.nodeId, this.#limits);
-    this.#liveness = new Liveness(clock, (nodeId) => this.#silent(nodeId));
+    this.#liveness = new Liveness(
+      clock,
+      (nodeId) => this.#silent(nodeId),
+      (nodeId, silence) => this.#brake.spares(nodeId, silence),
+    );
+    const release = (nodeId: string) => this.#writer.write(nodeId, { braked: false });
+    this.#brake = new Brake({ view: store.view, clock, liveness: this.#liveness, release });
     this.#writer = new NodeWriter(store, { clock, log });
     this.#intake = new StatusIntake({ store, clock, log, waitingMax: this.#limits.waitingStatusesMax });
     this.#certificates = new Certificates({
@@ -136,6 +144,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#running = true;
     this.#updates.start();
     this.#networks.start();
+    this.#brake.start();
     const { store, clock } = this.#options;
     for (const [id, ms] of registrationWindows(store.view, clock.now(), this.#limits)) this.#liveness.watch(id, ms);
   }
@@ -144,6 +153,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#running = false;
     const updated = this.#updates.stop();
     this.#liveness.clear();
+    this.#brake.stop();
     this.#networks.stop();
     this.#certificates.clear();
     this.#requests.ended();
@@ -303,7 +313,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   #silent(nodeId: string): void {
     const node = this.#options.store.view.get('node', nodeId);
     if (node === undefined) return;
-    this.#writer.write(nodeId, { state: 'down', message: 'heartbeat failure' });
+    this.#writer.write(nodeId, { state: 'down', message: 'heartbeat failure', braked: this.#brake.catches(nodeId) });
     this.#options.log.warn('node is down: heartbeat failure', { node: nodeId, hostname: node.description?.hostname });
     this.#nodes.get(nodeId)?.session.close(new ClusterError('deadline', 'heartbeat failure'));
   }

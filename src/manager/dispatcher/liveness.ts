@@ -1,5 +1,13 @@
 import type { Cancel, Clock } from '../../lib/clock.ts';
 
+export interface Silence {
+  readonly ms: number;
+  readonly graceMs: number;
+}
+
+/** How often a node that was spared is judged again. */
+const sparedMs = 100;
+
 interface Watch {
   due: number;
   graceMs: number;
@@ -16,11 +24,14 @@ interface Watch {
 export class Liveness {
   readonly #clock: Clock;
   readonly #expired: (nodeId: string) => void;
+  readonly #spares: (nodeId: string, silence: Silence) => boolean;
   readonly #watches = new Map<string, Watch>();
 
-  constructor(clock: Clock, expired: (nodeId: string) => void) {
+  /** `spares`: whether a node whose grace is over gets more time. */
+  constructor(clock: Clock, expired: (nodeId: string) => void, spares = (_nodeId: string, _silence: Silence) => false) {
     this.#clock = clock;
     this.#expired = expired;
+    this.#spares = spares;
   }
 
   get size(): number {
@@ -29,6 +40,16 @@ export class Liveness {
 
   has(nodeId: string): boolean {
     return this.#watches.has(nodeId);
+  }
+
+  /** Undefined: the node is not watched. */
+  silenceOf(nodeId: string): Silence | undefined {
+    const watch = this.#watches.get(nodeId);
+    return watch && this.#silence(watch);
+  }
+
+  #silence({ due, graceMs }: Watch): Silence {
+    return { ms: this.#clock.monotonic() - due + graceMs, graceMs };
   }
 
   /** Sets the node's deadline to `graceMs` from now, even if that is earlier than before. */
@@ -59,9 +80,9 @@ export class Liveness {
     this.#watches.clear();
   }
 
-  #arm(nodeId: string, watch: Watch): void {
-    watch.planned = watch.due;
-    watch.cancel = this.#clock.timer(watch.due - this.#clock.monotonic(), () => this.#fire(nodeId, watch));
+  #arm(nodeId: string, watch: Watch, at = watch.due): void {
+    watch.planned = at;
+    watch.cancel = this.#clock.timer(at - this.#clock.monotonic(), () => this.#fire(nodeId, watch));
   }
 
   #fire(nodeId: string, watch: Watch): void {
@@ -74,10 +95,9 @@ export class Liveness {
 
   #decide(nodeId: string, watch: Watch): void {
     if (this.#watches.get(nodeId) !== watch) return;
-    if (watch.due > this.#clock.monotonic()) {
-      this.#arm(nodeId, watch);
-      return;
-    }
+    const now = this.#clock.monotonic();
+    if (watch.due > now) return this.#arm(nodeId, watch);
+    if (this.#spares(nodeId, this.#silence(watch))) return this.#arm(nodeId, watch, now + sparedMs);
     this.#watches.delete(nodeId);
     this.#expired(nodeId);
   }

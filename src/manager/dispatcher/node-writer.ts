@@ -12,6 +12,7 @@ export interface NodeUpdate {
   readonly state?: NodeState;
   readonly message?: string;
   readonly addr?: string;
+  readonly braked?: boolean;
   readonly description?: NodeDescription;
   readonly networkProblems?: readonly NetworkProblem[];
   readonly volumes?: readonly KnownVolume[];
@@ -80,7 +81,8 @@ function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined):
   const { state = node.status.state, message = node.status.message, addr = node.status.addr } = update;
   const { description = node.description, networkProblems = reported, volumes = known } = update;
   const since = node.status.state === state ? node.status.since : tx.now;
-  const status = { state, message, addr, since };
+  const isBraked = state === 'down' && (update.braked ?? node.status.braked) === true;
+  const status: NodeStatus = { state, message, addr, since, ...(isBraked ? { braked: true } : {}) };
   const readmission = state === 'ready' ? undefined : asked;
   const stored = [node.status, node.description, reported, known, asked] as const;
   if (same([status, description, networkProblems, volumes, readmission], stored)) return;
@@ -98,7 +100,8 @@ function same(
   [status, ...others]: readonly [NodeStatus, ...unknown[]],
   [storedStatus, ...stored]: readonly [NodeStatus, ...unknown[]],
 ): boolean {
-  const { state, message, addr } = storedStatus;
-  const sameStatus = status.state === state && status.message === message && status.addr === addr;
+  const sameStatus = (['state', 'message', 'addr', 'braked'] as const).every(
+    (key) => status[key] === storedStatus[key],
+  );
   return sameStatus && JSON.stringify(others) === JSON.stringify(stored);
 }

@@ -3,7 +3,7 @@
 import { unreachable } from '../../lib/assert.ts';
 import { replicasOf } from '../../model/defaults.ts';
 import type { ClusterEvent } from '../../model/event.ts';
-import type { Network, Service, Task } from '../../model/objects.ts';
+import type { Network, Node, Service, Task } from '../../model/objects.ts';
 import { isTerminal, stateName } from '../../model/task-state.ts';
 import type { ChangeEvent, ClusterView, TableEvent } from '../../model/view.ts';
 import { displayName, ownerAttributes } from '../../tasks/name.ts';
@@ -87,6 +87,8 @@ function nodeAttributes({ before, after }: TableEvent<'node'>): Attributes | und
   const attributes: Attributes = {};
   if (before === undefined || after === undefined) return attributes;
   change(attributes, 'state', before.status.state, after.status.state);
+  const brakeOf = ({ status }: Node) => (status.braked === true ? 'on' : 'off');
+  change(attributes, 'brake', brakeOf(before), brakeOf(after));
   change(attributes, 'availability', before.spec.Availability, after.spec.Availability);
   change(attributes, 'role', before.spec.Role, after.spec.Role);
   change(attributes, 'labels', JSON.stringify(before.spec.Labels), JSON.stringify(after.spec.Labels));

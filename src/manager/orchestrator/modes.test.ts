@@ -370,9 +370,10 @@ describe('global job', () => {
 describe('draining', () => {
   const drained: Partial<NodeSpec> = { Availability: 'drain' };
 
-  test('the old task goes on until the new one is prepared; only then it is stopped', async () => {
+  test('a task with a mount goes on until the new one is prepared; only then it is stopped', async () => {
     const world = await worldOf(2);
-    await world.service('web', 1);
+    const Mounts = [{ Type: 'bind', Source: '/shared', Target: '/data' }] as const;
+    await world.service('web', 1, { ContainerSpec: { Image: 'nginx:1', Mounts } });
     const [old] = world.running('web') as [Task];
     world.agent = (task) => (task.id === old.id ? obedient(task) : undefined);
     await world.node(old.nodeId, drained);

@@ -30,9 +30,10 @@ describe('constraint enforcement', () => {
     await stays(world);
   });
 
-  test.each(['stop-first', 'start-first'] as const)('%s holds for an evicted task, too', async (Order) => {
+  test.each(['stop-first', 'start-first'] as const)('%s holds for an evicted task with a mount', async (Order) => {
     const world = await worldOf(2);
-    const template = nginx({ Placement: { Constraints: ['node.labels.busy!=yes'] } });
+    const ContainerSpec = { Image: 'nginx:1', Mounts: [{ Type: 'bind', Source: '/shared', Target: '/data' }] } as const;
+    const template = { ContainerSpec, Placement: { Constraints: ['node.labels.busy!=yes'] } };
     await world.spec('web', { TaskTemplate: template, UpdateConfig: { Parallelism: 1, Order } });
     const [old] = world.running('web');
     world.agent = (task) => (task.desired >= TaskState.shutdown ? undefined : obedient(task)); // stopping takes long

@@ -40,6 +40,7 @@ export interface NewTask {
   readonly replaces?: string;
   readonly handover?: UpdateOrder;
   readonly updateBegunAt?: number;
+  readonly moveBegunAt?: number;
   readonly logDriver?: NonNullable<TaskSpec['LogDriver']>;
 }
 

@@ -4,6 +4,7 @@
 import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
+import type { ClusterView } from '../../../model/view.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isLost, leavingSince } from '../../../tasks/task.ts';
 
@@ -21,6 +22,7 @@ export interface Creation {
   readonly replaces?: string;
   readonly handover?: UpdateOrder;
   readonly updateBegunAt?: number;
+  readonly moveBegunAt?: number;
 }
 
 export type Action =
@@ -31,17 +33,25 @@ export type Action =
   /** Its node was removed, so no agent will report that it stopped. */
   | { readonly kind: 'orphan'; readonly taskId: string };
 
+/** What a replacement waits for: the moves before it in a drain, or the brake on failover. */
+export type Queue = 'drain' | 'brake';
+
 /** No actions: the slot is as it should be. */
 export interface SlotDecision {
   readonly actions: readonly Action[];
   /** When to reconcile the slot again, even without an event. */
   readonly wakeAt?: number;
+  /** The slot waits for its turn (`queues.ts`). */
+  readonly queue?: Queue;
 }
 
 export interface SlotContext {
   readonly now: number;
   readonly service: Service;
   readonly slot: Slot;
+  readonly view: ClusterView;
+  /** The queue in which it is this slot's turn. */
+  readonly turn?: Queue | undefined;
   nodeOf(id: string): Node | undefined;
 }
 

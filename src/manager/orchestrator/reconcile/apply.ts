@@ -16,7 +16,7 @@ import { isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { inheritedDrivers } from '../../../tasks/volumes.ts';
 import type { Transaction } from '../../store/port.ts';
 import { newTask, templateOf } from '../task.ts';
-import type { Action, Creation } from './action.ts';
+import type { Action, Creation, Queue } from './action.ts';
 import type { Intent } from './slot.ts';
 import { decideSlot } from './slot.ts';
 
@@ -24,17 +24,18 @@ export interface SlotItem {
   readonly serviceId: string;
   readonly slot: Slot;
   readonly intent: Intent;
+  readonly turn?: Queue;
 }
 
 /** If the service is gone, all tasks of the slot are removed. */
-export function applySlot(tx: Transaction, { serviceId, slot, intent }: SlotItem, random: Random): void {
+export function applySlot(tx: Transaction, { serviceId, slot, intent, turn }: SlotItem, random: Random): void {
   const service = tx.get('service', serviceId);
   const tasks = tasksInSlot(tx, serviceId, slot);
   if (service === undefined) {
     for (const task of tasks) setDesired(tx, task.id, TaskState.remove);
     return;
   }
-  const context = { now: tx.now, service, slot, nodeOf: (id: string) => tx.get('node', id) };
+  const context = { now: tx.now, service, slot, turn, view: tx, nodeOf: (id: string) => tx.get('node', id) };
   const { actions } = decideSlot(tasks, context, intent);
   const created = actions.filter(({ kind }) => kind === 'create').length;
   if (!checkStored(created <= 1, `slot ${slotKey(serviceId, slot)} would get ${created} tasks at once`)) return;

@@ -7,7 +7,8 @@
  * again. Without handovers, an image that cannot be pulled would take its service down.
  */
 import { defined } from '../../../lib/defined.ts';
-import type { Task } from '../../../model/objects.ts';
+import type { Service, Task } from '../../../model/objects.ts';
+import { progressDeadlineMs } from '../../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused, isUpdating, updateConfigOf } from '../../../model/update.ts';
 import { slotOf } from '../../../tasks/slot.ts';
@@ -17,8 +18,21 @@ import { failuresAfter, mayMove, restartDueAt, restartsAfter, shouldRestart } fr
 import type { Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
 
-/** How long a task that has to leave its node stays when no other node can take it. In ms. */
+/** How long a task that has to leave its node stays although its successor is stuck. In ms. */
 export const drainPatienceMs = 30_000;
+const stuckAfterFailures = 3;
+
+/** No node takes the new task, or its attempts keep failing. */
+export function isStuck(fresh: Task): boolean {
+  const { status, failures = 0 } = fresh;
+  if (status.state < TaskState.assigned && status.err !== '') return true;
+  return failures >= stuckAfterFailures || (endedByItself(fresh) && !shouldRestart(fresh));
+}
+
+/** When a move stops waiting for a new task that is merely slow. */
+export function moveDeadline(begunAt: number, { spec }: Service): number {
+  return begunAt + progressDeadlineMs(spec.Labels);
+}
 
 interface Pair {
   readonly old: Task;
@@ -34,39 +48,46 @@ export function decideHandover(kept: readonly Task[], context: SlotContext): Slo
   return { actions: [...others.map((task) => stop(task, context)), ...actions], ...defined({ wakeAt }) };
 }
 
-/** Finds an up-to-date task and the live task that it is about to replace. */
+/** Finds a new task and the live task that it is about to replace. A move keeps the old spec. */
 function findPair(kept: readonly Task[], context: SlotContext): Pair | undefined {
   const { service, nodeOf } = context;
   const isCurrent = (task: Task) => !isOutdated(task, service, nodeOf(task.nodeId));
-  const fresh = kept.findLast((task) => isWanted(task) && task.handover !== undefined && isCurrent(task));
+  const fresh = kept.findLast(
+    (task) => isWanted(task) && task.handover !== undefined && (isCurrent(task) || task.moveBegunAt !== undefined),
+  );
   if (fresh === undefined) return undefined;
   const old = kept.find((task) => task.id === fresh.replaces);
   if (old === undefined || !isLiveOn(old, nodeOf(old.nodeId))) return undefined;
   // Cancel the handover if the old task can stay, e.g. after a cancelled drain. Handovers of the
   // current update are left to the update loop.
   const isUpdate = fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
-  const isMoot = canStay(old, context) && isCurrent(old) && !(isUpdate && fresh.specVersion === service.specVersion);
-  return isMoot ? undefined : { old, fresh };
+  const updates = isCurrent(fresh) && (!isCurrent(old) || (isUpdate && fresh.specVersion === service.specVersion));
+  return canStay(old, context) && !updates ? undefined : { old, fresh };
 }
 
 /** The first case that applies decides. */
 function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   const { old, fresh } = pair;
-  const { now, service, nodeOf } = context;
+  const { now, service } = context;
   const isRunning = fresh.status.state === TaskState.running;
 
   // A paused update stops its new tasks that are not running yet.
   const isUpdate = fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
   if (isUpdate && !isRunning && isPaused(service)) return { actions: [stop(fresh, context)] };
 
-  // A user who drains a node wants it empty, whether or not another node has room.
-  const since = leavingSince(old, nodeOf(old.nodeId));
-  const leavesAt = since === undefined || isRunning ? Number.POSITIVE_INFINITY : since + drainPatienceMs;
+  const leavesAt = isRunning ? Number.POSITIVE_INFINITY : givesUpAt(pair, context);
   if (leavesAt <= now) return { actions: [stop(old, context)] };
 
   const { actions, wakeAt = leavesAt } = proceed(pair, context);
   const next = Math.min(wakeAt, leavesAt);
   return next === Number.POSITIVE_INFINITY ? { actions } : { actions, wakeAt: next };
+}
+
+/** A user who drains a node wants it empty, whether or not the task can run elsewhere. */
+function givesUpAt({ old, fresh }: Pair, { service, nodeOf }: SlotContext): number {
+  const since = leavingSince(old, nodeOf(old.nodeId));
+  if (since === undefined) return Number.POSITIVE_INFINITY;
+  return isStuck(fresh) ? since + drainPatienceMs : moveDeadline(fresh.moveBegunAt ?? since, service);
 }
 
 function proceed(pair: Pair, context: SlotContext): SlotDecision {
@@ -101,7 +122,8 @@ function retryEnded(pair: Pair, context: SlotContext): SlotDecision {
   const end = desire(fresh, TaskState.shutdown);
   if (!endedByItself(fresh)) return mayMove(fresh) ? retryElsewhere(pair, context) : { actions: [end] };
   if (awaitsUpdateLoop(fresh, context)) return { actions: [] };
-  if (!shouldRestart(fresh)) return { actions: [end] };
+  // Ending the last attempt of a move would only begin the next move.
+  if (!shouldRestart(fresh)) return { actions: canStay(pair.old, context) ? [end] : [] };
   // A task can fail while being prepared during its delay. Wait out the delay to avoid a hot loop.
   if (fresh.notBefore !== undefined && fresh.notBefore > now) return { actions: [], wakeAt: fresh.notBefore };
   const failures = failuresAfter(fresh, service.specVersion);
@@ -120,14 +142,14 @@ function retryElsewhere(pair: Pair, { now }: SlotContext): SlotDecision {
 }
 
 function successor({ old, fresh }: Pair, now: number): Creation {
-  const { restarts, handover, updateBegunAt, notBefore = 0 } = fresh;
+  const { restarts, handover, updateBegunAt, moveBegunAt, notBefore = 0 } = fresh;
   return {
     kind: 'create',
     desired: TaskState.ready,
     restarts,
     notBefore: Math.max(now, notBefore),
     replaces: old.id,
-    ...defined({ handover, updateBegunAt }),
+    ...defined({ handover, updateBegunAt, moveBegunAt }),
   };
 }
 

@@ -10,15 +10,17 @@ import type { ChangeEvent } from '../../../model/view.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isGlobal, parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../../tasks/slot.ts';
 import { isKept } from '../../../tasks/task.ts';
-import type { Step } from '../../store/commit-loop.ts';
+import type { Step, Writer } from '../../store/commit-loop.ts';
 import { CommitLoop } from '../../store/commit-loop.ts';
 import type { LeaderLoop } from '../../store/port.ts';
 import { Alarms } from '../alarms.ts';
 import type { OrchestratorOptions } from '../options.ts';
+import type { SlotDecision } from './action.ts';
 import type { SlotItem } from './apply.ts';
 import { applySlot } from './apply.ts';
 import { JobProgress, jobSlotOf } from './job.ts';
 import { decideService, intentAt } from './mode.ts';
+import { Queues } from './queues.ts';
 import type { Intent } from './slot.ts';
 import { decideSlot } from './slot.ts';
 
@@ -37,20 +39,26 @@ export class ReconcileLoop implements LeaderLoop {
   readonly #jobs = new Map<string, JobProgress>();
   /** Replicated jobs that may have room for another task. */
   readonly #openJobs = new Set<string>();
+  readonly #queues: Queues;
 
   constructor(options: OrchestratorOptions) {
     this.#options = options;
+    const writer: Writer<SlotItem> = {
+      write: (tx, item) => applySlot(tx, item, options.random),
+      again: ({ serviceId, slot }) => this.#mark(serviceId, slot),
+    };
     this.#loop = new CommitLoop({
       ...options,
       doing: 'reconciling services',
       record: (events) => this.#record(events),
       markAll: () => this.#markAll(),
-      run: () =>
-        this.#loop.work(this.#steps(), {
-          write: (tx, item) => applySlot(tx, item, options.random),
-          again: ({ serviceId, slot }) => this.#mark(serviceId, slot),
-        }),
+      run: async () => {
+        await this.#loop.work(this.#steps(), writer);
+        // Turns are counted from the store, so everything else has to be written first.
+        await this.#loop.work(this.#queues.turns(options.store.view), writer);
+      },
     });
+    this.#queues = new Queues(options.clock, () => this.#loop.trigger());
     this.#alarms = new Alarms(options.clock, (key) => {
       const { serviceId, slot } = parseSlotKey(key);
       this.#mark(serviceId, slot);
@@ -65,6 +73,7 @@ export class ReconcileLoop implements LeaderLoop {
   async stop(): Promise<void> {
     await this.#loop.stop();
     this.#alarms.clear();
+    this.#queues.clear();
   }
 
   // Marking dirty services and slots.
@@ -108,7 +117,9 @@ export class ReconcileLoop implements LeaderLoop {
     if (node === undefined) return;
     for (const serviceId of this.#globals) this.#mark(serviceId, node.id);
     const isSameNode =
-      before?.status.state === after?.status.state && before?.spec.Availability === after?.spec.Availability;
+      before?.status.state === after?.status.state &&
+      before?.status.braked === after?.status.braked &&
+      before?.spec.Availability === after?.spec.Availability;
     if (isSameNode && before !== undefined && after !== undefined) return;
     for (const task of this.#options.store.view.tasksOfNode(node.id)) this.#mark(task.serviceId, slotOf(task));
   }
@@ -159,7 +170,7 @@ export class ReconcileLoop implements LeaderLoop {
     // depends only on its node.
     const isKnown = typeof slot === 'string' || tasksInSlot(view, serviceId, slot).some(isKept);
     if (intent !== undefined && isKnown) return this.#check(serviceId, slot, intent);
-    this.#alarms.set(slotKey(serviceId, slot), undefined);
+    this.#wait(serviceId, slot);
     this.#services.add(serviceId);
     return undefined;
   }
@@ -182,13 +193,19 @@ export class ReconcileLoop implements LeaderLoop {
     const tasks = tasksInSlot(view, serviceId, slot);
     const item = intent && { serviceId, slot, intent };
     if (service === undefined || item === undefined) {
-      this.#alarms.set(slotKey(serviceId, slot), undefined);
+      this.#wait(serviceId, slot);
       return item !== undefined && tasks.some(isKept) ? [item] : undefined;
     }
-    const context = { now: clock.now(), service, slot, nodeOf: (id: string) => view.get('node', id) };
-    const { actions, wakeAt } = decideSlot(tasks, context, item.intent);
-    this.#alarms.set(slotKey(serviceId, slot), wakeAt);
-    return actions.length > 0 ? [item] : undefined;
+    const context = { now: clock.now(), service, slot, view, nodeOf: (id: string) => view.get('node', id) };
+    const decision = decideSlot(tasks, context, item.intent);
+    this.#wait(serviceId, slot, decision);
+    return decision.actions.length > 0 ? [item] : undefined;
+  }
+
+  /** Without a decision the slot waits for nothing. */
+  #wait(serviceId: string, slot: Slot, decision?: SlotDecision): void {
+    this.#alarms.set(slotKey(serviceId, slot), decision?.wakeAt);
+    this.#queues.set(serviceId, slot, decision?.queue);
   }
 
   // Replicated jobs.

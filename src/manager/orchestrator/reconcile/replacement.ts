@@ -1,8 +1,10 @@
 /** The rules that a service and its volumes set for replacing a task on another node. Pure. */
 import { effectiveUpdateConfig } from '../../../model/defaults.ts';
+import { isExclusive } from '../../../model/lease.ts';
 import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts';
 import { failoverDelayMs, isSticky } from '../../../model/service-labels.ts';
-import { isDefined } from '../../../tasks/volumes.ts';
+import type { ClusterView } from '../../../model/view.ts';
+import { isDefined, ownsVolume } from '../../../tasks/volumes.ts';
 
 /**
  * When a lost task may be replaced. Undefined: not before its node changes. A host that shuts down
@@ -16,7 +18,14 @@ export function failoverAt(task: Task, { status }: Node, { spec }: Service): num
   return delayMs > 0 || (hasVolume && isSticky(spec.Labels)) ? undefined : status.since;
 }
 
-/** Whether the successor of a drained or evicted task starts before that task stops. */
-export function moveOrder({ spec }: Service): UpdateOrder {
-  return effectiveUpdateConfig(spec.UpdateConfig).order;
+/**
+ * Whether the successor of a drained or evicted task starts before that task stops. Two tasks write
+ * to one volume or folder only if the update order allows it. A host port is no obstacle, because
+ * the successor needs another node anyway.
+ */
+export function moveOrder({ spec }: Service, view: ClusterView): UpdateOrder {
+  if (isExclusive(spec.Labels) || ownsVolume(view, spec)) return 'stop-first';
+  const { Mounts: mounts = [] } = spec.TaskTemplate.ContainerSpec;
+  const writes = mounts.some(({ Source, ReadOnly }) => Boolean(Source) && ReadOnly !== true);
+  return writes ? effectiveUpdateConfig(spec.UpdateConfig).order : 'start-first';
 }

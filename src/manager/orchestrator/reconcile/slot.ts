@@ -13,6 +13,7 @@ import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { endedByItself, isKept, isLost, isWanted, leavingSince, mayRunOn } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
+import { ownsVolume } from '../../../tasks/volumes.ts';
 import { failuresAfter, mayMove, restartDueAt, restartsAfter, shouldRestart } from '../restart-policy.ts';
 import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
@@ -41,14 +42,14 @@ export function decideSlot(tasks: readonly Task[], context: SlotContext, intent:
   // Tasks from an earlier execution of a job are removed.
   const outdated = kept.filter((task) => task.jobIteration !== service.jobStatus?.iteration);
   const current = kept.filter((task) => !outdated.includes(task));
-  const { actions, wakeAt } = decide(current, tasks, context, intent);
+  const { actions, ...waits } = decide(current, tasks, context, intent);
   return {
     actions: [
       ...orphans.map((task): Action => ({ kind: 'orphan', taskId: task.id })),
       ...outdated.map((task) => desire(task, TaskState.remove)),
       ...actions,
     ],
-    ...defined({ wakeAt }),
+    ...waits,
   };
 }
 
@@ -78,8 +79,8 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
 
   const last = wanted.at(-1);
   if (last === undefined) return { actions: fillEmptySlot(kept, context) };
-  const { actions, wakeAt } = replace(last, context);
-  return { actions: [...actions, ...stopOthers(wanted, last, context)], ...defined({ wakeAt }) };
+  const { actions, ...waits } = replace(last, context);
+  return { actions: [...actions, ...stopOthers(wanted, last, context)], ...waits };
 }
 
 /**
@@ -105,10 +106,10 @@ function stopOthers(wanted: readonly Task[], chosen: Task, context: SlotContext)
 }
 
 /** It ran when its node went down, and could continue if the node returned. */
-function mayReturn(task: Task, { service, nodeOf }: SlotContext): boolean {
+function mayReturn(task: Task, { service, view, nodeOf }: SlotContext): boolean {
   const node = nodeOf(task.nodeId);
   if (node === undefined || !isLost(task, node) || task.status.state !== TaskState.running) return false;
-  return leavingSince(task, node) === undefined && !isOutdated(task, service, node);
+  return leavingSince(task, node) === undefined && (!isOutdated(task, service, node) || ownsVolume(view, service.spec));
 }
 
 /**
@@ -168,6 +169,9 @@ function replace(last: Task, context: SlotContext): SlotDecision {
     if (dueAt === undefined) return { actions: [] };
     if (dueAt > now) return { actions: [], wakeAt: dueAt };
     if (!mayMove(last)) return { actions: node === undefined ? [end] : [] };
+    // Draining a braked node says that it will not return.
+    const isBraked = node?.status.braked === true && leavingSince(last, node) === undefined;
+    if (isBraked && context.turn !== 'brake') return { actions: [], queue: 'brake' };
     const next = successor(last, context, isDelayed ? { dueAt: notBefore } : {});
     return { actions: mayReturn(last, context) ? [next] : [end, next] };
   }
@@ -176,15 +180,14 @@ function replace(last: Task, context: SlotContext): SlotDecision {
   if (!mayMove(last)) return { actions: [end] };
   const next = successor(last, context, { after: last });
   if (last.status.state !== TaskState.running || isJob(service)) return { actions: [end, next] };
-  return { actions: [beside(next, service)] };
+  return context.turn === 'drain' ? { actions: [beside(next, context)] } : { actions: [], queue: 'drain' };
 }
 
-/** Turns the creation into a handover that uses the service's update order. */
-function beside(next: Creation, service: Service): Creation {
-  const order = moveOrder(service);
-  if (order === 'stop-first') return { ...next, handover: order };
-  const { notBefore: _, ...atOnce } = next;
-  return { ...atOnce, handover: order, desired: TaskState.running };
+/** Turns the creation into a handover. Earlier failures of the slot must not count against it. */
+function beside({ failures: _, notBefore: __, ...next }: Creation, { service, view, now }: SlotContext): Creation {
+  const handover = moveOrder(service, view);
+  const start = handover === 'stop-first' ? { notBefore: now } : { desired: TaskState.running };
+  return { ...next, ...start, handover, moveBegunAt: now };
 }
 
 interface Succession {
@@ -211,7 +214,7 @@ function successor(last: Task, context: SlotContext, { dueAt, after, counts }: S
     ...(alike ? { like: last.id } : {}),
     ...(isSame ? begunAfter(last, now) : {}),
     ...(waits ? { notBefore: dueAt ?? now } : {}),
-    ...defined({ replaces: after?.id }),
+    ...defined({ replaces: after?.id, moveBegunAt: last.runningSince === undefined ? last.moveBegunAt : undefined }),
   };
 }
 

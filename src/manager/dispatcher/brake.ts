@@ -1,0 +1,134 @@
+/**
+ * The brake on failover. When many nodes fall silent together, the managers' own network is the
+ * likelier fault, so these nodes go down as `braked`, and the orchestrator leaves their tasks in
+ * place. After a wait they are released a few at a time. The mark and the start of the wait are in
+ * the store, so a new leader continues.
+ */
+import type { Cancel, Clock } from '../../lib/clock.ts';
+import { failoverBrakeMs } from '../../model/cluster-labels.ts';
+import type { Node } from '../../model/objects.ts';
+import { TaskState } from '../../model/task-state.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { slotOf, tasksInSlot } from '../../tasks/slot.ts';
+import { isLost, isOnNode, isWanted } from '../../tasks/task.ts';
+import type { Liveness, Silence } from './liveness.ts';
+
+/** Many nodes are at least two, and at least this share of the cluster. */
+const manyShare = 1 / 4;
+/** The time between two releases. It is longer than nodes need to find a new leader. */
+const releaseEveryMs = 10_000;
+/** A release frees one node for this many ready ones, which have to take its tasks. */
+const readyPerRelease = 10;
+/** How long a node may be silent while it starts the tasks of a lost one. */
+const busyGraceMs = 15_000;
+const checkEveryMs = 500;
+
+export interface BrakeOptions {
+  readonly view: ClusterView;
+  readonly clock: Clock;
+  readonly liveness: Liveness;
+  readonly release: (nodeId: string) => void;
+}
+
+export class Brake {
+  readonly #options: BrakeOptions;
+  #releasedAt = 0;
+  #cancel: Cancel | undefined;
+
+  constructor(options: BrakeOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    this.#releasedAt = this.#options.clock.monotonic();
+    this.#checkLater();
+  }
+
+  stop(): void {
+    this.#cancel?.();
+  }
+
+  /**
+   * Whether a node whose grace is over gets more time. Nodes that were cut off at one moment expire
+   * up to a heartbeat apart, so the first one waits until the others speak or expire too.
+   */
+  spares(nodeId: string, silence: Silence): boolean {
+    if (!this.#applies(nodeId)) return false;
+    if (this.#isBusy(nodeId, silence)) return true;
+    return silence.ms < 1.5 * silence.graceMs && this.#areMany(1 / 2) && !this.#areMany(1);
+  }
+
+  /** Called when a node goes down. Returns whether it is braked. */
+  catches(nodeId: string): boolean {
+    if (!this.#applies(nodeId) || !this.#areMany(1)) return false;
+    this.#checkLater();
+    return true;
+  }
+
+  get #waitMs(): number {
+    return failoverBrakeMs(this.#options.view.cluster()?.spec.Labels);
+  }
+
+  /** The silence of a node that said goodbye is no sign of a broken network. */
+  #applies(nodeId: string): boolean {
+    return this.#waitMs > 0 && this.#options.view.get('node', nodeId)?.status.state === 'ready';
+  }
+
+  /** Counts nodes that just went down, and those that are silent for this part of their grace. */
+  #areMany(part: number): boolean {
+    const { view, liveness } = this.#options;
+    let [silent, others] = [0, 0];
+    for (const node of view.list('node')) {
+      const { state, braked } = node.status;
+      if (state === 'down' && (braked === true || !this.#hasWaited(node))) silent += 1;
+      if (state !== 'ready') continue;
+      // Without a watch it has expired, and the store does not say so yet.
+      const silence = liveness.silenceOf(node.id);
+      if (silence === undefined || silence.ms >= part * silence.graceMs) silent += 1;
+      else others += 1;
+    }
+    return silent >= Math.max(2, manyShare * (silent + others));
+  }
+
+  /** A clock that was set back must not prolong the wait without limit. */
+  #hasWaited({ status }: Node): boolean {
+    return Math.abs(this.#options.clock.now() - status.since) >= this.#waitMs;
+  }
+
+  /** It starts the replacement of a lost task, and was not already overdue when it got that. */
+  #isBusy(nodeId: string, { ms, graceMs }: Silence): boolean {
+    const { view, clock } = this.#options;
+    if (ms >= busyGraceMs) return false;
+    return [...view.tasksOfNode(nodeId)].some(
+      (task) =>
+        isWanted(task) &&
+        task.status.state < TaskState.running &&
+        task.meta.createdAt < clock.now() - ms + graceMs / 2 &&
+        tasksInSlot(view, task.serviceId, slotOf(task)).some(
+          (old) => isOnNode(old) && isLost(old, view.get('node', old.nodeId)),
+        ),
+    );
+  }
+
+  #checkLater(): void {
+    this.#cancel ??= this.#options.clock.timer(checkEveryMs, () => {
+      this.#cancel = undefined;
+      this.#check();
+    });
+  }
+
+  #check(): void {
+    const { view, clock, liveness, release } = this.#options;
+    const nodes = [...view.list('node')];
+    const ready = nodes.filter(({ status }) => status.state === 'ready');
+    const braked = nodes.filter(({ status }) => status.braked === true);
+    if (braked.length > 0 || ready.some(({ id }) => !liveness.has(id))) this.#checkLater();
+    const isOff = this.#waitMs === 0;
+    if (!isOff && clock.monotonic() < this.#releasedAt + releaseEveryMs) return;
+    const count = isOff ? braked.length : Math.max(1, Math.floor(ready.length / readyPerRelease));
+    for (const { id } of braked.filter((node) => this.#hasWaited(node)).slice(0, count)) {
+      this.#releasedAt = clock.monotonic();
+      release(id);
+    }
+  }
+}
