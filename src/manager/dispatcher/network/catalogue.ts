@@ -9,7 +9,7 @@ import { isEncrypted } from '../../../model/network-options.ts';
 import type { Node, Task } from '../../../model/objects.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import { isOnNode } from '../../../tasks/task.ts';
-import { isActive, networkRecord, peerRecord, selfRecord, serviceRecord, taskRecord } from './records.ts';
+import { isActive, isLastResort, networkRecord, peerRecord, selfRecord, serviceRecord, taskRecord } from './records.ts';
 import { Groups, Tracked } from './tracked.ts';
 
 export interface TrackedTask {
@@ -38,6 +38,12 @@ export class Catalogue {
   readonly #nodes = new Set<string>();
   readonly #services = new Set<string>();
   readonly #networks = new Set<string>();
+  /** By service: its tasks for which `isLastResort` holds. */
+  readonly #lastResorts = new Groups();
+  /** Services whose last resorts are backends now. */
+  readonly #unserved = new Set<string>();
+  /** Services with a marked task. */
+  readonly #touched = new Set<string>();
   #isNew = true;
 
   constructor(view: ClusterView) {
@@ -52,7 +58,8 @@ export class Catalogue {
   mark(event: ChangeEvent): void {
     const id = event.after?.id ?? event.before?.id ?? '';
     if (event.table === 'task') {
-      if (this.#concerns(event.after ?? event.before)) this.#tasks.add(id);
+      const task = event.after ?? event.before;
+      if (task !== undefined && this.#concerns(task)) this.#markTask(task);
     } else if (event.table === 'node') {
       if (JSON.stringify(factsOf(event.before)) !== JSON.stringify(factsOf(event.after))) this.#nodes.add(id);
     } else if (event.table === 'service') {
@@ -71,6 +78,7 @@ export class Catalogue {
     for (const id of drain(this.#networks)) this.#setNetwork(id);
     for (const id of drain(this.#services)) this.#setService(id);
     for (const id of drain(this.#nodes)) this.#setNode(id);
+    for (const id of drain(this.#touched)) this.#setUnserved(id);
     for (const id of drain(this.#tasks)) this.#setTask(id);
   }
 
@@ -98,13 +106,35 @@ export class Catalogue {
     for (const { id } of this.#view.list('network')) this.#networks.add(id);
     for (const { id } of this.#view.list('service')) this.#services.add(id);
     for (const { id } of this.#view.list('node')) this.#nodes.add(id);
-    for (const task of this.#view.list('task')) if (hasAttachments(task)) this.#tasks.add(task.id);
+    for (const task of this.#view.list('task')) if (hasAttachments(task)) this.#markTask(task);
   }
 
-  #concerns(task: Task | undefined): boolean {
-    if (task === undefined) return false;
+  #markTask({ id, serviceId }: Task): void {
+    this.#tasks.add(id);
+    this.#touched.add(serviceId);
+    const task = this.#view.get('task', id);
+    if (task !== undefined && isLastResort(task, this.#nodeOf(task))) this.#lastResorts.add(serviceId, id);
+    else this.#lastResorts.delete(serviceId, id);
+  }
+
+  #nodeOf({ nodeId }: Task): Node | undefined {
+    return this.#view.get('node', nodeId);
+  }
+
+  #setUnserved(serviceId: string): void {
+    const lastResorts = [...this.#lastResorts.of(serviceId)];
+    const tasks = lastResorts.length === 0 ? undefined : [...this.#view.tasksOfService(serviceId)];
+    const isUnserved = tasks?.some((task) => isActive(task, this.#nodeOf(task))) === false;
+    if (isUnserved === this.#unserved.has(serviceId)) return;
+    if (isUnserved) this.#unserved.add(serviceId);
+    else this.#unserved.delete(serviceId);
+    for (const id of lastResorts) this.#tasks.add(id);
+  }
+
+  #concerns(task: Task): boolean {
     const { id, serviceId } = task;
-    return hasAttachments(task) || this.servicesEverywhere.has(serviceId) || this.tasks.get(id) !== undefined;
+    if (hasAttachments(task) || this.servicesEverywhere.has(serviceId)) return true;
+    return this.tasks.get(id) !== undefined || this.#lastResorts.has(serviceId);
   }
 
   #setNetwork(id: string): void {
@@ -123,13 +153,13 @@ export class Catalogue {
     if (published === this.servicesEverywhere.has(id)) return;
     if (published) this.servicesEverywhere.add(id);
     else this.servicesEverywhere.delete(id);
-    for (const task of this.#view.tasksOfService(id)) this.#tasks.add(task.id);
+    for (const task of this.#view.tasksOfService(id)) this.#markTask(task);
   }
 
   #setNode(id: string): void {
     const node = this.#view.get('node', id);
     this.peers.set(id, node === undefined ? undefined : peerRecord(node));
-    for (const task of this.#view.tasksOfNode(id)) if (this.#concerns(task)) this.#tasks.add(task.id);
+    for (const task of this.#view.tasksOfNode(id)) if (this.#concerns(task)) this.#markTask(task);
   }
 
   #setTask(id: string): void {
@@ -145,9 +175,10 @@ export class Catalogue {
 
   #tracked(task: Task): TrackedTask | undefined {
     if (!isOnNode(task)) return undefined;
-    const node = this.#view.get('node', task.nodeId);
-    const everywhere = this.servicesEverywhere.has(task.serviceId) && isActive(task, node);
-    return everywhere || hasAttachments(task) ? { record: taskRecord(task, node), everywhere } : undefined;
+    const node = this.#nodeOf(task);
+    const active = isActive(task, node) || (this.#unserved.has(task.serviceId) && isLastResort(task, node));
+    const everywhere = this.servicesEverywhere.has(task.serviceId) && active;
+    return everywhere || hasAttachments(task) ? { record: taskRecord(task, node, active), everywhere } : undefined;
   }
 
   #join({ taskId, nodeId, attachments }: TaskRecord): void {

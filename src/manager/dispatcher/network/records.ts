@@ -15,9 +15,10 @@ import { isEncrypted } from '../../../model/network-options.ts';
 import type { Cluster, Network, Node, Service, Task } from '../../../model/objects.ts';
 import { type IngressPort, publishMode } from '../../../model/ports.ts';
 import type { PortConfig } from '../../../model/spec.ts';
+import { TaskState } from '../../../model/task-state.ts';
 import { expandTemplate } from '../../../model/template.ts';
 import { taskName, templateContext } from '../../../tasks/name.ts';
-import { isRunningOn } from '../../../tasks/task.ts';
+import { isRunningOn, isWanted } from '../../../tasks/task.ts';
 
 export function peerRecord(node: Node): PeerRecord | undefined {
   const { network, status, manager } = node;
@@ -97,8 +98,17 @@ export function isActive(task: Task, node: Node | undefined): boolean {
   return isRunningOn(task, node) && (node?.status.state === 'ready' || node?.status.state === 'disconnected');
 }
 
+/**
+ * The task ran when its node fell silent, and may still serve. It stays a backend while its service
+ * has no active task, because its clients would otherwise fail for certain.
+ */
+export function isLastResort(task: Task, node: Node | undefined): boolean {
+  if (node?.status.state !== 'down' || node.description?.halting === true) return false;
+  return isWanted(task) && task.status.state === TaskState.running && task.status.halted !== true;
+}
+
 /** The record of a task that is on a node. */
-export function taskRecord(task: Task, node: Node | undefined): TaskRecord {
+export function taskRecord(task: Task, node: Node | undefined, active: boolean): TaskRecord {
   const { id, nodeId, serviceId, attachments = [] } = task;
   const gateway = gatewayOf(task, node);
   return {
@@ -108,7 +118,7 @@ export function taskRecord(task: Task, node: Node | undefined): TaskRecord {
     names: namesOf(task, node),
     attachments,
     ...defined({ gateway }),
-    active: isActive(task, node),
+    active,
   };
 }
 

@@ -46,6 +46,10 @@ export class Groups {
     return this.#groups.get(key) ?? [];
   }
 
+  has(key: string): boolean {
+    return this.#groups.has(key);
+  }
+
   add(key: string, member: string): void {
     const group = this.#groups.get(key);
     if (group === undefined) this.#groups.set(key, new Set([member]));

@@ -30,6 +30,12 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
   const services = [...view.list('service')];
   const published = new Set(services.filter((service) => ingressPorts(service).length > 0).map(({ id }) => id));
   const nodeOf = (task: Task) => view.get('node', task.nodeId);
+  const isUp = (task: Task) => ['ready', 'disconnected'].includes(nodeOf(task)?.status.state ?? '');
+  const serves = (task: Task) => isUp(task) && runs(task, nodeOf(task));
+  const isLast = (task: Task) =>
+    nodeOf(task)?.status.state === 'down' &&
+    !given.some((other) => other.serviceId === task.serviceId && serves(other));
+  const active = (task: Task) => runs(task, nodeOf(task)) && (isUp(task) || isLast(task));
   const cluster = view.cluster()?.network;
   const self = nodes.filter(({ id }) => id === nodeId).flatMap(nodeRecord)[0];
   return {
@@ -53,9 +59,7 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
       })),
     tasks: given
       .filter(
-        (task) =>
-          networksOfTask(task).some((id) => here.has(id)) ||
-          (published.has(task.serviceId) && active(task, nodeOf(task))),
+        (task) => networksOfTask(task).some((id) => here.has(id)) || (published.has(task.serviceId) && active(task)),
       )
       .map((task) => ({
         taskId: task.id,
@@ -64,7 +68,7 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
         names: [`${task.serviceName}.${task.slot || task.nodeId}.${task.id}`, task.id.slice(0, 12)],
         attachments: task.attachments ?? [],
         ...defined({ gateway: task.status.container?.gateway }),
-        active: active(task, nodeOf(task)),
+        active: active(task),
       })),
     services: services
       .filter((service) => published.has(service.id) || serviceNetworks(service).some((id) => here.has(id)))
@@ -110,11 +114,9 @@ function peer(node: Node): readonly Item[] {
   return nodeRecord(node).map((item) => (node.status.state === 'down' ? { ...item, down: true } : item));
 }
 
-function active({ status, desired }: Task, node: Node | undefined): boolean {
+function runs({ status, desired }: Task, node: Node | undefined): boolean {
   if (status.halted === true || node?.description?.halting === true) return false;
-  return (
-    status.state === running && desired <= complete && ['ready', 'disconnected'].includes(node?.status.state ?? '')
-  );
+  return status.state === running && desired <= complete;
 }
 
 function networksOfTask(task: Task): readonly string[] {
