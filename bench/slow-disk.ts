@@ -14,13 +14,19 @@ export function slowDiskObstacle(): string | undefined {
   return missing === undefined ? undefined : `${missing} does not exist`;
 }
 
+/** Takes effect with the next flush. */
+export function setFlushTime(host: Host, ms = flushMs): void {
+  writeFileSync(join(host.dir, 'disk.ms'), `${ms}`);
+}
+
 /** Mounts ext4 on the host's data directory. `Hosts.down` ends the process and both mounts. */
 export async function mountSlowDisk(host: Host): Promise<void> {
   const [image, data] = [join(host.dir, 'disk'), join(host.dir, 'data')];
   mkdirSync(data, { recursive: true });
   writeFileSync(image, '');
+  setFlushTime(host);
   const program = fileURLToPath(new URL('slow-file.mjs', import.meta.url));
-  const server = spawn(process.execPath, [program, image, `${flushMs}`], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const server = spawn(process.execPath, [program, image], { stdio: ['ignore', 'pipe', 'inherit'] });
   await once(server.stdout, 'readable');
   await must('mkfs.ext4', ['-q', '-b', '4096', '-E', 'lazy_itable_init=0', image]);
   await must('mount', ['-o', 'loop', image, data]);

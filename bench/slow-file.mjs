@@ -1,13 +1,13 @@
 /**
- * `node slow-file.mjs PATH MS` mounts a file in memory on PATH whose every sync takes MS, and then
- * prints a line. It is a FUSE server (linux/fuse.h), because many kernels lack dm-delay, and a
- * cgroup limits a disk's rate but not its latency.
+ * `node slow-file.mjs PATH` mounts a file in memory on PATH, and then prints a line. Each sync takes
+ * as many ms as the file PATH.ms says. It is a FUSE server (linux/fuse.h), because many kernels lack
+ * dm-delay, and a cgroup limits a disk's rate but not its latency.
  */
 import { execFileSync } from 'node:child_process';
-import { openSync, readSync, writevSync } from 'node:fs';
+import { openSync, readFileSync, readSync, writevSync } from 'node:fs';
 import { constants } from 'node:os';
 
-const [, , path, syncMs] = process.argv;
+const [, , path] = process.argv;
 const content = Buffer.alloc(512 << 20);
 const writeBytesMax = 128 << 10;
 const bigWrites = 1 << 5;
@@ -31,7 +31,7 @@ function attributes() {
 }
 
 function sync() {
-  Atomics.wait(sleeper, 0, 0, Number(syncMs));
+  Atomics.wait(sleeper, 0, 0, Number(readFileSync(`${path}.ms`, 'utf8')));
   return words();
 }
 
