@@ -4,6 +4,7 @@ import type { Log } from '../lib/log.ts';
 import type { ManagerBackend, NodeBackend } from '../model/control.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { AnswerCache } from './cache.ts';
+import type { FailedLookups } from './failed-lookups.ts';
 import type { Responder } from './respond.ts';
 
 /** The dependencies shared by all routes. */
@@ -16,6 +17,7 @@ export interface ApiContext {
   readonly hostname: () => string;
   readonly respond: Responder;
   readonly cache: AnswerCache;
+  readonly failedLookups: FailedLookups;
 }
 
 const notInSwarm =

@@ -24,6 +24,7 @@ import { doctorRoutes } from './doctor/routes.ts';
 import { engineRoutes } from './engine/routes.ts';
 import { eventRoutes } from './events/routes.ts';
 import { execRoutes } from './exec/routes.ts';
+import { FailedLookups } from './failed-lookups.ts';
 import { imageRoutes } from './images/routes.ts';
 import { logRoutes } from './logs/routes.ts';
 import { networkRoutes } from './networks/routes.ts';
@@ -100,7 +101,8 @@ export function createApi(options: ApiOptions): FastifyInstance {
   const respond = new Responder(options.version, options.log);
   let known: string | undefined;
   const hostname = () => (known ??= options.node.info().hostname);
-  const context: ApiContext = { ...options, hostname, respond, cache: new AnswerCache() };
+  const failedLookups = new FailedLookups(options.clock);
+  const context: ApiContext = { ...options, hostname, respond, cache: new AnswerCache(), failedLookups };
   app.addHook('onRoute', assertDecided);
   app.addHook('onRequest', (request, _reply, done) => {
     authorize(context, request);

@@ -1,6 +1,8 @@
 import { defined } from '../lib/defined.ts';
 import { isKind, messageOf } from '../lib/errors.ts';
 import { printableLines } from '../lib/text.ts';
+import { keepingPin, keptPinText, withImage } from '../model/image-pin.ts';
+import { registryOf } from '../model/registry-auth.ts';
 import type { Platform, ServiceSpec } from '../model/spec.ts';
 import type { Client } from './client.ts';
 import { ConnectionError } from './errors.ts';
@@ -16,13 +18,15 @@ const digestPattern = /^sha256:[0-9a-f]{64}$/;
 
 /**
  * Pins the image to the current digest of its tag and records its platforms. If the registry does
- * not answer, each node resolves the tag itself, and `warn` gets the reason.
+ * not answer, `warn` gets the reason. Then the service's `current` spec keeps its digest for the
+ * same tag. For another tag, each node resolves it itself.
  */
 export async function pinImage(
   client: Client,
   spec: ServiceSpec,
   warn: (text: string) => void,
   registryAuth?: string,
+  current?: ServiceSpec,
 ): Promise<ServiceSpec> {
   const image = spec.TaskTemplate.ContainerSpec.Image;
   if (image.includes('@')) return spec;
@@ -35,18 +39,26 @@ export async function pinImage(
     return withImage(spec, `${image}@${digest}`, platforms);
   } catch (error) {
     if (error instanceof ConnectionError) throw error;
-    warn(unpinnedWarning(image, error));
-    return spec;
+    const kept = keepingPin(spec, current);
+    const before = current?.TaskTemplate.ContainerSpec.Image;
+    const mayHaveLogin = registryAuth === undefined && before !== undefined && registryOf(before) === registryOf(image);
+    const consequence = kept === undefined ? unpinnedText(error, mayHaveLogin) : `So ${keptPinText(kept)}.`;
+    const advice = mayHaveLogin && isRefusal(error) ? ' To look up a private image, add --with-registry-auth.' : '';
+    warn(`WARNING: cannot look up ${image}: ${printableLines(messageOf(error))}\n${consequence}${advice}\n`);
+    return kept ?? spec;
   }
 }
 
 /** Not an error: other nodes may have the image already, or reach its registry. */
-function unpinnedWarning(image: string, error: unknown): string {
-  const isRefused = isKind(error, 'not_found') || isKind(error, 'permission_denied');
-  const consequence = isRefused
-    ? 'Tasks will fail on nodes that do not have the image already.'
-    : 'Each node looks it up by itself, so nodes may run different versions.';
-  return `WARNING: cannot look up ${image}: ${printableLines(messageOf(error))}\n${consequence}\n`;
+function unpinnedText(error: unknown, mayHaveLogin: boolean): string {
+  if (!isRefusal(error)) return 'Each node looks it up by itself, so nodes may run different versions.';
+  return mayHaveLogin
+    ? "Each node looks it up by itself, with the service's stored login if it has one. Where that fails too, tasks fail."
+    : 'Tasks will fail on nodes that do not have the image already.';
+}
+
+function isRefusal(error: unknown): boolean {
+  return isKind(error, 'not_found') || isKind(error, 'permission_denied') || isKind(error, 'unauthenticated');
 }
 
 /**
@@ -57,17 +69,5 @@ function platform(found: { readonly architecture?: string; readonly os?: string 
   return {
     ...(architecture === '' ? {} : { Architecture: architecture }),
     ...defined({ OS: found.os }),
-  };
-}
-
-function withImage(spec: ServiceSpec, image: string, platforms: readonly Platform[]): ServiceSpec {
-  const { TaskTemplate: task } = spec;
-  return {
-    ...spec,
-    TaskTemplate: {
-      ...task,
-      ContainerSpec: { ...task.ContainerSpec, Image: image },
-      Placement: { ...task.Placement, ...(platforms.length > 0 ? { Platforms: platforms } : {}) },
-    },
   };
 }

@@ -1,6 +1,7 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
+import { keepingPin, keptPinText } from '../../model/image-pin.ts';
 import { isExclusive } from '../../model/lease.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Service } from '../../model/objects.ts';
@@ -23,7 +24,7 @@ const serviceJson = memoJson(convertService);
 const maskedJson = memoJson((service: Service, pool: string) => convertService(maskService(service), pool));
 
 export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
-  const { respond, cache } = context;
+  const { respond, cache, failedLookups } = context;
 
   app.get('/services', (request, reply) => {
     const view = freshView(context);
@@ -48,6 +49,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
     const control = controlOf(context, request);
     const spec = decodeBody(request.body, serviceSpec);
     checkLeases(context, spec);
+    failedLookups.take(spec.TaskTemplate.ContainerSpec.Image);
     const { id, warnings } = await control.call('service.create', { spec, ...credentials(request) });
     return respond.json(reply, { ID: id, Warnings: warnings.length > 0 ? warnings : null }, 201);
   });
@@ -60,14 +62,22 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
     const rollback = target === 'previous';
     const spec = decodeBody(request.body, serviceSpec);
     if (!rollback) checkLeases(context, spec);
+    const isUnresolved = !rollback && failedLookups.take(spec.TaskTemplate.ContainerSpec.Image);
+    const kept = isUnresolved
+      ? keepingPin(spec, lookup(freshView(context), 'service', pathId(request)).spec)
+      : undefined;
     const auth = { ...credentials(request), registryAuthFrom: authSource(request) };
-    const { warnings } = await control.call('service.update', {
+    const answer = await control.call('service.update', {
       id: pathId(request),
       version,
-      spec,
+      spec: kept ?? spec,
       rollback,
       ...auth,
     });
+    const warnings = [
+      ...answer.warnings,
+      ...(kept === undefined ? [] : [`the lookup failed, so ${keptPinText(kept)}`]),
+    ];
     return respond.json(reply, { Warnings: warnings.length > 0 ? warnings : null });
   });
 

@@ -7,13 +7,18 @@ import type { ApiContext } from '../context.ts';
  * `GET /distribution/{name}/json`: resolves an image reference at its registry. Names contain
  * slashes.
  */
-export function distributionRoutes(app: FastifyInstance, { respond, node }: ApiContext): void {
+export function distributionRoutes(app: FastifyInstance, { respond, node, failedLookups }: ApiContext): void {
   app.get('/distribution/*', async (request, reply) => {
     const path = (request.params as Readonly<Record<string, string>>)['*'] ?? '';
     if (!path.endsWith('/json')) throw new ClusterError('not_found', 'page not found');
     const auth = request.headers['x-registry-auth'];
     const reference = path.slice(0, -'/json'.length);
-    const image = await node.resolveImage(reference, typeof auth === 'string' ? auth : undefined);
+    const image = await node
+      .resolveImage(reference, typeof auth === 'string' ? auth : undefined)
+      .catch((error: unknown) => {
+        failedLookups.add(reference);
+        throw error;
+      });
     return respond.json(reply, {
       Descriptor: { mediaType: image.mediaType, digest: image.digest, size: image.size },
       Platforms: image.platforms.map(({ architecture, os, variant }) => ({

@@ -145,7 +145,7 @@ async function changed(ctx: Context, service: ApiService, flags: UpdateFlags, au
   const networks = await changedNetworks(client, task.Networks ?? [], flags);
   const result = { ...spec, TaskTemplate: { ...task, ContainerSpec: container, ...networks } };
   const asks = flags.image !== undefined && flags.resolveImage;
-  return asks ? pinImage(client, result, (text) => ctx.stderr.write(text), auth) : result;
+  return asks ? pinImage(client, result, (text) => ctx.stderr.write(text), auth, service.Spec) : result;
 }
 
 async function changedSecrets(

@@ -1,0 +1,40 @@
+/** What becomes of a service's digest when its registry cannot be asked. Pure. */
+import { canonicalName, parseImageReference } from './image-reference.ts';
+import type { Platform, ServiceSpec } from './spec.ts';
+
+/** The same for all spellings of a tag, with or without a digest. Invalid names stay as they are. */
+export function tagOf(image: string): string {
+  try {
+    return canonicalName({ ...parseImageReference(image), digest: undefined });
+  } catch {
+    return image;
+  }
+}
+
+/**
+ * `spec` with the digest and the platforms of `current`. Undefined unless `spec` names only the tag
+ * that `current` has pinned.
+ */
+export function keepingPin(spec: ServiceSpec, current: ServiceSpec | undefined): ServiceSpec | undefined {
+  if (current === undefined) return undefined;
+  const [wanted, pinned] = [spec.TaskTemplate.ContainerSpec.Image, current.TaskTemplate.ContainerSpec.Image];
+  if (wanted.includes('@') || !pinned.includes('@') || tagOf(wanted) !== tagOf(pinned)) return undefined;
+  return withImage(spec, pinned, current.TaskTemplate.Placement?.Platforms);
+}
+
+export function keptPinText({ Name, TaskTemplate }: ServiceSpec): string {
+  return `service ${Name} keeps its image ${TaskTemplate.ContainerSpec.Image} on all nodes`;
+}
+
+/** Without `platforms`, those of `spec` stay. */
+export function withImage(spec: ServiceSpec, image: string, platforms: readonly Platform[] = []): ServiceSpec {
+  const { TaskTemplate: task } = spec;
+  return {
+    ...spec,
+    TaskTemplate: {
+      ...task,
+      ContainerSpec: { ...task.ContainerSpec, Image: image },
+      ...(platforms.length > 0 && { Placement: { ...task.Placement, Platforms: platforms } }),
+    },
+  };
+}
