@@ -6,8 +6,8 @@
  */
 import { checkStored } from '../../lib/assert.ts';
 import { DueQueue } from '../../lib/due.ts';
+import { Ring } from '../../model/address-ring.ts';
 import type { Network, NetworkAddresses, NetworkAllocation } from '../../model/objects.ts';
-import { Ring } from './ring.ts';
 
 interface Rings {
   readonly name: string;

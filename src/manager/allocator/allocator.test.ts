@@ -3,6 +3,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { onBrokenInvariant } from '../../lib/assert.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { silentLog } from '../../lib/log.ts';
+import { Ring } from '../../model/address-ring.ts';
 import { defaultClusterSpec as clusterSpec } from '../../model/defaults.ts';
 import type { ClusterNetwork, Network, Task } from '../../model/objects.ts';
 import type { EndpointSpec, NetworkSpec, PortConfig } from '../../model/spec.ts';
@@ -11,7 +12,6 @@ import { HandClock, nginx, nodeDraft, World } from '../orchestrator/testing/worl
 import { quarantineNodeNetwork } from '../store/quarantine.ts';
 import { createStore } from '../store/store.ts';
 import { createAllocator } from './index.ts';
-import { Ring } from './ring.ts';
 
 afterEach(() =>
   onBrokenInvariant((error) => {

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ClusterError } from '../../lib/errors.ts';
+import { Ring } from '../../model/address-ring.ts';
 import { formatBlock, overlaps, parseBlock } from '../../model/ip.ts';
 import type { NetworkAddresses } from '../../model/objects.ts';
 import { collide, portKey } from '../../model/ports.ts';
@@ -9,7 +10,6 @@ import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { Change } from '../../model/view.ts';
 import { nginx, World } from '../orchestrator/testing/world.ts';
 import { quarantineAddresses, quarantineNodeNetwork } from '../store/quarantine.ts';
-import { Ring } from './ring.ts';
 import { SubnetPool } from './subnet-pool.ts';
 
 const networkIds = ['a', 'b', 'c'];

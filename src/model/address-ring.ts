@@ -3,9 +3,9 @@
  * late as possible. An address can be reserved several times, e.g. by a decision that is being
  * written and by its object. It is free when no reservation is left.
  */
-import { assert } from '../../lib/assert.ts';
-import { type Block, formatAddress, parseAddress, parseBlock, withoutPrefix } from '../../model/ip.ts';
-import type { NetworkSubnet } from '../../model/objects.ts';
+import { assert } from '../lib/assert.ts';
+import { type Block, formatAddress, parseAddress, parseBlock, withoutPrefix } from './ip.ts';
+import type { NetworkSubnet } from './objects.ts';
 
 /**
  * At most this many addresses of a subnet are used: hardware addresses contain the last four bytes.
