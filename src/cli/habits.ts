@@ -14,6 +14,18 @@ const substitutes: Readonly<Record<string, string>> = {
   stop: 'service scale SERVICE=0',
 };
 
+const login = 'Logins are those of "docker login": add --with-registry-auth to send one with a service or a stack.';
+const images = 'Nodes pull the images of their tasks. Build and push them with Docker, or another builder.';
+/** For commands that have no counterpart. */
+const advice: Readonly<Record<string, string>> = {
+  login,
+  logout: login,
+  build: images,
+  pull: images,
+  push: images,
+  tag: images,
+};
+
 /** Their verbs are top-level commands here. */
 const omittedNouns = ['swarm', 'container', 'system'];
 
@@ -28,6 +40,7 @@ export function translate(argv: readonly string[], isKnown: (word: string) => bo
   return omittedNouns.includes(word) ? [...before, ...after] : argv;
 }
 
-export function substituteFor(word: string): string | undefined {
-  return Object.hasOwn(substitutes, word) ? substitutes[word] : undefined;
+export function adviceFor(word: string): string | undefined {
+  if (Object.hasOwn(substitutes, word)) return `Did you mean: tscluster ${substitutes[word]}`;
+  return Object.hasOwn(advice, word) ? advice[word] : undefined;
 }

@@ -1,6 +1,8 @@
 import { invalid } from '../lib/errors.ts';
 import { parseDuration } from '../model/duration.ts';
 
+const forms = 'an age (42m, 3h, 1d), a date (2026-01-02, 2026-01-02T13:23:37Z) or a Unix timestamp';
+
 /** Converts a date, a Unix timestamp or a relative duration to seconds since the epoch. */
 export function secondsOf(text: string, { flag, now }: { readonly flag: string; readonly now: number }): string {
   if (/^\d+(\.\d+)?$/.test(text)) return text;
@@ -12,6 +14,6 @@ export function secondsOf(text: string, { flag, now }: { readonly flag: string; 
     const ageMs = Number(days) * 86_400_000 + (rest === '' && text !== '' ? 0 : parseDuration(rest) / 1e6);
     return String(Math.max(1_000, now - ageMs) / 1000);
   } catch {
-    throw invalid(`failed to parse value for "${flag}": ${text}`);
+    throw invalid(`failed to parse value for "${flag}": ${text}: use ${forms}`);
   }
 }

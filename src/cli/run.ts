@@ -10,7 +10,8 @@ import { findCommand, normalizeFlags } from './argv.ts';
 import type { Context, World } from './context.ts';
 import { describeError } from './describe-error.ts';
 import { CliError, exitCodes } from './failure.ts';
-import { substituteFor, translate } from './habits.ts';
+import { adviceFor, translate } from './habits.ts';
+import { escaping } from './output/safe-output.ts';
 import { matches, type Noun, nouns, topVerbs, type Verb } from './program.ts';
 import { rootCommand } from './root-command.ts';
 import { argumentError, usageHint } from './usage.ts';
@@ -38,7 +39,7 @@ class Session {
   exitCode = 0;
 
   constructor(world: World) {
-    this.#world = world;
+    this.#world = { ...world, stderr: escaping(world.stderr) };
     this.#program = this.#newProgram();
     this.#command = this.#program;
   }
@@ -193,8 +194,9 @@ function isKnown(word: string): boolean {
 
 function unknownCommand(parent: string, word: string, known: readonly (Verb | Noun)[]): CliError {
   const names = known.map((entry) => entry.name);
-  const near = (parent === 'tscluster' ? substituteFor(word) : undefined) ?? suggestion(word, names);
-  const hint = near === undefined ? '' : `\n\nDid you mean: ${parent} ${near}`;
+  const near = suggestion(word, names);
+  const advice = (parent === 'tscluster' ? adviceFor(word) : undefined) ?? (near && `Did you mean: ${parent} ${near}`);
+  const hint = advice === undefined ? '' : `\n\n${advice}`;
   return new CliError(
     `Error: unknown command: ${parent} ${word}${hint}\n\nRun '${parent} --help' for more information`,
   );

@@ -5,14 +5,15 @@ import { WebSocket } from 'ws';
 import { createClient } from '../client/index.ts';
 import { realRandom } from '../lib/real.ts';
 import { VirtualClock } from '../lib/testing/virtual-clock.ts';
+import { pageJson } from './page-json.ts';
 import { Dashboard } from './server.ts';
 
 /** A dashboard whose manager is away: a request that passes the guards ends with 502. */
-async function started() {
+async function started(socketPath = '/nonexistent') {
   const clock = new VirtualClock();
   const assets = new Map([['/', { type: 'text/html', text: '$NONCE' }]]);
   const dashboard = new Dashboard({
-    connect: () => createClient({ socketPath: '/nonexistent' }),
+    connect: () => createClient({ socketPath }),
     clock,
     random: realRandom,
     assets,
@@ -63,6 +64,13 @@ test('a WebSocket needs them, too, and their number is bounded', async () => {
   await expect(open(token, { origin: 'http://127.0.0.1:1' })).rejects.toThrow('403');
   for (let count = 0; count < 32; count++) expect(String(await open())).toContain('Cannot connect');
   await expect(open()).rejects.toThrow('503');
+});
+
+test('marks that reverse text reach the page as escapes, in calls and in streams', async () => {
+  const { post, token, open } = await started('/a\u202eb');
+  expect(JSON.parse((await post('task?id=x', token)).text).message).toContain('/a\\u202eb');
+  expect(JSON.parse(String((await open())[0])).error).toContain('/a\\u202eb');
+  expect(JSON.parse(pageJson({ 'a\u202e': ['\u0007\n'] }))).toEqual({ 'a\\u202e': ['\\u0007\n'] });
 });
 
 test('it serves its own files under a strict policy, and nothing else', async () => {

@@ -14,6 +14,7 @@ import type { Random } from '../lib/random.ts';
 import { type Asset, contentPolicy } from './assets.ts';
 import { createCalls, type Params } from './calls.ts';
 import { checkOrigin, Logins, newSecret, Refusal } from './guard.ts';
+import { pageJson } from './page-json.ts';
 import { serveStream } from './streams.ts';
 
 /** A manager serves 64 event streams. One dashboard must not take them all. */
@@ -111,7 +112,7 @@ function targetOf({ url = '' }: IncomingMessage): { readonly name: string; reado
 }
 
 function json(value: unknown): Asset {
-  return { type: 'application/json', text: JSON.stringify(value) };
+  return { type: 'application/json', text: pageJson(value) };
 }
 
 function notFound(): never {

@@ -9,6 +9,7 @@ import { diff, emptyState, type Patch } from '../live/state.ts';
 import { watchCluster } from '../live/watch.ts';
 import type { Params } from './calls.ts';
 import { followLogs, newestLines } from './logs.ts';
+import { pageJson } from './page-json.ts';
 import type { StreamMessage } from './protocol.ts';
 import { runShell } from './shell.ts';
 
@@ -32,7 +33,7 @@ export async function serveStream(socket: WebSocket, { name, params, clock, conn
   const closed = new AbortController();
   const { signal } = closed;
   socket.on('close', () => closed.abort()).on('error', () => socket.terminate());
-  const send = (message: StreamMessage<unknown>) => new Promise((sent) => socket.send(JSON.stringify(message), sent));
+  const send = (message: StreamMessage<unknown>) => new Promise((sent) => socket.send(pageJson(message), sent));
   const sendAll = async (items: AsyncIterable<unknown>) => {
     for await (const item of items) await send({ item });
   };

@@ -1,6 +1,6 @@
 /** Escapes control characters and bidirectional marks, so that untrusted text is safe to print. */
 
-const unprintable = /[\p{Cc}\u2028\u2029\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
+const unprintable = /[\p{Cc}\u2028\u2029\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069]/gu;
 
 /** Control characters as `\u001b`. */
 export function printable(text: string): string {
@@ -10,6 +10,16 @@ export function printable(text: string): string {
 /** Like `printable`, but keeps newlines. */
 export function printableLines(text: string): string {
   return text.split('\n').map(printable).join('\n');
+}
+
+/** Like `printable`, but keeps tabs and line ends. */
+export function printableText(text: string): string {
+  return text.replaceAll('\r\n', '\n').replace(unprintable, (mark) => ('\t\n'.includes(mark) ? mark : printable(mark)));
+}
+
+/** Begins with a capital, unless it begins with a name such as `app_db.1`. */
+export function asSentence(text: string): string {
+  return text.replace(/^[a-z](?=[a-z]*[ ,:])/, (first) => first.toUpperCase());
 }
 
 /** Quotes, escapes and truncates text for use in a message. */

@@ -9,11 +9,13 @@ interface Sink {
 const events = ['drain', 'close'] as const;
 
 /**
- * Resolves when the reader has room for more, or has left. A plain `write` never waits.
+ * Resolves when the reader has room for more, or has left. A plain `write` never waits. It writes
+ * bytes, which the client's standard error passes on unescaped.
  */
 export function writeTo(sink: Sink, chunk: string | Uint8Array): Promise<void> {
   return new Promise((resolve) => {
-    if (sink.destroyed === true || sink.write(chunk) !== false) return resolve();
+    if (sink.destroyed === true || sink.write(typeof chunk === 'string' ? Buffer.from(chunk) : chunk) !== false)
+      return resolve();
     const done = () => {
       for (const event of events) sink.off?.(event, done);
       resolve();

@@ -1,9 +1,11 @@
 /**
- * Finds the object that a user names: by full id, then by exact name (hostname for nodes), then by
- * unique id prefix.
+ * Finds the object that a user names: by full id, then by exact name (hostname for nodes, `web.2`
+ * for tasks), then by unique id prefix.
  */
 import { ClusterError, invalid } from '../lib/errors.ts';
 import type { Config, Network, Node, Secret, Service, Task } from './objects.ts';
+import { stackLabel } from './service-labels.ts';
+import { TaskState } from './task-state.ts';
 import type { ClusterView } from './view.ts';
 
 export interface NamedTables {
@@ -16,6 +18,7 @@ export interface NamedTables {
 }
 
 const matchesMax = 100;
+const shownMax = 5;
 
 /**
  * Throws `not_found` (`service nope not found`) or `invalid` (`service a is ambiguous (2 matches
@@ -23,8 +26,18 @@ const matchesMax = 100;
  */
 export function lookup<T extends keyof NamedTables>(view: ClusterView, table: T, reference: string): NamedTables[T] {
   const found = find(view, table, reference);
-  if (found === undefined) throw new ClusterError('not_found', `${table} ${reference} not found`);
-  return found;
+  if (found !== undefined) return found;
+  const hint = table === 'service' || table === 'task' ? stackHint(view, reference) : '';
+  throw new ClusterError('not_found', `${table} ${reference} not found${hint}`);
+}
+
+/** For `api` or `api.1`, as a stack file has it, names `app_api` or `app_api.1`. Empty if none. */
+export function stackHint(view: ClusterView, reference: string): string {
+  const [key] = reference.split('.');
+  const meant = [...view.list('service')].flatMap(({ spec: { Name, Labels } }) =>
+    Name === `${Labels[stackLabel]}_${key}` ? `${Labels[stackLabel]}_${reference}` : [],
+  );
+  return meant.length === 0 ? '' : `: did you mean ${meant.slice(0, shownMax).join(' or ')}?`;
 }
 
 /** Like `lookup`, but returns undefined when nothing is found. */
@@ -37,16 +50,27 @@ export function find<T extends keyof NamedTables>(
   const byId = view.get(table, reference) as NamedTables[T] | undefined;
   if (byId !== undefined) return byId;
   const named = byName[table](view, reference);
-  if (named.length > 1) throw ambiguous(table, reference, named.length);
+  if (named.length > 1)
+    throw ambiguous(
+      view,
+      table,
+      reference,
+      named.map(({ id }) => id),
+    );
   if (named[0] !== undefined) return named[0];
   const ids = view.idsByPrefix(table, reference, matchesMax);
-  if (ids.length > 1) throw ambiguous(table, reference, ids.length);
+  if (ids.length > 1) throw ambiguous(view, table, reference, ids);
   const id = ids[0];
   return id === undefined ? undefined : (view.get(table, id) as NamedTables[T] | undefined);
 }
 
-function ambiguous(table: string, reference: string, matches: number): ClusterError {
-  return invalid(`${table} ${reference} is ambiguous (${matches} matches found)`);
+function ambiguous(view: ClusterView, table: string, reference: string, ids: readonly string[]): ClusterError {
+  const shown = ids
+    .slice(0, shownMax)
+    .map((id) => (table === 'node' ? `${id} (${view.get('node', id)?.status.state})` : id));
+  return invalid(
+    `${table} ${reference} is ambiguous (${ids.length} matches found): use an id, such as ${shown.join(' or ')}`,
+  );
 }
 
 const byName: { readonly [T in keyof NamedTables]: (view: ClusterView, name: string) => readonly NamedTables[T][] } = {
@@ -55,8 +79,22 @@ const byName: { readonly [T in keyof NamedTables]: (view: ClusterView, name: str
   secret: (view, name) => exactly(view.secretByName(name), name),
   config: (view, name) => exactly(view.configByName(name), name),
   network: (view, name) => exactly(view.networkByName(name), name),
-  task: () => [],
+  task: taskByName,
 };
+
+/** `web.2.ID`, or the running or else the newest task of `web.2` or `web.HOSTNAME`. */
+function taskByName(view: ClusterView, name: string): readonly Task[] {
+  const [, serviceName = '', slot = ''] = /^([^.]+)\.(.+)$/.exec(name) ?? [];
+  const [service] = exactly(view.serviceByName(serviceName), serviceName);
+  const slotsOf = ({ pinned, slot: number, nodeId }: Task) =>
+    pinned === true ? [nodeId, view.get('node', nodeId)?.description?.hostname] : [String(number)];
+  const tasks = [...view.tasksOfService(service?.id ?? '')].filter((task) =>
+    slotsOf(task).some((own) => slot === own || slot === `${own}.${task.id}`),
+  );
+  const isRunning = ({ desired, status }: Task) => desired === TaskState.running && status.state === TaskState.running;
+  const found = tasks.findLast(isRunning) ?? tasks.at(-1);
+  return found === undefined ? [] : [found];
+}
 
 /** The store's name index ignores case. References do not. */
 function exactly<O extends { readonly spec: { readonly Name: string } }>(

@@ -64,6 +64,9 @@ describe('task steps', () => {
 
   test('an exit is complete only with code 0 and of its own doing', () => {
     expect(outcome({ exitCode: 0, at: 1 })).toEqual({ state: TaskState.complete, message: 'finished', err: '' });
+    expect(outcome({ exitCode: 0, at: 1, reason: 'unhealthy container' }).err).toBe(
+      'task: stopped: unhealthy container',
+    );
     expect(outcome({ exitCode: 3, at: 1 })).toMatchObject({ state: TaskState.failed, err: 'task: non-zero exit (3)' });
     expect(outcome({ exitCode: 0, reason: 'unhealthy container', at: 1 })).toMatchObject({ state: TaskState.failed });
   });

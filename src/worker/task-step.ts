@@ -46,5 +46,7 @@ export function outcome(exit: Exit): { readonly state: TaskState; readonly messa
   if (exit.exitCode === 0 && exit.reason === undefined)
     return { state: TaskState.complete, message: 'finished', err: '' };
   const why = exit.reason === undefined ? '' : `: ${exit.reason}`;
-  return { state: TaskState.failed, message: 'started', err: `task: non-zero exit (${exit.exitCode})${why}` };
+  // An unhealthy container that is asked to stop may end well.
+  const how = exit.exitCode === 0 ? 'stopped' : `non-zero exit (${exit.exitCode})`;
+  return { state: TaskState.failed, message: 'started', err: `task: ${how}${why}` };
 }

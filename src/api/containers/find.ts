@@ -2,6 +2,7 @@
  * Finds the container that a user names. Each task has one container, so this finds its task. Pure.
  */
 import { ClusterError } from '../../lib/errors.ts';
+import { stackHint } from '../../model/lookup.ts';
 import type { Service, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { containerId, taskIdRange } from '../../tasks/container-id.ts';
@@ -16,7 +17,8 @@ import { hasContainer, isRunningOn } from '../../tasks/task.ts';
 export function findContainer(view: ClusterView, reference: string): Task {
   const name = reference.replace(/^\//, '');
   const task = taskById(view, name) ?? taskByName(view, name) ?? taskByPrefix(view, name);
-  if (task === undefined) throw new ClusterError('not_found', `No such container: ${reference}`);
+  if (task === undefined)
+    throw new ClusterError('not_found', `No such container: ${reference}${stackHint(view, name)}`);
   return task;
 }
 

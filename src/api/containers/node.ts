@@ -2,7 +2,9 @@
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import type { FromNode, NodeStream } from '../../model/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
+import { stateName } from '../../model/task-state.ts';
 import { containerId } from '../../tasks/container-id.ts';
+import { displayName } from '../../tasks/name.ts';
 import { type ApiContext, manager } from '../context.ts';
 import { stateOf } from './convert.ts';
 
@@ -11,9 +13,16 @@ import { stateOf } from './convert.ts';
  * `conflict` for a container that has ended, `deadline` when the node does not answer.
  */
 export async function openStream(context: ApiContext, task: Task): Promise<NodeStream> {
-  if (stateOf(task) !== 'running')
-    throw new ClusterError('conflict', `Container ${containerId(task.id)} is not running`);
+  if (stateOf(task) !== 'running') throw notRunning(task);
   return manager(context).openStream(task.nodeId);
+}
+
+/** Begins with Docker's words. */
+function notRunning(task: Task): ClusterError {
+  const { state, err } = task.status;
+  const what = `the state of ${displayName(task, undefined)} is ${stateName(state)}${err === '' ? '' : ` (${err})`}`;
+  const advice = `"tscluster service explain ${task.serviceName}" says more`;
+  return new ClusterError('conflict', `Container ${containerId(task.id)} is not running: ${what}. ${advice}`);
 }
 
 /**

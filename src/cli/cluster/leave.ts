@@ -38,5 +38,5 @@ function nextStep({ Swarm }: ApiInfo): string {
   const { LocalNodeState: state, ControlAvailable: isManager, NodeID } = Swarm;
   if (state !== 'active') return '';
   const demote = isManager ? `tscluster node demote ${NodeID} && ` : '';
-  return `The other nodes list it as down. To end that, run on a manager: ${demote}tscluster node rm ${NodeID}\n`;
+  return `In a few seconds the other nodes list it as down. To remove it then, run on a manager: ${demote}tscluster node rm ${NodeID}\n`;
 }

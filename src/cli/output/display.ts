@@ -1,3 +1,4 @@
+import { printableText } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
 
 /**
@@ -35,7 +36,7 @@ export class Display {
 
   #redraw(lines: readonly string[]): void {
     const up = this.#drawn === 0 ? '' : `\u001B[${this.#drawn}A\u001B[J`;
-    this.#ctx.stderr.write(`${up}${lines.join('\n')}\n`);
+    this.#ctx.stderr.write(Buffer.from(`${up}${lines.map(printableText).join('\n')}\n`));
     this.#drawn = lines.length;
   }
 }

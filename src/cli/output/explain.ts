@@ -1,8 +1,9 @@
 /** Explanations and forecasts as text. */
+import { asSentence } from '../../lib/text.ts';
 import { humanDuration } from '../../model/duration.ts';
 import type { ApiTaskOutput, Forecast, NodeFit, ServiceExplanation, TaskExplanation } from '../../model/explain.ts';
 import { renderTable } from './table.ts';
-import { capitalize, naturally, shortId } from './text.ts';
+import { naturally, shortId } from './text.ts';
 
 const taskIndent = '  ';
 const nodeIndent = '      ';
@@ -11,7 +12,7 @@ export function serviceText(service: ServiceExplanation, now: number): string {
   const { Name, Mode, Running, Desired, Completed } = service;
   const completed = Mode.endsWith('job') ? `, ${Completed} completed` : '';
   const lines = [`${Name} (${Mode}): ${Running} of ${Desired} running${completed}`];
-  for (const finding of service.Findings) lines.push(`${taskIndent}${capitalize(finding)}`);
+  for (const finding of service.Findings) lines.push(`${taskIndent}${asSentence(finding)}`);
   const tasks = [...service.Tasks].sort(
     (a, b) => Number(a.WaitsFor === '') - Number(b.WaitsFor === '') || naturally(a.Name, b.Name),
   );
@@ -33,7 +34,9 @@ function taskLines(task: TaskExplanation, now: number): string[] {
   const where = task.Hostname === '' ? '' : ` on ${task.Hostname}`;
   const since = task.Since > 0 ? ` for ${humanDuration(Math.max(0, now - task.Since)).toLowerCase()}` : '';
   const lines = [`${task.Name} (${shortId(task.ID)}): ${task.State}${where}${since}, desired ${task.DesiredState}`];
-  if (task.WaitsFor !== '') lines.push(`  Waits for: ${task.WaitsFor}${until(task.Until, now)}`);
+  const ended = /^nothing: (.*)/s.exec(task.WaitsFor)?.[1];
+  if (ended !== undefined) lines.push(`  Ended: ${ended.replace(': task: ', ': ')}`);
+  else if (task.WaitsFor !== '') lines.push(`  Waits for: ${task.WaitsFor}${until(task.Until, now)}`);
   if (task.Placement !== undefined) lines.push(`  Why there: ${task.Placement}`);
   if (task.Nodes !== undefined) lines.push(...fitLines(task.Nodes, '  '));
   return [...lines, ...outputLines(task.Output)];

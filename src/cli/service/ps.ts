@@ -4,6 +4,7 @@ import type { Context } from '../context.ts';
 import { resolveNode } from '../node/self.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { nodeName, printTasks, type TaskListOptions } from '../output/tasks.ts';
+import { nameHint } from './name-hint.ts';
 
 interface Options extends TaskListOptions {
   readonly filter?: Filters;
@@ -31,7 +32,7 @@ async function listTasks(ctx: Context, names: readonly string[], options: Option
     await printTasks(ctx, tasks, { ...options, fullIds: true }, { services, nodes });
     if (options.quiet !== true && options.format === undefined) printProblems(ctx, services, nodes);
   }
-  for (const name of missing) ctx.stderr.write(`no such service: ${name}\n`);
+  for (const name of missing) ctx.stderr.write(`no such service: ${name}${await nameHint(client, name)}\n`);
   if (missing.length > 0) ctx.fail(1);
 }
 

@@ -2,7 +2,7 @@
  * Logs, shell and explanation. They are the CLI's own commands, on the terminal's normal screen,
  * where scrolling and copying work. `top` keeps the terminal raw, and passes the keys on.
  */
-import { printable, printableLines } from '../../lib/text.ts';
+import { printable, printableText, withoutColours } from '../../lib/text.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { execute } from '../container/exec.ts';
 import type { Context, Output } from '../context.ts';
@@ -39,7 +39,7 @@ async function explain(ctx: Context, row: Row, input: AsyncIterable<Uint8Array>)
     row.kind === 'task'
       ? taskText(await client.tasks.explain(row.id), now)
       : serviceText(await client.services.explain(row.id), now);
-  stdout.write(printableLines(text));
+  stdout.write(text);
   await untilLeft(input);
 }
 
@@ -57,11 +57,18 @@ async function shell(ctx: Context, row: Row, input: AsyncIterable<Uint8Array>): 
 }
 
 /**
- * Writes a title. Returns an output for lines: a raw terminal needs a carriage return with each.
+ * Writes a title. Returns an output for lines, which escapes them. A raw terminal needs a carriage
+ * return with each.
  */
 function begin({ stdout }: Context, title: string): Output {
   stdout.write(`\r\n── ${printable(title)}\r\n`);
-  return { write: (text) => stdout.write(Buffer.from(text).toString().replaceAll('\n', '\r\n')) };
+  const decoder = new TextDecoder();
+  return {
+    write(chunk) {
+      const text = typeof chunk === 'string' ? chunk : decoder.decode(chunk, { stream: true });
+      return stdout.write(printableText(withoutColours(text)).replaceAll('\n', '\r\n'));
+    },
+  };
 }
 
 async function untilLeft(input: AsyncIterable<Uint8Array>): Promise<void> {

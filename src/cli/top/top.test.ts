@@ -30,8 +30,13 @@ function cluster() {
         : [],
   });
   const createExec = () => Promise.reject(new Error('No such container'));
+  const logs = async function* () {
+    yield { stream: 'stdout', payload: Buffer.from(`${esc}[31mred\t${esc}]0;title\u202e\r\n`) };
+  };
+  Object.assign(source.services, { inspect: async () => apiService('web', 1, 1) });
   const client = Object.assign(source, {
     usage,
+    logs,
     containers: { createExec },
     address: { kind: 'unix' },
     close: () => {},
@@ -107,6 +112,13 @@ test('only changed lines are written, foreign text is escaped, and NO_COLOR is h
   const lines = (await press('')).split('\n');
   expect([lines.length, Math.max(...lines.map(({ length }) => length))]).toEqual([20, 80]);
   expect(writes.join('')).not.toMatch(new RegExp(`${esc}(]|\\[3\\dm)`));
+});
+
+test('log lines lose their colours, and cannot steer the terminal', async () => {
+  const { press, writes } = await start();
+  await press(`${esc}[B\r`);
+  await press('l');
+  expect(writes).toContain('red\t\\u001b]0;title\\u202e\r\n');
 });
 
 test('without a terminal it names the command for scripts, which has the same numbers', async () => {

@@ -573,7 +573,7 @@ describe('service.update', () => {
       await store.transact((tx) => tx.create('service', { id, spec: spec({ Name: `s-${id}` }), specVersion: 1 }));
     }
     expect(await refusal(control.call('service.remove', { id: 'aaa' }))).toBe(
-      'invalid: service aaa is ambiguous (2 matches found)',
+      'invalid: service aaa is ambiguous (2 matches found): use an id, such as aaa1 or aaa2',
     );
     await control.call('service.remove', { id: 'aaa1' });
     await control.call('service.remove', { id: 'aaa' });

@@ -1,3 +1,4 @@
+import { asSentence } from '../../../lib/text.ts';
 import { capitalized, replicasText, serviceStatus } from '../../../live/health.ts';
 import { groupBy, hasEnded, hasFailed } from '../../../live/select.ts';
 import type { ClusterState, ServiceRow, TaskRow } from '../../../live/state.ts';
@@ -125,7 +126,7 @@ function Pending({
     <Section title="Pending">
       {findings.map((text) => (
         <p key={text} class="notice warning">
-          {capitalized(text)}
+          {asSentence(text)}
         </p>
       ))}
       {[...groupBy(waiting, ({ WaitsFor }) => WaitsFor)].slice(0, cardsMax).map(([reason, tasks]) => (
