@@ -69,7 +69,7 @@ test('a WebSocket needs them, too, and their number is bounded', async () => {
 test('marks that reverse text reach the page as escapes, in calls and in streams', async () => {
   const { post, token, open } = await started('/a\u202eb');
   expect(JSON.parse((await post('task?id=x', token)).text).message).toContain('/a\\u202eb');
-  expect(JSON.parse(String((await open())[0])).error).toContain('/a\\u202eb');
+  expect(String(await open())).toContain(JSON.stringify('/a\\u202eb').slice(1, -1));
   expect(JSON.parse(pageJson({ 'a\u202e': ['\u0007\n'] }))).toEqual({ 'a\\u202e': ['\\u0007\n'] });
 });
 
