@@ -35,7 +35,7 @@ const more = {
     'test/package.test.ts',
     'test/{clients,crowd,demo}.test.ts',
   ],
-  sim: ['test/sim/{seeds-*,networks,updates,recovery}.test.ts'],
+  sim: ['test/sim/{seeds-*,networks,updates,recovery,failover}.test.ts'],
   contract: [
     'test/contract/{host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,volume-plugins}.test.ts',
   ],
