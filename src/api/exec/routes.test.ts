@@ -171,7 +171,7 @@ describe('a command in a container', () => {
     });
     expect(await answerOf(post('/containers/web/exec', { Cmd: ['true'] }))).toMatchObject({
       status: 409,
-      body: { message: expect.stringMatching(/^Container [0-9a-f]{64} is not running$/) },
+      body: { message: expect.stringMatching(/^Container [0-9a-f]{64} is not running: /) },
     });
   });
 });

@@ -11,6 +11,7 @@ import { secondsOf } from '../moment.ts';
 import { nodeName } from '../output/tasks.ts';
 import { shortId } from '../output/text.ts';
 import { readTask } from '../read-task.ts';
+import { nameHint } from './name-hint.ts';
 
 interface Options {
   readonly details?: boolean;
@@ -97,7 +98,8 @@ async function findTarget(client: Client, name: string): Promise<Target> {
     const task = await client.tasks.inspect(name);
     return { kind: 'tasks', id: task.ID, tty: task.Spec.ContainerSpec.TTY === true };
   } catch (error) {
-    if (isKind(error, 'not_found')) throw new CliError(`no such task or service: ${name}`);
+    if (isKind(error, 'not_found'))
+      throw new CliError(`no such task or service: ${name}${await nameHint(client, name)}`);
     throw error;
   }
 }

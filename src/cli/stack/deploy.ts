@@ -3,6 +3,7 @@ import { pinImage, withDefaultTag } from '../../client/image.ts';
 import type { ApiService, Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid, isKind } from '../../lib/errors.ts';
+import { withImage as replaceImage } from '../../model/image-pin.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { NetworkSpec, ServiceSpec } from '../../model/spec.ts';
 import {
@@ -275,22 +276,10 @@ async function withImage(
   const unchanged = existing?.Spec.Labels[imageLabel] === written;
   if (existing !== undefined && unchanged && resolveImage !== 'always') {
     const { ContainerSpec, Placement } = existing.Spec.TaskTemplate;
-    const pinned = replaceImage(spec, ContainerSpec.Image);
-    if (Placement?.Platforms === undefined) return pinned;
-    return {
-      ...pinned,
-      TaskTemplate: {
-        ...pinned.TaskTemplate,
-        Placement: { ...pinned.TaskTemplate.Placement, Platforms: Placement.Platforms },
-      },
-    };
+    return replaceImage(spec, ContainerSpec.Image, Placement?.Platforms);
   }
-  return resolveImage === 'never' ? tagged : pinImage(client, tagged, (text) => ctx.stderr.write(text), auth);
-}
-
-function replaceImage(spec: ServiceSpec, image: string): ServiceSpec {
-  const { TaskTemplate: task } = spec;
-  return { ...spec, TaskTemplate: { ...task, ContainerSpec: { ...task.ContainerSpec, Image: image } } };
+  if (resolveImage === 'never') return tagged;
+  return pinImage(client, tagged, (text) => ctx.stderr.write(text), auth, existing?.Spec);
 }
 
 /** Secrets and configs are referred to by name in files and by id in specs. */

@@ -95,7 +95,8 @@ export const removeNode: Handler<'node.remove'> = async ({ store }, request) => 
       );
     }
     if (!request.force && node.status.state === 'ready') {
-      throw new ClusterError('failed_precondition', `node ${node.id} is not down and can't be removed`);
+      const advice = 'run "tscluster leave" on it and wait until "tscluster node ls" shows it as down, or use --force';
+      throw new ClusterError('failed_precondition', `node ${node.id} is not down and can't be removed: ${advice}`);
     }
     takeOutNode(tx, node.id);
   });

@@ -21,6 +21,7 @@ import { dropRevisions, keepRevision } from '../store/revisions.ts';
 import { checkVersion, type Handler } from './context.ts';
 import { inventName, nameTaken } from './names.ts';
 import { resolveReferences } from './references.ts';
+import { shortages } from './shortages.ts';
 
 export const createService: Handler<'service.create'> = async ({ store, random }, request) => {
   const { id = newId(random) } = request;
@@ -115,10 +116,8 @@ function revisionOf(tx: Transaction, service: Service, number: number): ServiceS
 }
 
 /** Warnings about settings that have no effect, or not the expected one. */
-export function updateWarnings(
-  tx: Transaction,
-  { UpdateConfig, EndpointSpec, TaskTemplate, Mode }: ServiceSpec,
-): string[] {
+export function updateWarnings(tx: Transaction, spec: ServiceSpec): string[] {
+  const { UpdateConfig, EndpointSpec, TaskTemplate, Mode } = spec;
   const { Placement: placement } = TaskTemplate;
   const [probe = ''] = TaskTemplate.ContainerSpec.Healthcheck?.Test ?? [];
   const volumes = [...new Set(ownDrivers(TaskTemplate))].filter((driver) => !isDriverKnown(tx, driver));
@@ -137,6 +136,7 @@ export function updateWarnings(
           'placement preferences: tasks are spread over nodes anyway, and else over node.labels.KEY or engine.labels.KEY only',
         ]
       : []),
+    ...shortages(tx, spec),
     ...logWarnings(TaskTemplate.LogDriver),
     ...socketWarnings(TaskTemplate.ContainerSpec.Mounts),
     ...volumes.map((driver) => `no node has the volume driver "${driver}": the tasks stay pending`),

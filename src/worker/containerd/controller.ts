@@ -15,6 +15,7 @@ import { taskRules } from '../../model/rules/service.ts';
 import { signalNumber } from '../../model/signal.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { Controller, Dependencies, Exit } from '../executor/port.ts';
+import { outcome } from '../task-step.ts';
 import { outOfMemory } from './cgroups.ts';
 import { ContainerHealth } from './container-health.ts';
 import type { ExecutorContext } from './context.ts';
@@ -329,7 +330,6 @@ function killedBy(exitCode: number, record: ContainerRecord | undefined): string
 
 /** A container that fails before it is known to be healthy has not started. */
 function checkEarlyExit(exit: Exit): void {
-  if (exit.exitCode === 0 && exit.reason === undefined) return;
-  const detail = exit.reason === undefined ? '' : `: ${exit.reason}`;
-  throw new ClusterError('failed_precondition', `task: non-zero exit (${exit.exitCode})${detail}`);
+  const { err } = outcome(exit);
+  if (err !== '') throw new ClusterError('failed_precondition', err);
 }
