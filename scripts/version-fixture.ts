@@ -88,6 +88,8 @@ async function fill(): Promise<void> {
 
 /** Sends the messages that `fill` has not. Most of the later ones fail in the first release. */
 async function useTheRest(): Promise<void> {
+  await cli(n2, 'service create -q --name once --mode global-job busybox:other true');
+  await cli(n2, 'service rm once');
   const stack = 'services: {a: {image: busybox, deploy: {replicas: 0}}}';
   const lines = [
     ...['stack deploy -c - stack', 'service update --dry-run --replicas 1 stack_a', 'service scale -d stack_a=0'],
@@ -107,8 +109,6 @@ async function useTheRest(): Promise<void> {
   const path = `/exec/${/"Id":"(\w+)"/.exec(exec.stdout)?.[1]}`;
   await Promise.all([post(`${path}/start`, '{"Tty":true}'), post(`${path}/resize?h=10&w=10`, '{}')]);
   // With a full disk, a node offers its unused images.
-  await cli(n2, 'service create -q --name once --mode global-job busybox:other true');
-  await cli(n2, 'service rm once');
   await n3.stop();
   writeFileSync(fullDisk, '');
   await start(n3);

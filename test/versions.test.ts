@@ -94,7 +94,7 @@ function expectObjects({ view }: ReturnType<typeof createStore>, { answers }: Fi
     for (const { ID, CreatedAt } of shown) expect(view.get(table, ID)?.meta.createdAt).toBe(Date.parse(CreatedAt));
   }
   expect(view.secretByName('password')?.spec.Data).toBe(btoa('s3cret'));
-  expect(view.networkByName('shop')?.id).toBe(answers['/networks'].find(({ Name }) => Name === 'shop').Id);
+  expect(view.networkByName('shop')?.id).toBe(answers['/networks'].find(({ Name }: any) => Name === 'shop').Id);
 }
 
 /** One end of a stream, whose other end is the test. */
@@ -104,7 +104,7 @@ function stream() {
     sent,
     arrive: (_message: any) => {},
     send: (message: object) => sent.push(message) > 0,
-    onMessage: (handle) => void (end.arrive = handle),
+    onMessage: (handle: (message: any) => void) => void (end.arrive = handle),
     onClose: () => {},
     close: () => {},
   };
@@ -142,7 +142,7 @@ describe.each(names)('release %s', (name) => {
 
   test('left the tasks, networks, logs and volumes of a node', async () => {
     const dataDir = await opened(unpacked(files));
-    const running = answers['/tasks'].filter(({ Status }) => Status.State === 'running').map(({ ID }) => ID);
+    const running = answers['/tasks'].filter(({ Status }: any) => Status.State === 'running').map(({ ID }: any) => ID);
     const sandboxId = idsIn(/sandboxes\/(\w+)\/sandbox.json/).find((id) => running.includes(id)) ?? '';
     const db = createFileTaskDb({ path: join(dataDir, 'tasks') });
     onTestFinished(() => db.close());

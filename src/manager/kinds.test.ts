@@ -11,12 +11,17 @@ afterEach(() => void entryKinds.delete('future'));
 
 const certificate = { issuerName: '', issuerKey: '', trustRoot: '', validFrom: 0, expiresAt: 0 };
 const versions = { first: () => ({}), second: () => ({ certificate }), next: () => ({ reads: readableKinds() }) };
-const config = (id) => ({ id, spec: { Name: id, Labels: {}, Data: 'eA==' } });
+type Version = keyof typeof versions;
+const config = (id: string) => ({ id, spec: { Name: id, Labels: {}, Data: 'eA==' } });
 const volume = { id: 'v', spec: { Name: 'v', Labels: {} } };
 
-async function clusterOf(managers, workers = {}) {
+async function clusterOf(managers: Record<string, Version>, workers: Record<string, Version> = {}) {
   const store = createStore({ proposer: null, now: () => 0 });
-  const description = (hostname, version) => ({ ...memoryDescription, hostname, ...versions[version]() });
+  const description = (hostname: string, version: Version) => ({
+    ...memoryDescription,
+    hostname,
+    ...versions[version](),
+  });
   await store.transact((tx) => {
     const rootCa = { certPem: '', keyPem: '', joinTokens: { worker: '', manager: '' } };
     tx.create('cluster', { id: 'c', spec: defaultClusterSpec, rootCa, removedNodes: {}, nextRaftId: 2 });
@@ -25,8 +30,8 @@ async function clusterOf(managers, workers = {}) {
       tx.create('node', { ...node, description: description(id, version) });
     }
   });
-  const node = (id) => store.view.get('node', id) ?? expect.fail(`no node ${id}`);
-  const upgrade = (id) =>
+  const node = (id: string) => store.view.get('node', id) ?? expect.fail(`no node ${id}`);
+  const upgrade = (id: string) =>
     store.transact((tx) => tx.update('node', { ...node(id), description: description(id, 'next') }));
   return { store, node, upgrade };
 }

@@ -6,13 +6,14 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { messageOf } from '../../src/lib/errors.ts';
 import { between } from '../../src/lib/random.ts';
 import { entryKinds, readableKinds } from '../../src/model/kinds.ts';
+import type { Config } from '../../src/model/objects.ts';
 import { memoryDescription } from '../../src/worker/executor/memory.ts';
 import { createDialer } from './dialer.ts';
 import type { ManagerHost } from './manager-host.ts';
 import { World } from './world.ts';
 
 const before = readableKinds();
-const isFuture = (object) => object?.spec?.Name?.startsWith('future') === true;
+const isFuture = (object: unknown) => (object as Config | undefined)?.spec.Name.startsWith('future') === true;
 
 beforeEach(() => void entryKinds.set('future', ({ table, object }) => table === 'config' && isFuture(object)));
 afterEach(() => void entryKinds.delete('future'));
