@@ -1,12 +1,19 @@
-/** New kinds of entry, with `future`, which only this test knows: a config whose id begins so. */
+/** New kinds of entry. Only this test knows the kind `future`: configs whose names begin so. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { defaultClusterSpec } from '../model/defaults.ts';
 import { assertMayManage, entryKinds, readableKinds } from '../model/kinds.ts';
+import { host, until } from '../node/testing/host.ts';
 import { memoryDescription } from '../worker/executor/memory.ts';
 import { newNode } from './ca/ca.ts';
+import { updateNode } from './controlapi/node.ts';
 import { createStore } from './store/store.ts';
 
-beforeEach(() => void entryKinds.set('future', ({ table, id }) => table === 'config' && id.startsWith('future')));
+beforeEach(() => {
+  entryKinds.set(
+    'future',
+    (change) => change.table === 'config' && change.object?.spec.Name.startsWith('future') === true,
+  );
+});
 afterEach(() => void entryKinds.delete('future'));
 
 const certificate = { issuerName: '', issuerKey: '', trustRoot: '', validFrom: 0, expiresAt: 0 };
@@ -97,4 +104,28 @@ test('a manager that was put back stops at an entry or a snapshot with a kind th
   const message = /the kind future is unknown to this version.*upgrade tscluster/;
   expect(() => older.apply(1, entry)).toThrow(message);
   await expect(older.restore(store.snapshot())).rejects.toThrow(message);
+});
+
+test('the promotion of an older worker is refused once the cluster has a newer kind', async () => {
+  const { store, node, upgrade } = await clusterOf({ m1: 'next' }, { old: 'second' });
+  await store.transact((tx) => tx.create('config', config('future')));
+  const promote = () => {
+    const { id, meta, spec } = node('old');
+    return updateNode({ store } as never, { id, version: meta.version, spec: { ...spec, Role: 'manager' } });
+  };
+  await expect(promote()).rejects.toThrow('node old cannot be a manager');
+  await upgrade('old');
+  await promote();
+  expect(node('old').spec.Role).toBe('manager');
+});
+
+test('real nodes report what they read, in their sessions and when they join', async () => {
+  const [one, two] = [await host(), await host()];
+  await one.init();
+  const manager = one.node.manager() ?? expect.fail('no manager');
+  await until(() => [...manager.view.list('node')].every(({ description }) => description !== undefined));
+  await manager.call('config.create', config('future'));
+  expect(manager.view.cluster()?.kinds).toEqual(['future']);
+  await two.join(one, 'manager');
+  expect(two.node.manager()?.view.count('config')).toBe(1);
 });
