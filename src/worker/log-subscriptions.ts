@@ -1,5 +1,5 @@
 import type { Clock } from '../lib/clock.ts';
-import { messageOf } from '../lib/errors.ts';
+import { isKind, messageOf } from '../lib/errors.ts';
 import { Signal } from '../lib/signal.ts';
 import { type AgentMessage, type LogLine, type LogQuery, logMessageBytesMax, logWindow } from '../model/assignment.ts';
 import type { Executor } from './executor/port.ts';
@@ -12,7 +12,6 @@ export interface LogSubscriptionsOptions {
 
 /** Requests served at a time; more are refused. */
 const subscriptionsMax = 200;
-const lineBytesMax = logMessageBytesMax;
 
 /** Answers the managers' requests for log lines, no faster than they are read. */
 export class LogSubscriptions {
@@ -88,7 +87,10 @@ class Subscription {
     } catch {
       return; // closed by the reader
     }
-    const failed = results.find((result) => result.status === 'rejected');
+    // A task that is not here was removed with its log, or never had a container.
+    const failed = results
+      .filter((result) => result.status === 'rejected')
+      .find(({ reason }) => !isKind(reason, 'not_found'));
     this.#options.send({
       kind: 'logEnd',
       subscription: this.#id,
@@ -99,11 +101,11 @@ class Subscription {
   async #read(taskId: string, query: LogQuery): Promise<void> {
     const { signal } = this.#stopping;
     for await (const line of this.#options.executor.logs(taskId, query, signal)) {
-      const text = line.text.length > lineBytesMax ? line.text.slice(0, lineBytesMax) : line.text;
-      const bytes = Buffer.byteLength(text) + 100;
-      if (this.#bytes > 0 && this.#bytes + bytes > logMessageBytesMax)
+      const bytes = Buffer.byteLength(line.text) + 100;
+      // Again after each wait: the lines of other tasks may have filled the next message.
+      while (this.#bytes > 0 && this.#bytes + bytes > logMessageBytesMax)
         await this.#progress.until(() => this.#flush(), signal);
-      this.#lines.push({ ...line, text });
+      this.#lines.push(line);
       this.#bytes += bytes;
       this.#flushSoon();
     }

@@ -2,7 +2,7 @@
 
 import { abortable } from '../../lib/abortable.ts';
 import { Backoff } from '../../lib/backoff.ts';
-import { sleep } from '../../lib/clock.ts';
+import { deadline, sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import type { AssignedTask } from '../../model/assignment.ts';
@@ -23,12 +23,15 @@ import { checkAllowed } from './devices.ts';
 import { Status } from './gen/containerd/task.ts';
 import type { TaskLog } from './logs/task-log.ts';
 import { Preparation, type Prepared } from './preparation.ts';
+import { startsLoggers } from './runtimes.ts';
 import type { ContainerRecord, ExitRecord } from './task-state.ts';
 
 const lostExitCode = 137;
 /** Since 1.7, containerd also forgets a container that ends while containerd is down. */
 const lostReason = 'the container is gone, and its real exit code is unknown';
 const sigkill = 9;
+/** How long an exit waits for the last lines, which a removal would take from their readers. */
+const lastLinesMs = 250;
 const retryMs = { firstMs: 100, maxMs: 5_000 };
 
 export class ContainerController implements Controller {
@@ -77,7 +80,7 @@ export class ContainerController implements Controller {
     taskRules.check(this.#task.spec);
     try {
       const preparation = new Preparation(this.#context, this.#task, this.#dependencies);
-      await this.#create(await preparation.run(this.#log, signal, onStalled));
+      await this.#create(await preparation.run(this.log, signal, onStalled));
     } catch (error) {
       await release(this.#context, this.#task.id);
       throw error;
@@ -122,7 +125,7 @@ export class ContainerController implements Controller {
     const process = await runtime.process(id);
     if (process?.status === Status.STOPPED) return;
     if (process === undefined || process.status === Status.CREATED) {
-      if (process !== undefined) await runtime.deleteTask(id);
+      if (process !== undefined) await runtime.discardTask(id);
       return release(this.#context, this.#task.id);
     }
     const signal = this.#record?.stopSignal ?? signalNumber(this.#task.spec.ContainerSpec.StopSignal ?? '');
@@ -178,7 +181,7 @@ export class ContainerController implements Controller {
   }
 
   /** Shared with the log's readers. Created lazily, so that an invalid option fails `prepare`. */
-  get #log(): TaskLog {
+  get log(): TaskLog {
     return this.#context.logOf(this.#task.id, logLimits(this.#task.spec.LogDriver));
   }
 
@@ -188,8 +191,8 @@ export class ContainerController implements Controller {
     this.#record = record;
     await states.saveContainer(id, record);
     const stdin = spec.ContainerSpec.OpenStdin === true ? await states.openInput(id) : '';
-    const { stdoutPath: stdout, stderrPath: stderr } = this.#log;
-    this.#pid = await runtime.create({ ...container, stdin, stdout, stderr });
+    const outputs = await this.log.outputs(startsLoggers(container.runtime));
+    this.#pid = await runtime.create({ ...container, stdin, ...outputs });
     this.#isNew = true;
   }
 
@@ -225,7 +228,7 @@ export class ContainerController implements Controller {
   async #adopt(record: ContainerRecord, pid: number): Promise<void> {
     this.#record = record;
     this.#pid = pid;
-    await this.#log.open();
+    await this.log.open();
     this.#context.forwardLog(this.#task);
   }
 
@@ -269,11 +272,11 @@ export class ContainerController implements Controller {
     const { states, runtime } = this.#context;
     if (this.#record?.halted !== true) await states.saveExit(this.#task.id, exit);
     this.#exit = exit;
-    // Frees the shim's memory, and returns only when all output is in the files.
+    // Frees the shim's memory, and ends the container's output.
     await runtime.deleteTask(this.#task.id).catch((error: unknown) => {
       this.#context.log.warn('freeing an ended container', { task: this.#task.id, error: messageOf(error) });
     });
-    await this.#log.finish();
+    await lastLines(this.#context, this.log);
     await release(this.#context, this.#task.id);
     return { exitCode, at, ...defined({ reason }) };
   }
@@ -295,6 +298,14 @@ async function grace({ clock }: ExecutorContext, { spec }: AssignedTask, exit: P
   const over = new AbortController();
   const waited = sleep(clock, stopGraceMs(spec), over.signal).catch(() => {});
   await Promise.race([exit.then(() => over.abort()), waited]);
+}
+
+/** A longer backlog is stored in the background. */
+async function lastLines({ clock, log }: ExecutorContext, taskLog: TaskLog): Promise<void> {
+  const finished = taskLog.finish().catch((error: unknown) => {
+    log.warn('reading the end of a container log', { error: messageOf(error) });
+  });
+  await deadline(clock, lastLinesMs, finished, () => new ClusterError('deadline', 'a backlog')).catch(() => {});
 }
 
 /** An ended task is kept as history, but its address, ports, secrets and mounts are not. */

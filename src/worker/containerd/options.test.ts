@@ -183,7 +183,7 @@ async function carriedOut(spec: TaskSpec): Promise<string> {
     canProtectSubmounts: async () => true,
     appArmor: { profile: () => 'some-profile' },
     snapshotter: () => 'overlayfs',
-    logOf: (_id: string, limits: unknown) => port({ limits: calls.push(limits) }),
+    logOf: (_id: string, limits: unknown) => port({ limits: calls.push(limits), finish: Promise.resolve() }),
     forwardLog() {},
     devices: { allowed: [], broken() {} },
   } as unknown as ExecutorContext;

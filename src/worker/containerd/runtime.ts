@@ -109,20 +109,28 @@ export class Runtime {
     await tolerate(this.#retryOnShimExit(() => this.#containerd.call(TasksService.kill, request)));
   }
 
-  /** Frees the shim. The process must have ended or never started. */
+  /** Frees the shim. The process must have ended. */
   async deleteTask(id: string): Promise<void> {
     await tolerate(this.#retryOnShimExit(() => this.#containerd.call(TasksService.delete, { containerId: id })));
   }
 
-  /** The task first: without its record a running one could not be reached any more. */
-  async removeRecord(id: string, snapshotter: string): Promise<void> {
+  /**
+   * Kills the process, and frees the shim. One that never started is killed too: it holds the pipes
+   * of the output, and the shim would wait twelve seconds for their reader to end.
+   */
+  async discardTask(id: string): Promise<void> {
     const process = await this.process(id);
-    if (process !== undefined && process.status !== Status.STOPPED && process.status !== Status.CREATED) {
+    if (process !== undefined && process.status !== Status.STOPPED) {
       await this.kill(id, sigkill, true);
       await this.#ended(id);
     }
     // Also without a process: if containerd died while it created one, the shim is still there.
     await this.deleteTask(id);
+  }
+
+  /** The task first: without its record a running one could not be reached any more. */
+  async removeRecord(id: string, snapshotter: string): Promise<void> {
+    await this.discardTask(id);
     await tolerate(this.#containerd.call(ContainersService.delete, { id }));
     await tolerate(this.#containerd.call(SnapshotsService.remove, { snapshotter, key: id }));
   }

@@ -65,6 +65,11 @@ function installed(name: string, target: string): OciRuntime {
   throw new ClusterError('failed_precondition', text);
 }
 
+/** Whether its shim is known to take a `binary://` address for the output. gVisor's does not. */
+export function startsLoggers({ shim }: OciRuntime): boolean {
+  return shim === runc.shim;
+}
+
 /** The field `runtime` of containerd's record of a container. */
 export function runtimeField({ shim, binary }: OciRuntime) {
   if (binary === undefined) return { name: shim };

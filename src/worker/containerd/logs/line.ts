@@ -16,7 +16,8 @@ export interface Header {
   readonly offsets: Readonly<Record<StreamName, number>>;
 }
 
-export const lineBytesMax = 16 * 1024;
+/** Docker cuts at 16 KiB, which breaks stack traces in JSON. Loki takes lines up to this size. */
+export const lineBytesMax = 256 * 1024;
 
 export function formatLine(line: StoredLine): string {
   const { log, stream, time, end } = line;
@@ -54,20 +55,20 @@ export function formatTime(nowMs: number, counter: number): string {
 }
 
 /**
- * Cuts complete lines off `data`, and pieces of 16 KiB off lines that are longer, never inside a
- * UTF-8 character. With `final` what is left becomes the last line.
+ * Cuts complete lines off `data`, and pieces of `bytesMax` off lines that are longer, never inside
+ * a UTF-8 character. With `final` what is left becomes the last line.
  */
-export function cutLines(data: Buffer, final: boolean): { readonly lines: readonly Buffer[]; readonly used: number } {
+export function cutLines(data: Buffer, final: boolean, bytesMax = lineBytesMax): readonly Buffer[] {
   const lines: Buffer[] = [];
   let used = 0;
   while (used < data.length) {
     const newline = data.indexOf(0x0a, used);
-    const complete = newline >= 0 && newline - used < lineBytesMax;
+    const complete = newline >= 0 && newline - used < bytesMax;
     if (complete) {
       lines.push(data.subarray(used, newline + 1));
       used = newline + 1;
-    } else if (data.length - used >= lineBytesMax) {
-      const end = characterBoundary(data, used + lineBytesMax);
+    } else if (data.length - used > bytesMax) {
+      const end = characterBoundary(data, used + bytesMax);
       lines.push(data.subarray(used, end));
       used = end;
     } else {
@@ -76,7 +77,7 @@ export function cutLines(data: Buffer, final: boolean): { readonly lines: readon
       used = data.length;
     }
   }
-  return { lines, used };
+  return lines;
 }
 
 /** The greatest index ≤ `at` that starts a UTF-8 character, looking back at most three bytes. */

@@ -1,6 +1,9 @@
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { appendFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { Duplex } from 'node:stream';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { silentLog } from '../../../lib/log.ts';
@@ -8,6 +11,7 @@ import { realClock } from '../../../lib/real.ts';
 import type { LogQuery } from '../../../model/assignment.ts';
 import { cutLines, formatLine, formatTime, lineBytesMax, parseLine } from './line.ts';
 import { readLog } from './reader.ts';
+import { keptBytes, readableFrom } from './relay.ts';
 import { TaskLog } from './task-log.ts';
 
 const everything: LogQuery = { stdout: true, stderr: true, follow: false, tail: -1, since: 0, until: 0 };
@@ -20,18 +24,17 @@ describe('stored lines', () => {
     fc.assert(
       fc.property(text, (parts) => {
         const data = Buffer.from(parts.join(''));
-        const { lines, used } = cutLines(data, true);
-        expect(used).toBe(data.length);
+        const lines = cutLines(data, true, 16_384);
         expect(lines.map((line) => line.toString('utf8')).join('')).toBe(data.toString('utf8'));
-        for (const line of lines) expect(line.length).toBeLessThanOrEqual(lineBytesMax);
+        for (const line of lines) expect(line.length).toBeLessThanOrEqual(16_384);
       }),
       { seed: 7 },
     );
   });
 
   test('a line without its newline waits, unless it is the last', () => {
-    expect(cutLines(Buffer.from('a\nb'), false)).toMatchObject({ used: 2 });
-    expect(cutLines(Buffer.from('a\nb'), true).lines.map(String)).toEqual(['a\n', 'b']);
+    expect(cutLines(Buffer.from('a\nb'), false).map(String)).toEqual(['a\n']);
+    expect(cutLines(Buffer.from('a\nb'), true).map(String)).toEqual(['a\n', 'b']);
   });
 
   test('a line is one JSON object that reads back; torn ones are ignored', () => {
@@ -47,6 +50,24 @@ describe('stored lines', () => {
     expect(formatTime(1, 12)).toBe('1970-01-01T00:00:00.001000012Z');
     expect(formatTime(1, 12) < formatTime(1, 13)).toBe(true);
   });
+});
+
+test('a reader never goes back, never reads what the relay has freed, and skips only if it must', () => {
+  const bytes = fc.nat(100_000_000);
+  const limits = fc.record({
+    fileBytesMax: fc.integer({ min: 1, max: 20_000_000 }),
+    filesMax: fc.integer({ min: 1, max: 5 }),
+  });
+  fc.assert(
+    fc.property(bytes, bytes, limits, (offset, unread, limit) => {
+      const size = offset + unread;
+      const from = readableFrom(offset, size, limit);
+      expect(from).toBeGreaterThanOrEqual(Math.max(offset, size - keptBytes(limit)));
+      expect(from === offset).toBe(unread <= keptBytes(limit));
+      expect(size - from).toBeGreaterThanOrEqual(Math.min(unread, (limit.fileBytesMax * limit.filesMax) / 2));
+    }),
+    { seed: 11, numRuns: 1_000 },
+  );
 });
 
 describe('a task log', () => {
@@ -74,13 +95,13 @@ describe('a task log', () => {
   test('a follower gets what is there, then what comes, then the end', async () => {
     const log = open();
     await log.open();
-    appendFileSync(log.stdoutPath, 'one\n');
+    appendFileSync(join(directory, 'stdout'), 'one\n');
     const seen: string[] = [];
     for await (const line of readLog('t', log, { ...everything, follow: true }, new AbortController().signal)) {
       seen.push(line.text);
-      if (line.text === 'one\n') appendFileSync(log.stderrPath, 'two\nthr');
+      if (line.text === 'one\n') appendFileSync(join(directory, 'stderr'), 'two\nthr');
       if (line.text === 'two\n') {
-        appendFileSync(log.stderrPath, 'ee');
+        appendFileSync(join(directory, 'stderr'), 'ee');
         await log.finish();
       }
     }
@@ -91,13 +112,13 @@ describe('a task log', () => {
     const log = open(2_000);
     await log.open();
     for (let at = 0; at < 200; at++) {
-      appendFileSync(log.stdoutPath, `line ${at}\n`);
+      appendFileSync(join(directory, 'stdout'), `line ${at}\n`);
       if (at % 10 === 0) await drained(log, `line ${at}\n`);
     }
     await log.finish();
     expect(readdirSync(directory).sort()).toEqual(['lines.json', 'lines.json.1', 'lines.json.2', 'stderr', 'stdout']);
     for (const name of ['lines.json', 'lines.json.1', 'lines.json.2'])
-      expect(statSync(join(directory, name)).size).toBeLessThan(4_000);
+      expect(statSync(join(directory, name)).size).toBeLessThanOrEqual(2_000);
     const kept = await texts(log);
     expect(kept.at(-1)).toBe('line 199\n');
     const first = Number(/\d+/.exec(kept[0] ?? '')?.[0]);
@@ -107,16 +128,16 @@ describe('a task log', () => {
   test('a new reader of the files goes on where the old one was killed, also after rotations and a torn line', async () => {
     const old = open(500);
     await old.open();
-    appendFileSync(old.stderrPath, 'early\n');
+    appendFileSync(join(directory, 'stderr'), 'early\n');
     await drained(old, 'early\n');
     for (let at = 0; at < 60; at++) {
-      appendFileSync(old.stdoutPath, `line ${at}\n`);
+      appendFileSync(join(directory, 'stdout'), `line ${at}\n`);
       if (at % 5 === 0) await drained(old, `line ${at}\n`);
     }
     await drained(old, 'line 59\n');
     await old.close();
     appendFileSync(join(directory, 'lines.json'), '{"log":"torn');
-    appendFileSync(old.stdoutPath, 'after\n');
+    appendFileSync(join(directory, 'stdout'), 'after\n');
     const next = open(500);
     await next.finish();
     const kept = await texts(next);
@@ -132,9 +153,9 @@ describe('a task log', () => {
   ])('a kill inside a rotation, with the newest file %s, costs its lines at most; none is doubled', async (_, kill) => {
     const old = open(500);
     await old.open();
-    appendFileSync(old.stderrPath, 'early\n');
+    appendFileSync(join(directory, 'stderr'), 'early\n');
     for (let at = 0; at < 30; at++) {
-      appendFileSync(old.stdoutPath, `line ${at}\n`);
+      appendFileSync(join(directory, 'stdout'), `line ${at}\n`);
       if (at % 5 === 4) await drained(old, `line ${at}\n`);
     }
     await old.close();
@@ -147,7 +168,7 @@ describe('a task log', () => {
     );
     expect(lost.size).toBeLessThan(before.length);
     kill(newest);
-    appendFileSync(old.stdoutPath, 'after\n');
+    appendFileSync(join(directory, 'stdout'), 'after\n');
     const next = open(500);
     await next.finish();
     const kept = await texts(next);
@@ -159,11 +180,90 @@ describe('a task log', () => {
     expect(await texts(third)).toEqual(kept);
   });
 
+  const mebibyte = 1024 * 1024;
+  const onDisk = (name: string) => statSync(join(directory, name)).blocks * 512;
+  const numbered = (count: number) => Array.from({ length: count }, (_, at) => `${`${at}`.padEnd(9_999)}\n`);
+
+  /** Starts the relay as containerd's shim does. */
+  async function relayed(log: TaskLog, stdout: string, stderr: string): Promise<void> {
+    const address = new URL((await log.outputs(true)).stdout);
+    const relay = spawn(address.pathname, [...address.searchParams].flat(), {
+      stdio: ['ignore', 'ignore', 'ignore', 'pipe', 'pipe', 'pipe'],
+    });
+    const [, , , out, err, ready] = relay.stdio as unknown as Duplex[];
+    await once(ready?.resume() as Duplex, 'end');
+    out?.end(stdout);
+    err?.end(stderr);
+    relay.kill('SIGTERM');
+    expect(await once(relay, 'exit')).toEqual([0, null]);
+  }
+
+  test('the relay keeps the streams apart, and copies their rest after the signal to end', async () => {
+    const log = open();
+    await relayed(log, numbered(150).join(''), 'no newline');
+    await log.finish();
+    expect(await texts(log, { stderr: false })).toEqual(numbered(150));
+    expect(await texts(log, { stdout: false })).toEqual(['no newline']);
+  });
+
+  test('without a reader, the relay keeps the newest output only, and the loss is counted to the byte', async () => {
+    const written = numbered(3_000);
+    const log = open(5_000_000);
+    await relayed(log, written.join(''), '');
+    expect(onDisk('stdout')).toBeLessThan(7_500_000 + 3 * mebibyte);
+    await log.finish();
+    const [loss = '', ...kept] = await texts(log);
+    expect(loss).toMatch(`tscluster: ${(written.length - kept.length) * 10_000} bytes of output are lost here`);
+    expect(kept.length).toBeGreaterThan(750);
+    expect(kept).toEqual(written.slice(-kept.length));
+  });
+
+  test('a backlog that no relay bounded is skipped, counted and freed, once', async () => {
+    const written = numbered(3_000);
+    appendFileSync(join(directory, 'stdout'), written.join(''));
+    await open(5_000_000).finish();
+    expect(onDisk('stdout')).toBeLessThan(5 * mebibyte);
+    const next = open(5_000_000);
+    await next.finish();
+    const [loss = '', ...kept] = await texts(next);
+    expect(loss).toMatch(`tscluster: ${(written.length - kept.length) * 10_000} bytes of output are lost here`);
+    expect(kept).toEqual(written.slice(-kept.length));
+  });
+
+  test('closing does not wait for a backlog', async () => {
+    const log = open();
+    appendFileSync(join(directory, 'stdout'), 'y\n'.repeat(1_000_000));
+    await log.open();
+    await drained(log, 'y\n');
+    await log.close();
+    expect(log.totalBytes).toBeLessThan(2_000_000);
+  });
+
+  test('a burst of empty lines makes no file larger than its limit', async () => {
+    appendFileSync(join(directory, 'stdout'), '\n'.repeat(5_000));
+    await open(50_000).finish();
+    for (const name of ['lines.json', 'lines.json.1', 'lines.json.2'])
+      expect(statSync(join(directory, name)).size).toBeLessThanOrEqual(50_000);
+  });
+
+  test('a long line stays one line up to the limit, and is cut between characters beyond it', async () => {
+    const written = [
+      `${'x'.repeat(46_000)}\n`,
+      `${'y'.repeat(lineBytesMax - 1)}\n`,
+      'z'.repeat(lineBytesMax - 1),
+      '😀\n',
+    ];
+    appendFileSync(join(directory, 'stdout'), written.join(''));
+    const log = open();
+    await log.finish();
+    expect(await texts(log)).toEqual(written);
+  });
+
   test('tail, since, until and streams choose lines', async () => {
     const log = open();
     await log.open();
-    appendFileSync(log.stdoutPath, 'a\nb\nc\n');
-    appendFileSync(log.stderrPath, 'e\n');
+    appendFileSync(join(directory, 'stdout'), 'a\nb\nc\n');
+    appendFileSync(join(directory, 'stderr'), 'e\n');
     await log.finish();
     expect(await texts(log, { tail: 2 })).toEqual(['c\n', 'e\n']);
     expect(await texts(log, { tail: 0 })).toEqual([]);

@@ -1,8 +1,8 @@
 /**
- * One task's log. The container's shim appends to two raw files, with or without a daemon. This
- * class reads them, stamps each line with the time and keeps it in a bounded set of rotated files.
- * Every stored line records its raw file offset, so an agent that was killed continues exactly
- * where it stopped. Hole punching frees the consumed parts of the raw files.
+ * One task's log. The container's output is appended to two raw files, with or without a daemon.
+ * This class reads them, stamps each line with the time and keeps it in a bounded set of rotated
+ * files. Every stored line records its raw file offset, so an agent that was killed continues
+ * exactly where it stopped.
  */
 import { closeSync, type FSWatcher, openSync, renameSync, watch } from 'node:fs';
 import { access, type FileHandle, mkdir, open, readFile, truncate } from 'node:fs/promises';
@@ -13,9 +13,10 @@ import type { Log } from '../../../lib/log.ts';
 import { Loop } from '../../../lib/loop.ts';
 import { SerialQueue } from '../../../lib/serial-queue.ts';
 import { Signal } from '../../../lib/signal.ts';
-import { run } from '../../run.ts';
 import { isMissing, touch } from '../../storage/files.ts';
-import { cutLines, formatLine, formatTime, isHeader, parseLine, type StreamName } from './line.ts';
+import { formatLine, formatTime, isHeader, parseLine, type StreamName } from './line.ts';
+import { RawFile, type RawLines } from './raw-file.ts';
+import { prepareRelay, relayEnded } from './relay.ts';
 
 export interface TaskLogOptions {
   readonly directory: string;
@@ -28,24 +29,11 @@ export interface TaskLogOptions {
   readonly discards?: boolean;
 }
 
-interface Source {
-  readonly stream: StreamName;
-  readonly path: string;
-  offset: number;
-  /** The offset up to which the raw file's blocks are freed. */
-  punched: number;
-}
-
-const chunkBytes = 64 * 1024;
-const punchBytes = 4 * 1024 * 1024;
-const blockBytes = 4096;
-const rawNames = { stdout: 'stdout', stderr: 'stderr' } as const satisfies Record<StreamName, string>;
+const lossWarningMs = 60_000;
 
 export class TaskLog {
-  readonly stdoutPath: string;
-  readonly stderrPath: string;
   readonly #options: TaskLogOptions;
-  readonly #sources: readonly Source[];
+  readonly #sources: readonly [RawFile, RawFile];
   readonly #loop: Loop;
   readonly #changed = new Signal();
   readonly #pumping = new SerialQueue();
@@ -62,19 +50,13 @@ export class TaskLog {
   #closed = false;
   #lastMs = 0;
   #counter = 0;
+  #lostBytes = 0;
+  #warnedAt = Number.NEGATIVE_INFINITY;
+  #written: Promise<void> | undefined;
 
   constructor(options: TaskLogOptions) {
     this.#options = options;
-    const source = (stream: StreamName) => ({
-      stream,
-      path: join(options.directory, rawNames[stream]),
-      offset: 0,
-      punched: 0,
-    });
-    const [stdout, stderr] = [source('stdout'), source('stderr')];
-    this.#sources = [stdout, stderr];
-    this.stdoutPath = options.discards === true ? '/dev/null' : stdout.path;
-    this.stderrPath = options.discards === true ? '/dev/null' : stderr.path;
+    this.#sources = [new RawFile('stdout', options), new RawFile('stderr', options)];
     this.#loop = new Loop(
       options.clock,
       () => this.#pump(false),
@@ -99,6 +81,14 @@ export class TaskLog {
     return this.#options.filesMax;
   }
 
+  /** What containerd is told. Without the relay, only a running daemon bounds the raw files. */
+  async outputs(hasRelay: boolean): Promise<Record<StreamName, string>> {
+    if (this.#options.discards === true) return { stdout: '/dev/null', stderr: '/dev/null' };
+    if (!hasRelay) return { stdout: this.#sources[0].path, stderr: this.#sources[1].path };
+    const relay = await prepareRelay(this.#options.directory, this.#options);
+    return { stdout: relay, stderr: relay };
+  }
+
   /** Makes the raw files, finds where to continue, and follows them. Idempotent. */
   open(): Promise<void> {
     this.#opened ??= this.#open().catch((error: unknown) => {
@@ -111,6 +101,8 @@ export class TaskLog {
   /** Reads the remaining output after exit, including an unterminated last line. Idempotent. */
   async finish(): Promise<void> {
     await this.open();
+    this.#written ??= relayEnded(this.#options.directory, this.#options.clock);
+    await this.#written;
     this.#unwatch();
     await this.#pump(true);
     this.#ended = true;
@@ -152,7 +144,7 @@ export class TaskLog {
     await Promise.all(this.#sources.map(({ path }) => touch(path)));
     if (!isNew) await this.#recover();
     this.#watcher = watch(directory, (_, name) => {
-      if (name === null || isRaw(name)) this.#loop.trigger();
+      if (name === null || this.#sources.some(({ stream }) => stream === name)) this.#loop.trigger();
     });
     this.#watcher.on('error', (error) => {
       this.#options.log.warn('watching a container log', { error: messageOf(error) });
@@ -181,7 +173,6 @@ export class TaskLog {
         missing.delete(source);
       }
     }
-    for (const source of this.#sources) source.punched = source.offset - (source.offset % blockBytes);
     if (whole === 0 && newest.length > 0) await this.#begin();
   }
 
@@ -189,35 +180,38 @@ export class TaskLog {
     return this.#pumping.run(() => this.#pumpAll(final));
   }
 
+  /** The streams take turns, so that a flood of one does not keep the other waiting. */
   async #pumpAll(final: boolean): Promise<void> {
-    if (this.#closed) return;
-    for (const source of this.#sources) await this.#pumpOne(source, final);
+    const unread = [...this.#sources];
+    for (let source = unread.shift(); source !== undefined && !this.#closed; source = unread.shift()) {
+      const read = await source.read(final);
+      if (read === undefined) continue;
+      await this.#store(source, read);
+      unread.push(source);
+    }
   }
 
-  async #pumpOne(source: Source, final: boolean): Promise<void> {
-    const file = await open(source.path, 'r');
-    try {
-      const buffer = Buffer.alloc(chunkBytes);
-      for (;;) {
-        const { bytesRead } = await file.read(buffer, 0, chunkBytes, source.offset);
-        const { lines, used } = cutLines(buffer.subarray(0, bytesRead), final && bytesRead < chunkBytes);
-        if (used === 0) break;
-        await this.#store(source, lines);
+  async #store(source: RawFile, { lostBytes, lines }: RawLines): Promise<void> {
+    const entries = lines.map((line) => ({ log: line.toString('utf8'), bytes: line.length }));
+    if (lostBytes > 0) entries.unshift({ log: this.#countLoss(lostBytes), bytes: lostBytes });
+    let [text, end, sizeBytes] = ['', source.offset, this.#sizeBytes];
+    for (const { log, bytes } of entries) {
+      const stored = formatLine({ log, stream: source.stream, time: this.#stamp(), end: end + bytes });
+      const storedBytes = Buffer.byteLength(stored);
+      if (sizeBytes > 0 && sizeBytes + storedBytes > this.#options.fileBytesMax) {
+        await this.#append(source, text, end);
+        if (this.#closed) return;
+        await this.#rotate();
+        [text, sizeBytes] = ['', this.#sizeBytes];
       }
-    } finally {
-      await file.close();
+      text += stored;
+      end += bytes;
+      sizeBytes += storedBytes;
     }
-    if (source.offset - source.punched >= punchBytes) await this.#punch(source);
+    await this.#append(source, text, end);
   }
 
-  async #store(source: Source, lines: readonly Buffer[]): Promise<void> {
-    let text = '';
-    let end = source.offset;
-    for (const line of lines) {
-      end += line.length;
-      text += formatLine({ log: line.toString('utf8'), stream: source.stream, time: this.#stamp(), end });
-    }
-    if (this.#sizeBytes >= this.#options.fileBytesMax) await this.#rotate();
+  async #append(source: RawFile, text: string, end: number): Promise<void> {
     const data = Buffer.from(text);
     // Opened lazily, because many containers never log.
     this.#file ??= await open(this.storedPath(0), 'a', 0o640);
@@ -225,6 +219,17 @@ export class TaskLog {
     this.#sizeBytes += data.length;
     source.offset = end;
     this.#wake();
+  }
+
+  /** Returns the line that stands for the lost output. */
+  #countLoss(bytes: number): string {
+    const { clock, log, directory } = this.#options;
+    this.#lostBytes += bytes;
+    if (clock.monotonic() - this.#warnedAt >= lossWarningMs) {
+      this.#warnedAt = clock.monotonic();
+      log.warn('a task wrote more than its log keeps before it was read', { directory, lostBytes: this.#lostBytes });
+    }
+    return `tscluster: ${bytes} bytes of output are lost here: more was waiting than max-size and max-file allow\n`;
   }
 
   async #rotate(): Promise<void> {
@@ -256,16 +261,6 @@ export class TaskLog {
     this.#generation += 1;
   }
 
-  /** Frees the disk blocks that were read. The file keeps its length, so offsets stay valid. */
-  async #punch(source: Source): Promise<void> {
-    const end = source.offset - (source.offset % blockBytes);
-    const args = ['-p', '-o', `${source.punched}`, '-l', `${end - source.punched}`, source.path];
-    await run('fallocate', args).catch((error: unknown) => {
-      this.#options.log.warn('freeing the parts of a log that were read', { error: messageOf(error) });
-    });
-    source.punched = end;
-  }
-
   #stamp(): string {
     const now = this.#options.clock.now();
     this.#counter = now <= this.#lastMs ? this.#counter + 1 : 0;
@@ -284,11 +279,6 @@ export class TaskLog {
   }
 }
 
-/** Whether this is one of the two files that the shim writes. */
-function isRaw(name: string): boolean {
-  return name === rawNames.stdout || name === rawNames.stderr;
-}
-
 async function readStored(path: string): Promise<Buffer> {
   return readFile(path).catch((error: unknown) => {
     if (isMissing(error)) return Buffer.alloc(0);
@@ -299,7 +289,7 @@ async function readStored(path: string): Promise<Buffer> {
 /** Whether a log was ever kept there. */
 export async function hasLog(directory: string): Promise<boolean> {
   try {
-    await access(join(directory, rawNames.stdout));
+    await access(join(directory, 'stdout'));
     return true;
   } catch {
     return false;

@@ -4,18 +4,20 @@ import { expandTag } from '../../../../model/log-targets.ts';
 import { runApart } from '../../../run.ts';
 import type { StoredLine } from '../line.ts';
 import { StreamConnection } from './connection.ts';
-import { hasText, type LogSender, type SenderOptions, severityOf, type TargetOf, textOf } from './sender.ts';
+import { hasText, inPieces, type LogSender, type SenderOptions, severityOf, type TargetOf, textOf } from './sender.ts';
 
 /** However many tasks write, they cost no more processes than this. */
 const loggers = new Semaphore(2);
 const loggerLimitMs = 5_000;
 const messageBytesMax = 64 * 1024;
+/** Both would cut a longer line, journald at 48 KiB, and give the rest another priority. */
+const pieceBytes = 47 * 1024;
 
 /** Both read a priority at the start of each line. Text must not be able to begin another line. */
 const oneLine = (text: string) => text.replace(/[\0\n]/g, ' ');
 
 function prefixed(lines: readonly StoredLine[], facility: number): string {
-  return lines
+  return inPieces(lines, pieceBytes)
     .filter(hasText)
     .map((line) => `<${facility * 8 + severityOf(line)}>${oneLine(textOf(line))}\n`)
     .join('');

@@ -95,6 +95,23 @@ test.each([
 });
 
 describe('what arrives at a log server', () => {
+  test('syslog: a line that no datagram can carry arrives in pieces', async () => {
+    const { port, received } = await udpServer(2);
+    await deliver('syslog', { 'syslog-address': `udp://127.0.0.1:${port}` }, [line(`${'x'.repeat(70_000)}\n`)]);
+    expect((await received).map((one) => /x+$/.exec(String(one))?.[0].length)).toEqual([60_000, 10_000]);
+  });
+
+  test('gelf: a line that needs too many chunks arrives in pieces', async () => {
+    const { port, received } = await udpServer(20);
+    const options = { 'gelf-address': `udp://127.0.0.1:${port}`, 'gelf-compression-type': 'none' };
+    await deliver('gelf', options, [line(`${'x'.repeat(200_000)}\n`)]);
+    expect(
+      Buffer.concat(await received)
+        .toString()
+        .match(/short_message/g)?.length,
+    ).toBeGreaterThan(1);
+  });
+
   test('syslog: a datagram for each line, errors as such, nothing for empty lines', async () => {
     const { port, received } = await udpServer(2);
     const options = { 'syslog-address': `udp://127.0.0.1:${port}`, 'syslog-format': 'rfc5424micro', tag: '{{.Name}}' };
@@ -295,10 +312,10 @@ describe('a log on its way', () => {
     });
 
   test('waits for a server that is away, and the next forwarder goes on where this one stopped', async () => {
-    appendFileSync(log.stdoutPath, 'one\n');
+    appendFileSync(join(directory, 'log/stdout'), 'one\n');
     const first = server('two\n', [new ClusterError('unavailable', 'away')]);
     const forwarder = forward(first.sender);
-    appendFileSync(log.stderrPath, 'two\n');
+    appendFileSync(join(directory, 'log/stderr'), 'two\n');
     await first.complete;
     await forwarder.stop();
     expect(first.got.toSorted()).toEqual(['one\n', 'two\n']);
@@ -308,7 +325,7 @@ describe('a log on its way', () => {
     expect(problems.at(-1)).toBe('');
     expect(JSON.parse(readFileSync(join(directory, 'sent'), 'utf8'))).toEqual({ stdout: 4, stderr: 4 });
 
-    appendFileSync(log.stdoutPath, 'three');
+    appendFileSync(join(directory, 'log/stdout'), 'three');
     const second = server('three');
     const next = forward(second.sender);
     await log.finish();
@@ -319,16 +336,16 @@ describe('a log on its way', () => {
   });
 
   test('lines that the server never accepts are passed over; a removed task does not wait for a dead server', async () => {
-    appendFileSync(log.stdoutPath, 'bad\n');
+    appendFileSync(join(directory, 'log/stdout'), 'bad\n');
     const { got, complete, sender } = server('good\n', [new ClusterError('invalid', '400 too old')]);
     const forwarder = forward(sender);
     await expect.poll(() => problems).toContain('the loki server refuses lines: 400 too old');
-    appendFileSync(log.stdoutPath, 'good\n');
+    appendFileSync(join(directory, 'log/stdout'), 'good\n');
     await complete;
     await forwarder.stop();
     expect(got).toEqual(['good\n']);
 
-    appendFileSync(log.stdoutPath, 'more\n');
+    appendFileSync(join(directory, 'log/stdout'), 'more\n');
     const silent = forward({ close() {}, send: () => new Promise(() => {}) });
     await silent.stop(1);
   });
@@ -342,7 +359,7 @@ describe('a log on its way', () => {
     const node = { hostname: 'n1', platform: { architecture: 'x86_64', os: 'linux' } };
     const forwarding = new LogForwarding({ clock: { ...clock, timer }, random: realRandom, log: silentLog, node });
     onTestFinished(() => forwarding.stop());
-    appendFileSync(log.stdoutPath, 'one\n');
+    appendFileSync(join(directory, 'log/stdout'), 'one\n');
     await log.finish();
     const LogDriver = { Name: 'fluentd', Options: { 'fluentd-address': '127.0.0.1:2' } };
     for (const id of ['t1', 't2']) {
@@ -357,7 +374,7 @@ describe('a log on its way', () => {
 
   test('says how much was rotated away before the server took it', async () => {
     for (let at = 0; at < 100; at++) {
-      appendFileSync(log.stdoutPath, `line ${at}\n`);
+      appendFileSync(join(directory, 'log/stdout'), `line ${at}\n`);
       if (at % 10 === 9) await expect.poll(() => readFileSync(log.storedPath(0), 'utf8')).toContain(`line ${at}\\n`);
     }
     await log.finish();

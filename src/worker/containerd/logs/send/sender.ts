@@ -2,7 +2,7 @@
 import type { Random } from '../../../../lib/random.ts';
 import type { LogFacts, LogTarget } from '../../../../model/log-targets.ts';
 import type { Outbound } from '../../../outbound/outbound.ts';
-import type { StoredLine } from '../line.ts';
+import { cutLines, type StoredLine } from '../line.ts';
 
 export interface LogSender {
   /**
@@ -22,6 +22,13 @@ export interface SenderOptions {
 }
 
 export type TargetOf<D extends LogTarget['driver']> = Extract<LogTarget, { driver: D }>;
+
+/** For transports that would drop or refuse a longer line. */
+export function inPieces(lines: readonly StoredLine[], bytesMax: number): readonly StoredLine[] {
+  return lines.flatMap((line) =>
+    cutLines(Buffer.from(line.log), true, bytesMax).map((piece) => ({ ...line, log: piece.toString() })),
+  );
+}
 
 /** Without the newline. */
 export const textOf = ({ log }: StoredLine) => log.replace(/\r?\n$/, '');

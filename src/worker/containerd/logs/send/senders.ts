@@ -13,7 +13,7 @@ import type { StoredLine } from '../line.ts';
 import { type Connection, StreamConnection, UdpConnection } from './connection.ts';
 import { EventTime, pack } from './message-pack.ts';
 import { journalSender, localSyslogSender } from './node-senders.ts';
-import { hasText, type LogSender, type SenderOptions, severityOf, type TargetOf, textOf } from './sender.ts';
+import { hasText, inPieces, type LogSender, type SenderOptions, severityOf, type TargetOf, textOf } from './sender.ts';
 
 export function createSender(target: LogTarget, options: SenderOptions): LogSender {
   const extras = extrasOf(target, options);
@@ -50,6 +50,9 @@ function connectionTo(target: TargetOf<'syslog' | 'gelf'>, outbound: Outbound): 
   return new StreamConnection({ to, outbound, ...(target.driver === 'syslog' ? { tls: target.tls } : {}) });
 }
 
+/** With its header, it fits into a datagram. */
+const syslogUdpBytesMax = 60_000;
+
 function syslogSender(target: TargetOf<'syslog'>, { facts, outbound }: SenderOptions): LogSender {
   const connection = connectionTo(target, outbound);
   const tag = expandTag(target.tag, facts);
@@ -62,8 +65,9 @@ function syslogSender(target: TargetOf<'syslog'>, { facts, outbound }: SenderOpt
   return {
     close: () => connection.close(),
     async send(lines, signal) {
-      const frames = lines.filter(hasText).map(frame);
-      if (target.address.transport === 'udp') for (const one of frames) await connection.write(one, signal);
+      const isUdp = target.address.transport === 'udp';
+      const frames = (isUdp ? inPieces(lines, syslogUdpBytesMax) : lines).filter(hasText).map(frame);
+      if (isUdp) for (const one of frames) await connection.write(one, signal);
       else if (frames.length > 0) await connection.write(Buffer.concat(frames), signal);
     },
   };
@@ -94,6 +98,8 @@ export function syslogLine(
 const datagramBytesMax = 1_420;
 const chunkBytes = 1_408;
 const chunksMax = 128;
+/** It fits into the chunks even if JSON escapes every byte. */
+const gelfPieceBytes = 24 * 1024;
 
 function gelfSender(target: TargetOf<'gelf'>, { facts, outbound, random }: SenderOptions, extras: Labels): LogSender {
   const connection = connectionTo(target, outbound);
@@ -117,15 +123,19 @@ function gelfSender(target: TargetOf<'gelf'>, { facts, outbound, random }: Sende
         ...fields,
       }),
     );
+  const whole = (line: StoredLine) => datagrams(compressed(message(line), target.compression), random);
+  const wholeOrCut = (line: StoredLine) => {
+    const parts = whole(line);
+    return parts.length > 0 ? parts : inPieces([line], gelfPieceBytes).filter(hasText).flatMap(whole);
+  };
   return {
     close: () => connection.close(),
     async send(lines, signal) {
-      const messages = lines.filter(hasText).map(message);
+      const texts = lines.filter(hasText);
       if (target.address.transport === 'udp') {
-        const parts = messages.flatMap((one) => datagrams(compressed(one, target.compression), random));
-        for (const part of parts) await connection.write(part, signal);
-      } else if (messages.length > 0) {
-        await connection.write(Buffer.concat(messages.flatMap((one) => [one, Buffer.from([0])])), signal);
+        for (const part of texts.flatMap(wholeOrCut)) await connection.write(part, signal);
+      } else if (texts.length > 0) {
+        await connection.write(Buffer.concat(texts.flatMap((line) => [message(line), Buffer.from([0])])), signal);
       }
     },
   };
@@ -136,9 +146,7 @@ function compressed(data: Buffer, how: TargetOf<'gelf'>['compression']): Buffer 
   return how === 'gzip' ? gzipSync(data, { level: 1 }) : deflateSync(data, { level: 1 });
 }
 
-/**
- * A message in one datagram, or in numbered chunks. One that needs too many is lost, as in Docker.
- */
+/** A message in one datagram, or in numbered chunks. None if it needs too many. */
 export function datagrams(data: Buffer, random: Random): readonly Buffer[] {
   if (data.length <= datagramBytesMax) return [data];
   const count = Math.ceil(data.length / chunkBytes);

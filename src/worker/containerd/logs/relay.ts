@@ -1,0 +1,76 @@
+/**
+ * Copies a container's output into its two raw files, and frees all but their newest bytes. It is a
+ * shell script that the container's shim starts, so it works while no daemon runs, and it never
+ * waits for a reader: design/logs.md.
+ */
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { type Clock, sleep } from '../../../lib/clock.ts';
+import type { LogLimits } from '../../../model/log-options.ts';
+import { writeSmallFile } from '../../storage/files.ts';
+
+export type Limits = Pick<LogLimits, 'fileBytesMax' | 'filesMax'>;
+
+const mebibyte = 1024 * 1024;
+/** A relay that was killed, as by a power cut, never says that it has ended. */
+const endLimitMs = 2_000;
+const endPollMs = 10;
+
+/**
+ * The shim passes the pipes as descriptors 3 and 4, and waits until 5 is closed. After the exit it
+ * sends SIGTERM, when the pipes may still hold output. Each `dd` copies at most 1 MiB, and writes
+ * what it has read at once. If the disk is full, the second `dd` keeps the container running.
+ */
+const script = `trap '' HUP INT TERM
+exec 5>&-
+copy() {
+  size=
+  while :; do
+    if dd bs=4096 count=256 >&6; then
+      before=$size
+      size=$(stat -L -c %s /proc/self/fd/6)
+      [ "$size" != "$before" ] || return
+      [ "$size" -le "$1" ] || fallocate -p -l $((size - $1)) /proc/self/fd/6
+    else
+      dd bs=4096 count=16 >/dev/null || return
+    fi
+  done
+}
+copy "$1" <&4 6>>"\${0%/*}/stderr" &
+copy "$1" <&3 6>>"\${0%/*}/stdout"
+wait
+exec rm -f "$0"
+`;
+
+/** How many of the newest bytes of each raw file stay on disk until they are read. */
+export function keptBytes({ fileBytesMax, filesMax }: Limits): number {
+  return Math.min(Math.floor((fileBytesMax * filesMax) / 2) + 2 * mebibyte, Number.MAX_SAFE_INTEGER);
+}
+
+/**
+ * Where a reader at `offset` continues in a raw file of `size` bytes. One that fell behind gets a
+ * lead, or a fast writer would overtake it again before it has read anything.
+ */
+export function readableFrom(offset: number, size: number, limits: Limits): number {
+  const oldest = size - keptBytes(limits);
+  return offset >= oldest ? offset : oldest + mebibyte;
+}
+
+/** Writes the script, and returns the address with which containerd starts it. */
+export async function prepareRelay(directory: string, limits: Limits): Promise<string> {
+  const path = scriptPath(directory);
+  await writeSmallFile(path, script, { mode: 0o600 });
+  // The shim turns each key and its value into two arguments.
+  return `binary:///bin/sh?${encodeURIComponent(path)}=${keptBytes(limits)}`;
+}
+
+/** The shim waits for the relay too, but not if the container has a terminal. */
+export async function relayEnded(directory: string, clock: Clock): Promise<void> {
+  for (let waitedMs = 0; waitedMs < endLimitMs && existsSync(scriptPath(directory)); waitedMs += endPollMs) {
+    await sleep(clock, endPollMs);
+  }
+}
+
+function scriptPath(directory: string): string {
+  return resolve(directory, 'relay.sh');
+}
