@@ -421,6 +421,13 @@ describe('dispatcher and agent: restarts', () => {
   });
 });
 
+function changeTask(cluster: TestCluster, taskId: string, change: object): Promise<unknown> {
+  return cluster.change((tx) => {
+    const task = tx.get('task', taskId);
+    if (task !== undefined) tx.update('task', { ...task, ...change });
+  });
+}
+
 describe('log broker', () => {
   const query: LogQuery = { stdout: true, stderr: true, follow: false, tail: -1, since: 0, until: 0 };
 
@@ -496,6 +503,51 @@ describe('log broker', () => {
     await cluster.clock.advance(3_000);
     expect(following.texts()).toEqual(['one\n', 'two\n']);
     following.stop.abort();
+  });
+
+  test('with a tail of 0, an interruption loses no line: not beside a silent task, nor of one that ended in it', async () => {
+    const { cluster, hosts } = await withService('n1');
+    const [host] = hosts;
+    await runTask(cluster, 'silent', 'n1', { slot: 2 });
+    await runTask(cluster, 'ending', 'n1', { slot: 3 });
+    host?.executor.write('silent', 'too old\n');
+    await cluster.clock.advance(100);
+    const following = reader(cluster, { ...query, follow: true, tail: 0 });
+    await cluster.clock.advance(100);
+    host?.executor.write('t0', 'one\n');
+    await cluster.clock.advance(100);
+    host?.reset();
+    host?.executor.write('t0', 'two\n');
+    host?.executor.write('ending', 'last words\n');
+    const status = { ...cluster.store.view.get('task', 'ending')?.status, state: TaskState.failed };
+    await changeTask(cluster, 'ending', { status });
+    await cluster.clock.advance(3_000);
+    expect(following.texts().sort()).toEqual(['last words\n', 'one\n', 'two\n']);
+    await cluster.change((tx) => tx.remove('service', 'web'));
+    for (const taskId of ['t0', 'silent', 'ending']) host?.executor.exit(taskId, 0);
+    await expect(cluster.clock.settle(following.done)).resolves.toBeUndefined();
+  });
+
+  test('nothing is missing when a task was removed, its node was, or its node has no log of it', async () => {
+    const { cluster, hosts } = await withService('n1', 'n2', 'n3');
+    const [first, second, third] = hosts;
+    if (first === undefined) throw new Error('no host');
+    first.executor.write('t0', 'here\n');
+    await runTask(cluster, 'unknown', 'n1', { slot: 4 });
+    const logs = first.executor.logs.bind(first.executor);
+    first.executor.logs = async function* (taskId, ...rest) {
+      if (taskId === 'unknown') throw new ClusterError('not_found', 'No such task on this node');
+      yield* logs(taskId, ...rest);
+    };
+    await changeTask(cluster, 't1', { desired: TaskState.remove });
+    await cluster.clock.until(() => cluster.taskState('t1') === TaskState.shutdown);
+    for (const host of [second, third]) host?.stall(true);
+    await cluster.clock.until(() => ['n2', 'n3'].every((nodeId) => cluster.nodeState(nodeId) === 'down'));
+    await cluster.change((tx) => tx.remove('node', 'n3'));
+    const { texts, done } = reader(cluster, query);
+    await cluster.clock.settle(done);
+    expect(texts()).toEqual(['here\n']);
+    await expect(cluster.clock.settle(reader(cluster, query, { taskId: 't2' }).done)).rejects.toThrow('n3 was removed');
   });
 
   test('a reader that does not read holds the agent back, and loses nothing', async () => {

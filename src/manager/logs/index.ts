@@ -28,7 +28,7 @@ export interface LogBroker {
 /** The most concurrent log requests. */
 const requestsMax = 1_000;
 
-export function createLogBroker({ store, dispatcher, random }: LogBrokerOptions): LogBroker {
+export function createLogBroker({ store, dispatcher, clock, random }: LogBrokerOptions): LogBroker {
   const requests = new Set<LogRequest>();
   dispatcher.onLog((nodeId: string, message: LogMessage) => {
     for (const request of requests) if (request.receive(nodeId, message)) return;
@@ -39,7 +39,7 @@ export function createLogBroker({ store, dispatcher, random }: LogBrokerOptions)
   return {
     async *logs(selector, query, signal) {
       if (requests.size >= requestsMax) throw new ClusterError('exhausted', 'too many log requests at a time');
-      const request = new LogRequest({ store, dispatcher, random, selector, query });
+      const request = new LogRequest({ store, dispatcher, clock, random, selector, query });
       requests.add(request);
       try {
         yield* request.lines(signal);

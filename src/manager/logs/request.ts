@@ -1,11 +1,13 @@
 import { assert } from '../../lib/assert.ts';
+import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import type { Random } from '../../lib/random.ts';
 import { Signal } from '../../lib/signal.ts';
 import { type LogLine, type LogQuery, logWindow } from '../../model/assignment.ts';
 import type { Task } from '../../model/objects.ts';
-import { isTerminal } from '../../model/task-state.ts';
+import { isTerminal, TaskState } from '../../model/task-state.ts';
+import type { ClusterView } from '../../model/view.ts';
 import type { LogMessage, NodeSessions, SessionChange } from '../../rpc/node-sessions.ts';
 import { hasContainer } from '../../tasks/task.ts';
 import type { CommitEvent, Store } from '../store/port.ts';
@@ -15,6 +17,7 @@ export type LogSelector = { readonly serviceId: string } | { readonly taskId: st
 export interface LogRequestOptions {
   readonly store: Store;
   readonly dispatcher: NodeSessions;
+  readonly clock: Clock;
   readonly random: Random;
   readonly selector: LogSelector;
   readonly query: LogQuery;
@@ -26,6 +29,17 @@ interface Subscription {
   /** By task: the time of the last line before an interruption, or ''. Used to drop duplicates. */
   readonly after: ReadonlyMap<string, string>;
   waiting: number;
+}
+
+/** A task whose log was requested. */
+interface Asked {
+  readonly nodeId: string;
+  /** It had ended by then, so its log was complete. */
+  readonly hadEnded: boolean;
+  /** Where its log resumes until a line of it has arrived. */
+  readonly from: string;
+  /** The time of its last received line, or ''. */
+  last: string;
 }
 
 interface Batch {
@@ -43,8 +57,7 @@ const reasonsMax = 10;
 export class LogRequest {
   readonly #options: LogRequestOptions;
   readonly #subscriptions = new Map<string, Subscription>();
-  /** The requested tasks, each with the time of its last received line. */
-  readonly #asked = new Map<string, string>();
+  readonly #asked = new Map<string, Asked>();
   /** In follow mode: disconnected nodes, to resubscribe when they reconnect. */
   readonly #lost = new Set<string>();
   readonly #reasons = new Set<string>();
@@ -93,8 +106,7 @@ export class LogRequest {
     if (change.kind === 'stopped') {
       this.#failure ??= new ClusterError('unavailable', 'log stream closed: this manager is not the leader any more');
     } else if (change.kind === 'opened') {
-      if (this.#lost.delete(change.nodeId))
-        this.#ask(this.#following().filter((task) => task.nodeId === change.nodeId));
+      if (this.#lost.delete(change.nodeId)) this.#resume(change.nodeId);
     } else {
       this.#nodeLost(change.nodeId);
     }
@@ -111,8 +123,11 @@ export class LogRequest {
 
   #open(): void {
     const { store, selector, query } = this.#options;
-    if ('taskId' in selector && store.view.get('task', selector.taskId) === undefined) {
-      throw new ClusterError('not_found', `task ${selector.taskId} not found`);
+    if ('taskId' in selector) {
+      const task = store.view.get('task', selector.taskId);
+      if (task === undefined) throw new ClusterError('not_found', `task ${selector.taskId} not found`);
+      if (hasContainer(task) && store.view.get('node', task.nodeId) === undefined)
+        this.#warn(`node ${task.nodeId} was removed, and the task's log with it`);
     }
     if ('serviceId' in selector && store.view.get('service', selector.serviceId) === undefined) {
       throw new ClusterError('not_found', `service ${selector.serviceId} not found`);
@@ -121,63 +136,63 @@ export class LogRequest {
     if (query.follow) this.#unsubscribe = store.subscribe((commit) => this.#record(commit));
   }
 
-  /** Tasks that have, or had, a container. */
   #matching(): readonly Task[] {
     const { store, selector } = this.#options;
     const task = 'taskId' in selector ? store.view.get('task', selector.taskId) : undefined;
     const tasks =
       'serviceId' in selector ? [...store.view.tasksOfService(selector.serviceId)] : task === undefined ? [] : [task];
-    return tasks.filter(hasContainer);
-  }
-
-  #following(): readonly Task[] {
-    return this.#matching().filter((task) => !isTerminal(task.status.state));
+    return tasks.filter((task) => hasLog(task, store.view));
   }
 
   #record(commit: CommitEvent): void {
-    const { selector } = this.#options;
+    const { selector, store } = this.#options;
     const fresh: Task[] = [];
     for (const { table, after } of commit.events) {
       if (table !== 'task' || after === undefined || !('status' in after) || !('slot' in after)) continue;
       const matches = 'taskId' in selector ? after.id === selector.taskId : after.serviceId === selector.serviceId;
-      if (matches && hasContainer(after) && !this.#asked.has(after.id)) fresh.push(after);
+      if (matches && hasLog(after, store.view) && !this.#asked.has(after.id)) fresh.push(after);
     }
     this.#ask(fresh, true);
     this.#changed.notify();
   }
 
   #ask(tasks: readonly Task[], fromStart = false): void {
-    const byNode = new Map<string, Task[]>();
-    for (const task of tasks) {
-      const others = byNode.get(task.nodeId);
-      if (others === undefined) byNode.set(task.nodeId, [task]);
-      else others.push(task);
+    const { clock, query } = this.#options;
+    const tail = fromStart ? -1 : query.tail;
+    // In nanoseconds, as the times of lines, with which it is compared.
+    const from = tail < 0 ? '' : new Date(clock.now() - 1).toISOString().replace('Z', '999999Z');
+    const byNode = new Map<string, [string, string][]>();
+    for (const { id, nodeId, status } of tasks) {
+      this.#asked.set(id, { nodeId, hadEnded: isTerminal(status.state), from, last: '' });
+      const others = byNode.get(nodeId);
+      if (others === undefined) byNode.set(nodeId, [[id, '']]);
+      else others.push([id, '']);
     }
-    for (const [nodeId, ofNode] of byNode) {
-      for (let at = 0; at < ofNode.length; at += taskIdsPerMessageMax) {
-        this.#askNode(
-          nodeId,
-          ofNode.slice(at, at + taskIdsPerMessageMax).map((task) => task.id),
-          fromStart,
-        );
-      }
-    }
+    for (const [nodeId, positions] of byNode) this.#askNode(nodeId, positions, { ...query, tail });
   }
 
-  #askNode(nodeId: string, taskIds: readonly string[], fromStart: boolean): void {
-    const { random, dispatcher, query } = this.#options;
-    const id = newId(random);
-    const after = new Map(taskIds.map((taskId) => [taskId, this.#asked.get(taskId) ?? '']));
-    for (const [taskId, time] of after) this.#asked.set(taskId, time);
-    const times = [...after.values()];
-    const again = times.every((time) => time !== '');
-    // Resume from the task that is furthest behind. `#take` drops the duplicates.
-    const since = again ? Math.max(query.since, Math.min(...times.map((time) => Date.parse(time) || 0))) : query.since;
-    const asked: LogQuery = { ...query, since, tail: again || fromStart ? -1 : query.tail };
-    if (dispatcher.sendTo(nodeId, { kind: 'logOpen', subscription: id, taskIds, query: asked })) {
-      this.#subscriptions.set(id, { id, nodeId, after, waiting: 0 });
-    } else {
-      this.#unavailable(nodeId);
+  /** Asks for all that the tasks wrote in the gap, also those that ended in it. */
+  #resume(nodeId: string): void {
+    const { query } = this.#options;
+    const positions = [...this.#asked]
+      .filter(([, asked]) => asked.nodeId === nodeId && !(asked.hadEnded && asked.last !== ''))
+      .map(([id, { last, from }]) => [id, last || from] as const);
+    // From the task that is furthest behind. `#take` drops the duplicates.
+    const earliest = positions.reduce((min, [, time]) => Math.min(min, Date.parse(time) || 0), Infinity);
+    this.#reasons.delete(notAvailable(nodeId));
+    this.#askNode(nodeId, positions, { ...query, since: Math.max(query.since, earliest), tail: -1 });
+  }
+
+  #askNode(nodeId: string, positions: readonly (readonly [string, string])[], query: LogQuery): void {
+    const { random, dispatcher } = this.#options;
+    for (let at = 0; at < positions.length; at += taskIdsPerMessageMax) {
+      const id = newId(random);
+      const after = new Map(positions.slice(at, at + taskIdsPerMessageMax));
+      if (dispatcher.sendTo(nodeId, { kind: 'logOpen', subscription: id, taskIds: [...after.keys()], query })) {
+        this.#subscriptions.set(id, { id, nodeId, after, waiting: 0 });
+      } else {
+        this.#unavailable(nodeId);
+      }
     }
   }
 
@@ -192,7 +207,10 @@ export class LogRequest {
       const after = subscription.after.get(taskId);
       return after !== undefined && (after === '' || time > after);
     });
-    for (const { taskId, time } of wanted) if (time > (this.#asked.get(taskId) ?? '')) this.#asked.set(taskId, time);
+    for (const { taskId, time } of wanted) {
+      const asked = this.#asked.get(taskId);
+      if (asked !== undefined && time > asked.last) asked.last = time;
+    }
     this.#batches.push({ subscription, lines: wanted });
   }
 
@@ -219,7 +237,7 @@ export class LogRequest {
 
   #unavailable(nodeId: string): void {
     if (this.#options.query.follow) this.#lost.add(nodeId);
-    this.#warn(`node ${nodeId} is not available`);
+    this.#warn(notAvailable(nodeId));
   }
 
   #warn(reason: string): void {
@@ -236,6 +254,16 @@ export class LogRequest {
     const task = store.view.get('task', selector.taskId);
     return task === undefined || isTerminal(task.status.state);
   }
+}
+
+/** The log of a task goes when the task is removed, or its node is. */
+function hasLog(task: Task, view: Pick<ClusterView, 'get'>): boolean {
+  const isRemoved = task.desired === TaskState.remove && isTerminal(task.status.state);
+  return hasContainer(task) && !isRemoved && view.get('node', task.nodeId) !== undefined;
+}
+
+function notAvailable(nodeId: string): string {
+  return `node ${nodeId} is not available`;
 }
 
 function incomplete(reasons: readonly string[]): ClusterError {
