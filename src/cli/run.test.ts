@@ -493,6 +493,17 @@ describe('logs', () => {
     });
   });
 
+  test('the pieces of a line have one prefix, and a line without an end does not run into the next task', async () => {
+    daemon.on('GET', `/tasks/${id('a')}`, () => task('a', 1, 'running'));
+    daemon.on('GET', `/tasks/${id('b')}`, () => task('b', 2, 'running'));
+    const other = details.replace(id('a'), id('b'));
+    const frames = [`${details} lo`, `${details} ng\n`, `${details} end`, `${other} next\n`];
+    daemon.on('GET', /\/logs$/, () => ({ raw: Buffer.concat(frames.map((text) => frame(1, text))) }));
+    expect((await daemon.run(['service', 'logs', '--no-task-ids', 'web'])).stdout).toBe(
+      'web.1@h2    | long\nweb.1@h2    | end\nweb.2@h2    | next\n',
+    );
+  });
+
   test('a tail that is no number is refused before anything is asked', async () => {
     expect(await daemon.run(['service', 'logs', '--tail', 'x', 'web'])).toEqual({
       code: 1,

@@ -2,5 +2,5 @@ export { defaultHost, type Endpoint, formatAddress, type TlsFiles } from './addr
 export { Client, createClient } from './client.ts';
 export { DaemonError } from './errors.ts';
 export type { Filters } from './request.ts';
-export { demultiplex, type LogFrame } from './streams.ts';
+export { demultiplex, type LogFrame, lineFrames } from './streams.ts';
 export type * from './types.ts';

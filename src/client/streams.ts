@@ -5,7 +5,7 @@ export interface LogFrame {
   readonly payload: Buffer;
 }
 
-/** A frame larger than this is a protocol error: lines are cut at 16 KiB by container engines. */
+/** A frame larger than this is a protocol error: engines cut lines far below it. */
 const frameBytesMax = 16 * 1024 * 1024;
 const headerBytes = 8;
 
@@ -28,6 +28,20 @@ export async function* demultiplex(chunks: AsyncIterable<Buffer>): AsyncGenerato
     }
   }
   if (pending.length > 0) throw new ClusterError('internal', 'log stream: ended in the middle of a frame');
+}
+
+/** The unframed stream of a terminal, as one frame for each line. */
+export async function* lineFrames(chunks: AsyncIterable<Buffer>): AsyncGenerator<LogFrame> {
+  let pending: Buffer = Buffer.alloc(0);
+  for await (const chunk of chunks) {
+    pending = Buffer.concat([pending, chunk]);
+    for (let end = pending.indexOf(0x0a); end >= 0; end = pending.indexOf(0x0a)) {
+      yield { stream: 'stdout', payload: pending.subarray(0, end + 1) };
+      pending = pending.subarray(end + 1);
+    }
+    if (pending.length > frameBytesMax) throw new ClusterError('internal', 'log stream: a line is too long');
+  }
+  if (pending.length > 0) yield { stream: 'stdout', payload: pending };
 }
 
 /** JSON values, one per line. */

@@ -1,4 +1,4 @@
-import type { Client, LogFrame } from '../client/index.ts';
+import { type Client, lineFrames } from '../client/index.ts';
 import { type Clock, sleep } from '../lib/clock.ts';
 import { Signal } from '../lib/signal.ts';
 import { printable, withoutColours } from '../lib/text.ts';
@@ -22,13 +22,15 @@ export async function* followLogs(
       ? (await client.tasks.inspect(id)).Spec
       : (await client.services.inspect(id)).Spec.TaskTemplate;
   const call = [kind, id, { follow: true, timestamps: true, details: true, tail }, signal] as const;
-  const lines = spec.ContainerSpec.TTY === true ? rawLines(client.rawLogs(...call)) : framedLines(client.logs(...call));
+  const frames = spec.ContainerSpec.TTY === true ? lineFrames(client.rawLogs(...call)) : client.logs(...call);
   let head = { at: 0, taskId: task };
-  for await (const line of lines) {
-    // Only the rest of a line that was too long has no prefix.
+  for await (const { payload } of frames) {
+    const line = payload.toString();
+    // An error at the end of a terminal's stream has no prefix.
     const [prefix = '', time, taskId = ''] = /^(\S+) \S*swarm\.task\.id=(\w+)\S* /.exec(line) ?? [];
     if (time !== undefined) head = { at: Date.parse(time), taskId };
-    const text = withoutColours(line.slice(prefix.length)).trimEnd();
+    const rest = line.slice(prefix.length);
+    const text = withoutColours(rest.length > lineCharsMax ? `${rest.slice(0, lineCharsMax)}…` : rest).trimEnd();
     yield { ...head, text: text.split('\t').map(printable).join('\t') };
   }
 }
@@ -61,19 +63,4 @@ export async function* newestLines(lines: AsyncIterable<LogLine>, clock: Clock):
     await sleep(clock, batch.length * lineMs);
   }
   await reading;
-}
-
-async function* framedLines(frames: AsyncIterable<LogFrame>): AsyncGenerator<string> {
-  for await (const { payload } of frames) yield payload.toString();
-}
-
-async function* rawLines(chunks: AsyncIterable<Buffer>): AsyncGenerator<string> {
-  const decoder = new TextDecoder();
-  let rest = '';
-  for await (const chunk of chunks) {
-    const lines = (rest + decoder.decode(chunk, { stream: true })).split('\n');
-    rest = (lines.at(-1) ?? '').length > lineCharsMax ? '' : (lines.pop() ?? '');
-    yield* lines;
-  }
-  if (rest !== '') yield rest;
 }

@@ -88,7 +88,9 @@ function lineRenderer(view: ClusterView, options: RenderOptions): (line: LogLine
   const detailsOf = options.details ? detailsReader(view) : () => '';
   return (line) => {
     const time = options.timestamps ? `${line.time} ` : '';
-    const payload = Buffer.from(`${time}${detailsOf(line.taskId)}${line.text}`);
+    // Without frames, a client finds the details of the next line only after a newline.
+    const end = options.tty && options.details && !line.text.endsWith('\n') ? '\r\n' : '';
+    const payload = Buffer.from(`${time}${detailsOf(line.taskId)}${line.text}${end}`);
     return options.tty ? payload : frame(line.stream, payload);
   };
 }

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { Client, LogFrame } from '../../client/index.ts';
+import { type Client, type LogFrame, lineFrames } from '../../client/index.ts';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
@@ -46,7 +46,6 @@ export async function showLogs(ctx: Context, name: string, options: Options): Pr
   checkTail(options.tail);
   const client = await ctx.client();
   const target = await findTarget(client, name);
-  if (target.tty && options.raw !== true) throw new CliError('Error: tty service logs only supported with --raw');
   const abort = new AbortController();
   const cancelInterrupt = ctx.onInterrupt(() => abort.abort());
   const query = {
@@ -59,15 +58,25 @@ export async function showLogs(ctx: Context, name: string, options: Options): Pr
       : { since: secondsOf(options.since, { flag: 'since', now: ctx.clock.now() }) }),
   };
   try {
-    if (target.tty) {
-      for await (const chunk of client.rawLogs(target.kind, target.id, query, abort.signal))
-        await writeTo(ctx.stdout, chunk);
+    const call = [target.kind, target.id, query, abort.signal] as const;
+    if (target.tty && options.raw === true) {
+      for await (const chunk of client.rawLogs(...call)) await writeTo(ctx.stdout, chunk);
       return;
     }
     const names = new TaskNames(client, options);
-    for await (const frame of client.logs(target.kind, target.id, query, abort.signal)) {
+    /** By stream: the task whose line has not ended. */
+    const open = new Map<LogFrame['stream'], string>();
+    for await (const frame of target.tty ? lineFrames(client.rawLogs(...call)) : client.logs(...call)) {
       const out = frame.stream === 'stdout' ? ctx.stdout : ctx.stderr;
-      await writeTo(out, options.raw === true ? frame.payload : await formatFrame(frame, names, options));
+      if (options.raw === true) {
+        await writeTo(out, frame.payload);
+        continue;
+      }
+      const { task, head, message } = await readFrame(frame, names, options);
+      const before = open.get(frame.stream);
+      await writeTo(out, before === task ? message : `${before === undefined ? '' : '\n'}${head}${message}`);
+      if (message.endsWith('\n')) open.delete(frame.stream);
+      else open.set(frame.stream, task);
     }
   } catch (error) {
     if (!abort.signal.aborted) throw error;
@@ -104,8 +113,8 @@ async function findTarget(client: Client, name: string): Promise<Target> {
   }
 }
 
-/** `[timestamp ]k=v,k=v message` → `web.1.ik2gw0gkkjfg@host    | message`. */
-async function formatFrame(frame: LogFrame, names: TaskNames, options: Options): Promise<string> {
+/** `[timestamp ]k=v,k=v message`. Its head becomes `web.1.ik2gw0gkkjfg@host    | `. */
+async function readFrame(frame: LogFrame, names: TaskNames, options: Options) {
   const text = frame.payload.toString('utf8');
   const parts = options.timestamps === true ? 3 : 2;
   const [head, message] = splitHead(text, parts - 1);
@@ -114,14 +123,15 @@ async function formatFrame(frame: LogFrame, names: TaskNames, options: Options):
   const node = details.get('com.docker.swarm.node.id');
   const service = details.get('com.docker.swarm.service.id');
   if (task === undefined || node === undefined || service === undefined) {
-    throw new ClusterError('internal', 'the log stream lacks the ids of task, node and service');
+    // A terminal's stream has no frame for errors: the daemon ends it with a plain line.
+    throw new ClusterError('internal', `error from daemon in stream: ${text.trim()}`);
   }
   const prefix = await names.prefix({ task, node, service });
   const extra = [...details]
     .filter(([key]) => !key.startsWith('com.docker.swarm.'))
     .map(([key, value]) => `${key}=${value}`);
   const shown = options.details === true && extra.length > 0 ? `${extra.join(',')} ` : '';
-  return `${options.timestamps === true ? `${head[0]} ` : ''}${prefix}    | ${shown}${message}`;
+  return { task, head: `${options.timestamps === true ? `${head[0]} ` : ''}${prefix}    | ${shown}`, message };
 }
 
 function splitHead(text: string, count: number): [string[], string] {
