@@ -1,6 +1,6 @@
 /** The daemon's end of the connection to the names process. */
 import { connect, type Socket } from 'node:net';
-import { type Clock, deadline } from '../../../lib/clock.ts';
+import { type Cancel, type Clock, deadline } from '../../../lib/clock.ts';
 import { type Deferred, deferred } from '../../../lib/deferred.ts';
 import { defined } from '../../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
@@ -10,10 +10,15 @@ import { changesBetween, type NameRecords, noRecords, parts } from './records.ts
 /** Generous timeouts, meant for a hung process. Restarting a merely slow one would add load. */
 const helloLimitMs = 5_000;
 const answerLimitMs = 20_000;
+/** Pings are counted, not seconds: a daemon that stood still itself must not blame the process. */
+const pingMs = 1_500;
+const unansweredMax = 3;
 
 export interface LinkEvents {
   /** The connection ended, and not by `close` or `end`. */
   onLost(): void;
+  /** The process does not answer. The connection ends next. */
+  onHung(): void;
   onListening(): void;
 }
 
@@ -27,6 +32,8 @@ export class Link {
   #waiting: { readonly number: number; readonly answer: Deferred<string | undefined> } | undefined;
   #events: LinkEvents | undefined;
   #isLost = false;
+  #unanswered = 0;
+  #cancelPing: Cancel = () => {};
 
   private constructor(socket: Socket, clock: Clock, hello: Hello) {
     this.#socket = socket;
@@ -61,6 +68,7 @@ export class Link {
   watch(events: LinkEvents): void {
     this.#events = events;
     if (this.#isLost) events.onLost();
+    else this.#pingLater();
   }
 
   /** Sends what changed, or everything the first time. Returns the process's problem, if any. */
@@ -90,18 +98,34 @@ export class Link {
   /** Ends the connection. The process keeps running. */
   close(): void {
     this.#events = undefined;
+    this.#cancelPing();
     this.#socket.destroy();
   }
 
   hear(report: Exclude<Report, Hello>): void {
+    this.#unanswered = 0;
+    if (report.kind === 'pong') return;
     if (report.kind === 'listening') return this.#events?.onListening();
     if (report.number === this.#waiting?.number) this.#waiting.answer.resolve(report.problem);
   }
 
   lose(): void {
     this.#isLost = true;
+    this.#cancelPing();
     this.#lost.reject(unavailable('it ended'));
     this.#events?.onLost();
+  }
+
+  #pingLater(): void {
+    this.#cancelPing = this.#clock.timer(pingMs, () => {
+      if (this.#unanswered >= unansweredMax) {
+        this.#events?.onHung();
+        return void this.#socket.destroy();
+      }
+      this.#unanswered += 1;
+      say(this.#socket, { kind: 'ping' });
+      this.#pingLater();
+    });
   }
 }
 

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { sleep } from '../../../lib/clock.ts';
+import { type Clock, sleep } from '../../../lib/clock.ts';
 import { silentLog } from '../../../lib/log.ts';
 import { seededRandom } from '../../../lib/random.ts';
 import { realClock } from '../../../lib/real.ts';
@@ -182,6 +182,26 @@ test('a process that hangs is killed and replaced', async () => {
   expect(await part().sync(state('10.0.1.3'))).toEqual([]);
   expect(await web()).toBe('10.0.1.3');
   await until(() => !alive(hanging));
+});
+
+test('a process that hangs while nothing changes is replaced within ten seconds, and one that answers never', async () => {
+  // The waits that the daemon chose are summed, which no busy machine changes.
+  const waits: number[] = [];
+  const timer: Clock['timer'] = (delayMs, act) =>
+    realClock.timer(delayMs, () => {
+      waits.push(delayMs);
+      act();
+    });
+  await part({ clock: { ...realClock, timer } }).sync(state('10.0.1.2'));
+  const hanging = pid();
+  await until(() => waits.length > 4);
+  expect(pid()).toBe(hanging);
+  waits.length = 0;
+  process.kill(hanging, 'SIGSTOP');
+  await until(() => pid() !== hanging);
+  expect(waits.reduce((sum, waitMs) => sum + waitMs)).toBeLessThan(8_000);
+  await until(async () => (await web().catch(() => '')) === '10.0.1.2');
+  expect(alive(hanging)).toBe(false);
 });
 
 test('a process of another version is replaced', async () => {

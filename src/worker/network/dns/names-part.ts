@@ -1,7 +1,7 @@
 /**
  * Keeps the names process running. It starts one for the node's first network or container, takes
- * over the one that an earlier daemon left, and replaces one that crashed or has another version.
- * It sends changes to the process. Nothing here answers a query.
+ * over the one that an earlier daemon left, and replaces one that crashed, hangs or has another
+ * version. It sends changes to the process. Nothing here answers a query.
  */
 import { rmSync } from 'node:fs';
 import { Backoff } from '../../../lib/backoff.ts';
@@ -223,6 +223,10 @@ class NamesPart implements DriverPart {
     this.#linkedAt = this.#options.clock.monotonic();
     link.watch({
       onLost: () => this.#onLost(link),
+      onHung: () => {
+        this.#options.log.warn('the names process does not answer: it is killed', { pid: link.hello.pid });
+        killStale(this.#paths);
+      },
       onListening: () => this.#options.again?.(),
     });
     return link;

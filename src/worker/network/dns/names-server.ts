@@ -91,6 +91,8 @@ export class NamesServer {
   }
 
   #take(socket: Socket, order: Order): void {
+    // Not queued: a commit may wait for its address.
+    if (order.kind === 'ping') return say(socket, { kind: 'pong' });
     void this.#orders.run(async () => {
       // Ignore commands from a daemon that has been replaced.
       if (this.#daemon !== socket) return;
@@ -103,7 +105,7 @@ export class NamesServer {
     });
   }
 
-  async #execute(socket: Socket, order: Order): Promise<void> {
+  async #execute(socket: Socket, order: Exclude<Order, { kind: 'ping' }>): Promise<void> {
     if (order.kind === 'end') return this.#options.onEnd();
     if (order.kind === 'update') return this.#update(order);
     const problem = await this.#commit(order);

@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import type { Changes } from './records.ts';
 
 /** A process with another version of the protocol is replaced. */
-export const protocolVersion = 1;
+export const protocolVersion = 2;
 /** The most records per message. The process applies a message without yielding. */
 export const recordsPerLine = 500;
 const lineBytesMax = 16 * 1024 * 1024;
@@ -39,12 +39,13 @@ export interface Commit {
   readonly listen?: Listen;
 }
 
-export type Order = Update | Commit | { readonly kind: 'end' };
+export type Order = Update | Commit | { readonly kind: 'ping' } | { readonly kind: 'end' };
 
 /** `listening`: a bind that failed at the last commit has now succeeded. */
 export type Report =
   | Hello
   | { readonly kind: 'done'; readonly number: number; readonly problem?: string }
+  | { readonly kind: 'pong' }
   | { readonly kind: 'listening' };
 
 export function say(socket: Socket, message: Order | Report): void {
