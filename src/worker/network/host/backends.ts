@@ -1,13 +1,18 @@
-/** Tracks the backends of published ports, and deletes the conntrack entries of removed ones. */
+/** Tracks the backends of published ports, and deletes the conntrack entries that miss them. */
 import { contains, parseBlock } from '../../../model/ip.ts';
 import type { PeerRecord, SelfRecord } from '../../../model/network.ts';
 import type { Connections } from '../kernel/connections.ts';
 import type { TableView } from '../kernel/table.ts';
+import { bindingKey } from './port-binding.ts';
+import { staleFlows, type UdpPort } from './udp-flows.ts';
 
 export class Backends {
   readonly #connections: Connections;
   /** Current backends, plus former local ones whose container still exists. */
   readonly #used = new Set<string>();
+  #udpPorts: readonly UdpPort[] = [];
+  /** By binding: the UDP ports that were published since the flows were last compared. */
+  readonly #former = new Map<string, UdpPort>();
 
   constructor(connections: Connections) {
     this.#connections = connections;
@@ -34,6 +39,20 @@ export class Backends {
       if (node < 0) this.#connections.isGone(address);
       else this.#connections.leaves(address);
     }
+  }
+
+  /** Call after writing the table. */
+  published(before: TableView | undefined, udpPorts: readonly UdpPort[]): void {
+    // Another program may have removed the rules for a while.
+    const hadRules = (before?.rules.get('published') ?? 0) > 0 || udpPorts.length === 0;
+    if (hadRules && JSON.stringify(udpPorts) === JSON.stringify(this.#udpPorts)) return;
+    for (const port of this.#udpPorts) this.#former.set(bindingKey(port), port);
+    this.#udpPorts = udpPorts;
+    this.#connections.sweep((kernel) => {
+      const former = [...this.#former.values()];
+      this.#former.clear();
+      return staleFlows(kernel, this.#udpPorts, former);
+    });
   }
 
   /** The container of the address is gone. */

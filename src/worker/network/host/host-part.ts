@@ -220,6 +220,7 @@ export class HostPart implements DriverPart {
     const table6 = hostTable6(self, desired);
     await this.#tables.write(table6 === undefined ? [table.plan] : [table.plan, table6]);
     this.#backends.changed(view, table.backends, self, desired.state.peers.values());
+    this.#backends.published(view, table.udpPorts);
   }
 
   /** Remembers which tasks are internal, even after their network records are gone. */

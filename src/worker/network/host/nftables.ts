@@ -24,6 +24,7 @@ import {
   probeLink,
 } from './names.ts';
 import { bindingOf, claimKey, type PortBinding, serviceOwner, taskOwner } from './port-binding.ts';
+import type { UdpPort } from './udp-flows.ts';
 
 export interface TableInput {
   readonly self: SelfRecord;
@@ -64,10 +65,12 @@ export interface HostTable {
   readonly plan: TablePlan;
   /** The container addresses that are DNAT targets. */
   readonly backends: ReadonlySet<string>;
+  /** Those that have a target. */
+  readonly udpPorts: readonly UdpPort[];
 }
 
 export function hostTable(input: TableInput): HostTable {
-  const { elements, branches, backends } = publishPorts(input, backendsByService(input));
+  const { elements, branches, backends, ports } = publishPorts(input, backendsByService(input));
   const { self, desired } = input;
   elements.set('nodes', keys(underlays(desired, 4)));
   elements.set('managers', keys(managerPorts(desired)));
@@ -75,7 +78,8 @@ export function hostTable(input: TableInput): HostTable {
   elements.set('entries', entriesOf(input));
   elements.set('admitted', keys(admitted(input)));
   const chains = new Map([...chainsOf(self), ...sealOf(self, desired)]);
-  return { plan: { family: 'ip', sets, chains, branches, elements }, backends };
+  const udpPorts = ports.filter(({ protocol }) => protocol === 'udp');
+  return { plan: { family: 'ip', sets, chains, branches, elements }, backends, udpPorts };
 }
 
 /**
@@ -269,12 +273,14 @@ interface Published {
   readonly elements: Map<string, Map<string, string>>;
   readonly branches: Map<string, readonly string[]>;
   readonly backends: Set<string>;
+  readonly ports: readonly UdpPort[];
 }
 
 function publishPorts(input: TableInput, backendsOf: ReadonlyMap<string, readonly Backend[]>): Published {
   const elements = new Map([...sets.keys()].map((set) => [set, new Map<string, string>()]));
   const branches = new Map<string, readonly string[]>();
   const backends = new Set<string>();
+  const ports: UdpPort[] = [];
   const put = (set: string, { protocol, port, hostIp }: PortBinding, value: string) => {
     const key = `${protocol} . ${port}`;
     const target = elements.get(hostIp === undefined ? set : `${set}_ip`);
@@ -298,6 +304,7 @@ function publishPorts(input: TableInput, backendsOf: ReadonlyMap<string, readonl
       const rules = branchRules(port, chosen);
       branches.set(branchName(rules), rules);
       put('ingress_ports', binding, `goto ${branchName(rules)}`);
+      ports.push({ ...binding, targets: chosen.map(({ address }) => `${address}:${port.target}`) });
       for (const { address, peer } of chosen) {
         addBackend(address, peer?.underlay);
         if (peer?.advertised !== undefined) addBackend(address, peer.advertised);
@@ -309,10 +316,11 @@ function publishPorts(input: TableInput, backendsOf: ReadonlyMap<string, readonl
       if (input.refused.has(claimKey(taskOwner(link.taskId), port))) continue;
       put('reserved_ports', port, '');
       put('host_ports', port, `${link.address} . ${port.target}`);
+      ports.push({ ...port, targets: [`${link.address}:${port.target}`] });
       addBackend(link.address);
     }
   }
-  return { elements, branches, backends };
+  return { elements, branches, backends, ports };
 }
 
 function branchRules(port: IngressPort, backends: readonly Backend[]): readonly string[] {

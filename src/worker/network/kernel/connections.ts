@@ -19,6 +19,9 @@ interface Waiting {
   readonly at: number;
 }
 
+/** Finds entries of the host. Returns the arguments of `conntrack` that delete them. */
+type Sweep = (kernel: Kernel) => Promise<readonly (readonly string[])[]>;
+
 export class Connections {
   readonly #kernel: Kernel;
   readonly #clock: Clock;
@@ -26,6 +29,7 @@ export class Connections {
   /** By namespace and address. */
   readonly #waiting = new Map<Netns, Map<string, Waiting>>();
   #timer: { readonly at: number; readonly cancel: Cancel } | undefined;
+  #sweep: { readonly find: Sweep; readonly at: number } | undefined;
   #isRunning = false;
   #running: Promise<void> = Promise.resolve();
   #isMissing = false;
@@ -56,7 +60,14 @@ export class Connections {
     this.#waiting.get(netns)?.delete(address);
   }
 
+  /** Replaces a sweep that has not begun. */
+  sweep(find: Sweep): void {
+    this.#sweep = { find, at: this.#sweep?.at ?? this.#clock.monotonic() + graceMs };
+    this.#wakeAt(this.#sweep.at);
+  }
+
   close(): Promise<void> {
+    this.#sweep = undefined;
     this.#timer?.cancel();
     this.#timer = undefined;
     for (const waiting of this.#waiting.values()) waiting.clear();
@@ -105,9 +116,22 @@ export class Connections {
       }
       if (waiting.size === 0) this.#waiting.delete(netns);
     }
+    await this.#sweepIfDue();
     this.#isRunning = false;
     const times = [...this.#waiting.values()].flatMap((waiting) => [...waiting.values()].map(({ at }) => at));
+    if (this.#sweep !== undefined) times.push(this.#sweep.at);
     if (times.length > 0) this.#wakeAt(Math.min(...times));
+  }
+
+  async #sweepIfDue(): Promise<void> {
+    const sweep = this.#sweep;
+    if (sweep === undefined || sweep.at > this.#clock.monotonic()) return;
+    this.#sweep = undefined;
+    try {
+      for (const args of await sweep.find(this.#kernel)) await this.#run(undefined, args);
+    } catch (error) {
+      this.#report(error);
+    }
   }
 
   async #run(netns: Netns, args: readonly string[]): Promise<void> {
@@ -120,12 +144,16 @@ export class Connections {
       });
       this.#isMissing = false;
     } catch (error) {
-      const message = messageOf(error);
-      this.#isMissing = isKind(error, 'failed_precondition') || /failed to execute/.test(message);
-      // `conntrack` also fails if nothing matches or the namespace is gone. Both are harmless.
-      const isNothing = / 0 flow entries|cannot open/.test(message);
-      if (!this.#isMissing && !isNothing) this.#log.warn('forgetting connections', { error: message });
+      this.#report(error);
     }
+  }
+
+  #report(error: unknown): void {
+    const message = messageOf(error);
+    this.#isMissing = isKind(error, 'failed_precondition') || /failed to execute/.test(message);
+    // `conntrack` also fails if nothing matches or the namespace is gone. Both are harmless.
+    const isNothing = / 0 flow entries|cannot open/.test(message);
+    if (!this.#isMissing && !isNothing) this.#log.warn('forgetting connections', { error: message });
   }
 }
 
