@@ -185,6 +185,19 @@ describe('rights', () => {
     expect((await world.ask(writer, 'DELETE /services/thing')).status).toBe(200);
   });
 
+  test('a signal from read-only access ends its own wait, and not that of another client', async () => {
+    world = await World.make();
+    await runContainer(world.api);
+    const [admin, viewer] = [await world.give('admin', false), await world.give('viewer', true)];
+    const kill = async (who: TlsIdentity) => (await world.ask(who, 'POST /containers/web/kill?signal=TERM')).status;
+    await world.open(admin, 'POST /containers/web/wait');
+    expect(await kill(viewer)).toBe(409);
+    const own = await world.open(viewer, 'POST /containers/web/wait');
+    expect(await kill(viewer)).toBe(204);
+    expect(String(await own.toArray())).toBe('{"StatusCode":130}\n');
+    expect(await kill(admin)).toBe(204);
+  });
+
   test('a route that nobody decided about cannot be made', async () => {
     world = await World.make();
     const other = await TestApi.make();
