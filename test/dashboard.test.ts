@@ -189,7 +189,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(region(page, 'Drain'), 'Its replacement is pending: waiting for node n4');
     await screenshot(page, 'node');
     await visit(page, 'shop_db');
-    await sees(region(page, 'Pending'), /node\.hostname ?== ?n4/);
+    await sees(region(page, 'Pending'), 'tscluster task move --without-data shop_db.1');
     await screenshot(page, 'pending');
   });
 

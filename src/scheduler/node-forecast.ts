@@ -1,4 +1,4 @@
-/** Says in sentences what changing or removing a node would do to its tasks and their data. Pure. */
+/** Says what changing or removing a node would do to its tasks and their data. Pure. */
 import { listed } from '../lib/listed.ts';
 import { constraintsMatch } from '../model/constraint.ts';
 import { effectiveRestartPolicy } from '../model/defaults.ts';
