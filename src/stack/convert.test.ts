@@ -108,6 +108,10 @@ describe('a service', () => {
     ],
   ])('%s', (body, expected) => expect(container(body)).toMatchObject(expected));
 
+  test('x-exclusive becomes a label', () => {
+    expect(web('x-exclusive: true')?.Labels).toMatchObject({ 'tscluster.exclusive': 'true' });
+  });
+
   test('x-sticky says whether tasks return to their volume; other keys with x- are free', () => {
     expect(web('x-sticky: false\nx-other: [1]')?.Labels).toMatchObject({ 'tscluster.sticky': 'false' });
     expect(() => web('x-sticky: perhaps')).toThrow('services.web.x-sticky must be a boolean, not "perhaps"');
