@@ -352,6 +352,8 @@ describe('changes', () => {
     ).toBe('h2\n');
     expect(daemon.posts().map((post) => post.body)).toEqual([
       { Labels: { a: 'b' }, Role: 'worker', Availability: 'active' },
+      // The preview, which this daemon does not know, and the update.
+      { Labels: { x: 'y' }, Role: 'manager', Availability: 'drain' },
       { Labels: { x: 'y' }, Role: 'manager', Availability: 'drain' },
     ]);
     expect((await daemon.run(['node', 'update', '--label-rm', 'q', 'h2'])).stderr).toBe(
