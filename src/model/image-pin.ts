@@ -2,7 +2,7 @@
 import { canonicalName, parseImageReference } from './image-reference.ts';
 import type { Platform, ServiceSpec } from './spec.ts';
 
-/** The same for all spellings of a tag, with or without a digest. Invalid names stay as they are. */
+/** The same for all spellings of a tag, with or without a digest. Invalid names stay. */
 export function tagOf(image: string): string {
   try {
     return canonicalName({ ...parseImageReference(image), digest: undefined });
