@@ -191,8 +191,14 @@ export class ContainerController implements Controller {
     this.#record = record;
     await states.saveContainer(id, record);
     const stdin = spec.ContainerSpec.OpenStdin === true ? await states.openInput(id) : '';
-    const outputs = await this.log.outputs(startsLoggers(container.runtime));
-    this.#pid = await runtime.create({ ...container, stdin, ...outputs });
+    // A shim that starts a logger gives the container no input, except through a terminal.
+    const outputs = await this.log.outputs(startsLoggers(container.runtime) && (stdin === '' || container.terminal));
+    const { stdout, stderr } = outputs;
+    try {
+      this.#pid = await runtime.create({ ...container, stdin, stdout, stderr });
+    } finally {
+      outputs.release?.();
+    }
     this.#isNew = true;
   }
 

@@ -183,7 +183,8 @@ async function carriedOut(spec: TaskSpec): Promise<string> {
     canProtectSubmounts: async () => true,
     appArmor: { profile: () => 'some-profile' },
     snapshotter: () => 'overlayfs',
-    logOf: (_id: string, limits: unknown) => port({ limits: calls.push(limits), finish: Promise.resolve() }),
+    logOf: (_id: string, limits: unknown) =>
+      port({ limits: calls.push(limits), outputs: {}, finish: Promise.resolve() }),
     forwardLog() {},
     devices: { allowed: [], broken() {} },
   } as unknown as ExecutorContext;

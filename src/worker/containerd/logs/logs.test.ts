@@ -1,6 +1,17 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync } from 'node:fs';
+import {
+  appendFileSync,
+  closeSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  truncateSync,
+  writeSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Duplex } from 'node:stream';
@@ -204,6 +215,18 @@ describe('a task log', () => {
     await log.finish();
     expect(await texts(log, { stderr: false })).toEqual(numbered(150));
     expect(await texts(log, { stdout: false })).toEqual(['no newline']);
+  });
+
+  test('a relay behind named pipes copies until its last writer has gone', async () => {
+    const log = open();
+    const outputs = await log.outputs(false);
+    const shim = openSync(outputs.stdout, 'w');
+    outputs.release?.();
+    writeSync(shim, 'late');
+    closeSync(shim);
+    await expect.poll(() => readdirSync(directory), { timeout: 60_000 }).not.toContain('relay.sh');
+    await log.finish();
+    expect(await texts(log)).toEqual(['late']);
   });
 
   test('without a reader, the relay keeps the newest output only, and the loss is counted to the byte', async () => {

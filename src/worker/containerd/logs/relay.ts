@@ -1,13 +1,15 @@
 /**
  * Copies a container's output into its two raw files, and frees all but their newest bytes. It is a
- * shell script that the container's shim starts, so it works while no daemon runs, and it never
+ * shell script that lives as long as the container, so it works while no daemon runs, and it never
  * waits for a reader: design/logs.md.
  */
-import { existsSync } from 'node:fs';
+import { closeSync, existsSync, openSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Clock, sleep } from '../../../lib/clock.ts';
 import type { LogLimits } from '../../../model/log-options.ts';
-import { writeSmallFile } from '../../storage/files.ts';
+import { run } from '../../run.ts';
+import { removeTree, writeSmallFile } from '../../storage/files.ts';
+import type { StreamName } from './line.ts';
 
 export type Limits = Pick<LogLimits, 'fileBytesMax' | 'filesMax'>;
 
@@ -56,19 +58,49 @@ export function readableFrom(offset: number, size: number, limits: Limits): numb
   return offset >= oldest ? offset : oldest + mebibyte;
 }
 
-/** Writes the script, and returns the address with which containerd starts it. */
-export async function prepareRelay(directory: string, limits: Limits): Promise<string> {
-  const path = scriptPath(directory);
-  await writeSmallFile(path, script, { mode: 0o600 });
-  // The shim turns each key and its value into two arguments.
-  return `binary:///bin/sh?${encodeURIComponent(path)}=${keptBytes(limits)}`;
+/** The addresses that containerd gets for a container's output. */
+export interface Outputs extends Record<StreamName, string> {
+  /** Call it when the container has been created, or that has failed. */
+  release?(): void;
 }
 
-/** The shim waits for the relay too, but not if the container has a terminal. */
+/** For a shim that starts the relay itself. */
+export async function relayForShim(directory: string, limits: Limits): Promise<Outputs> {
+  // The shim turns each key and its value into two arguments.
+  const address = `binary:///bin/sh?${encodeURIComponent(await writeScript(directory))}=${keptBytes(limits)}`;
+  return { stdout: address, stderr: address };
+}
+
+/** Starts the relay behind named pipes. It ends when neither the caller nor a shim holds them. */
+export async function relayBehindPipes(directory: string, limits: Limits): Promise<Outputs> {
+  const [stdout, stderr] = [resolve(directory, 'stdout.pipe'), resolve(directory, 'stderr.pipe')];
+  const path = await writeScript(directory);
+  await Promise.all([stdout, stderr].map(removeTree));
+  await run('mkfifo', ['-m', '600', stdout, stderr]);
+  const held = [openSync(stdout, 'r+'), openSync(stderr, 'r+')];
+  const release = () => {
+    for (const fd of held) closeSync(fd);
+  };
+  const detached = 'exec setsid -f sh "$1" "$2" 3<"$3" 4<"$4" </dev/null >/dev/null 2>&1';
+  try {
+    await run('sh', ['-c', detached, 'sh', path, `${keptBytes(limits)}`, stdout, stderr]);
+  } catch (error) {
+    release();
+    throw error;
+  }
+  return { stdout, stderr, release };
+}
+
+/** The shim waits only for a relay that it has started, and not for that of a terminal. */
 export async function relayEnded(directory: string, clock: Clock): Promise<void> {
   for (let waitedMs = 0; waitedMs < endLimitMs && existsSync(scriptPath(directory)); waitedMs += endPollMs) {
     await sleep(clock, endPollMs);
   }
+}
+
+async function writeScript(directory: string): Promise<string> {
+  await writeSmallFile(scriptPath(directory), script, { mode: 0o600 });
+  return scriptPath(directory);
 }
 
 function scriptPath(directory: string): string {

@@ -14,9 +14,9 @@ import { Loop } from '../../../lib/loop.ts';
 import { SerialQueue } from '../../../lib/serial-queue.ts';
 import { Signal } from '../../../lib/signal.ts';
 import { isMissing, touch } from '../../storage/files.ts';
-import { formatLine, formatTime, isHeader, parseLine, type StreamName } from './line.ts';
+import { formatLine, formatTime, isHeader, parseLine } from './line.ts';
 import { RawFile, type RawLines } from './raw-file.ts';
-import { prepareRelay, relayEnded } from './relay.ts';
+import { type Outputs, relayBehindPipes, relayEnded, relayForShim } from './relay.ts';
 
 export interface TaskLogOptions {
   readonly directory: string;
@@ -33,7 +33,7 @@ const lossWarningMs = 60_000;
 
 export class TaskLog {
   readonly #options: TaskLogOptions;
-  readonly #sources: readonly [RawFile, RawFile];
+  readonly #sources: readonly RawFile[];
   readonly #loop: Loop;
   readonly #changed = new Signal();
   readonly #pumping = new SerialQueue();
@@ -81,12 +81,10 @@ export class TaskLog {
     return this.#options.filesMax;
   }
 
-  /** What containerd is told. Without the relay, only a running daemon bounds the raw files. */
-  async outputs(hasRelay: boolean): Promise<Record<StreamName, string>> {
+  /** Where a new container writes. `byShim`: its shim starts the relay. */
+  async outputs(byShim: boolean): Promise<Outputs> {
     if (this.#options.discards === true) return { stdout: '/dev/null', stderr: '/dev/null' };
-    if (!hasRelay) return { stdout: this.#sources[0].path, stderr: this.#sources[1].path };
-    const relay = await prepareRelay(this.#options.directory, this.#options);
-    return { stdout: relay, stderr: relay };
+    return (byShim ? relayForShim : relayBehindPipes)(this.#options.directory, this.#options);
   }
 
   /** Makes the raw files, finds where to continue, and follows them. Idempotent. */
