@@ -143,7 +143,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
   readonly #context: ExecutorContext;
   readonly #commands: Commands;
   readonly #connections: Connections;
-  readonly #controllers = new Map<string, Controller>();
+  readonly #controllers = new Map<string, ContainerController>();
   readonly #logs = new Map<string, TaskLog>();
   readonly #accounts = new BoundedCache<string, Accounts>(accountsMax);
   /** Tasks that start together mount their image once. */
@@ -285,7 +285,8 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     if (!this.#logs.has(taskId) && !(await hasLog(states.logDirectory(taskId)))) {
       throw new ClusterError('not_found', `No such task on this node: ${taskId}`);
     }
-    const log = this.#logOf(taskId);
+    // The controller knows the task's limits, also those of a task that ended before a restart.
+    const log = this.#controllers.get(taskId)?.log ?? this.#logOf(taskId);
     if ((await states.exit(taskId)) === undefined) await log.open();
     else await log.finish();
     yield* readLog(taskId, log, query, signal);
