@@ -11,6 +11,7 @@ import type { Log } from '../../lib/log.ts';
 import type { ManagerHealth } from '../consensus.ts';
 import { DiskWatch, hangMs } from './disk-watch.ts';
 import { LostEntries } from './lost-entries.ts';
+import { isIn } from './members.ts';
 
 export interface HealthOptions {
   readonly raftId: number;
@@ -23,7 +24,7 @@ export interface HealthOptions {
   readonly log: Log;
 }
 
-/** A disagreement repeats its proof with every heartbeat. */
+/** A leader repeats an append that this member refuses with every heartbeat. */
 const proofLastsMs = 10_000;
 /** A hostile member may send impossible messages all the time. */
 const reportEveryMs = 60_000;
@@ -64,7 +65,8 @@ export class Health implements ManagerHealth {
       return `manager ${nameOf(raftId)} has lost changes that it had stored: ${directory} was put back to an older state. It joins again by itself once a majority of the other managers runs.`;
     if (this.#dissenter === undefined) return '';
     const name = nameOf(this.#dissenter);
-    return `manager ${name} disagrees with the leader about past changes, so some disk has lost data. To follow the leader, stop the daemon of ${name}, move ${directory} aside there, and start it. To keep what ${name} has, stop the other managers and run "tscluster recover --force" on it.`;
+    const files = this.#dissenter === raftId ? directory : '"raft" in its data directory';
+    return `manager ${name} disagrees with the leader about past changes, so some disk has lost data. To follow the leader, stop the daemon of ${name}, move ${files} aside, and start it. To keep what ${name} has, stop the other managers and run "tscluster recover --force" on it.`;
   }
 
   isOutdated(): boolean {
@@ -94,8 +96,7 @@ export class Health implements ManagerHealth {
   /** Raft has dropped a message that no correct member sends. */
   impossible({ type, from }: Message, reason: string): void {
     const { raftId, nameOf, clock, log } = this.#options;
-    this.#cancelExpiry();
-    this.#cancelExpiry = clock.timer(proofLastsMs, () => this.#setDissenter(undefined));
+    this.#expireLater();
     const isFromLeader = type === 'append' || type === 'heartbeat' || type === 'snapshot';
     if (this.#dissenter !== raftId) this.#setDissenter(isFromLeader ? raftId : from);
     const now = clock.monotonic();
@@ -106,6 +107,18 @@ export class Health implements ManagerHealth {
 
   close(): void {
     this.#cancelExpiry();
+  }
+
+  /** Another member's log stays wrong until it is removed, also when the proof does not recur. */
+  #expireLater(): void {
+    const { raftId, clock, node } = this.#options;
+    this.#cancelExpiry();
+    this.#cancelExpiry = clock.timer(proofLastsMs, () => {
+      const conf = node()?.status().conf;
+      const other = this.#dissenter === raftId ? undefined : this.#dissenter;
+      if (conf !== undefined && other !== undefined && isIn(conf, other)) this.#expireLater();
+      else this.#setDissenter(undefined);
+    });
   }
 
   #setDissenter(raftId: number | undefined): void {

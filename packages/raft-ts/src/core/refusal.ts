@@ -19,7 +19,7 @@ export function refusalOf(s: CoreState, m: Message): string | undefined {
   if (m.term - s.term > termsAheadMax) return `term ${m.term} is out of reach of term ${s.term}`;
   switch (m.type) {
     case 'append':
-      return rivalry(s, m) ?? brokenSequence(m) ?? contradiction(s, m);
+      return rivalry(s, m) ?? brokenSequence(m) ?? contradiction(s, m) ?? otherContent(s, m);
     case 'heartbeat':
       return rivalry(s, m) ?? beyondLog(s, m.commit, 'commits');
     case 'snapshot':
@@ -62,6 +62,19 @@ function contradiction({ log }: CoreState, { prev, entries }: Append): string | 
   // Of a compacted entry only this is known: terms never fall along a log.
   const differs = own === undefined ? term > log.committed().term : term !== own;
   return differs ? `its entry ${index} of term ${term} is not the one that is committed here` : undefined;
+}
+
+/** Index and term determine an entry [paper §5.3], unless a forgotten vote made a second leader. */
+function otherContent({ log }: CoreState, { prev, entries }: Append): string | undefined {
+  const from = Math.max(prev.index + 1, log.firstIndex);
+  const to = Math.min(prev.index + entries.length, log.lastIndex);
+  const own = from > to ? [] : log.slice(from, to + 1, Number.POSITIVE_INFINITY);
+  if (own === 'compacted') return undefined;
+  const twin = own.find(({ index, term, data }) => {
+    const sent = entries[index - prev.index - 1];
+    return sent?.term === term && (sent.data.length !== data.length || sent.data.some((byte, at) => byte !== data[at]));
+  });
+  return twin && `its entry ${twin.index} of term ${twin.term} has other contents here`;
 }
 
 function invalidSnapshot({ term, snapshot }: InstallSnapshot): string | undefined {

@@ -1,0 +1,214 @@
+/**
+ * Managers whose disks hang, fill up or lose data, and the steps of the runbook for them. The tests
+ * share one cluster, in this order. Host 1 has a disk of its own.
+ */
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { beCalm, containerMap, formCluster, leaderOf, running } from './cluster.ts';
+import { configNames, untilManagers } from './disasters.ts';
+import { execute, type Host, Hosts, must, until } from './hosts.ts';
+import { serveLocalImages } from './images.ts';
+
+let hosts: Hosts;
+let containersBefore = '';
+
+const inData = (host: Host, ...names: string[]) => join(host.dir, 'data', ...names);
+const write = (host: Host, name: string) => host.ok(['config', 'create', name, '-'], 'x');
+const said = async (host: Host, args: string[]) => {
+  const { stdout, stderr } = await host.cli(args, 'x');
+  return stdout + stderr;
+};
+const untilSaid = (host: Host, args: string[], text: string) =>
+  until(
+    `${args.join(' ')} on ${host.name} says "${text}"`,
+    async () => (await said(host, args)).includes(text) || undefined,
+  );
+const health = (host: Host) => must('curl', ['-s', '--unix-socket', host.socket, 'http://localhost/tscluster/health']);
+const refusalOf = (host: Host) =>
+  host.start().then(
+    () => 'it starts',
+    () => host.logTail(1),
+  );
+const moveAside = (host: Host, name: string) => {
+  rmSync(inData(host, `${name}.aside`), { recursive: true, force: true });
+  renameSync(inData(host, name), inData(host, `${name}.aside`));
+};
+const newest = (directory: string, ending: string) =>
+  join(directory, readdirSync(directory).findLast((name) => name.endsWith(ending)) ?? '');
+const usedBytes = (path: string) => readFileSync(path).findLastIndex((byte) => byte !== 0) + 1;
+
+async function aFollower(): Promise<Host> {
+  const leader = await until('a leader', () => leaderOf(hosts, hosts.host(1)));
+  return hosts.host(leader.index === 2 ? 3 : 2);
+}
+
+/** All three managers vote, are healthy, and have the same configs, of which one is `name`. */
+async function untilWell(name: string): Promise<void> {
+  await untilManagers(hosts.host(1), 3);
+  for (const host of hosts.hosts) {
+    await until(`${host.name} has ${name}`, async () => (await configNames(host)).includes(name) || undefined);
+    await until(`${host.name} is healthy`, async () => (await health(host)).includes('"healthy":true') || undefined);
+    await until(
+      'no warning',
+      async () => !/WARNING: node \w+: manager/.test(await said(host, ['node', 'ls'])) || undefined,
+    );
+  }
+  expect(await containerMap(hosts)).toBe(containersBefore);
+}
+
+/** Stops the daemon, and returns the function that puts its stopped manager back to this state. */
+async function stopAndCopy(host: Host): Promise<() => void> {
+  await host.stop();
+  rmSync(join(host.dir, 'earlier'), { recursive: true, force: true });
+  cpSync(inData(host, 'raft'), join(host.dir, 'earlier'), { recursive: true });
+  return () => {
+    rmSync(inData(host, 'raft'), { recursive: true });
+    cpSync(join(host.dir, 'earlier'), inData(host, 'raft'), { recursive: true });
+  };
+}
+
+beforeAll(async () => {
+  hosts = await Hosts.up({ prefix: 'tsdsk', network: '10.96.77', count: 3 });
+  const [disk, data] = [join(hosts.dir, 'disk'), inData(hosts.host(1))];
+  mkdirSync(data, { recursive: true });
+  await must('truncate', ['-s', '64M', disk]);
+  await must('mkfs.ext4', ['-q', '-m', '0', disk]);
+  await must('mount', ['-o', 'loop', disk, data]);
+  await serveLocalImages(hosts);
+  await formCluster(hosts, 3);
+  await hosts.host(1).ok(beCalm);
+  await hosts.host(1).ok(['service', 'create', '-d', '--name', 'web', '--mode', 'global', 'nginx']);
+  await until('web runs', async () => (await running(hosts.host(1), 'web')).length === 3 || undefined);
+  containersBefore = await containerMap(hosts);
+});
+afterAll(async () => {
+  if (hosts === undefined) return;
+  await execute('fsfreeze', ['--unfreeze', inData(hosts.host(1))]);
+  await hosts.down();
+});
+
+test('a leader whose disk hangs hands over, and every manager names the disk', async () => {
+  const [hung, other] = [hosts.host(1), hosts.host(2)];
+  await until('host 1 leads', async () => {
+    const leader = await leaderOf(hosts, hung);
+    if (leader === hung) return true;
+    await leader.stop();
+    await leader.start();
+    return untilManagers(hung, 3).then(() => undefined);
+  });
+  const problem = `manager n1 waits for its disk: a write to ${inData(hung, 'raft')}`;
+  await must('fsfreeze', ['--freeze', inData(hung)]);
+  try {
+    expect(await said(hung, ['config', 'create', 'first', '-'])).toContain(problem);
+    await until('another manager leads', async () => (await leaderOf(hosts, other)) !== hung || undefined);
+    await write(other, 'during-hang');
+    await untilSaid(other, ['node', 'ls'], problem);
+    await untilSaid(other, ['info'], problem);
+    expect(await said(hung, ['info'])).toContain(problem);
+    expect(await said(hung, ['node', 'ls'])).toContain(problem);
+    expect(JSON.parse(await health(hung))).toMatchObject({ healthy: false, reason: expect.stringContaining(problem) });
+  } finally {
+    await must('fsfreeze', ['--unfreeze', inData(hung)]);
+  }
+  await untilWell('during-hang');
+});
+
+test('a daemon on a full disk says so, and starts once there is space', async () => {
+  const host = hosts.host(1);
+  await host.stop();
+  await execute('dd', ['if=/dev/zero', `of=${inData(host, 'filler')}`, 'bs=1k']);
+  expect(await refusalOf(host)).toMatch(new RegExp(`the disk of ${inData(host)}\\S* is full.*free some space`));
+  rmSync(inData(host, 'filler'));
+  await host.start();
+  await write(host, 'after-full');
+  await untilWell('after-full');
+});
+
+test('a log that was cut short is refused, and the step in the message brings the manager back', async () => {
+  const host = await aFollower();
+  await write(host, 'before-cut');
+  await host.stop();
+  const segment = newest(inData(host, 'raft/log'), '.wal');
+  truncateSync(segment, usedBytes(segment) - 100);
+  const refusal = await refusalOf(host);
+  expect(refusal).toMatch(new RegExp(`${segment} .*cut short`));
+  expect(refusal).toContain(`move ${inData(host, 'raft')} aside and start the daemon`);
+  moveAside(host, 'raft');
+  await host.start();
+  await untilWell('before-cut');
+});
+
+test('a manager that was put back to an older disk joins again by itself', async () => {
+  const host = await aFollower();
+  const putBack = await stopAndCopy(host);
+  await host.start();
+  await until('it writes', () => write(host, 'forgotten'));
+  await host.stop();
+  putBack();
+  await host.start();
+  await untilWell('forgotten');
+});
+
+test('a manager that has changes which the others lost says so, and the others show it', async () => {
+  const [knowing, forgetting, behind] = [hosts.host(1), hosts.host(2), hosts.host(3)];
+  await behind.stop();
+  const putBack = await stopAndCopy(forgetting);
+  await forgetting.start();
+  for (const name of ['lost-1', 'lost-2', 'lost-3']) await until('a majority writes', () => write(knowing, name));
+  await Promise.all([knowing.stop(), forgetting.stop()]);
+  putBack();
+  await Promise.all([forgetting.start(), behind.start()]);
+  await until('the other two write', () => write(behind, 'instead'));
+  await knowing.start();
+  const problem = 'manager n1 disagrees with the leader';
+  for (const host of hosts.hosts) await untilSaid(host, ['node', 'ls'], problem);
+  expect(JSON.parse(await health(knowing))).toMatchObject({ healthy: false, reason: expect.stringContaining(problem) });
+
+  await Promise.all([forgetting.stop(), behind.stop()]);
+  await until('it recovers', () => knowing.ok(['recover', '--force']));
+  await Promise.all([forgetting.start(), behind.start()]);
+  await untilWell('lost-3');
+});
+
+test('the only manager is told how to restore a backup in place, which keeps the containers', async () => {
+  const host = hosts.host(1);
+  await until('one manager is left', async () => {
+    for (const name of ['n2', 'n3']) await host.cli(['node', 'demote', name]);
+    const { managers } = JSON.parse(readFileSync(inData(host, 'identity.json'), 'utf8'));
+    return (managers.length === 1 && !existsSync(inData(hosts.host(3), 'raft'))) || undefined;
+  });
+  const [token, backup] = [await host.ok(['join-token', '-q', 'manager']), join(hosts.dir, 'cluster.backup')];
+  await host.ok(['backup', backup]);
+  await write(host, 'cut-off');
+  await host.stop();
+
+  const segment = newest(inData(host, 'raft/log'), '.wal');
+  truncateSync(segment, usedBytes(segment) - 100);
+  const [, size = ''] = /cut short, from (\d+)/.exec(await refusalOf(host)) ?? [];
+  await must('truncate', ['-s', size, segment]);
+  await host.start();
+  await until('all before the cut is there', async () => (await configNames(host)).includes('lost-3') || undefined);
+  await host.stop();
+
+  const snapshot = newest(inData(host, 'raft/snapshots'), '.snap');
+  writeFileSync(snapshot, readFileSync(snapshot).fill(0, 100, 110));
+  expect(await refusalOf(host)).toMatch(new RegExp(`${snapshot} is damaged.*only manager.*identity.json.*restore`));
+  for (const name of ['raft', 'identity.json']) moveAside(host, name);
+  await host.start();
+  await host.ok(['restore', backup], token);
+  await write(host, 'restored');
+  await until('web runs', async () => (await running(host, 'web')).length === 3 || undefined);
+  expect(await configNames(host)).toContain('lost-3');
+  expect(await containerMap(hosts)).toBe(containersBefore);
+});
