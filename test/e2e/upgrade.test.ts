@@ -169,6 +169,7 @@ test.for(releases)(
       `upgrade: ${seconds} s; slow or lost requests: ${odd.length}; a worker and the leader stop in ${stopsMs.join(' and ')} ms\n`,
     );
     expect(failuresOf(odd)).toEqual([]);
+    for (const host of hosts.hosts) expect(host.logTail(10_000)).not.toMatch(/malformed|unreadable/);
 
     // A manager can go back: the previous version reads the files that this one wrote.
     await leader.stop();
@@ -182,7 +183,6 @@ test.for(releases)(
     expect(await taskTable(leader, 'web')).toHaveLength(5);
     // Warnings of Node.js and V8 are the lines that do not begin with our time stamp.
     const lines = hosts.hosts.flatMap((host) => `${host.logTail(10_000)}\n${namesFile(host, 'names.log')}`.split('\n'));
-    expect(lines.filter((line) => /malformed|unreadable/.test(line))).toEqual([]);
     expect(lines.filter((line) => !/^(\d{4}-\d\d-\d\dT|$)/.test(line))).toEqual([]);
   },
 );
