@@ -18,7 +18,7 @@ let hosts: Hosts;
 let host: Host;
 
 beforeAll(async () => {
-  hosts = await Hosts.up({ prefix: 'tsout', network: '10.151.0', count: 2 });
+  hosts = await Hosts.up({ prefix: 'tsout', network: '10.163.41', count: 2 });
   host = hosts.host(1);
   await serveLocalImages(hosts);
   await formCluster(hosts, 1, 1);
