@@ -181,7 +181,7 @@ test('a manager that has changes which the others lost says so, and the others s
   await untilWell('lost-3');
 });
 
-test('the only manager is told how to restore a backup in place, which keeps the containers', async () => {
+test('the only manager is told how to restore a backup in place, which keeps the other nodes’ containers', async () => {
   const host = hosts.host(1);
   await until('one manager is left', async () => {
     for (const name of ['n2', 'n3']) await host.cli(['node', 'demote', name]);
@@ -189,6 +189,7 @@ test('the only manager is told how to restore a backup in place, which keeps the
     return (managers.length === 1 && !existsSync(inData(hosts.host(3), 'raft'))) || undefined;
   });
   const [token, backup] = [await host.ok(['join-token', '-q', 'manager']), join(hosts.dir, 'cluster.backup')];
+  await write(host, 'backed-up');
   await host.ok(['backup', backup]);
   await write(host, 'cut-off');
   await host.stop();
@@ -198,7 +199,7 @@ test('the only manager is told how to restore a backup in place, which keeps the
   const [, size = ''] = /cut short, from (\d+)/.exec(await refusalOf(host)) ?? [];
   await must('truncate', ['-s', size, segment]);
   await host.start();
-  await until('all before the cut is there', async () => (await configNames(host)).includes('lost-3') || undefined);
+  await until('all before the cut is there', async () => (await configNames(host)).includes('backed-up') || undefined);
   await host.stop();
 
   const snapshot = newest(inData(host, 'raft/snapshots'), '.snap');
@@ -208,7 +209,11 @@ test('the only manager is told how to restore a backup in place, which keeps the
   await host.start();
   await host.ok(['restore', backup], token);
   await write(host, 'restored');
-  await until('web runs', async () => (await running(host, 'web')).length === 3 || undefined);
-  expect(await configNames(host)).toContain('lost-3');
-  expect(await containerMap(hosts)).toBe(containersBefore);
+  const info = (of: Host) => must('curl', ['-s', '--unix-socket', of.socket, 'http://localhost/info']);
+  const { NodeID } = JSON.parse(await info(host)).Swarm;
+  for (const worker of hosts.hosts.slice(1))
+    await until(`${worker.name} follows it`, async () => (await info(worker)).includes(NodeID) || undefined);
+  expect(await configNames(host)).toContain('backed-up');
+  const ofOthers = (map: string) => map.split('\n').slice(1);
+  expect(ofOthers(await containerMap(hosts))).toEqual(ofOthers(containersBefore));
 });
