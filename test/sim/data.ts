@@ -91,7 +91,7 @@ function rethrowBug(error: unknown): void {
 }
 
 function waitsWithoutLimit({ spec, serviceLabels }: Task): boolean {
-  return spec.ContainerSpec.Mounts !== undefined && serviceLabels['tscluster.failover-delay'] === undefined;
+  return spec.ContainerSpec.Mounts?.[0]?.Type === 'volume' && serviceLabels['tscluster.failover-delay'] === undefined;
 }
 
 /**
