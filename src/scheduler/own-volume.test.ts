@@ -126,6 +126,18 @@ describe('a task with its own volume', () => {
     expect(nodesOf(world)).toEqual(['n1', 'n1']);
   });
 
+  test('goes on after a silence of its node, though an update that failed has left it outdated', async () => {
+    const world = await running();
+    const [task] = world.running('db');
+    world.agent = (one) => (one.spec.ContainerSpec.Image === 'db:2' ? TaskState.rejected : obedient(one));
+    await world.spec('db', { TaskTemplate: db('data', {}, 'db:2') });
+    await world.advance(60_000);
+    await world.node('n1', { state: 'down' });
+    await world.advance(60_000);
+    await world.node('n1');
+    expect(world.running('db')).toEqual([task]);
+  });
+
   test('does not start beside the task that an update replaced while the node was silent', async () => {
     const world = await running();
     await world.node('n1', { state: 'down' });

@@ -10,6 +10,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { drainDelayMs } from '../../../model/service-labels.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
+import { isPaused } from '../../../model/update.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { endedByItself, isKept, isLost, isWanted, leavingSince, mayRunOn } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
@@ -88,8 +89,11 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
  * the newest.
  */
 function pickBest(wanted: readonly Task[], context: SlotContext): Task | undefined {
+  const { service, view, nodeOf } = context;
+  // A failed update must not replace the task that returns with its node and its volume.
+  const keepsOld = wanted.length > 1 && isPaused(service) && ownsVolume(view, service.spec);
   const rank = (task: Task) =>
-    (isOutdated(task, context.service, context.nodeOf(task.nodeId)) ? 0 : 2) +
+    (keepsOld || isOutdated(task, service, nodeOf(task.nodeId)) ? 0 : 2) +
     (task.status.state === TaskState.running ? 1 : 0);
   let best: Task | undefined;
   for (const task of wanted) {
