@@ -1,7 +1,7 @@
 /**
- * `node slow-file.mjs PATH` mounts a file in memory on PATH, and then prints a line. Each sync takes
- * as many ms as the file PATH.ms says. It is a FUSE server (linux/fuse.h), because many kernels lack
- * dm-delay, and a cgroup limits a disk's rate but not its latency.
+ * `node slow-file.mjs PATH` mounts a file in memory on PATH, and then prints a line. Each sync
+ * takes as many ms as the file PATH.ms says. It is a FUSE server (linux/fuse.h), because many
+ * kernels lack dm-delay, and a cgroup limits a disk's rate but not its latency.
  */
 import { execFileSync } from 'node:child_process';
 import { openSync, readFileSync, readSync, writevSync } from 'node:fs';
