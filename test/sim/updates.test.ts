@@ -59,10 +59,12 @@ function state(world: World): string {
 }
 
 async function create(world: World, Order: Order, template: Partial<TaskSpec> = {}): Promise<void> {
+  // With a writable mount, the order also holds for drains and evictions.
+  const Mounts = [{ Type: 'bind', Source: '/shared', Target: '/data' }] as const;
   const spec: ServiceSpec = {
     Name: 'updated',
     Labels: {},
-    TaskTemplate: { ...template, ContainerSpec: { Image: 'app:1', StopGracePeriod: 90_000_000_000 } },
+    TaskTemplate: { ...template, ContainerSpec: { Image: 'app:1', Mounts, StopGracePeriod: 90_000_000_000 } },
     Mode: { Replicated: { Replicas: replicas } },
     UpdateConfig: { Parallelism: parallelism, Order, Monitor: 1_000_000_000 },
   };
