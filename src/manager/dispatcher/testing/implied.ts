@@ -106,8 +106,10 @@ export function difference(implied: ImpliedState, { self, ...records }: NetworkS
   return undefined;
 }
 
-function nodeRecord({ id, network, status }: Node): readonly Item[] {
-  return network === undefined || status.addr === '' ? [] : [{ nodeId: id, underlay: status.addr, ...network }];
+function nodeRecord({ id, network, status, manager }: Node): readonly Item[] {
+  if (network === undefined || status.addr === '') return [];
+  const port = manager && { managerPort: Number(manager.addr.split(':').at(-1)) };
+  return [{ nodeId: id, underlay: status.addr, ...network, ...port }];
 }
 
 function peer(node: Node): readonly Item[] {
