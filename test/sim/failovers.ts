@@ -32,6 +32,9 @@ export class Failovers {
   readonly #busyAt = new Map<string, number>();
   /** Since when a node has had no backend for a service that has a running task. */
   #unserved = new Map<string, number>();
+  /** When each node's `down` was committed, and when it was last in touch. */
+  readonly #downAt = new Map<string, number>();
+  readonly #lastInTouch = new Map<string, number>();
   #releasedAt = Number.NEGATIVE_INFINITY;
 
   constructor(world: World) {
@@ -69,6 +72,7 @@ export class Failovers {
       else if (this.#inTouch.get(name)?.leader !== leader)
         this.#inTouch.set(name, { leader, since: clock.monotonic() });
     }
+    for (const name of this.#inTouch.keys()) this.#lastInTouch.set(name, clock.monotonic());
     const lost = [...this.#tasks.values()].filter((task) => this.#isLost(task));
     for (const task of this.#replacing(lost)) this.#busyAt.set(task.nodeId, clock.monotonic());
     this.#keepsLastBackends(lost);
@@ -109,15 +113,17 @@ export class Failovers {
   #nodeChanged(before: Node, { id, status, meta }: Node): void {
     const world = this.#world;
     if (status.state !== 'down') return;
+    if (before.status.state !== 'down') this.#downAt.set(id, world.clock.monotonic());
     if (before.status.braked === true && status.braked !== true && !this.#isConfigured()) {
       if (meta.updatedAt - status.since < brakeMs - skewMs) world.fail(`the brake releases ${id} early`);
       if (meta.updatedAt - this.#releasedAt < releaseMs - skewMs) world.fail(`the brake releases ${id} too fast`);
       this.#releasedAt = meta.updatedAt;
     }
     if (before.status.state !== 'ready' || this.#isConfigured()) return;
-    const other = [...this.#nodes.values()].find(({ status: { state, since } }) => {
-      const agoMs = status.since - since;
-      return state === 'down' && agoMs > settledMs / 2 && agoMs < brakeMs - 2 * skewMs;
+    const other = [...this.#nodes.values()].find(({ id: otherId, status: { state, since } }) => {
+      // On hanging disks, a `down` can be committed long after its node has returned.
+      const wasKnown = (this.#downAt.get(otherId) ?? 0) + skewMs < (this.#lastInTouch.get(id) ?? 0);
+      return state === 'down' && wasKnown && status.since - since < brakeMs - 2 * skewMs;
     });
     if (other !== undefined && status.braked !== true) world.fail(`${id} follows ${other.id} down without the brake`);
     const lost = [...this.#tasks.values()].filter((task) => task.nodeId !== id && this.#isLost(task));
