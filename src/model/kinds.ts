@@ -36,7 +36,7 @@ export function newKindsOf(changes: readonly Change[]): readonly string[] {
   return [...kinds];
 }
 
-/** Errors: `failed_precondition` while a manager, or a node on its way to be one, cannot read it. */
+/** Errors: `failed_precondition` while a present or future manager cannot read it. */
 export function assertWritable(view: ClusterView, kind: string): void {
   const behind = [...view.list('node')].filter(
     (node) => (node.role === 'manager' || node.spec.Role === 'manager') && !kindsReadBy(node).includes(kind),
