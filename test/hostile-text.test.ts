@@ -289,6 +289,7 @@ const agentMessages: { readonly [K in AgentMessage['kind']]: Extract<AgentMessag
   describe: { kind: 'describe', description },
   beat: { kind: 'beat' },
   leaving: { kind: 'leaving' },
+  lease: { kind: 'lease', askedAt: 1, held: ['t0'], wanted: ['t0'] },
   status: { kind: 'status', reports: [{ taskId: 't0', status }] },
   networkAck: { kind: 'networkAck', version: 1, problems: [{ serviceId: 'web', networkId: 'app', message: 'no' }] },
   volumes: { kind: 'volumes', volumes: [{ name: 'data', usedBy: 'web.1', usedAt: 1 }] },

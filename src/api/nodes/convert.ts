@@ -37,7 +37,7 @@ function tlsInfo({ issuerName, issuerKey, trustRoot }: NodeCertificate) {
   return { TrustRoot: trustRoot, CertIssuerSubject: issuerName, CertIssuerPublicKey: issuerKey };
 }
 
-/** Fields that Docker does not have: addresses, certificate, network problems, readmission, brake. */
+/** Fields that Docker lacks: addresses, certificate, network problems, readmission, brake. */
 function ownFacts({ network, description, networkProblems = [], readmission, status }: Node) {
   const certificate = description?.certificate;
   if ([network, certificate, networkProblems[0], readmission, status.braked].every((fact) => fact === undefined))

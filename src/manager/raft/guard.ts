@@ -5,8 +5,8 @@
  * Only the leader's own answer counts; silence, errors and refusals change nothing. The answer also
  * has the address of a leader that joined after the end of this member's log.
  *
- * A member that has lost entries asks to be removed. It keeps its log until then: the leader refuses
- * while the others are no majority without it.
+ * A member that has lost entries asks to be removed. It keeps its log until then: the leader
+ * refuses while the others are no majority without it.
  */
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
