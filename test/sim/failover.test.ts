@@ -84,7 +84,8 @@ describe.each([1, 2, 3])('seed %i', (seed) => {
     await until(() => braked().length === 3, 5_000);
     const { meta, spec } = view().cluster() ?? expect.fail();
     const Labels = { 'tscluster.failover-brake': '0s' };
-    void leader().manager.backend.call('cluster.update', { version: meta.version, spec: { ...spec, Labels } });
+    const keys = { rotateWorkerToken: false, rotateManagerToken: false, rotateUnlockKey: false };
+    void leader().manager.backend.call('cluster.update', { version: meta.version, spec: { ...spec, Labels }, ...keys });
     await until(() => serving().length === 10, 5_000);
     expect(braked()).toEqual([]);
   });

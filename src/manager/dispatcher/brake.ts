@@ -60,6 +60,8 @@ export class Brake {
 
   /** Called when a node goes down. Returns whether it is braked. */
   catches(nodeId: string): boolean {
+    // It returned and fell silent again before the store knew of its return.
+    if (this.#options.view.get('node', nodeId)?.status.braked === true) return true;
     if (!this.#applies(nodeId) || !this.#areMany(1)) return false;
     this.#checkLater();
     return true;
