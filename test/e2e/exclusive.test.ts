@@ -13,7 +13,7 @@ let hosts: Hosts;
 let manager: Host;
 
 beforeAll(async () => {
-  hosts = await Hosts.up({ prefix: 'tsex', network: '10.187.0', count: 3 });
+  hosts = await Hosts.up({ prefix: 'tsex', network: '10.188.0', count: 3 });
   manager = hosts.host(1);
   await serveLocalImages(hosts);
   await hosts.host(2).start(['--allow', 'pid,privileged']);

@@ -170,7 +170,10 @@ describe('rights', () => {
       const image = url.startsWith('/images') ? 'busybox' : 'registry.test/a';
       const path = url.replace(':id', ids[noun] ?? 'thing').replace('*', `${image}/json`);
       const query = url === '/events' ? '?until=1' : url.endsWith('/logs') ? '?stdout=1' : '';
-      const payload = { Name: 'other', TaskTemplate: { ContainerSpec: { Image: 'nginx' } } };
+      const payload =
+        noun === 'nodes'
+          ? { Role: 'manager', Availability: 'drain' }
+          : { Name: 'other', TaskTemplate: { ContainerSpec: { Image: 'nginx' } } };
       const answer = await world.ask(reader, `${method} ${path}${query}`, method === 'POST' ? payload : undefined);
       const refusals: Readonly<Record<string, number>> = { '/volumes/:id': 404, '/containers/:id/kill': 409 };
       const expected = [right === 'full' ? 403 : (refusals[url] ?? 200)];

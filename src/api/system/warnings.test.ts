@@ -29,8 +29,8 @@ test('a node shows its own problems as they are now, and a manager also those th
   const problems = [{ message: 'firewall' }, { message: 'port', serviceId: 's' }, { message: 'link', networkId: 'n' }];
   const info = { nodeId: 'a', hostname: 'one', networks: networks('10.0.0.1', '10.0.0.2', problems) };
   const stored = [
-    { id: 'a', description: { hostname: 'one' }, networkProblems: [{ message: 'mended' }] },
-    { id: 'b', description: { hostname: 'two' }, networkProblems: [{ message: 'disk' }] },
+    { id: 'a', status: {}, description: { hostname: 'one' }, networkProblems: [{ message: 'mended' }] },
+    { id: 'b', status: {}, description: { hostname: 'two' }, networkProblems: [{ message: 'disk' }] },
   ];
   const view = { list: () => stored } as unknown as ClusterView;
   expect(problemWarnings(info, undefined)).toEqual(['node one: firewall']);

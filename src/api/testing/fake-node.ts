@@ -27,6 +27,7 @@ import type {
   RecoveryReport,
 } from '../../model/control.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
+import { readableKinds } from '../../model/kinds.ts';
 import type { Network, Node, Task } from '../../model/objects.ts';
 import { parseRegistryAuth } from '../../model/registry-auth.ts';
 import { TaskState } from '../../model/task-state.ts';
@@ -160,6 +161,7 @@ export class FakeNode implements NodeBackend {
         platform: { architecture: 'x86_64', os: 'linux' },
         resources: { NanoCPUs: 2e9, MemoryBytes: 2 ** 32 },
         engine: { version: '0.1.0', labels: {}, plugins: [] },
+        reads: readableKinds(),
       },
       status: { state: 'ready', message: '', addr: '10.0.0.9', since: 0 },
       ...overrides,
