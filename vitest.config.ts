@@ -66,6 +66,8 @@ type Suite = keyof typeof suites;
  * them, too.
  */
 const hangMs = 3_600_000;
+/** The same for a quick unit test, which takes seconds at most. */
+const unitHangMs = 120_000;
 
 /**
  * One suite's quick part, or what is `more`. Suites run one after the other, the quick ones first.
@@ -73,6 +75,7 @@ const hangMs = 3_600_000;
  */
 function project(suite: Suite, isMore: boolean) {
   const needsHosts = suite === 'contract' || suite === 'e2e';
+  const limitMs = suite === 'unit' && !isMore ? unitHangMs : hangMs;
   return {
     resolve: { conditions },
     ssr: { resolve: { conditions } },
@@ -82,8 +85,10 @@ function project(suite: Suite, isMore: boolean) {
       include: isMore ? more[suite] : [...suites[suite].include],
       exclude: isMore ? [] : more[suite],
       maxWorkers: availableParallelism(), // one less by default: half of a small machine
-      testTimeout: hangMs,
-      hookTimeout: hangMs,
+      testTimeout: limitMs,
+      hookTimeout: limitMs,
+      // Below the test's limit, so that a failure shows the last value.
+      expect: { poll: { timeout: 100_000 } },
       sequence: { groupOrder: Object.keys(suites).indexOf(suite) + (isMore ? 4 : 0) },
       ...(needsHosts && lacking !== undefined ? { runner: './test/skipped.ts' } : {}),
     },

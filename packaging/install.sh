@@ -23,6 +23,7 @@ check_host() {
   "$source/lib/tscluster/node" --version >/dev/null ||
     fail 'this archive needs Linux on @ARCH@ with glibc 2.28 or newer, and libstdc++'
   missing=
+# shellcheck disable=SC2043 # packaging fills in the list
   for program in @PROGRAMS@; do
     PATH=$PATH:/usr/sbin:/sbin command -v "$program" >/dev/null || missing="$missing $program"
   done

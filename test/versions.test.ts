@@ -35,20 +35,12 @@ import { releases } from './e2e/previous-version.ts';
 
 type Files = Readonly<Record<string, string | { readonly gzip: string }>>;
 
-interface Fixture {
-  /** The data directory of a manager with running tasks. */
-  readonly files: Files;
-  /** Of the release's API, by path. */
-  readonly answers: Readonly<Record<string, any>>;
-  /** By call and direction. */
-  readonly messages: Readonly<Record<string, readonly any[]>>;
-  /** The first release has neither. */
-  readonly backup?: string;
-  readonly locked?: { readonly key: string; readonly files: Files };
-}
-
 const names = releases.map((commit) => commit.slice(0, 7));
-const fixtureOf = (name: string): Fixture =>
+/**
+ * `files`: the data directory of a manager with running tasks. `answers`: of its API, by path.
+ * `messages`: by call and direction. `backup` and `locked`: not of the first release.
+ */
+const fixtureOf = (name: string) =>
   JSON.parse(readFileSync(new URL(`fixtures/versions/${name}.json`, import.meta.url), 'utf8'));
 const first = fixtureOf(names[0] ?? '');
 
@@ -86,7 +78,7 @@ async function storeIn(dataDir: string, unlockKey?: string) {
   return store;
 }
 
-function expectObjects({ view }: ReturnType<typeof createStore>, { answers }: Fixture): void {
+function expectObjects({ view }: ReturnType<typeof createStore>, { answers }): void {
   expect(view.cluster()?.rootCa.joinTokens.manager).toBe(answers['/swarm'].JoinTokens.Manager);
   for (const table of ['node', 'service', 'task', 'secret', 'config'] satisfies TableName[]) {
     const shown = answers[`/${table}s`];
@@ -94,17 +86,17 @@ function expectObjects({ view }: ReturnType<typeof createStore>, { answers }: Fi
     for (const { ID, CreatedAt } of shown) expect(view.get(table, ID)?.meta.createdAt).toBe(Date.parse(CreatedAt));
   }
   expect(view.secretByName('password')?.spec.Data).toBe(btoa('s3cret'));
-  expect(view.networkByName('shop')?.id).toBe(answers['/networks'].find(({ Name }: any) => Name === 'shop').Id);
+  expect(view.networkByName('shop')?.id).toBe(answers['/networks'].find(({ Name }) => Name === 'shop').Id);
 }
 
 /** One end of a stream, whose other end is the test. */
 function stream() {
-  const sent: any[] = [];
+  const sent = [];
   const end = {
     sent,
-    arrive: (_message: any) => {},
+    arrive: (_message) => {},
     send: (message: object) => sent.push(message) > 0,
-    onMessage: (handle: (message: any) => void) => void (end.arrive = handle),
+    onMessage: (handle) => void (end.arrive = handle),
     onClose: () => {},
     close: () => {},
   };
@@ -142,7 +134,7 @@ describe.each(names)('release %s', (name) => {
 
   test('left the tasks, networks, logs and volumes of a node', async () => {
     const dataDir = await opened(unpacked(files));
-    const running = answers['/tasks'].filter(({ Status }: any) => Status.State === 'running').map(({ ID }: any) => ID);
+    const running = answers['/tasks'].filter(({ Status }) => Status.State === 'running').map(({ ID }) => ID);
     const sandboxId = idsIn(/sandboxes\/(\w+)\/sandbox.json/).find((id) => running.includes(id)) ?? '';
     const db = createFileTaskDb({ path: join(dataDir, 'tasks') });
     onTestFinished(() => db.close());

@@ -93,6 +93,7 @@ export const programs: readonly Program[] = [
   { name: 'pgrep', package: 'procps', use: 'test', without: 'tests cannot look at processes' },
   { name: 'sysctl', package: 'procps', use: 'test', without: 'tests cannot change settings of the kernel' },
   { name: 'git', package: 'git', use: 'test', without: 'the rules about this repository are not checked' },
+  { name: 'shellcheck', package: 'shellcheck', use: 'test', without: 'shell scripts are not linted' },
   { name: 'debootstrap', package: 'debootstrap', use: 'peer', without: 'nothing is tried with Debian 13' },
   { name: 'zsh', package: 'zsh', use: 'peer', without: 'its completion is not tried' },
   { name: 'fish', package: 'fish', use: 'peer', without: 'its completion is not tried' },

@@ -293,7 +293,7 @@ describe('flipped bits', () => {
     await log.append(batch([entry(2, 1, data)]));
     await log.close();
     const files = await disk.files(directory);
-    const [path = '', bytes = new Uint8Array(0)] = [...files][0] ?? [];
+    const [path, bytes] = [...files][0] ?? [];
     const intact = plain((await reopened(files)).opened);
     const end = bytes.findLastIndex((byte) => byte !== 0) + 1;
     expect(end).toBeGreaterThan(start + 24);
@@ -311,7 +311,7 @@ describe('flipped bits', () => {
     for (let i = 1; i <= 30; i++) await log.append(batch([entry(i, 1, 'x'.repeat(456))]));
     await log.close();
     const written = await disk.files(directory);
-    const [path = '', bytes = new Uint8Array(0)] = [...written][0] ?? [];
+    const [path, bytes] = [...written][0] ?? [];
     for (let at = 512; at < 512 * 25; at += 512) {
       const damaged = new Map([[path, new Uint8Array(bytes).fill(0, at, at + 512)]]);
       await expect(reopened(damaged), String(at)).rejects.toMatchObject({ name: 'LogCorrupt' });
@@ -329,7 +329,7 @@ describe('flipped bits', () => {
 
   test('the refusal says where, and what to do', async () => {
     const { files } = await segmented();
-    const [path = '', bytes = new Uint8Array(0)] = [...files][0] ?? [];
+    const [path, bytes] = [...files][0] ?? [];
     bytes[100] = (bytes[100] ?? 0) ^ 1;
     await expect(reopened(files)).rejects.toThrow(
       new RegExp(`${path} is damaged at byte \\d+.*Nothing was changed.*under a new id`),

@@ -159,7 +159,7 @@ describe('a resumed snapshot', () => {
     const files = await disk.files(directory);
     await (await storeOn(disk).receive(incoming)).abort();
     expect(await partials(disk)).toEqual([]);
-    const [path = '', bytes = new Uint8Array(0)] = [...files][0] ?? [];
+    const [path, bytes] = [...files][0] ?? [];
     for (const [at, left] of [
       [3, 0],
       [20, 0],
