@@ -79,9 +79,9 @@ export class CoreLoop<R> {
 
   /** Stops the node, and closes the transport and the log. */
   async close(): Promise<void> {
-    const { mail, writes, sender, receiver, compaction, applier } = this.parts;
+    const { outbox, writes, sender, receiver, compaction, applier } = this.parts;
     if (!this.#stopped) {
-      mail.flushAll();
+      outbox.flushAll();
       writes.begin();
     }
     this.#stop(new NodeClosed());
@@ -95,11 +95,11 @@ export class CoreLoop<R> {
 
   #turn(): void {
     this.#guarded(() => {
-      const { metrics, inbox, core, inlet, reads, applier } = this.parts;
+      const { metrics, inbox, core, queue, reads, applier } = this.parts;
       metrics.turns += 1;
       this.#takeEvents();
       for (const message of inbox.take()) core.step(message);
-      inlet.take();
+      queue.take();
       reads.ask();
       this.#emptyCore();
       const isWriting = this.#sendAndWrite();
@@ -131,8 +131,8 @@ export class CoreLoop<R> {
    * begun.
    */
   #sendAndWrite(): boolean {
-    const { mail, writes } = this.parts;
-    mail.flush();
+    const { outbox, writes } = this.parts;
+    outbox.flush();
     if (!writes.hasUnbegun || this.#stopped) return false;
     writes.begin();
     return true;
@@ -196,10 +196,9 @@ export class CoreLoop<R> {
   }
 
   #changeState({ role, term, leader, transferee }: NonNullable<Ready['state']>): void {
-    const { observers, transfer, sender, compaction, metrics, mail } = this.parts;
+    const { observers, transfer, sender, compaction, metrics } = this.parts;
     const old = observers.state;
     transfer.saw(leader, transferee);
-    mail.flushAll(); // the next leader needs every entry
     if (old.role === role && old.term === term && old.leader === leader) return;
     if (role !== 'leader' && old.role === 'leader') {
       sender.stop();
@@ -210,8 +209,8 @@ export class CoreLoop<R> {
   }
 
   #post(message: Message): void {
-    const { mail, compaction, sender } = this.parts;
-    if (message.type !== 'snapshot') return mail.post(message);
+    const { outbox, compaction, sender } = this.parts;
+    if (message.type !== 'snapshot') return outbox.post(message);
     compaction.sending(message.to, message.snapshot.index);
     sender.send(message);
   }

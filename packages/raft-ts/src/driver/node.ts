@@ -65,13 +65,13 @@ export class RaftNode<R> {
    */
   propose(data: Uint8Array, options: AskOptions = {}): Promise<Outcome<R>> {
     return new Promise((resolve, reject) => {
-      const { inlet } = this.#parts;
+      const { queue } = this.#parts;
       if (this.#loop.isStopped) return reject(this.#closedError());
       if (data.length === 0) return reject(new RangeError('Cannot propose: the entry is empty'));
-      const refusal = inlet.refusal(data);
+      const refusal = queue.refusal(data);
       if (refusal !== undefined) return reject(refusal);
-      inlet.push(data, this.#waiter(resolve, reject, options));
-      this.#loop.wake(inlet.size === 1);
+      queue.push(data, this.#waiter(resolve, reject, options));
+      this.#loop.wake(queue.size === 1);
     });
   }
 
@@ -80,7 +80,7 @@ export class RaftNode<R> {
    * leader when a follower waits to apply an entry, e.g. after a write that it has forwarded.
    */
   announceCommit(): void {
-    this.#parts.mail.flushAll();
+    this.#parts.outbox.flushAll();
   }
 
   /**

@@ -70,9 +70,8 @@ export interface RaftNodeOptions<R> extends DeprecatedOptions {
    */
   readonly checkQuorum?: boolean;
   /**
-   * How long the leader may delay an append that only carries the commit index, and further entries
-   * for a follower that the last commit did not need. So the proposals under way may take this much
-   * longer when a follower stalls. `announceCommit` ends the delay. 0: no delay.
+   * How long the leader may delay an append without entries, which only carries the commit index.
+   * The next append may carry it as well, and `announceCommit` ends the delay. 0: no delay.
    */
   readonly commitDelayMs?: number;
   /** The node takes a snapshot after this many applied entries or bytes, whichever comes first. */

@@ -7,14 +7,14 @@ import { Contacts } from './contacts.ts';
 import { NodeClosed } from './errors.ts';
 import type { LoopHost } from './host.ts';
 import { Inbox } from './inbox.ts';
-import { Inlet } from './inlet.ts';
-import { Mail } from './mail.ts';
 import type { MemoryLog } from './memory-log.ts';
 import type { NodeMetrics } from './metrics.ts';
 import { Metrics } from './metrics.ts';
 import { Observers } from './observers.ts';
 import type { Settings } from './options.ts';
 import { coreConfigOf } from './options.ts';
+import { Outbox } from './outbox.ts';
+import { ProposalQueue } from './proposal-queue.ts';
 import { ReadBarriers } from './reads.ts';
 import type { RecoveredNode } from './recover.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
@@ -29,10 +29,10 @@ export interface Parts<R> {
   readonly observers: Observers;
   readonly contacts: Contacts;
   readonly inbox: Inbox;
-  readonly mail: Mail;
+  readonly outbox: Outbox;
   readonly writes: Writes;
   readonly applier: Applier<R>;
-  readonly inlet: Inlet<R>;
+  readonly queue: ProposalQueue<R>;
   readonly reads: ReadBarriers;
   readonly sender: SnapshotSender;
   readonly receiver: SnapshotReceiver;
@@ -44,13 +44,13 @@ export interface Parts<R> {
 export function partsOf<R>(settings: Settings<R>, { log, from, applied }: RecoveredNode, host: LoopHost): Parts<R> {
   const core = new RaftCore(coreConfigOf(settings), log, from);
   const metrics = new Metrics();
-  const mail = new Mail(settings, metrics, (peer) => core.matchOf(peer));
+  const outbox = new Outbox(settings, metrics);
   const applier = new Applier(settings, core, {
     ...host,
     metrics,
     applied,
     conf: from.conf,
-    beforeConfig: () => mail.flushAll(),
+    beforeConfig: () => outbox.flushAll(),
   });
   const sent = () => void compaction.prune().catch(host.fail);
   const sender = new SnapshotSender(settings, core, { ...host, metrics, sent });
@@ -62,10 +62,10 @@ export function partsOf<R>(settings: Settings<R>, { log, from, applied }: Recove
     observers: new Observers({ role: 'follower', term: from.hardState.term, leader: 0 }),
     contacts: new Contacts(settings),
     inbox: new Inbox(settings, metrics),
-    mail,
+    outbox,
     writes: new Writes(settings.log, metrics, host),
     applier,
-    inlet: new Inlet(settings, { core, pending: applier.proposals, metrics }),
+    queue: new ProposalQueue(settings, { core, pending: applier.proposals, metrics }),
     reads: new ReadBarriers(settings, core, metrics),
     sender,
     receiver: new SnapshotReceiver(settings, core, { ...host, metrics }),
@@ -77,22 +77,22 @@ export function partsOf<R>(settings: Settings<R>, { log, from, applied }: Recove
 
 /** Rejects all that wait. A snapshot that a closed node still sends ends when the loop closes. */
 export function stopParts<R>(parts: Parts<R>, reason: Error): void {
-  const { mail, inbox, inlet, applier, catchUps, compaction, reads, transfer, sender } = parts;
+  const { outbox, inbox, queue, applier, catchUps, compaction, reads, transfer, sender } = parts;
   const closed = reason instanceof NodeClosed ? reason : new NodeClosed({ cause: reason });
-  mail.clear();
+  outbox.clear();
   inbox.take();
   applier.failAll(reason);
-  for (const part of [inlet, catchUps, compaction, reads, transfer]) part.failAll(closed);
+  for (const part of [queue, catchUps, compaction, reads, transfer]) part.failAll(closed);
   if (reason !== closed) sender.stop();
 }
 
 export function metricsOf<R>(parts: Parts<R>): NodeMetrics {
-  const { core, inlet, applier, reads, inbox, writes, sender, log, metrics } = parts;
+  const { core, queue, applier, reads, inbox, writes, sender, log, metrics } = parts;
   const { commit, lastIndex, progress } = core.status();
   return {
     counters: metrics.counters(),
     gauges: {
-      queuedProposals: inlet.size,
+      queuedProposals: queue.size,
       pendingProposals: applier.proposals.size,
       waitingReads: reads.size,
       inboxMessages: inbox.size,

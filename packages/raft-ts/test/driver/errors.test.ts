@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { Inlet } from '../../src/driver/inlet.ts';
 import { Metrics } from '../../src/driver/metrics.ts';
 import { settingsOf } from '../../src/driver/options.ts';
 import { PendingEntries, Waiter } from '../../src/driver/pending.ts';
+import { ProposalQueue } from '../../src/driver/proposal-queue.ts';
 import type { Outcome, RaftCore, RaftNodeOptions } from '../../src/index.ts';
 import { NodeClosed, NotLeaderError, OutcomeUnknown, ProposalDropped, RaftFault, Superseded } from '../../src/index.ts';
 import { Cluster, three } from './cluster.ts';
@@ -171,14 +171,14 @@ describe('a fault', () => {
     const metrics = new Metrics();
     const pending = new PendingEntries<number>(metrics);
     const settings = settingsOf({ id: 1, limits: { maxMessageBytes: 1 } } as RaftNodeOptions<number>);
-    const inlet = new Inlet(settings, { core, pending, metrics });
+    const queue = new ProposalQueue(settings, { core, pending, metrics });
     const outcomes = [1, 2, 3].map((byte) =>
       new Promise<Outcome<number>>((resolve, reject) =>
-        inlet.push(new Uint8Array([byte]), new Waiter(resolve, reject, { beganMs: 0, deadlineMs: 1 })),
+        queue.push(new Uint8Array([byte]), new Waiter(resolve, reject, { beganMs: 0, deadlineMs: 1 })),
       ).catch((error: unknown) => error),
     );
-    expect(() => inlet.take()).toThrow('broken');
-    inlet.failAll(new NodeClosed());
+    expect(() => queue.take()).toThrow('broken');
+    queue.failAll(new NodeClosed());
     pending.failAll(new Error('broken'));
     const [first, ...rest] = await Promise.all(outcomes);
     expect(first).toBeInstanceOf(OutcomeUnknown);

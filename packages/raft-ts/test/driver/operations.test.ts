@@ -78,8 +78,7 @@ describe('forceNewCluster', () => {
 
 describe('metrics', () => {
   test('count what happened', async () => {
-    // Without the delay, each follower gets each entry in an append of its own.
-    const cluster = await three({ snapshotEveryEntries: 10, commitDelayMs: 0 });
+    const cluster = await three({ snapshotEveryEntries: 10 });
     const [id, follower = 0] = cluster.ids();
     for (let i = 0; i < 25; i++) await cluster.propose(String(i));
     await cluster.finish(cluster.node(id).readBarrier());

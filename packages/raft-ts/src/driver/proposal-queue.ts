@@ -13,7 +13,7 @@ interface Proposal<R> {
 
 const groupEntries = 4096;
 
-export class Inlet<R> {
+export class ProposalQueue<R> {
   readonly #settings: Settings<R>;
   readonly #core: RaftCore;
   readonly #pending: PendingEntries<R>;
