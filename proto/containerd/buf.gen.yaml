@@ -6,7 +6,7 @@ plugins:
       - outputServices=grpc-js
       - outputClientImpl=false
       - outputJsonMethods=false
-      - outputPartialMethods=true
+      - outputPartialMethods=false
       - forceLong=number
       - importSuffix=.ts
       - esModuleInterop=true

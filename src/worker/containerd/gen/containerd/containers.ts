@@ -197,34 +197,6 @@ export const Container: MessageFns<Container> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Container>): Container {
-    return Container.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Container>): Container {
-    const message = createBaseContainer();
-    message.id = object.id ?? "";
-    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
-      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
-        if (value !== undefined) {
-          acc[key] = globalThis.String(value);
-        }
-        return acc;
-      },
-      {},
-    );
-    message.image = object.image ?? "";
-    message.runtime = (object.runtime !== undefined && object.runtime !== null)
-      ? Container_Runtime.fromPartial(object.runtime)
-      : undefined;
-    message.spec = (object.spec !== undefined && object.spec !== null) ? Any.fromPartial(object.spec) : undefined;
-    message.snapshotter = object.snapshotter ?? "";
-    message.snapshotKey = object.snapshotKey ?? "";
-    message.createdAt = (object.createdAt !== undefined && object.createdAt !== null)
-      ? Timestamp.fromPartial(object.createdAt)
-      : undefined;
-    return message;
-  },
 };
 
 function createBaseContainer_Runtime(): Container_Runtime {
@@ -281,18 +253,6 @@ export const Container_Runtime: MessageFns<Container_Runtime> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<Container_Runtime>): Container_Runtime {
-    return Container_Runtime.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Container_Runtime>): Container_Runtime {
-    const message = createBaseContainer_Runtime();
-    message.name = object.name ?? "";
-    message.options = (object.options !== undefined && object.options !== null)
-      ? Any.fromPartial(object.options)
-      : undefined;
-    return message;
   },
 };
 
@@ -351,16 +311,6 @@ export const Container_LabelsEntry: MessageFns<Container_LabelsEntry> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Container_LabelsEntry>): Container_LabelsEntry {
-    return Container_LabelsEntry.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Container_LabelsEntry>): Container_LabelsEntry {
-    const message = createBaseContainer_LabelsEntry();
-    message.key = object.key ?? "";
-    message.value = object.value ?? "";
-    return message;
-  },
 };
 
 function createBaseGetContainerRequest(): GetContainerRequest {
@@ -406,15 +356,6 @@ export const GetContainerRequest: MessageFns<GetContainerRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<GetContainerRequest>): GetContainerRequest {
-    return GetContainerRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<GetContainerRequest>): GetContainerRequest {
-    const message = createBaseGetContainerRequest();
-    message.id = object.id ?? "";
-    return message;
   },
 };
 
@@ -462,17 +403,6 @@ export const GetContainerResponse: MessageFns<GetContainerResponse> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<GetContainerResponse>): GetContainerResponse {
-    return GetContainerResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<GetContainerResponse>): GetContainerResponse {
-    const message = createBaseGetContainerResponse();
-    message.container = (object.container !== undefined && object.container !== null)
-      ? Container.fromPartial(object.container)
-      : undefined;
-    return message;
-  },
 };
 
 function createBaseListContainersRequest(): ListContainersRequest {
@@ -518,15 +448,6 @@ export const ListContainersRequest: MessageFns<ListContainersRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<ListContainersRequest>): ListContainersRequest {
-    return ListContainersRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<ListContainersRequest>): ListContainersRequest {
-    const message = createBaseListContainersRequest();
-    message.filters = object.filters?.map((e) => e) || [];
-    return message;
   },
 };
 
@@ -574,17 +495,6 @@ export const ListContainerMessage: MessageFns<ListContainerMessage> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<ListContainerMessage>): ListContainerMessage {
-    return ListContainerMessage.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<ListContainerMessage>): ListContainerMessage {
-    const message = createBaseListContainerMessage();
-    message.container = (object.container !== undefined && object.container !== null)
-      ? Container.fromPartial(object.container)
-      : undefined;
-    return message;
-  },
 };
 
 function createBaseCreateContainerRequest(): CreateContainerRequest {
@@ -630,17 +540,6 @@ export const CreateContainerRequest: MessageFns<CreateContainerRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<CreateContainerRequest>): CreateContainerRequest {
-    return CreateContainerRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<CreateContainerRequest>): CreateContainerRequest {
-    const message = createBaseCreateContainerRequest();
-    message.container = (object.container !== undefined && object.container !== null)
-      ? Container.fromPartial(object.container)
-      : undefined;
-    return message;
   },
 };
 
@@ -688,17 +587,6 @@ export const CreateContainerResponse: MessageFns<CreateContainerResponse> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<CreateContainerResponse>): CreateContainerResponse {
-    return CreateContainerResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<CreateContainerResponse>): CreateContainerResponse {
-    const message = createBaseCreateContainerResponse();
-    message.container = (object.container !== undefined && object.container !== null)
-      ? Container.fromPartial(object.container)
-      : undefined;
-    return message;
-  },
 };
 
 function createBaseDeleteContainerRequest(): DeleteContainerRequest {
@@ -744,15 +632,6 @@ export const DeleteContainerRequest: MessageFns<DeleteContainerRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<DeleteContainerRequest>): DeleteContainerRequest {
-    return DeleteContainerRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<DeleteContainerRequest>): DeleteContainerRequest {
-    const message = createBaseDeleteContainerRequest();
-    message.id = object.id ?? "";
-    return message;
   },
 };
 
@@ -809,17 +688,7 @@ export interface ContainersServer extends UntypedServiceImplementation {
   delete: handleUnaryCall<DeleteContainerRequest, Empty>;
 }
 
-type Builtin = Date | Function | Uint8Array | string | number | boolean | undefined;
-
-export type DeepPartial<T> = T extends Builtin ? T
-  : T extends globalThis.Array<infer U> ? globalThis.Array<DeepPartial<U>>
-  : T extends ReadonlyArray<infer U> ? ReadonlyArray<DeepPartial<U>>
-  : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
-  : Partial<T>;
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create(base?: DeepPartial<T>): T;
-  fromPartial(object: DeepPartial<T>): T;
 }

@@ -163,25 +163,6 @@ export const Info: MessageFns<Info> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Info>): Info {
-    return Info.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Info>): Info {
-    const message = createBaseInfo();
-    message.digest = object.digest ?? "";
-    message.size = object.size ?? 0;
-    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
-      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
-        if (value !== undefined) {
-          acc[key] = globalThis.String(value);
-        }
-        return acc;
-      },
-      {},
-    );
-    return message;
-  },
 };
 
 function createBaseInfo_LabelsEntry(): Info_LabelsEntry {
@@ -239,16 +220,6 @@ export const Info_LabelsEntry: MessageFns<Info_LabelsEntry> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Info_LabelsEntry>): Info_LabelsEntry {
-    return Info_LabelsEntry.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Info_LabelsEntry>): Info_LabelsEntry {
-    const message = createBaseInfo_LabelsEntry();
-    message.key = object.key ?? "";
-    message.value = object.value ?? "";
-    return message;
-  },
 };
 
 function createBaseInfoRequest(): InfoRequest {
@@ -295,15 +266,6 @@ export const InfoRequest: MessageFns<InfoRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<InfoRequest>): InfoRequest {
-    return InfoRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<InfoRequest>): InfoRequest {
-    const message = createBaseInfoRequest();
-    message.digest = object.digest ?? "";
-    return message;
-  },
 };
 
 function createBaseInfoResponse(): InfoResponse {
@@ -349,15 +311,6 @@ export const InfoResponse: MessageFns<InfoResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<InfoResponse>): InfoResponse {
-    return InfoResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<InfoResponse>): InfoResponse {
-    const message = createBaseInfoResponse();
-    message.info = (object.info !== undefined && object.info !== null) ? Info.fromPartial(object.info) : undefined;
-    return message;
   },
 };
 
@@ -416,16 +369,6 @@ export const UpdateRequest: MessageFns<UpdateRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<UpdateRequest>): UpdateRequest {
-    return UpdateRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<UpdateRequest>): UpdateRequest {
-    const message = createBaseUpdateRequest();
-    message.info = (object.info !== undefined && object.info !== null) ? Info.fromPartial(object.info) : undefined;
-    message.updateMask = object.updateMask ?? undefined;
-    return message;
-  },
 };
 
 function createBaseUpdateResponse(): UpdateResponse {
@@ -471,15 +414,6 @@ export const UpdateResponse: MessageFns<UpdateResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<UpdateResponse>): UpdateResponse {
-    return UpdateResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<UpdateResponse>): UpdateResponse {
-    const message = createBaseUpdateResponse();
-    message.info = (object.info !== undefined && object.info !== null) ? Info.fromPartial(object.info) : undefined;
-    return message;
   },
 };
 
@@ -549,17 +483,6 @@ export const ReadContentRequest: MessageFns<ReadContentRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<ReadContentRequest>): ReadContentRequest {
-    return ReadContentRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<ReadContentRequest>): ReadContentRequest {
-    const message = createBaseReadContentRequest();
-    message.digest = object.digest ?? "";
-    message.offset = object.offset ?? 0;
-    message.size = object.size ?? 0;
-    return message;
-  },
 };
 
 function createBaseReadContentResponse(): ReadContentResponse {
@@ -616,16 +539,6 @@ export const ReadContentResponse: MessageFns<ReadContentResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<ReadContentResponse>): ReadContentResponse {
-    return ReadContentResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<ReadContentResponse>): ReadContentResponse {
-    const message = createBaseReadContentResponse();
-    message.offset = object.offset ?? 0;
-    message.data = object.data ?? Buffer.alloc(0);
-    return message;
   },
 };
 
@@ -742,29 +655,6 @@ export const WriteContentRequest: MessageFns<WriteContentRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<WriteContentRequest>): WriteContentRequest {
-    return WriteContentRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<WriteContentRequest>): WriteContentRequest {
-    const message = createBaseWriteContentRequest();
-    message.action = object.action ?? 0;
-    message.ref = object.ref ?? "";
-    message.total = object.total ?? 0;
-    message.expected = object.expected ?? "";
-    message.offset = object.offset ?? 0;
-    message.data = object.data ?? Buffer.alloc(0);
-    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
-      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
-        if (value !== undefined) {
-          acc[key] = globalThis.String(value);
-        }
-        return acc;
-      },
-      {},
-    );
-    return message;
-  },
 };
 
 function createBaseWriteContentRequest_LabelsEntry(): WriteContentRequest_LabelsEntry {
@@ -821,16 +711,6 @@ export const WriteContentRequest_LabelsEntry: MessageFns<WriteContentRequest_Lab
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<WriteContentRequest_LabelsEntry>): WriteContentRequest_LabelsEntry {
-    return WriteContentRequest_LabelsEntry.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<WriteContentRequest_LabelsEntry>): WriteContentRequest_LabelsEntry {
-    const message = createBaseWriteContentRequest_LabelsEntry();
-    message.key = object.key ?? "";
-    message.value = object.value ?? "";
-    return message;
   },
 };
 
@@ -911,18 +791,6 @@ export const WriteContentResponse: MessageFns<WriteContentResponse> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<WriteContentResponse>): WriteContentResponse {
-    return WriteContentResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<WriteContentResponse>): WriteContentResponse {
-    const message = createBaseWriteContentResponse();
-    message.action = object.action ?? 0;
-    message.offset = object.offset ?? 0;
-    message.total = object.total ?? 0;
-    message.digest = object.digest ?? "";
-    return message;
-  },
 };
 
 function createBaseAbortRequest(): AbortRequest {
@@ -968,15 +836,6 @@ export const AbortRequest: MessageFns<AbortRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<AbortRequest>): AbortRequest {
-    return AbortRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<AbortRequest>): AbortRequest {
-    const message = createBaseAbortRequest();
-    message.ref = object.ref ?? "";
-    return message;
   },
 };
 
@@ -1038,14 +897,6 @@ export interface ContentServer extends UntypedServiceImplementation {
   abort: handleUnaryCall<AbortRequest, Empty>;
 }
 
-type Builtin = Date | Function | Uint8Array | string | number | boolean | undefined;
-
-export type DeepPartial<T> = T extends Builtin ? T
-  : T extends globalThis.Array<infer U> ? globalThis.Array<DeepPartial<U>>
-  : T extends ReadonlyArray<infer U> ? ReadonlyArray<DeepPartial<U>>
-  : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
-  : Partial<T>;
-
 function longToNumber(int64: { toString(): string }): number {
   const num = globalThis.Number(int64.toString());
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
@@ -1060,6 +911,4 @@ function longToNumber(int64: { toString(): string }): number {
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create(base?: DeepPartial<T>): T;
-  fromPartial(object: DeepPartial<T>): T;
 }

@@ -77,18 +77,6 @@ export const ApplyRequest: MessageFns<ApplyRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<ApplyRequest>): ApplyRequest {
-    return ApplyRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<ApplyRequest>): ApplyRequest {
-    const message = createBaseApplyRequest();
-    message.diff = (object.diff !== undefined && object.diff !== null)
-      ? Descriptor.fromPartial(object.diff)
-      : undefined;
-    message.mounts = object.mounts?.map((e) => Mount.fromPartial(e)) || [];
-    return message;
-  },
 };
 
 function createBaseApplyResponse(): ApplyResponse {
@@ -135,17 +123,6 @@ export const ApplyResponse: MessageFns<ApplyResponse> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<ApplyResponse>): ApplyResponse {
-    return ApplyResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<ApplyResponse>): ApplyResponse {
-    const message = createBaseApplyResponse();
-    message.applied = (object.applied !== undefined && object.applied !== null)
-      ? Descriptor.fromPartial(object.applied)
-      : undefined;
-    return message;
-  },
 };
 
 export type DiffService = typeof DiffService;
@@ -165,17 +142,7 @@ export interface DiffServer extends UntypedServiceImplementation {
   apply: handleUnaryCall<ApplyRequest, ApplyResponse>;
 }
 
-type Builtin = Date | Function | Uint8Array | string | number | boolean | undefined;
-
-export type DeepPartial<T> = T extends Builtin ? T
-  : T extends globalThis.Array<infer U> ? globalThis.Array<DeepPartial<U>>
-  : T extends ReadonlyArray<infer U> ? ReadonlyArray<DeepPartial<U>>
-  : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
-  : Partial<T>;
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create(base?: DeepPartial<T>): T;
-  fromPartial(object: DeepPartial<T>): T;
 }

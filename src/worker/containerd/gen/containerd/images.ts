@@ -146,30 +146,6 @@ export const Image: MessageFns<Image> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Image>): Image {
-    return Image.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Image>): Image {
-    const message = createBaseImage();
-    message.name = object.name ?? "";
-    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
-      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
-        if (value !== undefined) {
-          acc[key] = globalThis.String(value);
-        }
-        return acc;
-      },
-      {},
-    );
-    message.target = (object.target !== undefined && object.target !== null)
-      ? Descriptor.fromPartial(object.target)
-      : undefined;
-    message.createdAt = (object.createdAt !== undefined && object.createdAt !== null)
-      ? Timestamp.fromPartial(object.createdAt)
-      : undefined;
-    return message;
-  },
 };
 
 function createBaseImage_LabelsEntry(): Image_LabelsEntry {
@@ -227,16 +203,6 @@ export const Image_LabelsEntry: MessageFns<Image_LabelsEntry> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Image_LabelsEntry>): Image_LabelsEntry {
-    return Image_LabelsEntry.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Image_LabelsEntry>): Image_LabelsEntry {
-    const message = createBaseImage_LabelsEntry();
-    message.key = object.key ?? "";
-    message.value = object.value ?? "";
-    return message;
-  },
 };
 
 function createBaseGetImageRequest(): GetImageRequest {
@@ -282,15 +248,6 @@ export const GetImageRequest: MessageFns<GetImageRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<GetImageRequest>): GetImageRequest {
-    return GetImageRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<GetImageRequest>): GetImageRequest {
-    const message = createBaseGetImageRequest();
-    message.name = object.name ?? "";
-    return message;
   },
 };
 
@@ -338,15 +295,6 @@ export const GetImageResponse: MessageFns<GetImageResponse> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<GetImageResponse>): GetImageResponse {
-    return GetImageResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<GetImageResponse>): GetImageResponse {
-    const message = createBaseGetImageResponse();
-    message.image = (object.image !== undefined && object.image !== null) ? Image.fromPartial(object.image) : undefined;
-    return message;
-  },
 };
 
 function createBaseListImagesRequest(): ListImagesRequest {
@@ -392,15 +340,6 @@ export const ListImagesRequest: MessageFns<ListImagesRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<ListImagesRequest>): ListImagesRequest {
-    return ListImagesRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<ListImagesRequest>): ListImagesRequest {
-    const message = createBaseListImagesRequest();
-    message.filters = object.filters?.map((e) => e) || [];
-    return message;
   },
 };
 
@@ -448,15 +387,6 @@ export const ListImagesResponse: MessageFns<ListImagesResponse> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<ListImagesResponse>): ListImagesResponse {
-    return ListImagesResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<ListImagesResponse>): ListImagesResponse {
-    const message = createBaseListImagesResponse();
-    message.images = object.images?.map((e) => Image.fromPartial(e)) || [];
-    return message;
-  },
 };
 
 function createBaseCreateImageRequest(): CreateImageRequest {
@@ -503,15 +433,6 @@ export const CreateImageRequest: MessageFns<CreateImageRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<CreateImageRequest>): CreateImageRequest {
-    return CreateImageRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<CreateImageRequest>): CreateImageRequest {
-    const message = createBaseCreateImageRequest();
-    message.image = (object.image !== undefined && object.image !== null) ? Image.fromPartial(object.image) : undefined;
-    return message;
-  },
 };
 
 function createBaseCreateImageResponse(): CreateImageResponse {
@@ -557,15 +478,6 @@ export const CreateImageResponse: MessageFns<CreateImageResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<CreateImageResponse>): CreateImageResponse {
-    return CreateImageResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<CreateImageResponse>): CreateImageResponse {
-    const message = createBaseCreateImageResponse();
-    message.image = (object.image !== undefined && object.image !== null) ? Image.fromPartial(object.image) : undefined;
-    return message;
   },
 };
 
@@ -624,16 +536,6 @@ export const UpdateImageRequest: MessageFns<UpdateImageRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<UpdateImageRequest>): UpdateImageRequest {
-    return UpdateImageRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<UpdateImageRequest>): UpdateImageRequest {
-    const message = createBaseUpdateImageRequest();
-    message.image = (object.image !== undefined && object.image !== null) ? Image.fromPartial(object.image) : undefined;
-    message.updateMask = object.updateMask ?? undefined;
-    return message;
-  },
 };
 
 function createBaseUpdateImageResponse(): UpdateImageResponse {
@@ -679,15 +581,6 @@ export const UpdateImageResponse: MessageFns<UpdateImageResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<UpdateImageResponse>): UpdateImageResponse {
-    return UpdateImageResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<UpdateImageResponse>): UpdateImageResponse {
-    const message = createBaseUpdateImageResponse();
-    message.image = (object.image !== undefined && object.image !== null) ? Image.fromPartial(object.image) : undefined;
-    return message;
   },
 };
 
@@ -745,16 +638,6 @@ export const DeleteImageRequest: MessageFns<DeleteImageRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<DeleteImageRequest>): DeleteImageRequest {
-    return DeleteImageRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<DeleteImageRequest>): DeleteImageRequest {
-    const message = createBaseDeleteImageRequest();
-    message.name = object.name ?? "";
-    message.sync = object.sync ?? false;
-    return message;
   },
 };
 
@@ -815,17 +698,7 @@ export interface ImagesServer extends UntypedServiceImplementation {
   delete: handleUnaryCall<DeleteImageRequest, Empty>;
 }
 
-type Builtin = Date | Function | Uint8Array | string | number | boolean | undefined;
-
-export type DeepPartial<T> = T extends Builtin ? T
-  : T extends globalThis.Array<infer U> ? globalThis.Array<DeepPartial<U>>
-  : T extends ReadonlyArray<infer U> ? ReadonlyArray<DeepPartial<U>>
-  : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
-  : Partial<T>;
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create(base?: DeepPartial<T>): T;
-  fromPartial(object: DeepPartial<T>): T;
 }

@@ -93,16 +93,6 @@ export const InitError: MessageFns<InitError> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<InitError>): InitError {
-    return InitError.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<InitError>): InitError {
-    const message = createBaseInitError();
-    message.code = object.code ?? 0;
-    message.message = object.message ?? "";
-    return message;
-  },
 };
 
 function createBasePlugin(): Plugin {
@@ -185,28 +175,6 @@ export const Plugin: MessageFns<Plugin> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Plugin>): Plugin {
-    return Plugin.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Plugin>): Plugin {
-    const message = createBasePlugin();
-    message.type = object.type ?? "";
-    message.id = object.id ?? "";
-    message.exports = (globalThis.Object.entries(object.exports ?? {}) as [string, string][]).reduce(
-      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
-        if (value !== undefined) {
-          acc[key] = globalThis.String(value);
-        }
-        return acc;
-      },
-      {},
-    );
-    message.initErr = (object.initErr !== undefined && object.initErr !== null)
-      ? InitError.fromPartial(object.initErr)
-      : undefined;
-    return message;
-  },
 };
 
 function createBasePlugin_ExportsEntry(): Plugin_ExportsEntry {
@@ -264,16 +232,6 @@ export const Plugin_ExportsEntry: MessageFns<Plugin_ExportsEntry> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Plugin_ExportsEntry>): Plugin_ExportsEntry {
-    return Plugin_ExportsEntry.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Plugin_ExportsEntry>): Plugin_ExportsEntry {
-    const message = createBasePlugin_ExportsEntry();
-    message.key = object.key ?? "";
-    message.value = object.value ?? "";
-    return message;
-  },
 };
 
 function createBasePluginsRequest(): PluginsRequest {
@@ -319,15 +277,6 @@ export const PluginsRequest: MessageFns<PluginsRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<PluginsRequest>): PluginsRequest {
-    return PluginsRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<PluginsRequest>): PluginsRequest {
-    const message = createBasePluginsRequest();
-    message.filters = object.filters?.map((e) => e) || [];
-    return message;
   },
 };
 
@@ -375,15 +324,6 @@ export const PluginsResponse: MessageFns<PluginsResponse> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<PluginsResponse>): PluginsResponse {
-    return PluginsResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<PluginsResponse>): PluginsResponse {
-    const message = createBasePluginsResponse();
-    message.plugins = object.plugins?.map((e) => Plugin.fromPartial(e)) || [];
-    return message;
-  },
 };
 
 export type IntrospectionService = typeof IntrospectionService;
@@ -403,17 +343,7 @@ export interface IntrospectionServer extends UntypedServiceImplementation {
   plugins: handleUnaryCall<PluginsRequest, PluginsResponse>;
 }
 
-type Builtin = Date | Function | Uint8Array | string | number | boolean | undefined;
-
-export type DeepPartial<T> = T extends Builtin ? T
-  : T extends globalThis.Array<infer U> ? globalThis.Array<DeepPartial<U>>
-  : T extends ReadonlyArray<infer U> ? ReadonlyArray<DeepPartial<U>>
-  : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
-  : Partial<T>;
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create(base?: DeepPartial<T>): T;
-  fromPartial(object: DeepPartial<T>): T;
 }

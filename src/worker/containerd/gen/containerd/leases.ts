@@ -110,24 +110,6 @@ export const Lease: MessageFns<Lease> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Lease>): Lease {
-    return Lease.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Lease>): Lease {
-    const message = createBaseLease();
-    message.id = object.id ?? "";
-    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
-      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
-        if (value !== undefined) {
-          acc[key] = globalThis.String(value);
-        }
-        return acc;
-      },
-      {},
-    );
-    return message;
-  },
 };
 
 function createBaseLease_LabelsEntry(): Lease_LabelsEntry {
@@ -184,16 +166,6 @@ export const Lease_LabelsEntry: MessageFns<Lease_LabelsEntry> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<Lease_LabelsEntry>): Lease_LabelsEntry {
-    return Lease_LabelsEntry.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Lease_LabelsEntry>): Lease_LabelsEntry {
-    const message = createBaseLease_LabelsEntry();
-    message.key = object.key ?? "";
-    message.value = object.value ?? "";
-    return message;
   },
 };
 
@@ -255,24 +227,6 @@ export const CreateRequest: MessageFns<CreateRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<CreateRequest>): CreateRequest {
-    return CreateRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<CreateRequest>): CreateRequest {
-    const message = createBaseCreateRequest();
-    message.id = object.id ?? "";
-    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
-      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
-        if (value !== undefined) {
-          acc[key] = globalThis.String(value);
-        }
-        return acc;
-      },
-      {},
-    );
-    return message;
-  },
 };
 
 function createBaseCreateRequest_LabelsEntry(): CreateRequest_LabelsEntry {
@@ -330,16 +284,6 @@ export const CreateRequest_LabelsEntry: MessageFns<CreateRequest_LabelsEntry> = 
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<CreateRequest_LabelsEntry>): CreateRequest_LabelsEntry {
-    return CreateRequest_LabelsEntry.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<CreateRequest_LabelsEntry>): CreateRequest_LabelsEntry {
-    const message = createBaseCreateRequest_LabelsEntry();
-    message.key = object.key ?? "";
-    message.value = object.value ?? "";
-    return message;
-  },
 };
 
 function createBaseCreateResponse(): CreateResponse {
@@ -385,15 +329,6 @@ export const CreateResponse: MessageFns<CreateResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<CreateResponse>): CreateResponse {
-    return CreateResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<CreateResponse>): CreateResponse {
-    const message = createBaseCreateResponse();
-    message.lease = (object.lease !== undefined && object.lease !== null) ? Lease.fromPartial(object.lease) : undefined;
-    return message;
   },
 };
 
@@ -452,16 +387,6 @@ export const DeleteRequest: MessageFns<DeleteRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<DeleteRequest>): DeleteRequest {
-    return DeleteRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<DeleteRequest>): DeleteRequest {
-    const message = createBaseDeleteRequest();
-    message.id = object.id ?? "";
-    message.sync = object.sync ?? false;
-    return message;
-  },
 };
 
 function createBaseResource(): Resource {
@@ -518,16 +443,6 @@ export const Resource: MessageFns<Resource> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<Resource>): Resource {
-    return Resource.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Resource>): Resource {
-    const message = createBaseResource();
-    message.id = object.id ?? "";
-    message.type = object.type ?? "";
-    return message;
   },
 };
 
@@ -586,18 +501,6 @@ export const AddResourceRequest: MessageFns<AddResourceRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<AddResourceRequest>): AddResourceRequest {
-    return AddResourceRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<AddResourceRequest>): AddResourceRequest {
-    const message = createBaseAddResourceRequest();
-    message.id = object.id ?? "";
-    message.resource = (object.resource !== undefined && object.resource !== null)
-      ? Resource.fromPartial(object.resource)
-      : undefined;
-    return message;
-  },
 };
 
 export type LeasesService = typeof LeasesService;
@@ -637,17 +540,7 @@ export interface LeasesServer extends UntypedServiceImplementation {
   delete: handleUnaryCall<DeleteRequest, Empty>;
 }
 
-type Builtin = Date | Function | Uint8Array | string | number | boolean | undefined;
-
-export type DeepPartial<T> = T extends Builtin ? T
-  : T extends globalThis.Array<infer U> ? globalThis.Array<DeepPartial<U>>
-  : T extends ReadonlyArray<infer U> ? ReadonlyArray<DeepPartial<U>>
-  : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
-  : Partial<T>;
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create(base?: DeepPartial<T>): T;
-  fromPartial(object: DeepPartial<T>): T;
 }

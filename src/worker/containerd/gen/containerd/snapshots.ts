@@ -181,26 +181,6 @@ export const PrepareSnapshotRequest: MessageFns<PrepareSnapshotRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<PrepareSnapshotRequest>): PrepareSnapshotRequest {
-    return PrepareSnapshotRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<PrepareSnapshotRequest>): PrepareSnapshotRequest {
-    const message = createBasePrepareSnapshotRequest();
-    message.snapshotter = object.snapshotter ?? "";
-    message.key = object.key ?? "";
-    message.parent = object.parent ?? "";
-    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
-      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
-        if (value !== undefined) {
-          acc[key] = globalThis.String(value);
-        }
-        return acc;
-      },
-      {},
-    );
-    return message;
-  },
 };
 
 function createBasePrepareSnapshotRequest_LabelsEntry(): PrepareSnapshotRequest_LabelsEntry {
@@ -258,16 +238,6 @@ export const PrepareSnapshotRequest_LabelsEntry: MessageFns<PrepareSnapshotReque
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<PrepareSnapshotRequest_LabelsEntry>): PrepareSnapshotRequest_LabelsEntry {
-    return PrepareSnapshotRequest_LabelsEntry.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<PrepareSnapshotRequest_LabelsEntry>): PrepareSnapshotRequest_LabelsEntry {
-    const message = createBasePrepareSnapshotRequest_LabelsEntry();
-    message.key = object.key ?? "";
-    message.value = object.value ?? "";
-    return message;
-  },
 };
 
 function createBasePrepareSnapshotResponse(): PrepareSnapshotResponse {
@@ -313,15 +283,6 @@ export const PrepareSnapshotResponse: MessageFns<PrepareSnapshotResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<PrepareSnapshotResponse>): PrepareSnapshotResponse {
-    return PrepareSnapshotResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<PrepareSnapshotResponse>): PrepareSnapshotResponse {
-    const message = createBasePrepareSnapshotResponse();
-    message.mounts = object.mounts?.map((e) => Mount.fromPartial(e)) || [];
-    return message;
   },
 };
 
@@ -405,26 +366,6 @@ export const ViewSnapshotRequest: MessageFns<ViewSnapshotRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<ViewSnapshotRequest>): ViewSnapshotRequest {
-    return ViewSnapshotRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<ViewSnapshotRequest>): ViewSnapshotRequest {
-    const message = createBaseViewSnapshotRequest();
-    message.snapshotter = object.snapshotter ?? "";
-    message.key = object.key ?? "";
-    message.parent = object.parent ?? "";
-    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
-      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
-        if (value !== undefined) {
-          acc[key] = globalThis.String(value);
-        }
-        return acc;
-      },
-      {},
-    );
-    return message;
-  },
 };
 
 function createBaseViewSnapshotRequest_LabelsEntry(): ViewSnapshotRequest_LabelsEntry {
@@ -482,16 +423,6 @@ export const ViewSnapshotRequest_LabelsEntry: MessageFns<ViewSnapshotRequest_Lab
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<ViewSnapshotRequest_LabelsEntry>): ViewSnapshotRequest_LabelsEntry {
-    return ViewSnapshotRequest_LabelsEntry.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<ViewSnapshotRequest_LabelsEntry>): ViewSnapshotRequest_LabelsEntry {
-    const message = createBaseViewSnapshotRequest_LabelsEntry();
-    message.key = object.key ?? "";
-    message.value = object.value ?? "";
-    return message;
-  },
 };
 
 function createBaseViewSnapshotResponse(): ViewSnapshotResponse {
@@ -537,15 +468,6 @@ export const ViewSnapshotResponse: MessageFns<ViewSnapshotResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<ViewSnapshotResponse>): ViewSnapshotResponse {
-    return ViewSnapshotResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<ViewSnapshotResponse>): ViewSnapshotResponse {
-    const message = createBaseViewSnapshotResponse();
-    message.mounts = object.mounts?.map((e) => Mount.fromPartial(e)) || [];
-    return message;
   },
 };
 
@@ -604,16 +526,6 @@ export const MountsRequest: MessageFns<MountsRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<MountsRequest>): MountsRequest {
-    return MountsRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<MountsRequest>): MountsRequest {
-    const message = createBaseMountsRequest();
-    message.snapshotter = object.snapshotter ?? "";
-    message.key = object.key ?? "";
-    return message;
-  },
 };
 
 function createBaseMountsResponse(): MountsResponse {
@@ -659,15 +571,6 @@ export const MountsResponse: MessageFns<MountsResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<MountsResponse>): MountsResponse {
-    return MountsResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<MountsResponse>): MountsResponse {
-    const message = createBaseMountsResponse();
-    message.mounts = object.mounts?.map((e) => Mount.fromPartial(e)) || [];
-    return message;
   },
 };
 
@@ -725,16 +628,6 @@ export const RemoveSnapshotRequest: MessageFns<RemoveSnapshotRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<RemoveSnapshotRequest>): RemoveSnapshotRequest {
-    return RemoveSnapshotRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<RemoveSnapshotRequest>): RemoveSnapshotRequest {
-    const message = createBaseRemoveSnapshotRequest();
-    message.snapshotter = object.snapshotter ?? "";
-    message.key = object.key ?? "";
-    return message;
   },
 };
 
@@ -818,26 +711,6 @@ export const CommitSnapshotRequest: MessageFns<CommitSnapshotRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<CommitSnapshotRequest>): CommitSnapshotRequest {
-    return CommitSnapshotRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<CommitSnapshotRequest>): CommitSnapshotRequest {
-    const message = createBaseCommitSnapshotRequest();
-    message.snapshotter = object.snapshotter ?? "";
-    message.name = object.name ?? "";
-    message.key = object.key ?? "";
-    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
-      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
-        if (value !== undefined) {
-          acc[key] = globalThis.String(value);
-        }
-        return acc;
-      },
-      {},
-    );
-    return message;
-  },
 };
 
 function createBaseCommitSnapshotRequest_LabelsEntry(): CommitSnapshotRequest_LabelsEntry {
@@ -895,16 +768,6 @@ export const CommitSnapshotRequest_LabelsEntry: MessageFns<CommitSnapshotRequest
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<CommitSnapshotRequest_LabelsEntry>): CommitSnapshotRequest_LabelsEntry {
-    return CommitSnapshotRequest_LabelsEntry.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<CommitSnapshotRequest_LabelsEntry>): CommitSnapshotRequest_LabelsEntry {
-    const message = createBaseCommitSnapshotRequest_LabelsEntry();
-    message.key = object.key ?? "";
-    message.value = object.value ?? "";
-    return message;
-  },
 };
 
 function createBaseStatSnapshotRequest(): StatSnapshotRequest {
@@ -961,16 +824,6 @@ export const StatSnapshotRequest: MessageFns<StatSnapshotRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<StatSnapshotRequest>): StatSnapshotRequest {
-    return StatSnapshotRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<StatSnapshotRequest>): StatSnapshotRequest {
-    const message = createBaseStatSnapshotRequest();
-    message.snapshotter = object.snapshotter ?? "";
-    message.key = object.key ?? "";
-    return message;
   },
 };
 
@@ -1043,25 +896,6 @@ export const Info: MessageFns<Info> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Info>): Info {
-    return Info.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Info>): Info {
-    const message = createBaseInfo();
-    message.name = object.name ?? "";
-    message.parent = object.parent ?? "";
-    message.labels = (globalThis.Object.entries(object.labels ?? {}) as [string, string][]).reduce(
-      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
-        if (value !== undefined) {
-          acc[key] = globalThis.String(value);
-        }
-        return acc;
-      },
-      {},
-    );
-    return message;
-  },
 };
 
 function createBaseInfo_LabelsEntry(): Info_LabelsEntry {
@@ -1119,16 +953,6 @@ export const Info_LabelsEntry: MessageFns<Info_LabelsEntry> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Info_LabelsEntry>): Info_LabelsEntry {
-    return Info_LabelsEntry.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Info_LabelsEntry>): Info_LabelsEntry {
-    const message = createBaseInfo_LabelsEntry();
-    message.key = object.key ?? "";
-    message.value = object.value ?? "";
-    return message;
-  },
 };
 
 function createBaseStatSnapshotResponse(): StatSnapshotResponse {
@@ -1174,15 +998,6 @@ export const StatSnapshotResponse: MessageFns<StatSnapshotResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<StatSnapshotResponse>): StatSnapshotResponse {
-    return StatSnapshotResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<StatSnapshotResponse>): StatSnapshotResponse {
-    const message = createBaseStatSnapshotResponse();
-    message.info = (object.info !== undefined && object.info !== null) ? Info.fromPartial(object.info) : undefined;
-    return message;
   },
 };
 
@@ -1241,16 +1056,6 @@ export const UsageRequest: MessageFns<UsageRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<UsageRequest>): UsageRequest {
-    return UsageRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<UsageRequest>): UsageRequest {
-    const message = createBaseUsageRequest();
-    message.snapshotter = object.snapshotter ?? "";
-    message.key = object.key ?? "";
-    return message;
-  },
 };
 
 function createBaseUsageResponse(): UsageResponse {
@@ -1296,15 +1101,6 @@ export const UsageResponse: MessageFns<UsageResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<UsageResponse>): UsageResponse {
-    return UsageResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<UsageResponse>): UsageResponse {
-    const message = createBaseUsageResponse();
-    message.size = object.size ?? 0;
-    return message;
   },
 };
 
@@ -1391,14 +1187,6 @@ export interface SnapshotsServer extends UntypedServiceImplementation {
   stat: handleUnaryCall<StatSnapshotRequest, StatSnapshotResponse>;
 }
 
-type Builtin = Date | Function | Uint8Array | string | number | boolean | undefined;
-
-export type DeepPartial<T> = T extends Builtin ? T
-  : T extends globalThis.Array<infer U> ? globalThis.Array<DeepPartial<U>>
-  : T extends ReadonlyArray<infer U> ? ReadonlyArray<DeepPartial<U>>
-  : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
-  : Partial<T>;
-
 function longToNumber(int64: { toString(): string }): number {
   const num = globalThis.Number(int64.toString());
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
@@ -1413,6 +1201,4 @@ function longToNumber(int64: { toString(): string }): number {
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create(base?: DeepPartial<T>): T;
-  fromPartial(object: DeepPartial<T>): T;
 }

@@ -193,39 +193,9 @@ export const Process: MessageFns<Process> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Process>): Process {
-    return Process.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Process>): Process {
-    const message = createBaseProcess();
-    message.containerId = object.containerId ?? "";
-    message.id = object.id ?? "";
-    message.pid = object.pid ?? 0;
-    message.status = object.status ?? 0;
-    message.stdin = object.stdin ?? "";
-    message.stdout = object.stdout ?? "";
-    message.stderr = object.stderr ?? "";
-    message.terminal = object.terminal ?? false;
-    message.exitStatus = object.exitStatus ?? 0;
-    message.exitedAt = (object.exitedAt !== undefined && object.exitedAt !== null)
-      ? Timestamp.fromPartial(object.exitedAt)
-      : undefined;
-    return message;
-  },
 };
-
-type Builtin = Date | Function | Uint8Array | string | number | boolean | undefined;
-
-export type DeepPartial<T> = T extends Builtin ? T
-  : T extends globalThis.Array<infer U> ? globalThis.Array<DeepPartial<U>>
-  : T extends ReadonlyArray<infer U> ? ReadonlyArray<DeepPartial<U>>
-  : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
-  : Partial<T>;
 
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create(base?: DeepPartial<T>): T;
-  fromPartial(object: DeepPartial<T>): T;
 }

@@ -216,23 +216,6 @@ export const CreateTaskRequest: MessageFns<CreateTaskRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<CreateTaskRequest>): CreateTaskRequest {
-    return CreateTaskRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<CreateTaskRequest>): CreateTaskRequest {
-    const message = createBaseCreateTaskRequest();
-    message.containerId = object.containerId ?? "";
-    message.rootfs = object.rootfs?.map((e) => Mount.fromPartial(e)) || [];
-    message.stdin = object.stdin ?? "";
-    message.stdout = object.stdout ?? "";
-    message.stderr = object.stderr ?? "";
-    message.terminal = object.terminal ?? false;
-    message.options = (object.options !== undefined && object.options !== null)
-      ? Any.fromPartial(object.options)
-      : undefined;
-    return message;
-  },
 };
 
 function createBaseCreateTaskResponse(): CreateTaskResponse {
@@ -289,16 +272,6 @@ export const CreateTaskResponse: MessageFns<CreateTaskResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<CreateTaskResponse>): CreateTaskResponse {
-    return CreateTaskResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<CreateTaskResponse>): CreateTaskResponse {
-    const message = createBaseCreateTaskResponse();
-    message.containerId = object.containerId ?? "";
-    message.pid = object.pid ?? 0;
-    return message;
   },
 };
 
@@ -357,16 +330,6 @@ export const StartRequest: MessageFns<StartRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<StartRequest>): StartRequest {
-    return StartRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<StartRequest>): StartRequest {
-    const message = createBaseStartRequest();
-    message.containerId = object.containerId ?? "";
-    message.execId = object.execId ?? "";
-    return message;
-  },
 };
 
 function createBaseStartResponse(): StartResponse {
@@ -413,15 +376,6 @@ export const StartResponse: MessageFns<StartResponse> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<StartResponse>): StartResponse {
-    return StartResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<StartResponse>): StartResponse {
-    const message = createBaseStartResponse();
-    message.pid = object.pid ?? 0;
-    return message;
-  },
 };
 
 function createBaseDeleteTaskRequest(): DeleteTaskRequest {
@@ -467,15 +421,6 @@ export const DeleteTaskRequest: MessageFns<DeleteTaskRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<DeleteTaskRequest>): DeleteTaskRequest {
-    return DeleteTaskRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<DeleteTaskRequest>): DeleteTaskRequest {
-    const message = createBaseDeleteTaskRequest();
-    message.containerId = object.containerId ?? "";
-    return message;
   },
 };
 
@@ -556,20 +501,6 @@ export const DeleteResponse: MessageFns<DeleteResponse> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<DeleteResponse>): DeleteResponse {
-    return DeleteResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<DeleteResponse>): DeleteResponse {
-    const message = createBaseDeleteResponse();
-    message.id = object.id ?? "";
-    message.pid = object.pid ?? 0;
-    message.exitStatus = object.exitStatus ?? 0;
-    message.exitedAt = (object.exitedAt !== undefined && object.exitedAt !== null)
-      ? Timestamp.fromPartial(object.exitedAt)
-      : undefined;
-    return message;
-  },
 };
 
 function createBaseDeleteProcessRequest(): DeleteProcessRequest {
@@ -626,16 +557,6 @@ export const DeleteProcessRequest: MessageFns<DeleteProcessRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<DeleteProcessRequest>): DeleteProcessRequest {
-    return DeleteProcessRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<DeleteProcessRequest>): DeleteProcessRequest {
-    const message = createBaseDeleteProcessRequest();
-    message.containerId = object.containerId ?? "";
-    message.execId = object.execId ?? "";
-    return message;
   },
 };
 
@@ -694,16 +615,6 @@ export const GetRequest: MessageFns<GetRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<GetRequest>): GetRequest {
-    return GetRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<GetRequest>): GetRequest {
-    const message = createBaseGetRequest();
-    message.containerId = object.containerId ?? "";
-    message.execId = object.execId ?? "";
-    return message;
-  },
 };
 
 function createBaseGetResponse(): GetResponse {
@@ -749,17 +660,6 @@ export const GetResponse: MessageFns<GetResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<GetResponse>): GetResponse {
-    return GetResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<GetResponse>): GetResponse {
-    const message = createBaseGetResponse();
-    message.process = (object.process !== undefined && object.process !== null)
-      ? Process.fromPartial(object.process)
-      : undefined;
-    return message;
   },
 };
 
@@ -839,18 +739,6 @@ export const KillRequest: MessageFns<KillRequest> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<KillRequest>): KillRequest {
-    return KillRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<KillRequest>): KillRequest {
-    const message = createBaseKillRequest();
-    message.containerId = object.containerId ?? "";
-    message.execId = object.execId ?? "";
-    message.signal = object.signal ?? 0;
-    message.all = object.all ?? false;
-    return message;
   },
 };
 
@@ -964,21 +852,6 @@ export const ExecProcessRequest: MessageFns<ExecProcessRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<ExecProcessRequest>): ExecProcessRequest {
-    return ExecProcessRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<ExecProcessRequest>): ExecProcessRequest {
-    const message = createBaseExecProcessRequest();
-    message.containerId = object.containerId ?? "";
-    message.stdin = object.stdin ?? "";
-    message.stdout = object.stdout ?? "";
-    message.stderr = object.stderr ?? "";
-    message.terminal = object.terminal ?? false;
-    message.spec = (object.spec !== undefined && object.spec !== null) ? Any.fromPartial(object.spec) : undefined;
-    message.execId = object.execId ?? "";
-    return message;
-  },
 };
 
 function createBaseResizePtyRequest(): ResizePtyRequest {
@@ -1058,18 +931,6 @@ export const ResizePtyRequest: MessageFns<ResizePtyRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<ResizePtyRequest>): ResizePtyRequest {
-    return ResizePtyRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<ResizePtyRequest>): ResizePtyRequest {
-    const message = createBaseResizePtyRequest();
-    message.containerId = object.containerId ?? "";
-    message.execId = object.execId ?? "";
-    message.width = object.width ?? 0;
-    message.height = object.height ?? 0;
-    return message;
-  },
 };
 
 function createBaseCloseIORequest(): CloseIORequest {
@@ -1138,17 +999,6 @@ export const CloseIORequest: MessageFns<CloseIORequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<CloseIORequest>): CloseIORequest {
-    return CloseIORequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<CloseIORequest>): CloseIORequest {
-    const message = createBaseCloseIORequest();
-    message.containerId = object.containerId ?? "";
-    message.execId = object.execId ?? "";
-    message.stdin = object.stdin ?? false;
-    return message;
-  },
 };
 
 function createBaseWaitRequest(): WaitRequest {
@@ -1206,16 +1056,6 @@ export const WaitRequest: MessageFns<WaitRequest> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<WaitRequest>): WaitRequest {
-    return WaitRequest.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<WaitRequest>): WaitRequest {
-    const message = createBaseWaitRequest();
-    message.containerId = object.containerId ?? "";
-    message.execId = object.execId ?? "";
-    return message;
-  },
 };
 
 function createBaseWaitResponse(): WaitResponse {
@@ -1272,18 +1112,6 @@ export const WaitResponse: MessageFns<WaitResponse> = {
     } finally {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
-  },
-
-  create(base?: DeepPartial<WaitResponse>): WaitResponse {
-    return WaitResponse.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<WaitResponse>): WaitResponse {
-    const message = createBaseWaitResponse();
-    message.exitStatus = object.exitStatus ?? 0;
-    message.exitedAt = (object.exitedAt !== undefined && object.exitedAt !== null)
-      ? Timestamp.fromPartial(object.exitedAt)
-      : undefined;
-    return message;
   },
 };
 
@@ -1394,17 +1222,7 @@ export interface TasksServer extends UntypedServiceImplementation {
   wait: handleUnaryCall<WaitRequest, WaitResponse>;
 }
 
-type Builtin = Date | Function | Uint8Array | string | number | boolean | undefined;
-
-export type DeepPartial<T> = T extends Builtin ? T
-  : T extends globalThis.Array<infer U> ? globalThis.Array<DeepPartial<U>>
-  : T extends ReadonlyArray<infer U> ? ReadonlyArray<DeepPartial<U>>
-  : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
-  : Partial<T>;
-
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create(base?: DeepPartial<T>): T;
-  fromPartial(object: DeepPartial<T>): T;
 }

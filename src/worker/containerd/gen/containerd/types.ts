@@ -112,18 +112,6 @@ export const Mount: MessageFns<Mount> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Mount>): Mount {
-    return Mount.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Mount>): Mount {
-    const message = createBaseMount();
-    message.type = object.type ?? "";
-    message.source = object.source ?? "";
-    message.target = object.target ?? "";
-    message.options = object.options?.map((e) => e) || [];
-    return message;
-  },
 };
 
 function createBaseDescriptor(): Descriptor {
@@ -206,26 +194,6 @@ export const Descriptor: MessageFns<Descriptor> = {
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Descriptor>): Descriptor {
-    return Descriptor.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Descriptor>): Descriptor {
-    const message = createBaseDescriptor();
-    message.mediaType = object.mediaType ?? "";
-    message.digest = object.digest ?? "";
-    message.size = object.size ?? 0;
-    message.annotations = (globalThis.Object.entries(object.annotations ?? {}) as [string, string][]).reduce(
-      (acc: { [key: string]: string }, [key, value]: [string, string]) => {
-        if (value !== undefined) {
-          acc[key] = globalThis.String(value);
-        }
-        return acc;
-      },
-      {},
-    );
-    return message;
-  },
 };
 
 function createBaseDescriptor_AnnotationsEntry(): Descriptor_AnnotationsEntry {
@@ -283,25 +251,7 @@ export const Descriptor_AnnotationsEntry: MessageFns<Descriptor_AnnotationsEntry
       (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
     }
   },
-
-  create(base?: DeepPartial<Descriptor_AnnotationsEntry>): Descriptor_AnnotationsEntry {
-    return Descriptor_AnnotationsEntry.fromPartial(base ?? {});
-  },
-  fromPartial(object: DeepPartial<Descriptor_AnnotationsEntry>): Descriptor_AnnotationsEntry {
-    const message = createBaseDescriptor_AnnotationsEntry();
-    message.key = object.key ?? "";
-    message.value = object.value ?? "";
-    return message;
-  },
 };
-
-type Builtin = Date | Function | Uint8Array | string | number | boolean | undefined;
-
-export type DeepPartial<T> = T extends Builtin ? T
-  : T extends globalThis.Array<infer U> ? globalThis.Array<DeepPartial<U>>
-  : T extends ReadonlyArray<infer U> ? ReadonlyArray<DeepPartial<U>>
-  : T extends {} ? { [K in keyof T]?: DeepPartial<T[K]> }
-  : Partial<T>;
 
 function longToNumber(int64: { toString(): string }): number {
   const num = globalThis.Number(int64.toString());
@@ -317,6 +267,4 @@ function longToNumber(int64: { toString(): string }): number {
 export interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
-  create(base?: DeepPartial<T>): T;
-  fromPartial(object: DeepPartial<T>): T;
 }
