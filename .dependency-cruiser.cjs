@@ -99,7 +99,7 @@ module.exports = {
       from: {
         path: '^src/',
         pathNot:
-          '^src/(worker/spawner|cli/daemon/start|cli/daemon/systemd|cli/world|cli/container/cp|cli/service/credential-helper)\\.ts$|\\.test\\.ts$',
+          '^src/(worker/shell|cli/daemon/start|cli/daemon/systemd|cli/world|cli/container/cp|cli/service/credential-helper)\\.ts$|\\.test\\.ts$',
       },
       to: { dependencyTypes: ['core'], path: '^(node:)?child_process$' },
     },
@@ -109,7 +109,8 @@ module.exports = {
       severity: 'error',
       from: {
         path: '^(packages/raft-ts/src/core|src/(lib|model|tasks|scheduler|stack|manager/(store|orchestrator|allocator|placement|dispatcher|controlapi)))/',
-        pathNot: '^src/(lib/real|lib/installation|lib/user-file|stack/read)\\.ts$|\\.test\\.ts$|/testing/',
+        pathNot:
+          '^src/(lib/real|lib/atomic-file|lib/installation|lib/user-file|stack/read)\\.ts$|\\.test\\.ts$|/testing/',
       },
       to: { dependencyTypes: ['core'], pathNot: '^(node:)?(buffer|net)$' },
     },

@@ -3,13 +3,15 @@
  * it atomically. So a power cut loses nothing, and that release still starts with these files. It
  * may then write its forms again, which is why the steps look at the content and not at a number.
  */
+
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { writeAtomically } from '../lib/atomic-file.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Random } from '../lib/random.ts';
 import { createSealer, type DataKey, newDataKey } from '../pki/sealer.ts';
-import { readJson, writeAtomically } from '../worker/storage/files.ts';
+import { readJson } from '../worker/storage/files.ts';
 
 /** Leaves a file that it does not recognise to that file's reader. */
 export async function convertFiles(dataDir: string, random: Random): Promise<void> {
@@ -17,12 +19,12 @@ export async function convertFiles(dataDir: string, random: Random): Promise<voi
   const identity = await readJson<{ format?: unknown; raft?: { dataKeys?: unknown } } | null>(identityPath);
   if (identity?.format === 1 && identity.raft && identity.raft.dataKeys === undefined) {
     const raft = { ...identity.raft, dataKeys: await dataKeysIn(join(dataDir, 'raft'), random) };
-    await writeAtomically(identityPath, `${JSON.stringify({ ...identity, raft }, undefined, 2)}\n`, true);
+    await writeAtomically(identityPath, `${JSON.stringify({ ...identity, raft }, undefined, 2)}\n`);
   }
   const statePath = join(dataDir, 'network/state.json');
   const state = await readJson<{ format?: unknown; tasks?: unknown; endpoints?: unknown } | null>(statePath);
   if (state?.format === 1 && state.tasks === undefined)
-    await writeAtomically(statePath, JSON.stringify({ ...state, tasks: state.endpoints }), true);
+    await writeAtomically(statePath, JSON.stringify({ ...state, tasks: state.endpoints }));
 }
 
 /** The data keys were in `dek.json`, sealed with the key in `kek`. */

@@ -2,16 +2,17 @@
  * Automatic backups: two a day, kept for a week. Every manager keeps its own, so one lost disk
  * never loses them all. They remain after the node leaves its cluster.
  */
+
 import { createReadStream } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
+import { writeAtomically } from '../lib/atomic-file.ts';
 import type { Cancel, Clock } from '../lib/clock.ts';
 import { messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
 import { headBytesMax } from '../pki/backup.ts';
-import { writeWhole } from './whole-file.ts';
 
 export interface BackupsOptions {
   readonly directory: string;
@@ -85,7 +86,7 @@ export class Backups {
     await mkdir(directory, { recursive: true, mode: 0o700 });
     const stamp = new Date(clock.now()).toISOString().slice(0, 19).replaceAll(':', '-');
     const path = join(directory, `${stamp}Z.backup`);
-    await writeWhole(path, chunks);
+    await writeAtomically(path, chunks, { shared: true });
     // After the clock was set back, the new file has the earliest name.
     const others = (await this.#names()).filter((name) => !name.startsWith(stamp));
     for (const name of others.slice(0, 1 - keptMax)) await rm(join(directory, name), { force: true });

@@ -22,9 +22,7 @@ import { type ContainerdExecutor, createContainerdExecutor } from '../worker/con
 import { createExaminer } from '../worker/host-examiner.ts';
 import { createNetworkDriver } from '../worker/network/driver.ts';
 import type { NetworkDriver } from '../worker/network/network-driver.ts';
-import { favourCommits } from '../worker/priority.ts';
 import { checkPrograms } from '../worker/programs.ts';
-import { Shell } from '../worker/shell.ts';
 import { createFileTaskDb } from '../worker/task-db-file.ts';
 import { apiIdentity, apiNames, shownApiAddr } from './api-identity.ts';
 import { boundedLog } from './bounded-log.ts';
@@ -33,12 +31,10 @@ import { ClusterNode } from './cluster-node.ts';
 import { type DaemonOptions, optionWarnings } from './daemon-options.ts';
 import { openDataDir } from './data-dir.ts';
 import { explainDisk } from './disk-errors.ts';
-import { followLoad } from './engine-load.ts';
 import { haltAlone } from './halt.ts';
 import { listenOptionally } from './optional-listener.ts';
 import { type Parts, runParts } from './parts.ts';
 import { notifyReady, warnOfPrivateMounts } from './systemd.ts';
-import { v8Engine } from './v8-flags.ts';
 
 /**
  * Limits the log file of a daemon started by `init` or `join`. Otherwise the init system manages
@@ -82,10 +78,6 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
   for (const line of checkPrograms({ hasContainerd: existsSync(options.containerd) })) log.warn(line);
   for (const line of optionWarnings(options)) log.warn(line);
   await warnOfPrivateMounts(log);
-  Shell.prepare();
-  await favourCommits();
-  const load = followLoad(realClock, v8Engine);
-  parts.add(async () => load.stop());
   await mkdir(dirname(options.socket), { recursive: true });
   const workerDir = join(options.dataDir, 'worker');
   await mkdir(workerDir, { recursive: true });
@@ -131,7 +123,6 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
     resolveImage: (reference, auth) => runtime.resolveImage(reference, parseRegistryAuth(auth ?? '')),
     login: (host, auth) => runtime.login(host, parseRegistryAuth(auth) ?? {}),
     onFatal: end,
-    onCommit: load.onCommit,
   });
   const api = createApi({ node, clock: realClock, log: log.part('api'), version });
   parts.add(() => api.close());

@@ -1,11 +1,13 @@
 /** The door to the data directory: one daemon at a time, and only files that it can read. */
+
 import { join } from 'node:path';
 import { DirectoryLocked, nodeFileSystem } from 'raft-ts/wal';
 import { convertFiles } from '../legacy/files.ts';
+import { writeAtomically } from '../lib/atomic-file.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { refuseNewer } from '../lib/newer-file.ts';
 import { realRandom } from '../lib/real.ts';
-import { readJson, writeAtomically } from '../worker/storage/files.ts';
+import { readJson } from '../worker/storage/files.ts';
 
 /**
  * The format of all files in the directory, kept in its file `format`. It rises when an earlier
@@ -25,7 +27,7 @@ export async function openDataDir(dataDir: string): Promise<() => Promise<void>>
     const format = await readJson(path);
     refuseNewer(`the data directory ${dataDir}`, format, dataFormat);
     await convertFiles(dataDir, realRandom);
-    if (format !== dataFormat) await writeAtomically(path, `${dataFormat}\n`, true);
+    if (format !== dataFormat) await writeAtomically(path, `${dataFormat}\n`);
     return unlock;
   } catch (error) {
     await unlock();

@@ -52,8 +52,6 @@ export interface LocalManagerOptions {
   readonly onFatal: (error: Error) => void;
   /** This node's manager has lost the leadership. */
   readonly onDeposed: () => void;
-  /** Called for each entry that this node's manager applies. */
-  readonly onCommit?: () => void;
   /**
    * The group removed this member while it was offline. It must rejoin with a new Raft id and an
    * empty log.
@@ -144,7 +142,6 @@ export class LocalManager {
     });
     late.server = server;
     recheckChangedNodes(store, server);
-    if (options.onCommit !== undefined) store.subscribe(options.onCommit);
     const guard = new MembershipGuard({
       raft,
       self,

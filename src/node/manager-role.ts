@@ -50,8 +50,6 @@ export interface ManagerRoleOptions {
   readonly onFatal: (error: Error) => void;
   /** This node's manager has lost the leadership. */
   readonly onDeposed: () => void;
-  /** Called for each entry that this node's manager applies. */
-  readonly onCommit?: () => void;
 }
 
 /** Writes the first objects of a new cluster. */

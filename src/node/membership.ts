@@ -33,8 +33,6 @@ export interface MembershipOptions {
   readonly route?: Route;
   /** The daemon cannot continue: stop the process. */
   readonly onFatal: (error: Error) => void;
-  /** Called for each entry that this node's manager applies. */
-  readonly onCommit?: () => void;
 }
 
 export type MemberInfo = AddressInfo &

@@ -4,8 +4,8 @@
  * without its certificate, or only one of two keys sealed.
  */
 
-import { mkdir, open, readFile, rename, rm } from 'node:fs/promises';
-import { dirname } from 'node:path';
+import { readFile, rm } from 'node:fs/promises';
+import { writeAtomically } from '../lib/atomic-file.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { refuseNewer } from '../lib/newer-file.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
@@ -45,26 +45,13 @@ export class IdentityStore {
   }
 
   save(identity: StoredIdentity): Promise<void> {
-    return this.#writes.run(() => this.#write(identity));
+    return this.#writes.run(() =>
+      writeAtomically(this.#path, `${JSON.stringify(sealIdentity(identity), undefined, 2)}\n`),
+    );
   }
 
   remove(): Promise<void> {
     return this.#writes.run(() => rm(this.#path, { force: true }));
-  }
-
-  async #write(identity: StoredIdentity): Promise<void> {
-    await mkdir(dirname(this.#path), { recursive: true, mode: 0o700 });
-    const aside = `${this.#path}.new`;
-    const file = await open(aside, 'w', 0o600);
-    try {
-      await file.writeFile(`${JSON.stringify(sealIdentity(identity), undefined, 2)}\n`);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await rename(aside, this.#path);
-    const directory = await open(dirname(this.#path), 'r');
-    await directory.sync().finally(() => directory.close());
   }
 }
 

@@ -1,8 +1,8 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { deferred } from '../lib/deferred.ts';
-import { run, runApart, start } from './run.ts';
+import { run, start } from './run.ts';
 
 const shellOf = async () => Number(await run('sh', ['-c', 'echo $PPID']));
 
@@ -23,6 +23,10 @@ describe('a program', () => {
     });
     await expect(run('false', [])).rejects.toThrow('false: exit code 1');
     await expect(run('there-is-no-such-program', [])).rejects.toMatchObject({ kind: 'failed_precondition' });
+  });
+
+  test('can be interrupted', async () => {
+    await expect(run('sh', ['-c', 'kill -INT $$'])).rejects.toThrow('exit code 130');
   });
 
   test('that prints without end is killed', async () => {
@@ -62,8 +66,6 @@ describe('a program', () => {
 });
 
 describe('more programs than there are shells', () => {
-  const parentOf = (pid: number) => Number(/^PPid:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
-
   /** Programs that run at the same time, so that the last one has a new shell. */
   async function occupy(count: number) {
     const told = Array.from({ length: count }, () => deferred<string>());
@@ -73,24 +75,14 @@ describe('more programs than there are shells', () => {
       for (const program of running) program.end();
       await Promise.all(running.map(({ ended }) => ended));
     };
-    return { shells, helper: parentOf(shells.at(-1) ?? 0), end };
+    return { shells, end };
   }
 
-  test('get shells from one helper, and those beyond four end afterwards', async () => {
-    const { shells, helper, end } = await occupy(20);
-    expect(new Set(shells.map(parentOf))).toEqual(new Set([helper]));
-    expect(parentOf(helper)).toBe(process.pid);
+  test('get a shell each, and those beyond four end afterwards', async () => {
+    const { shells, end } = await occupy(20);
+    expect(new Set(shells).size).toBe(20);
     await end();
     await expect.poll(() => shells.filter((pid) => existsSync(`/proc/${pid}`)), { timeout: 60_000 }).toHaveLength(4);
-  });
-
-  test('all succeed although the helper is killed', async () => {
-    const { helper, end } = await occupy(5);
-    const texts = ['a', 'b', 'c'];
-    const answers = Promise.all(texts.map((input) => runApart('cat', [], { input })));
-    process.kill(helper, 'SIGKILL');
-    expect(await answers).toEqual(texts);
-    await end();
   });
 });
 

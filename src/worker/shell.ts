@@ -3,12 +3,18 @@
  *
  * Each word of a command is a line that the shell puts into a variable. It interprets none of them.
  */
-import { closeSync, ftruncateSync, writeSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { closeSync, existsSync, ftruncateSync, openSync, unlinkSync, writeSync } from 'node:fs';
+import type { Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { assert } from '../lib/assert.ts';
 import { type Deferred, deferred } from '../lib/deferred.ts';
-import { ClusterError, invalid } from '../lib/errors.ts';
+import { ClusterError, invalid, messageOf } from '../lib/errors.ts';
+import { newId } from '../lib/ids.ts';
+import { realRandom } from '../lib/real.ts';
 import { quote } from '../lib/text.ts';
-import { type ShellProcess, Spawner } from './spawner.ts';
 
 /**
  * Request: the word count and stdin mode, then one word per line. Response: stdout, exit code and
@@ -25,7 +31,13 @@ while read -r count input; do
   esac
   printf '\0%d\0%s\0' $? "$errors"
 done`;
-const spawner = new Spawner(script);
+
+const environment = {
+  LC_ALL: 'C', // some errors are told by their text
+  // Since util-linux 2.39, `mount` prefers fsconfig(2), which takes 255 bytes for an option or a
+  // device: 30 layers of an image. mount(2), which Docker calls, takes a page.
+  LIBMOUNT_FORCE_MOUNT2: 'always',
+};
 
 /**
  * Enough to list a network with tens of thousands of endpoints. Half a listing would be worse than
@@ -47,6 +59,16 @@ interface Job {
   bytes: number;
 }
 
+interface ShellProcess {
+  /** Also the id of its process group. */
+  readonly pid: number;
+  readonly stdin: Socket;
+  readonly stdout: Socket;
+  /** For the input of programs. The shell has it as descriptor 3. */
+  readonly file: number;
+  readonly exited: Promise<unknown>;
+}
+
 export class Shell {
   /**
    * Resolves once all its processes are gone. A killed process can stay in uninterruptible sleep.
@@ -56,14 +78,16 @@ export class Shell {
   #job: Job | undefined;
   #isAlive = true;
 
-  /** Call it while this process is small, since it forks. Starting a shell then does not. */
-  static prepare(): void {
-    spawner.prepare();
-  }
-
   /** Errors: `unavailable`. */
   static async start(): Promise<Shell> {
-    return new Shell(await spawner.spawn());
+    let file: number | undefined;
+    try {
+      file = openMemoryFile();
+      return new Shell(await spawnShell(file));
+    } catch (cause) {
+      if (file !== undefined) closeSync(file);
+      throw new ClusterError('unavailable', `cannot start a shell: ${messageOf(cause)}`, { cause });
+    }
   }
 
   private constructor(started: ShellProcess) {
@@ -157,6 +181,29 @@ export class Shell {
     this.#job?.result.reject(reason);
     this.#job = undefined;
   }
+}
+
+/** Without a name, and in memory, so that no write waits for a disk. */
+function openMemoryFile(): number {
+  const path = join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), `tscluster-${newId(realRandom)}`);
+  const file = openSync(path, 'wx+', 0o600);
+  unlinkSync(path);
+  return file;
+}
+
+async function spawnShell(file: number): Promise<ShellProcess> {
+  // In a session of its own: Ctrl-C is for the daemon, which needs programs to stop cleanly.
+  const child = spawn('sh', ['-c', script], {
+    stdio: ['pipe', 'pipe', 'ignore', file],
+    detached: true,
+    env: { ...process.env, ...environment },
+  });
+  await once(child, 'spawn');
+  assert(child.pid !== undefined, 'a started process has an id');
+  const [stdin, stdout] = [child.stdin as Socket, child.stdout as Socket];
+  for (const handle of [child, stdin, stdout]) handle.unref();
+  for (const pipe of [stdin, stdout]) pipe.on('error', () => {}); // `exited` tells of it
+  return { pid: child.pid, stdin, stdout, file, exited: new Promise((resolve) => child.once('exit', resolve)) };
 }
 
 /** Takes whole lines out of `output`. Returns how many bytes stay. */

@@ -3,13 +3,15 @@
  * most of it is obsolete. A batch is one line: a torn tail loses a whole batch or nothing.
  * Concurrent writes share one fsync.
  */
+
 import { createHash } from 'node:crypto';
-import { constants, type FileHandle, mkdir, open, readFile, rename, rm } from 'node:fs/promises';
+import { constants, type FileHandle, mkdir, open, readFile, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { syncFolder, writeAtomically } from '../lib/atomic-file.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import { type Log, silentLog } from '../lib/log.ts';
-import { syncFolder, writeSmallFile } from './storage/files.ts';
+import { writeSmallFile } from './storage/files.ts';
 import { applyTaskDbChange, type StoredTask, type TaskDb, type TaskDbChange } from './task-db.ts';
 
 export interface FileTaskDbOptions {
@@ -133,16 +135,7 @@ class FileTaskDb implements TaskDb {
 
   async #rewrite(): Promise<void> {
     const text = [...this.#tasks.values()].map((entry) => formatLine([{ kind: 'put', entry }])).join('');
-    const path = temporary(this.#path);
-    const file = await open(path, 'w', 0o600);
-    try {
-      await file.writeFile(text);
-      await file.datasync();
-    } finally {
-      await file.close();
-    }
-    await rename(path, this.#path);
-    await syncFolder(dirname(this.#path));
+    await writeAtomically(this.#path, text);
     // The old handle writes to the file that was replaced.
     const old = this.#file;
     this.#file = undefined;

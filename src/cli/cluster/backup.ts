@@ -2,6 +2,7 @@ import { lstat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
+import { writeAtomically } from '../../lib/atomic-file.ts';
 import { isKind } from '../../lib/errors.ts';
 import { writeTo } from '../../lib/write-to.ts';
 import { checkBackupFormat } from '../../pki/backup.ts';
@@ -44,11 +45,10 @@ async function backup(ctx: Context, file: string): Promise<void> {
   // The backup replaces whatever has that name, which must not be /dev/null or /dev/stdout.
   if ((await lstat(path).catch(() => undefined))?.isFile() === false)
     throw new CliError(`Error: ${file} is not a regular file: give a file name, or - for standard output`);
-  const { writeWhole } = await import('../../node/whole-file.ts');
-  const bytes = await writeWhole(path, client.swarm.backup()).catch((error) => {
+  await writeAtomically(path, client.swarm.backup(), { shared: true }).catch((error) => {
     throw error instanceof Error && 'syscall' in error ? fileError(file, error) : error;
   });
-  ctx.stdout.write(`Backup written to ${file} (${Math.ceil(bytes / 1024)} KiB).
+  ctx.stdout.write(`Backup written to ${file} (${Math.ceil((await lstat(path)).size / 1024)} KiB).
 To restore it you need today's join token of managers (tscluster join-token manager)${await orUnlockKey(client)}: keep it with your passwords.
 `);
 }

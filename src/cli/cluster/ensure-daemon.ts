@@ -1,9 +1,8 @@
-import { Readable } from 'node:stream';
 import { ConnectionError } from '../../client/errors.ts';
 import type { Client } from '../../client/index.ts';
+import { writeAtomically } from '../../lib/atomic-file.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { type DaemonFlagValues, daemonFlags, parseDaemonOptions } from '../../node/daemon-options.ts';
-import { writeWhole } from '../../node/whole-file.ts';
 import type { Context } from '../context.ts';
 import { daemonArgs } from '../daemon/flags.ts';
 import {
@@ -101,8 +100,8 @@ function refuseIgnored(
   }
 }
 
-function save(path: string, text: string): Promise<number> {
-  return writeWhole(path, Readable.from([Buffer.from(text)]));
+function save(path: string, text: string): Promise<void> {
+  return writeAtomically(path, text, { shared: true });
 }
 
 function startUnit(ctx: Context, changed: Variables): Undo {

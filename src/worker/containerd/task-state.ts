@@ -2,13 +2,15 @@
  * The executor's per-task state on disk. It survives restarts of the agent, containerd and the
  * host.
  */
+
 import { mkdir, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { writeAtomically } from '../../lib/atomic-file.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { AnonymousVolume } from '../../model/volume.ts';
 import type { Exit } from '../executor/port.ts';
 import { run } from '../run.ts';
-import { isMissing, readOrUndefined, removeTree, writeAtomically, writeSmallFile } from '../storage/files.ts';
+import { isMissing, readOrUndefined, removeTree, writeSmallFile } from '../storage/files.ts';
 import type { HealthPlan } from './health.ts';
 
 export interface ContainerRecord {
@@ -72,7 +74,7 @@ export class TaskStates {
 
   async saveExit(taskId: string, record: ExitRecord): Promise<void> {
     (await this.#knownTasks()).add(taskId);
-    return writeAtomically(join(this.home(taskId), 'exit.json'), JSON.stringify(record), false);
+    return writeAtomically(join(this.home(taskId), 'exit.json'), JSON.stringify(record), { durable: false });
   }
 
   exit(taskId: string): Promise<ExitRecord | undefined> {

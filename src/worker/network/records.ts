@@ -6,6 +6,7 @@
 
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { writeAtomically } from '../../lib/atomic-file.ts';
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';
@@ -21,7 +22,7 @@ import {
   type TaskRecord,
 } from '../../model/network.ts';
 import type { Reader } from '../../model/parse.ts';
-import { readOrUndefined, removeTree, writeAtomically, writeSmallFile } from '../storage/files.ts';
+import { readOrUndefined, removeTree, writeSmallFile } from '../storage/files.ts';
 import type { SandboxRecord } from './parts.ts';
 import { readSandbox, recordReaders } from './readers.ts';
 import type { TaskFileTexts } from './task-files.ts';
@@ -170,7 +171,7 @@ export class StateFile {
     if (state === undefined) return;
     this.#next = undefined;
     const text = encodeState(state);
-    this.#writing = writeAtomically(this.#path, text, false)
+    this.#writing = writeAtomically(this.#path, text, { durable: false })
       .catch((error: unknown) => {
         this.#log.warn('keeping the state of the networks', { error: messageOf(error) });
       })

@@ -3,10 +3,11 @@
  * mounted until each id is unmounted. So an id is on disk before the plugin sees it, and stays
  * there until the plugin has answered the unmount.
  */
+import { writeAtomically } from '../../lib/atomic-file.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
 import type { VolumePlugin } from '../../model/volume-options.ts';
-import { readJson, writeAtomically } from './files.ts';
+import { readJson } from './files.ts';
 import type { Plugins } from './plugins.ts';
 
 interface PluginMount {
@@ -100,6 +101,6 @@ export class PluginVolumes {
     const mounts = await this.#load();
     if (mount === undefined) mounts.delete(id);
     else mounts.set(id, mount);
-    await this.#writes.run(() => writeAtomically(this.#path, JSON.stringify([...mounts]), true));
+    await this.#writes.run(() => writeAtomically(this.#path, JSON.stringify([...mounts])));
   }
 }

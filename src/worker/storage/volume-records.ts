@@ -1,6 +1,8 @@
 /** What a node remembers about its volumes: a folder for each, with two small files. */
+
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { writeAtomically } from '../../lib/atomic-file.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { sameSpec } from '../../model/equal.ts';
@@ -13,7 +15,7 @@ import {
   type VolumeFileSystem,
   type VolumePlugin,
 } from '../../model/volume-options.ts';
-import { namesIn, readJson, writeAtomically } from './files.ts';
+import { namesIn, readJson } from './files.ts';
 
 /** At most one of the two. Neither: a plain folder. */
 export interface VolumeKind {
@@ -48,12 +50,12 @@ export class VolumeRecords {
   }
 
   write(record: VolumeRecord): Promise<void> {
-    return writeAtomically(join(this.#directory, record.name, 'volume.json'), JSON.stringify(record), true);
+    return writeAtomically(join(this.#directory, record.name, 'volume.json'), JSON.stringify(record));
   }
 
   /** Losing it in a power cut costs nothing but the order in which nodes are asked for the data. */
   writeUse(name: string, use: LastUse): Promise<void> {
-    return writeAtomically(join(this.#directory, name, 'used.json'), JSON.stringify(use), false);
+    return writeAtomically(join(this.#directory, name, 'used.json'), JSON.stringify(use), { durable: false });
   }
 
   /** Without sizes. Anonymous volumes come last, so that a full list loses them first. */

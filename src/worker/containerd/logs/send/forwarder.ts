@@ -3,12 +3,13 @@
  * written during an outage are sent later, unless rotated away. The position is persisted: an agent
  * restart resends at most the last second.
  */
+import { writeAtomically } from '../../../../lib/atomic-file.ts';
 import { Backoff } from '../../../../lib/backoff.ts';
 import { type Clock, deadline, sleep } from '../../../../lib/clock.ts';
 import { ClusterError, isKind, messageOf } from '../../../../lib/errors.ts';
 import type { Log } from '../../../../lib/log.ts';
 import type { Random } from '../../../../lib/random.ts';
-import { readOrUndefined, writeAtomically } from '../../../storage/files.ts';
+import { readOrUndefined } from '../../../storage/files.ts';
 import type { StoredLine } from '../line.ts';
 import type { TaskLog } from '../task-log.ts';
 import type { LogSender } from './sender.ts';
@@ -131,6 +132,6 @@ export class Forwarder {
     const now = this.#options.clock.monotonic();
     if (!isLast && now - this.#savedAt < saveMs) return;
     this.#savedAt = now;
-    await writeAtomically(this.#options.path, JSON.stringify(this.#sent), false);
+    await writeAtomically(this.#options.path, JSON.stringify(this.#sent), { durable: false });
   }
 }

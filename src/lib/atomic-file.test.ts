@@ -1,9 +1,9 @@
-import { existsSync, mkdtempSync, readlinkSync, realpathSync, rmSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, readlinkSync, realpathSync, rmSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { writeAtomically } from './files.ts';
+import { writeAtomically } from './atomic-file.ts';
 
 test('a durable write syncs the file, then the folders that have a new entry', async () => {
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'tscluster-files-')));
@@ -19,10 +19,22 @@ test('a durable write syncs the file, then the folders that have a new entry', a
     spy.mockRestore();
     rmSync(root, { recursive: true });
   });
-  await writeAtomically(path, '1', true);
+  await writeAtomically(path, '1');
   expect(synced.splice(0)).toEqual(['volumes/data/volume.json.new, before the rename', 'volumes/data', 'volumes', '.']);
-  await writeAtomically(path, '2', true);
+  await writeAtomically(path, '2');
   expect(synced.splice(0)).toEqual(['volumes/data/volume.json.new', 'volumes/data']);
-  await writeAtomically(path, '3', false);
+  await writeAtomically(path, '3', { durable: false });
   expect(synced).toEqual([]);
+});
+
+test.each([false, true])('a write that fails leaves the old file and nothing else (shared: %s)', async (shared) => {
+  const root = mkdtempSync(join(tmpdir(), 'tscluster-files-'));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  await writeAtomically(join(root, 'file'), 'old', { shared });
+  async function* cut() {
+    yield Buffer.from('new');
+    throw new Error('cut');
+  }
+  await expect(writeAtomically(join(root, 'file'), cut(), { shared })).rejects.toThrow('cut');
+  expect([readdirSync(root), readFileSync(join(root, 'file'), 'utf8')]).toEqual([['file'], 'old']);
 });
