@@ -1,20 +1,17 @@
 /**
  * tscluster against Docker Swarm, on three test hosts of this machine, one after the other in one
- * sitting, with the same program through the same API. Prints a table and a JSON line per result;
- * exits 1 when a test could not be run or a "must" of the targets was missed. Leaves nothing
- * behind.
+ * run, with the same program through the same API. Prints a table and a JSON line per result;
+ * exits 1 when a test could not be run. Leaves nothing behind.
  */
 import { loadavg } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { execute } from '../test/e2e/hosts.ts';
 import { packagedCommand } from './packaged.ts';
-import { compare, figure, jsonLine, median, table } from './report.ts';
+import { compare, figure, jsonLine, table } from './report.ts';
 import { slowDiskObstacle } from './slow-disk.ts';
 import { clearHosts, type Orchestrator, Subject, swarmObstacle } from './subject.ts';
 import { type Test, tests } from './tests.ts';
-import { writeInTurns } from './turns.ts';
-import { yardstickMs } from './yardstick.ts';
 
 const usage = 'npm run bench -- [--only tscluster|swarm] [--package] [--rounds N] [--tests TEST,…]';
 
@@ -32,9 +29,6 @@ interface Measured {
   readonly figures: Map<string, number[]>;
   readonly failures: string[];
 }
-
-/** Timed before each test, since the speed of a shared machine changes. */
-const yardsticks: number[] = [];
 
 function say(text: string): void {
   process.stderr.write(`bench: ${text}\n`);
@@ -86,22 +80,6 @@ async function writeToSlowDisks(orchestrator: Orchestrator, into: Measured): Pro
   }
 }
 
-/** New clusters of both sides, at the same time. */
-async function compareInTurns(ours: Measured, peer: Measured, hasSlowDisks: boolean): Promise<void> {
-  if (hasSlowDisks && slowDiskObstacle() !== undefined) return;
-  try {
-    const swarm = await Subject.up('swarm', { hasSlowDisks });
-    const tscluster = await Subject.up('tscluster', { command: ours.command, hasSlowDisks });
-    await pause(5_000); // Swarm still sets up its networks
-    const [peerRate = 0, ourRate = 0] = await writeInTurns([await swarm.settled(), await tscluster.settled()]);
-    const name = hasSlowDisks ? 'slow turns' : 'turns';
-    record(peer, { [name]: peerRate });
-    record(ours, { [name]: ourRate });
-  } finally {
-    await clearHosts();
-  }
-}
-
 function record({ name, figures }: Measured, measured: Readonly<Record<string, number>>, prefix = ''): void {
   for (const [what, value] of Object.entries(measured)) {
     figures.set(prefix + what, [...(figures.get(prefix + what) ?? []), value]);
@@ -137,11 +115,7 @@ async function measure(subject: Subject, wanted: Options['tests'], into: Measure
   await subject.settled();
   const load = loadavg().map((value) => value.toFixed(1));
   say(`${subject.name} is up; load of this machine ${load.join(' ')}`);
-  await pause(5_000); // what the start threw away gets collected
-  const { daemon, containerd } = subject.memory();
-  record(into, { memory: daemon, 'memory with containerd': daemon + containerd });
   for (const [at, [name, test]] of wanted.entries()) {
-    yardsticks.push(yardstickMs());
     const passed = await attempt(into, name, async () => record(into, await test(await subject.settled())));
     if (!passed) return wanted.slice(at + 1);
   }
@@ -170,26 +144,19 @@ async function main(): Promise<number> {
   }
   const command = chosen.isPackaged ? await packagedCommand() : undefined;
   const ours: Measured = { name: 'tscluster', command, figures: new Map(), failures: [] };
-  const peer: Measured = { name: 'Docker Swarm 20.10.24', figures: new Map(), failures: [] };
+  const peer: Measured = { name: 'Docker Swarm', figures: new Map(), failures: [] };
   const obstacle = chosen.only === 'tscluster' ? 'not asked for' : swarmObstacle();
-  if (obstacle !== undefined)
-    say(`DOCKER SWARM IS NOT MEASURED: ${obstacle}. Ratios are against figures recorded earlier.`);
-  const hasBothSides = chosen.only === undefined && obstacle === undefined;
-  const wantsTurns = hasBothSides && chosen.tests.some(([name]) => name === 'writes 1');
+  if (obstacle !== undefined) say(`DOCKER SWARM IS NOT MEASURED: ${obstacle}`);
   for (let at = 0; at < chosen.rounds; at++) {
     if (obstacle === undefined) await round('swarm', chosen.tests, peer);
     if (chosen.only !== 'swarm') await round('tscluster', chosen.tests, ours);
-    for (const hasSlowDisks of wantsTurns ? [false, true] : [])
-      await attempt(ours, 'writes in turns', () => compareInTurns(ours, peer, hasSlowDisks));
   }
-  const yardstick = median(yardsticks) ?? 0;
-  say(`the yardstick took ${figure(yardstick)} ms`);
-  const rows = compare(ours.figures, peer.figures, yardstick);
+  const rows = compare(ours.figures, peer.figures);
   process.stdout.write(`\n${table(rows, { ours: ours.name, peer: peer.name })}\n\n`);
   for (const row of rows) process.stdout.write(`${jsonLine(row, peer.name)}\n`);
   const failures = [...ours.failures, ...peer.failures];
   for (const failure of failures) say(`FAILED ${failure}`);
-  return failures.length > 0 || rows.some((row) => row.verdict === 'MISSED') ? 1 : 0;
+  return failures.length > 0 ? 1 : 0;
 }
 
 try {

@@ -1,29 +1,37 @@
 /** What processes have used, from /proc. A process that ends meanwhile counts as nothing. */
 import { readdirSync, readFileSync } from 'node:fs';
 
-/** Processor time since the start of a process, in ms. */
-export interface CpuTime {
-  readonly mainThread: number;
-  readonly otherThreads: number;
-  /** Everything that it has started, running or ended. */
-  readonly programs: number;
-}
-
 const tickMs = 10;
 
-export function cpuTime(pid: number | undefined): CpuTime {
-  const all = readdirSync('/proc')
-    .filter((name) => /^\d+$/.test(name))
-    .map((name) => statusOf(Number(name)));
-  const below = (parent: number | undefined): number =>
-    statusOf(parent).endedChildrenMs +
-    sum(all.filter((one) => one.parent === parent).map((child) => ownMs(child.pid) + below(child.pid)));
-  const mainThread = threadMs(pid, String(pid));
-  return { mainThread, otherThreads: ownMs(pid) - mainThread, programs: below(pid) };
+/** Processor time of a process and of everything that it has started, running or ended. */
+export function totalMs(pid: number | undefined): number {
+  return sum(withDescendants((one) => one === pid).map((one) => ownMs(one) + statusOf(one).endedChildrenMs));
 }
 
-export function totalMs(pid: number | undefined): number {
-  return sum(Object.values(cpuTime(pid)));
+/**
+ * In MB (10^6 bytes), of every process whose command names the data directory, and of all that
+ * those have started. A mapped file counts once, as in the process that has most of it resident.
+ * The kernel's proportional figure would divide it among the test hosts.
+ */
+export function hostMemoryMb(dataDir: string): number {
+  let ownKib = 0;
+  const sharedKib = new Map<string, number>();
+  for (const pid of withDescendants((one) => read(`/proc/${one}/cmdline`).includes(dataDir))) {
+    const mappings = /^\w+-\w+ \S+ (\w+ \S+ \d+).*?^Rss: +(\d+).*?^Anonymous: +(\d+)/gms;
+    for (const [, place = '', resident, own] of read(`/proc/${pid}/smaps`).matchAll(mappings)) {
+      ownKib += Number(own);
+      sharedKib.set(place, Math.max(sharedKib.get(place) ?? 0, Number(resident) - Number(own)));
+    }
+  }
+  return ((ownKib + sum([...sharedKib.values()])) * 1024) / 1e6;
+}
+
+function withDescendants(isRoot: (pid: number) => boolean): readonly number[] {
+  const pids = readdirSync('/proc').map(Number).filter(Number.isInteger);
+  const parents = new Map(pids.map((pid) => [pid, statusOf(pid).parent]));
+  const found = new Set(pids.filter(isRoot));
+  for (const one of found) for (const [pid, parent] of parents) if (parent === one) found.add(pid);
+  return [...found];
 }
 
 /** In MB (10^6 bytes). */
@@ -40,7 +48,7 @@ function statusOf(pid: number | undefined) {
   const text = read(`/proc/${pid}/stat`);
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
   const field = (number: number) => Number(fields[number - 3] ?? 0); // numbered as in proc(5)
-  return { pid, parent: field(4), endedChildrenMs: (field(16) + field(17)) * tickMs };
+  return { parent: field(4), endedChildrenMs: (field(16) + field(17)) * tickMs };
 }
 
 /** From the scheduler's nanoseconds: a daemon at rest uses only a few ticks. */

@@ -1,6 +1,6 @@
 /** From figures to verdicts: a table for people, a JSON line per result for programs. */
 import { defined } from '../src/lib/defined.ts';
-import { type Bound, type Case, cases, recordedOn } from './targets.ts';
+import { type Bound, type Case, cases } from './targets.ts';
 
 /** Case → one figure per round. */
 export type Figures = ReadonlyMap<string, readonly number[]>;
@@ -15,8 +15,6 @@ export interface Row {
   readonly case: Case;
   readonly value?: number;
   readonly peerValue?: number;
-  /** The peer's figure is from an earlier sitting. */
-  readonly recorded: boolean;
   readonly ratio?: number;
   /** What the machine allows at best. */
   readonly limit?: number;
@@ -30,17 +28,14 @@ export function median(values: readonly number[]): number | undefined {
   return high === undefined || low === undefined ? undefined : (low + high) / 2;
 }
 
-/** `yardstickMs` scales the recorded figures that stand in for a peer that did not run. */
-export function compare(ours: Figures, peer: Figures, yardstickMs: number): readonly Row[] {
+export function compare(ours: Figures, peer: Figures): readonly Row[] {
   return Object.entries(cases).flatMap(([name, one]) => {
     const value = median(ours.get(name) ?? []);
-    const measured = median(peer.get(one.peerCase ?? name) ?? []);
+    const peerValue = median(peer.get(one.peerCase ?? name) ?? []);
     const limit = median(ours.get(`${name} limit`) ?? []);
     if (value === undefined && !peer.has(name)) return [];
-    const recorded = measured === undefined && one.recorded !== undefined;
-    const peerValue = measured ?? recordedOn(one, yardstickMs);
     const ratio = value === undefined || peerValue === undefined ? undefined : value / peerValue;
-    const row = { name, case: one, recorded, ...defined({ value, peerValue, ratio, limit }) };
+    const row = { name, case: one, ...defined({ value, peerValue, ratio, limit }) };
     return [{ ...row, verdict: verdict(one, value, ratio) }];
   });
 }
@@ -61,15 +56,14 @@ export function table(rows: readonly Row[], names: { readonly ours: string; read
   const head = ['work', names.peer, names.ours, 'limit', 'ratio', 'must', 'verdict'];
   const body = rows.map((row) => [
     row.case.work,
-    `${amount(row.peerValue, row.case)}${row.recorded ? ' *' : ''}`,
+    amount(row.peerValue, row.case),
     amount(row.value, row.case),
     row.limit === undefined ? '' : amount(row.limit, row.case),
     row.ratio === undefined ? '' : figure(row.ratio),
     bound(row.case),
     row.verdict === '' || row.verdict === 'MISSED' ? row.verdict : `ok (${row.verdict})`,
   ]);
-  const note = '\n\n* recorded in an earlier sitting, and scaled to this machine where the processor decides';
-  return markdown(head, body) + (rows.some((row) => row.recorded) ? note : '');
+  return markdown(head, body);
 }
 
 export function markdown(head: readonly string[], body: readonly (readonly string[])[]): string {
@@ -88,7 +82,6 @@ export function jsonLine(row: Row, peerName: string): string {
     ...(row.limit === undefined ? {} : { limit: rounded(row.limit) }),
     ...(peerValue === undefined ? {} : { peer: peerName, peerValue: rounded(peerValue) }),
     ...(ratio === undefined ? {} : { ratio: rounded(ratio) }),
-    ...(row.recorded ? { recorded: true } : {}),
   });
 }
 

@@ -11,7 +11,6 @@ import { findProgram, notInstalled } from '../src/worker/programs.ts';
 import { execute, type Host, Hosts, type HostsOptions, projectDir, until } from '../test/e2e/hosts.ts';
 import { call, get } from '../test/e2e/truth.ts';
 import { busyboxImage, pushImage } from '../test/fixtures/images.ts';
-import { residentMb } from './processes.ts';
 import { mountSlowDisk } from './slow-disk.ts';
 
 export type Orchestrator = 'swarm' | 'tscluster';
@@ -28,18 +27,13 @@ export interface Ground {
 }
 
 export interface Setting {
-  /** The folder of another tscluster that is built, to compare two commits. */
-  readonly checkout?: string;
-  /** For the Node.js that runs tscluster's daemons. */
-  readonly nodeFlags?: readonly string[];
-  /** Runs tscluster instead of `checkout`. */
+  /** Runs tscluster instead of the checkout. */
   readonly command?: readonly string[] | undefined;
   /** Each daemon keeps its data on a slow disk. */
   readonly hasSlowDisks?: boolean;
 }
 
-/** The clusters that were started. Several can run side by side, each on its own network. */
-const clusters: HostsOptions[] = [];
+const options: HostsOptions = { prefix: 'ph', network: '10.77.0', count: 3 };
 
 /** Why Docker Swarm cannot be measured on this machine, or undefined when it can. */
 export function swarmObstacle(): string | undefined {
@@ -52,8 +46,7 @@ const strays = ['/run/docker/plugins', '/run/docker', '/etc/docker/key.json'].fi
 
 /** Ends whatever stands on the bench's hosts, and the hosts. */
 export async function clearHosts(): Promise<void> {
-  for (const options of clusters) await new Hosts(options).down();
-  clusters.length = 0;
+  await new Hosts(options).down();
   await execute('rm', ['-fd', ...strays]); // no folder that somebody else uses by now
 }
 
@@ -68,13 +61,7 @@ export class Subject {
     this.#hosts = hosts;
   }
 
-  static async up(
-    orchestrator: Orchestrator,
-    { checkout = projectDir, nodeFlags = [], command, hasSlowDisks = false }: Setting = {},
-  ): Promise<Subject> {
-    const at = clusters.length;
-    const options = { prefix: `p${String.fromCharCode('h'.charCodeAt(0) + at)}`, network: `10.77.${at}`, count: 3 };
-    clusters.push(options);
+  static async up(orchestrator: Orchestrator, { command, hasSlowDisks = false }: Setting = {}): Promise<Subject> {
     const hosts = await Hosts.up(options);
     try {
       if (hasSlowDisks) for (const host of hosts.hosts) await mountSlowDisk(host);
@@ -83,7 +70,7 @@ export class Subject {
       await pushImage(registry, 'library/bb:latest', busybox);
       hosts.mirrors = [registry];
       const image = `bb@${busybox.manifest.digest}`;
-      const [program = '', ...args] = command ?? [process.execPath, ...nodeFlags, join(checkout, 'bin/tscluster')];
+      const [program = '', ...args] = command ?? [process.execPath, join(projectDir, 'bin/tscluster')];
       const start = (host: Host) =>
         orchestrator === 'swarm'
           ? startDocker(hosts, host, image)
@@ -114,12 +101,6 @@ export class Subject {
         ? { leader, follower, orchestrator, hosts: this.#hosts, image: this.#image }
         : undefined;
     });
-  }
-
-  /** Resident memory of the daemon and of the containerd that use most, in MB (10^6 bytes). */
-  memory(): { readonly daemon: number; readonly containerd: number } {
-    const daemons = this.#hosts.hosts.map(({ pid }) => residentMb(pid));
-    return { daemon: Math.max(...daemons), containerd: Math.max(...this.#hosts.containerdPids.map(residentMb)) };
   }
 }
 

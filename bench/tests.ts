@@ -7,7 +7,7 @@ import type { ApiConfig, ApiNode, ApiService, ApiTask } from '../src/client/inde
 import { execute, type Host, until } from '../test/e2e/hosts.ts';
 import { call, get } from '../test/e2e/truth.ts';
 import { containerdAlone, syncRate } from './limits.ts';
-import { residentMb, sum, totalMs } from './processes.ts';
+import { hostMemoryMb, sum, totalMs } from './processes.ts';
 import { median } from './report.ts';
 import { addressOf, type Ground } from './subject.ts';
 
@@ -17,6 +17,7 @@ export type Test = (ground: Ground) => Promise<Figures>;
 
 /** In this order: what cuts cables comes after what does not depend on it. */
 export const tests: Readonly<Record<string, Test>> = {
+  memory,
   'create 3': (ground) => create(ground, 3),
   'create 30': (ground) => create(ground, 30),
   'create 100': (ground) => create(ground, 100),
@@ -31,6 +32,21 @@ export const tests: Readonly<Record<string, Test>> = {
   rest,
   'create limits': createLimits,
 };
+
+/** Of a new cluster. The pauses let it collect what the start threw away. */
+async function memory(ground: Ground): Promise<Figures> {
+  await pause(5_000);
+  const empty = memoryMb(ground);
+  await createService(ground, serviceSpec(ground, 'resting', 10));
+  await pause(5_000);
+  const withTasks = memoryMb(ground);
+  await removeService(ground, 'resting', 10);
+  return { memory: empty, 'memory 10': withTasks };
+}
+
+function memoryMb({ hosts }: Ground): number {
+  return Math.max(...hosts.hosts.map(({ dir }) => hostMemoryMb(`${dir}/data`)));
+}
 
 async function create(ground: Ground, replicas: number): Promise<Figures> {
   const { ms, cpuMs } = await timeCreation(ground, replicas, 'runc');
@@ -85,16 +101,10 @@ async function createLimits(ground: Ground): Promise<Figures> {
   return figures;
 }
 
-/** The minute after the load, and then the same cluster with ten tasks. */
+/** The minute after the load. */
 async function rest(ground: Ground): Promise<Figures> {
   await pause(60_000 - restMs);
-  const empty = await sharesOfCore(ground, 'rest');
-  const memory = Math.max(...ground.hosts.hosts.map(({ pid }) => residentMb(pid)));
-  await createService(ground, serviceSpec(ground, 'resting', 10));
-  await pause(5_000);
-  const withTasks = await sharesOfCore(ground, 'rest 10');
-  await removeService(ground, 'resting', 10);
-  return { ...empty, ...withTasks, 'memory after': memory };
+  return { ...(await sharesOfCore(ground, 'rest')), 'memory after': memoryMb(ground) };
 }
 
 const restMs = 20_000;
@@ -197,7 +207,7 @@ async function loseLeader({ leader, follower }: Ground): Promise<Figures> {
 }
 
 /** Each call creates a config of 100 bytes, whose name begins with `tag`. */
-export function configWriter({ leader }: Ground, tag: string): () => Promise<unknown> {
+function configWriter({ leader }: Ground, tag: string): () => Promise<unknown> {
   const Data = Buffer.alloc(100, 'x').toString('base64');
   let count = 0;
   return () => call(leader, 'POST', '/configs/create', { Name: `${tag}${count++}`, Data });
@@ -207,7 +217,9 @@ async function writes(ground: Ground, clients: number): Promise<Figures> {
   const { leader } = ground;
   const seconds = 5;
   const tag = `writes${clients}-${Date.now()}-`;
-  const times = await load(clients, seconds, configWriter(ground, tag));
+  const write = configWriter(ground, tag);
+  await load(1, seconds, write); // the rate is that of a warm daemon
+  const times = await load(clients, seconds, write);
   const written = (await get<ApiConfig[]>(leader, '/configs')).filter(({ Spec }) => Spec.Name.startsWith(tag));
   while (written.length > 0)
     await Promise.all(written.splice(-32).map(({ ID }) => call(leader, 'DELETE', `/configs/${ID}`)));
@@ -233,7 +245,7 @@ async function reads({ leader }: Ground, clients: number): Promise<Figures> {
  * Each client makes one request after the other. Gives what each request took, in ms, the shortest
  * first.
  */
-export async function load(clients: number, seconds: number, ask: () => Promise<unknown>): Promise<readonly number[]> {
+async function load(clients: number, seconds: number, ask: () => Promise<unknown>): Promise<readonly number[]> {
   const times: number[] = [];
   const end = performance.now() + seconds * 1_000;
   const client = async () => {

@@ -38,13 +38,13 @@ export const cases: readonly Case[] = [
   { ...constrained, name: '1k/10k one-off constrained', nodes: 1_000, tasks: 10_000, peer: 766 },
 ];
 
-/** The yardstick's time on a machine on which SwarmKit needs the times above (../README.md). */
-const recordedYardstickMs = 120;
+/** The calibration's time on a machine on which SwarmKit needs the times above (../README.md). */
+const recordedCalibrationMs = 120;
 /** SwarmKit waits so long for more tasks, on every machine. */
 const debounceMs = 50;
 
-/** The case with SwarmKit's time on a machine where the yardstick takes `yardstickMs`. */
-export function scaled(one: Case, yardstickMs: number): Case {
+/** The case with SwarmKit's time on a machine where the calibration takes `calibrationMs`. */
+export function scaled(one: Case, calibrationMs: number): Case {
   if (one.peer === undefined) return one;
-  return { ...one, peer: Math.round(debounceMs + ((one.peer - debounceMs) * yardstickMs) / recordedYardstickMs) };
+  return { ...one, peer: Math.round(debounceMs + ((one.peer - debounceMs) * calibrationMs) / recordedCalibrationMs) };
 }

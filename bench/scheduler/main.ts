@@ -6,7 +6,7 @@
 
 import { parseArgs } from 'node:util';
 import { markdown, median } from '../report.ts';
-import { yardstickMs } from '../yardstick.ts';
+import { calibrationMs } from './calibration.ts';
 import { type Case, cases, scaled } from './cases.ts';
 import { measure } from './run.ts';
 
@@ -21,19 +21,19 @@ if (chosen.length === 0) throw new Error(`--only: no such case: ${values.only}`)
 
 const measured: { readonly one: Case; readonly ms: number }[] = [];
 await measure({ name: 'warm-up', nodes: 300, tasks: 3_000, constrained: true, path: 'group' });
-const yardsticks: number[] = [];
+const calibrations: number[] = [];
 for (const one of chosen) {
   const figures: number[] = [];
   for (let round = 0; round < rounds; round++) {
-    yardsticks.push(yardstickMs());
+    calibrations.push(calibrationMs());
     figures.push(await measure(one));
   }
   measured.push({ one, ms: median(figures) ?? 0 });
   process.stderr.write(`${one.name}: ${figures.map((ms) => ms.toFixed(0)).join(', ')} ms\n`);
 }
 
-const yardstick = median(yardsticks) ?? 0;
-const results = measured.map(({ one, ms }) => ({ one: scaled(one, yardstick), ms }));
+const calibration = median(calibrations) ?? 0;
+const results = measured.map(({ one, ms }) => ({ one: scaled(one, calibration), ms }));
 const head = ['nodes/tasks', 'SwarmKit', 'tscluster', 'ratio', 'per second', 'verdict'];
 const body = results.map(({ one, ms }) => [
   one.name,
@@ -44,7 +44,7 @@ const body = results.map(({ one, ms }) => [
   verdict(one, ms),
 ]);
 console.log(markdown(head, body));
-console.log(`\n* recorded earlier, and scaled to this machine: the yardstick took ${yardstick.toFixed(0)} ms\n`);
+console.log(`\n* recorded earlier, and scaled to this machine: the calibration took ${calibration.toFixed(0)} ms\n`);
 for (const { one, ms } of results) console.log(jsonLine(one, ms));
 
 function verdict({ peer, must, should }: Case, ms: number): string {

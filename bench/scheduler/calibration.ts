@@ -1,10 +1,9 @@
 /**
  * A fixed piece of work that tells how fast this machine is right now. Like a scheduler with its
  * store, it copies small objects, indexes and sorts them, and leaves garbage. It uses no code of
- * tscluster. If it changes, the peers' figures in targets.ts and scheduler/cases.ts have to be
- * recorded again.
+ * tscluster. If it changes, SwarmKit's figures in cases.ts have to be recorded again.
  */
-export function yardstickMs(): number {
+export function calibrationMs(): number {
   globalThis.gc?.();
   const start = performance.now();
   const rows = new Map<string, { readonly id: string; readonly rank: number }>();
