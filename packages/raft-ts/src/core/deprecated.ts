@@ -85,7 +85,10 @@ export class RaftCore extends Core {
     return super.takeReady();
   }
 
-  /** @deprecated A follower whose leader is gone votes at once. False if nothing changed. */
+  /**
+   * A follower whose leader is gone votes at once. False if nothing changed.
+   * @deprecated
+   */
   forgetLeader(): boolean {
     const s = inspect(this);
     if (s.role !== 'follower' || s.lead === 0 || this.#config.leaseReads === true) return false;
@@ -93,12 +96,18 @@ export class RaftCore extends Core {
     return true;
   }
 
-  /** @deprecated Always 0, "no lease now", at which a host calls `readIndex`. */
+  /**
+   * Always 0, "no lease now", at which a host calls `readIndex`.
+   * @deprecated
+   */
   leaseIndex(): Index {
     return 0;
   }
 
-  /** @deprecated Always false. */
+  /**
+   * Always false.
+   * @deprecated Use `readIndex`.
+   */
   leaseUsable(): boolean {
     return false;
   }
@@ -111,7 +120,10 @@ export class RaftCore extends Core {
   }
 }
 
-/** @deprecated The work of a `SyncRaft` that has to be done before `advance`. */
+/**
+ * The work of a `SyncRaft` that has to be done before `advance`.
+ * @deprecated
+ */
 export interface SyncReady extends Pick<Ready, 'state' | 'reads' | 'readsFailed' | 'round' | 'confirmedRound'> {
   readonly hardState?: Types.HardState;
   readonly snapshot?: Types.SnapshotMeta;
@@ -122,8 +134,9 @@ export interface SyncReady extends Pick<Ready, 'state' | 'reads' | 'readsFailed'
 }
 
 /**
- * @deprecated Use `RaftCore`. This gives out one Ready at a time. The host stores `hardState`,
+ * Gives out one Ready at a time. The host stores `hardState`,
  * `snapshot` and `entries`, then sends `messages`, applies `committed`, and calls `advance`.
+ * @deprecated Use `RaftCore`.
  */
 export class SyncRaft {
   /** For everything but `takeReady`, `appended` and `applied`. */

@@ -118,7 +118,10 @@ export class RaftNode<R> {
     return this.#ask(rest, (waiter) => this.#parts.catchUps.add({ id, maxLag, waiter }), Number.POSITIVE_INFINITY);
   }
 
-  /** @deprecated Call `waitCaughtUp`, then `changeMembers`. */
+  /**
+   * Makes a learner a voter once its log is close to the leader's.
+   * @deprecated Call `waitCaughtUp`, then `changeMembers`.
+   */
   promoteWhenCaughtUp(id: NodeId, options: AskOptions & { readonly maxLag?: number } = {}): Promise<ConfState> {
     const { runtime, tickMs, electionTicks } = this.#settings;
     return promote(this, id, { runtime, tickMs, electionTicks, ...options });
