@@ -31,7 +31,7 @@ module.exports = {
     only('client', ['model', 'lib'], 'speaks HTTP only'),
     only('live', ['client', 'tasks', 'model', 'lib'], 'follows the API for any view, and draws nothing'),
     only('dashboard', ['live', 'client', 'model', 'lib'], 'a client of the API: no daemon serves the page'),
-    only('dashboard/page', ['dashboard/protocol.ts', 'client/types.ts', 'live', 'model', 'lib'], 'runs in a browser'),
+    only('dashboard/page', ['dashboard/protocol.ts', 'live', 'model', 'lib'], 'runs in a browser'),
     only(
       'cli',
       ['client', 'dashboard', 'live', 'stack', 'pki', 'tasks', 'model', 'lib', 'node', 'dev'],

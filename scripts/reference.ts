@@ -1,8 +1,10 @@
 /** Renders docs/reference from the tables that the program itself uses. */
+
 import { allCommands, type CommandInfo, commandTree, type FlagInfo } from '../src/cli/command-tree.ts';
 import { exitCodes } from '../src/cli/failure.ts';
 import { assert } from '../src/lib/assert.ts';
 import { defaultClusterNetwork, dynamicPorts } from '../src/model/network.ts';
+import { ownLabels } from '../src/model/service-labels.ts';
 import { daemonFlags, parseDaemonOptions } from '../src/node/daemon-options.ts';
 import { portOf } from '../src/node/system.ts';
 import { fileShape, type Shape } from '../src/stack/schema.ts';
@@ -163,7 +165,17 @@ function stackFiles(): readonly string[] {
   return [
     'These are all keys that `tscluster stack deploy` knows. `*` stands for a name that you choose, and `[]`\nfor an item of a list. An ignored key causes a warning. Keys that begin with `x-` are free to use.',
     table(['Key', 'Value', 'Support'], rows),
+    '## Service labels',
+    "Settings that Docker lacks are labels of the service. Docker's own client sets them with `--label`\nor `deploy.labels`. Commas separate the items of a list.",
+    table(['Label', 'Key', 'Flag', 'Meaning'], labelRows()),
   ];
+}
+
+function labelRows(): readonly Row[] {
+  return Object.values(ownLabels).map(({ name, stackKey, flag, help }) => [
+    ...[name, stackKey, flag].map((word) => (word === undefined ? '' : code(word))),
+    help,
+  ]);
 }
 
 /** One row for each key below `path`. */

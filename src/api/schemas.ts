@@ -1,4 +1,5 @@
 /** The types of Docker's request bodies. */
+import type { InitBody, JoinBody } from '../model/api-types.ts';
 import type { ClusterChanges } from '../model/cluster-spec.ts';
 import type { PlannedService, PlanRequest } from '../model/control.ts';
 import { attachments, serviceRules } from '../model/rules/service.ts';
@@ -128,18 +129,8 @@ export const clusterSpec = object<PartialClusterSpec>({
   EncryptionConfig: object<Partial<ClusterSpec['EncryptionConfig']>>({ AutoLockManagers: boolean }),
 });
 
-export interface SwarmInitBody {
-  readonly ListenAddr: string;
-  readonly AdvertiseAddr: string;
-  readonly DataPathAddr: string;
-  readonly DataPathPort: number;
-  readonly ForceNewCluster: boolean;
-  readonly AutoLockManagers: boolean;
-  readonly Availability: string;
-  readonly DefaultAddrPool: readonly string[];
-  readonly SubnetSize: number;
+export interface SwarmInitBody extends Required<InitBody> {
   readonly Spec: PartialClusterSpec;
-  readonly TsCluster: { readonly GatewayPools?: readonly string[]; readonly IngressPool?: string };
 }
 
 export const swarmInitBody = object<SwarmInitBody>(
@@ -173,16 +164,7 @@ export const swarmInitBody = object<SwarmInitBody>(
   },
 );
 
-export interface SwarmJoinBody {
-  readonly ListenAddr: string;
-  readonly AdvertiseAddr: string;
-  readonly DataPathAddr: string;
-  readonly RemoteAddrs: readonly string[];
-  readonly JoinToken: string;
-  readonly Availability: string;
-}
-
-export const swarmJoinBody = object<SwarmJoinBody>(
+export const swarmJoinBody = object<JoinBody>(
   {
     ListenAddr: string,
     AdvertiseAddr: string,

@@ -1,6 +1,6 @@
+import type { ApiAccess, CreatedAccess, NewAccess } from '../model/api-types.ts';
 import { enc } from './request.ts';
 import type { Transport } from './transport.ts';
-import type { ApiAccess, CreatedAccess, NewAccess } from './types.ts';
 
 export class AccessClient {
   readonly #http: Transport;

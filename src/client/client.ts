@@ -3,6 +3,8 @@
  * every method is one request. It does not retry: a failed call throws DaemonError or
  * ConnectionError. Ids may be full ids, exact names or unique id prefixes.
  */
+
+import type { ApiEvent, ApiInfo, ApiVersion } from '../model/api-types.ts';
 import type { PlanRequest } from '../model/control.ts';
 import type { DoctorReport } from '../model/doctor.ts';
 import type { ClusterUsage } from '../model/usage.ts';
@@ -20,7 +22,6 @@ import { demultiplex, jsonLines, type LogFrame } from './streams.ts';
 import { SwarmClient } from './swarm.ts';
 import { TasksClient } from './tasks.ts';
 import { apiVersion, type Query, Transport } from './transport.ts';
-import type { ApiEvent, ApiInfo, ApiVersion } from './types.ts';
 import { VolumesClient } from './volumes.ts';
 
 export interface LogOptions {

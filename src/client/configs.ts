@@ -1,7 +1,7 @@
+import type { ApiConfig } from '../model/api-types.ts';
 import type { ConfigSpec } from '../model/spec.ts';
 import { enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
-import type { ApiConfig } from './types.ts';
 
 export class ConfigsClient {
   readonly #http: Transport;

@@ -2,10 +2,10 @@ import type { Socket } from 'node:net';
 import { posix } from 'node:path';
 import { Readable } from 'node:stream';
 import { ClusterError } from '../lib/errors.ts';
+import type { ApiContainer, ApiContainerDetails, ApiStats, CreateExecBody } from '../model/api-types.ts';
 import type { TerminalSize } from '../model/node-stream.ts';
 import { enc, type Filters, list } from './request.ts';
 import { apiVersion, type Transport } from './transport.ts';
-import type { ApiContainer, ApiContainerDetails, ApiStats, CreateExecBody } from './types.ts';
 
 /** Go's `fs.ModeDir`. */
 const goDirectory = 2 ** 31;

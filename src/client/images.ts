@@ -1,7 +1,7 @@
+import type { ApiDistribution, PrunedImages } from '../model/api-types.ts';
 import type { ImageList } from '../model/image.ts';
 import { authHeader, enc, type Filters, filterText } from './request.ts';
 import type { Transport } from './transport.ts';
-import type { ApiDistribution, PrunedImages } from './types.ts';
 
 export class ImagesClient {
   readonly #http: Transport;

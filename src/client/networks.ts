@@ -1,6 +1,6 @@
+import type { ApiNetwork, CreateNetworkBody } from '../model/api-types.ts';
 import { enc, type Filters, filterText, list } from './request.ts';
 import type { Transport } from './transport.ts';
-import type { ApiNetwork, CreateNetworkBody } from './types.ts';
 
 export class NetworksClient {
   readonly #http: Transport;

@@ -1,8 +1,8 @@
+import type { ApiNode } from '../model/api-types.ts';
 import type { NodeForecast } from '../model/explain.ts';
 import type { NodeSpec } from '../model/spec.ts';
 import { enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
-import type { ApiNode } from './types.ts';
 
 export class NodesClient {
   readonly #http: Transport;

@@ -1,6 +1,6 @@
+import type { ApiSecret, NewSecret } from '../model/api-types.ts';
 import { enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
-import type { ApiSecret, NewSecret } from './types.ts';
 
 export class SecretsClient {
   readonly #http: Transport;

@@ -1,8 +1,8 @@
+import type { ApiRevision, ApiService } from '../model/api-types.ts';
 import type { Forecast, ServiceExplanation } from '../model/explain.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { authHeader, enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
-import type { ApiRevision, ApiService } from './types.ts';
 
 export interface ServiceUpdateOptions {
   readonly version: number;

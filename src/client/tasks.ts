@@ -1,7 +1,7 @@
+import type { ApiTask } from '../model/api-types.ts';
 import type { TaskExplanation } from '../model/explain.ts';
 import { enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
-import type { ApiTask } from './types.ts';
 
 export class TasksClient {
   readonly #http: Transport;

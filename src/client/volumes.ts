@@ -1,6 +1,6 @@
+import type { ApiVolume, ApiVolumes, NewVolume } from '../model/api-types.ts';
 import { enc, type Filters, filterText } from './request.ts';
 import type { Transport } from './transport.ts';
-import type { ApiVolume, ApiVolumes, NewVolume } from './types.ts';
 
 export class VolumesClient {
   readonly #http: Transport;

@@ -1,6 +1,7 @@
 /** What the page and its server exchange. Both come from one package, so it has no versions. */
-import type { ApiEvent, ApiTask } from '../client/types.ts';
+
 import type { Patch } from '../live/state.ts';
+import type { ApiEvent, ApiTask } from '../model/api-types.ts';
 import type { ServiceExplanation, TaskExplanation } from '../model/explain.ts';
 import type { ClusterUsage } from '../model/usage.ts';
 

@@ -17,22 +17,21 @@ const updateStatuses: Readonly<Record<string, Status>> = {
   rollback_paused: { level: 'warning', text: 'Rollback paused' },
 };
 
-export function serviceStatus({ mode, running, desired, completed, update }: ServiceRow): Status {
+export function serviceStatus({ mode, running, desired, done, update }: ServiceRow): Status {
   if (mode === 'job') {
-    if (completed >= desired) return { level: 'idle', text: 'Complete' };
+    if (done >= desired) return { level: 'idle', text: 'Complete' };
     return running > 0 ? { level: 'busy', text: 'Running' } : { level: 'warning', text: 'Incomplete' };
   }
-  if (running === 0 && completed > 0 && completed >= desired) return { level: 'idle', text: 'Complete' };
+  if (running === 0 && done > 0 && done >= desired) return { level: 'idle', text: 'Complete' };
   if (desired === 0) return { level: 'idle', text: 'No tasks' };
-  if (running + completed === 0) return { level: 'critical', text: 'Down' };
-  const steady: Status =
-    running + completed < desired ? { level: 'warning', text: 'Degraded' } : { level: 'ok', text: 'Running' };
+  if (done === 0) return { level: 'critical', text: 'Down' };
+  const steady: Status = done < desired ? { level: 'warning', text: 'Degraded' } : { level: 'ok', text: 'Running' };
   return updateStatuses[update?.state ?? ''] ?? steady;
 }
 
 /** `2/3`. For a job it counts completions. */
-export function replicasText({ mode, running, desired, completed }: ServiceRow): string {
-  return `${mode === 'job' ? completed : running}/${desired}`;
+export function replicasText({ mode, running, desired, done }: ServiceRow): string {
+  return `${mode === 'job' ? done : running}/${desired}`;
 }
 
 /** `tasks`: those of the node. */

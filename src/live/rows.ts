@@ -1,9 +1,10 @@
 /** Reduces the API's documents to the rows that views show. Pure. */
+
 import type { ApiNode, ApiService, ApiTask } from '../client/index.ts';
 import { defined } from '../lib/defined.ts';
-import { jobSizeOf } from '../model/defaults.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import type { Resources } from '../model/spec.ts';
+import { isOneShot, serviceProgress } from '../tasks/progress.ts';
 import { completedSlots } from './select.ts';
 import type { Amount, ClusterState, NodeRow, ServiceRow, TaskRow } from './state.ts';
 
@@ -26,7 +27,15 @@ export function nodeRow({ ID, Spec, Description, Status, ManagerStatus }: ApiNod
 /** `service` must come from a list with `status`. */
 export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): ServiceRow {
   const { Spec, ServiceStatus, UpdateStatus } = service;
-  const data = ServiceStatus?.TsCluster;
+  const {
+    RunningTasks: running = 0,
+    DesiredTasks: desired = 0,
+    CompletedTasks = 0,
+    TsCluster: data,
+  } = ServiceStatus ?? {};
+  // Outside jobs, the API's count includes the history of each slot.
+  const completed = isOneShot(Spec) ? completedSlots(tasks, service.ID) : CompletedTasks;
+  const { done, total } = serviceProgress(Spec, { running, desired, completed });
   const update = UpdateStatus && {
     state: UpdateStatus.State ?? '',
     message: UpdateStatus.Message ?? '',
@@ -39,27 +48,15 @@ export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): S
     stack: Spec.Labels[stackLabel] ?? '',
     mode: Spec.Mode.Replicated !== undefined ? 'replicated' : Spec.Mode.Global !== undefined ? 'global' : 'job',
     image: withoutDigest(Spec.TaskTemplate.ContainerSpec.Image),
-    running: ServiceStatus?.RunningTasks ?? 0,
-    desired: desiredOf(service),
-    completed: isOneShot(service) ? completedSlots(tasks, service.ID) : (ServiceStatus?.CompletedTasks ?? 0),
+    running,
+    desired: total,
+    done,
     ports: (service.Endpoint?.Ports ?? []).map(
       (port) => `${port.PublishedPort ?? '*'}:${port.TargetPort}/${port.Protocol}`,
     ),
     canRollBack: service.PreviousSpec !== undefined,
     ...defined({ update: update ?? undefined, dataWarning: data?.DataWaits[0] ?? data?.DataCopies[0] }),
   };
-}
-
-/** It is no job, so the API counts no completions, but a task that succeeds is not replaced. */
-function isOneShot({ Spec: { Mode, TaskTemplate } }: ApiService): boolean {
-  const condition = TaskTemplate.RestartPolicy?.Condition;
-  return (Mode.Replicated ?? Mode.Global) !== undefined && (condition === 'none' || condition === 'on-failure');
-}
-
-function desiredOf({ Spec, ServiceStatus }: ApiService): number {
-  if (Spec.Mode.ReplicatedJob !== undefined) return jobSizeOf(Spec).totalCompletions;
-  const { DesiredTasks = 0, CompletedTasks = 0 } = ServiceStatus ?? {};
-  return Spec.Mode.GlobalJob === undefined ? DesiredTasks : DesiredTasks + CompletedTasks;
 }
 
 export function taskRow(task: ApiTask): TaskRow {

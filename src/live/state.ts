@@ -39,8 +39,8 @@ export interface ServiceRow {
   readonly running: number;
   /** For a job: the completions that it needs in all. */
   readonly desired: number;
-  /** Tasks that have succeeded and are not restarted. */
-  readonly completed: number;
+  /** Slots that run, or have completed for good. For a job only the latter. */
+  readonly done: number;
   /** Such as `8080:80/tcp`. */
   readonly ports: readonly string[];
   readonly canRollBack: boolean;

@@ -1,6 +1,7 @@
 /** Merges and validates changes to the cluster spec. Pure. */
+
 import { invalid, unsupported } from '../lib/errors.ts';
-import { certGraceLabel, failoverBrakeLabel, nodeGraceLabel, nodeGraceMs } from './cluster-labels.ts';
+import { certGraceLabel, failoverBrakeLabel, nodeGraceLabel } from './cluster-labels.ts';
 import { defaultClusterSpec, nanosToMs } from './defaults.ts';
 import { logLimits } from './log-options.ts';
 import type { ClusterSpec } from './spec.ts';
@@ -40,14 +41,14 @@ export function checkClusterSpec(spec: ClusterSpec, stored: ClusterSpec): void {
   if (spec.Dispatcher.HeartbeatPeriod === 0) throw invalid('heartbeat time period cannot be zero');
   if (!Number.isSafeInteger(spec.Orchestration.TaskHistoryRetentionLimit)) throw invalid('invalid task history limit');
   checkNodeGrace(spec);
-  certGraceLabel.check(spec.Labels);
-  failoverBrakeLabel.check(spec.Labels);
+  certGraceLabel.parse(spec.Labels);
+  failoverBrakeLabel.parse(spec.Labels);
   checkRaft(spec.Raft);
 }
 
 function checkNodeGrace({ Labels: labels, Dispatcher: { HeartbeatPeriod: period } }: ClusterSpec): void {
-  nodeGraceLabel.check(labels);
-  const graceMs = nodeGraceMs(labels);
+  nodeGraceLabel.parse(labels);
+  const graceMs = nodeGraceLabel.read(labels);
   if (graceMs === undefined || graceMs >= 2 * nanosToMs(period)) return;
   throw invalid(`label ${nodeGraceLabel.name}: "${labels[nodeGraceLabel.name]}" is less than two heartbeat periods`);
 }

@@ -3,12 +3,13 @@
  * lease of a slot to one task at a time (design/leases.md). Both sides count with these times, so
  * they cannot change between versions.
  */
+
 import { stopGraceMs } from './defaults.ts';
-import { hostLabels } from './rules/host.ts';
+import { ownLabels } from './service-labels.ts';
 import type { Labels, TaskSpec } from './spec.ts';
 
 export function isExclusive(labels: Labels): boolean {
-  return labels[hostLabels.exclusive] === 'true';
+  return ownLabels.exclusive.read(labels);
 }
 
 /** Counted from the agent's request. Outlasts an election, and a restart of the daemon. */

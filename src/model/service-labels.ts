@@ -1,88 +1,141 @@
-/** Service labels for orchestrator settings that Docker's spec has no field for. */
+/**
+ * The `tscluster.*` labels of services. The API's check, the flags of `service create` and
+ * `update`, the keys of stack files and the reference all come from this table.
+ */
 import { invalid } from '../lib/errors.ts';
-import { durationLabel } from './duration-label.ts';
-import { hostAccess } from './rules/host.ts';
+import { choice, duration, type Label, type LabelValue, label, list, orEmpty, trueOrFalse } from './label.ts';
+import { cdiName, deviceRule, deviceUse, runtimeName, securityOption } from './rules/host-values.ts';
 import type { Labels } from './spec.ts';
 
 /** The stack that an object belongs to. */
 export const stackLabel = 'com.docker.stack.namespace';
 
-/** How long the orchestrator waits for tasks on a node that is down before it replaces them. */
-export const failoverDelayLabel = durationLabel('tscluster.failover-delay', '24h');
-
-export function failoverDelayMs(labels: Labels | undefined): number {
-  return failoverDelayLabel.read(labels) ?? 0;
+interface Row<T> {
+  readonly value: LabelValue<T>;
+  readonly default: NoInfer<T>;
+  readonly flag?: string;
+  readonly stackKey?: string;
+  readonly help: string;
+  /** Fixed for the life of a task, so a change replaces the tasks. */
+  readonly isOfTask?: boolean;
 }
 
-/**
- * How long a new task of a rolling update may take until it runs; then it has failed. `0` = no
- * limit.
- */
-export const progressDeadlineLabel = durationLabel('tscluster.update.progress-deadline');
-/** SwarmKit has no limit, so one hanging pull blocks an update. */
-const progressDeadlineDefaultMs = 10 * 60_000;
-
-/** Infinite for `0`. */
-export function progressDeadlineMs(labels: Labels | undefined): number {
-  const deadlineMs = progressDeadlineLabel.read(labels) ?? progressDeadlineDefaultMs;
-  return deadlineMs === 0 ? Number.POSITIVE_INFINITY : deadlineMs;
+function row<T>(name: string, given: Row<T>): Row<T> & Label<T> {
+  return { ...given, ...label(name, given.value, given.default) };
 }
 
-/**
- * How long a task keeps running after the last node stops routing to it, so that in-flight requests
- * finish.
- */
-export const drainDelayLabel = durationLabel('tscluster.drain-delay', '60s');
-const drainDelayDefaultMs = 1000;
+export const ownLabels = {
+  failoverDelay: row<number | undefined>('tscluster.failover-delay', {
+    value: duration('24h'),
+    default: undefined,
+    flag: '--failover-delay <duration>',
+    stackKey: 'x-failover-delay',
+    help: 'Time to wait for a node that is down before its tasks are replaced (default 0s; no limit for a task with its own volume)',
+  }),
+  // SwarmKit has no limit, so one hanging pull blocks an update.
+  progressDeadline: row('tscluster.update.progress-deadline', {
+    value: { form: 'duration', parse: (text, name) => duration().parse(text, name) || Number.POSITIVE_INFINITY },
+    default: 10 * 60_000,
+    flag: '--update-progress-deadline <duration>',
+    stackKey: 'x-progress-deadline',
+    help: 'Time within which a new task must run, or it has failed (default 10m, 0 = no limit)',
+  }),
+  drainDelay: row('tscluster.drain-delay', {
+    value: duration('60s'),
+    default: 1000,
+    flag: '--drain-delay <duration>',
+    stackKey: 'x-drain-delay',
+    help: 'Time between removing a task from names and published ports and stopping it (default 1s)',
+  }),
+  dependsOn: row('tscluster.depends-on', {
+    value: list(dependency),
+    default: [],
+    help: 'Services that start before this one when it is new, as depends_on sets them (SERVICE=CONDITION)',
+  }),
+  sticky: row('tscluster.sticky', {
+    value: trueOrFalse,
+    default: true,
+    stackKey: 'x-sticky',
+    help: 'Whether a task returns to the node with its plain volume (default true)',
+  }),
+  exclusive: row('tscluster.exclusive', {
+    value: orEmpty(trueOrFalse, false),
+    default: false,
+    flag: '--exclusive',
+    stackKey: 'x-exclusive',
+    help: 'Never run two tasks of a replica at once: a node that loses the managers stops its task',
+    isOfTask: true,
+  }),
+  devices: row('tscluster.devices', {
+    value: list((text) => (text.startsWith('/') ? deviceUse(text) : cdiName(text))),
+    default: [],
+    flag: '--device <device>',
+    stackKey: 'devices',
+    help: 'Devices of the node (/dev/NAME[:PATH][:rwm], or VENDOR/CLASS=NAME)',
+    isOfTask: true,
+  }),
+  deviceRules: row('tscluster.device-cgroup-rules', {
+    value: list(deviceRule),
+    default: [],
+    flag: '--device-cgroup-rule <rule>',
+    stackKey: 'device_cgroup_rules',
+    help: 'Access to devices that appear later ("c 188:* rwm")',
+    isOfTask: true,
+  }),
+  privileged: row('tscluster.privileged', {
+    value: orEmpty(trueOrFalse, false),
+    default: false,
+    flag: '--privileged',
+    stackKey: 'privileged',
+    help: 'Give extended privileges to the containers',
+    isOfTask: true,
+  }),
+  pid: row('tscluster.pid', {
+    value: orEmpty(choice('host', 'private'), ''),
+    default: '',
+    flag: '--pid <mode>',
+    stackKey: 'pid',
+    help: 'PID namespace ("host")',
+    isOfTask: true,
+  }),
+  ipc: row('tscluster.ipc', {
+    value: orEmpty(choice('host', 'private', 'shareable'), ''),
+    default: '',
+    flag: '--ipc <mode>',
+    stackKey: 'ipc',
+    help: 'IPC namespace ("host")',
+    isOfTask: true,
+  }),
+  // A stack's `security_opt` goes to the spec's own fields.
+  securityOptions: row('tscluster.security-opt', {
+    value: list(securityOption),
+    default: [],
+    flag: '--security-opt <option>',
+    help: 'no-new-privileges, seccomp=unconfined or apparmor=unconfined',
+    isOfTask: true,
+  }),
+  runtime: row('tscluster.runtime', {
+    value: { form: 'text', parse: runtimeName },
+    default: '',
+    flag: '--runtime <name>',
+    stackKey: 'runtime',
+    help: 'OCI runtime, by the name that "daemon --runtime" gives it',
+    isOfTask: true,
+  }),
+};
 
-export function drainDelayMs(labels: Labels | undefined): number {
-  return drainDelayLabel.read(labels) ?? drainDelayDefaultMs;
+/** Errors: `invalid`. */
+export function checkServiceLabels(labels: Labels): void {
+  for (const { parse } of Object.values(ownLabels)) parse(labels);
 }
 
-/**
- * Services that must start before this one when it is new:
- * `db=service_healthy,queue=service_started`.
- */
-export const dependsOnLabel = 'tscluster.depends-on';
 /** Compose's `depends_on` conditions. */
 export const startConditions = ['service_started', 'service_healthy', 'service_completed_successfully'] as const;
 export type StartCondition = (typeof startConditions)[number];
 
-/** Skips invalid entries; `checkServiceLabels` rejects them. */
-export function dependenciesOf(
-  labels: Labels | undefined,
-): readonly { readonly name: string; readonly condition: StartCondition }[] {
-  return dependsOn(labels)
-    .split(',')
-    .flatMap((part) => {
-      const [name = '', word] = part.split('=');
-      const condition = startConditions.find((known) => known === word);
-      return name === '' || condition === undefined ? [] : [{ name, condition }];
-    });
-}
-
-function dependsOn(labels: Labels = {}): string {
-  return Object.hasOwn(labels, dependsOnLabel) ? (labels[dependsOnLabel] ?? '') : '';
-}
-
-/**
- * `false`: a task of a replicated service does not return to the node with its plain volume, but
- * starts on any node with an empty one.
- */
-export const stickyLabel = 'tscluster.sticky';
-
-export function isSticky(labels: Labels = {}): boolean {
-  return !Object.hasOwn(labels, stickyLabel) || labels[stickyLabel] !== 'false';
-}
-
-/** Errors: `invalid`. */
-export function checkServiceLabels(labels: Labels): void {
-  hostAccess(labels);
-  const sticky = Object.hasOwn(labels, stickyLabel) ? labels[stickyLabel] : 'true';
-  if (sticky !== 'true' && sticky !== 'false')
-    throw invalid(`label ${stickyLabel}: use true or false, not "${sticky}"`);
-  for (const label of [failoverDelayLabel, progressDeadlineLabel, drainDelayLabel]) label.check(labels);
-  const text = dependsOn(labels);
-  if (text === '' || dependenciesOf(labels).length === text.split(',').length) return;
-  throw invalid(`label ${dependsOnLabel}: use SERVICE=CONDITION, with one of ${startConditions.join(', ')}`);
+function dependency(text: string, labelName: string): { readonly name: string; readonly condition: StartCondition } {
+  const [name = '', word] = text.split('=');
+  const condition = startConditions.find((known) => known === word);
+  if (name !== '' && condition !== undefined) return { name, condition };
+  throw invalid(`label ${labelName}: use SERVICE=CONDITION, with one of ${startConditions.join(', ')}`);
 }

@@ -3,11 +3,13 @@
  * `src/node/daemon.ts` exports `runDaemon(options: DaemonOptions): Promise<void>`, which resolves
  * once the daemon has stopped in good order and rejects when it cannot start.
  */
+
 import { hostname as machineName } from 'node:os';
 import { ClusterError } from '../lib/errors.ts';
 import { defaultSocket } from '../model/api-socket.ts';
 import { parseAddress, parseBlock } from '../model/ip.ts';
-import { allowPattern, runtimePattern } from '../model/rules/host.ts';
+import { allowPattern } from '../model/rules/host.ts';
+import { runtimePattern } from '../model/rules/host-values.ts';
 import type { GenericResource } from '../model/spec.ts';
 import { isNodeName } from '../pki/node-names.ts';
 

@@ -9,7 +9,7 @@ import { effectiveRestartPolicy } from '../model/defaults.ts';
 import type { NodeFit, ServiceExplanation, TaskExplanation } from '../model/explain.ts';
 import { encryptionOf, needsAllocation, networksOf } from '../model/network.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
-import { failoverDelayMs } from '../model/service-labels.ts';
+import { ownLabels } from '../model/service-labels.ts';
 import { isTerminal, stateName, TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { countTasks } from '../tasks/count.ts';
@@ -179,7 +179,8 @@ function waitsFor(task: Task, node: Node | undefined, { view, index, now }: Cont
 
 /** Explains a task whose node is down. */
 function lost(task: Task, node: Node, view: ClusterView, now: number): Wait {
-  const replacedAt = node.status.since + failoverDelayMs(view.get('service', task.serviceId)?.spec.Labels);
+  const replacedAt =
+    node.status.since + (ownLabels.failoverDelay.read(view.get('service', task.serviceId)?.spec.Labels) ?? 0);
   if (task.pinned !== true && replacedAt > now) {
     return { text: `node ${hostnameOf(node)} to come back, or else to be replaced`, until: replacedAt };
   }

@@ -7,7 +7,7 @@ import { matcherOf } from '../model/constraint.ts';
 import { encryptionPlugin } from '../model/network-options.ts';
 import type { Node, Task } from '../model/objects.ts';
 import { platformMatches } from '../model/platform.ts';
-import { type HostAccess, hostAccess, hostLabels, missingGrants } from '../model/rules/host.ts';
+import { type HostAccess, hostAccess, hostLabelNames, missingGrants } from '../model/rules/host.ts';
 import { ownDrivers } from '../tasks/volumes.ts';
 import type { NodeInfo } from './node-info.ts';
 import { genericCounts, hostPortNames } from './node-info.ts';
@@ -117,8 +117,6 @@ function encryptionFilter({ encrypted }: Task): readonly Filter[] {
 export function grantsMissing({ serviceLabels }: Task, { description }: Node): readonly string[] {
   return missingGrants(hostAccess(serviceLabels), description?.allows);
 }
-
-const hostLabelNames = Object.values(hostLabels);
 
 function hostFilters({ serviceLabels }: Task): readonly Filter[] {
   // Few services have these labels, and this runs for every task.

@@ -1,5 +1,5 @@
 import type { Service, Task } from '../model/objects.ts';
-import { dependenciesOf, type StartCondition } from '../model/service-labels.ts';
+import { ownLabels, type StartCondition } from '../model/service-labels.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 
@@ -9,7 +9,7 @@ import type { ClusterView } from '../model/view.ts';
  * it down.
  */
 export function comesFirst(view: ClusterView, { serviceId, serviceLabels }: Task): string | undefined {
-  const dependencies = dependenciesOf(serviceLabels);
+  const dependencies = ownLabels.dependsOn.read(serviceLabels);
   if (dependencies.length === 0 || someTask(view, serviceId, hasStarted)) return undefined;
   const missing = dependencies.find(({ name, condition }) => {
     const service = view.serviceByName(name);

@@ -2,8 +2,9 @@
  * Volume affinity: a task is scheduled on the node that has its plain volume, because anywhere else
  * it would get an empty one. Pure.
  */
+
 import type { Node, Task } from '../model/objects.ts';
-import { failoverDelayLabel } from '../model/service-labels.ts';
+import { ownLabels } from '../model/service-labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
@@ -75,7 +76,7 @@ export function wayHome(task: Task, context: HomeContext): { readonly info?: Nod
   // An update must not replace a healthy task by one with an empty volume.
   if (task.handover === 'start-first' && refusalAt(info, { ...task, handover: 'stop-first' }) === undefined)
     return wait(`${text}: the old task must stop first, so update with --force --update-order stop-first`);
-  const until = waitsUntil(task, { ...home, node: info.node, refusal }, failoverDelayLabel.read(spec?.Labels));
+  const until = waitsUntil(task, { ...home, node: info.node, refusal }, ownLabels.failoverDelay.read(spec?.Labels));
   return wait(home.isOwn ? `${text}; ${startEmptyText(task)}` : text, until);
 }
 

@@ -2,9 +2,9 @@ import { compareStrings } from '../lib/compare.ts';
 import { defined, nonEmpty } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import { parseDuration } from '../model/duration.ts';
-import { hostLabels, securityOption } from '../model/rules/host.ts';
+import { securityOption } from '../model/rules/host-values.ts';
 import { serviceRules } from '../model/rules/service.ts';
-import { drainDelayLabel, failoverDelayLabel, progressDeadlineLabel, stickyLabel } from '../model/service-labels.ts';
+import { ownLabels } from '../model/service-labels.ts';
 import type {
   ConfigReference,
   ContainerSpec,
@@ -49,7 +49,7 @@ export function convertService(key: string, input: ConvertInput): ServiceSpec {
     Name: `${input.stack}_${key}`,
     Labels: {
       ...startOrder(key, input),
-      ...ownLabels(entry),
+      ...keyLabels({ ...entry, devices: [...(entry.devices ?? []), ...sharedGpus(entry)] }),
       ...stackLabels(input.stack, deploy.labels),
       [imageLabel]: entry.image ?? '',
     },
@@ -63,21 +63,14 @@ export function convertService(key: string, input: ConvertInput): ServiceSpec {
 }
 
 /** Labels for settings that Docker's spec has no field for. */
-function ownLabels(entry: ServiceEntry): Labels {
-  const text = (value: boolean | undefined) => (value === undefined ? undefined : String(value));
-  return defined({
-    [stickyLabel]: text(entry['x-sticky']),
-    [failoverDelayLabel.name]: entry['x-failover-delay'],
-    [drainDelayLabel.name]: entry['x-drain-delay'],
-    [progressDeadlineLabel.name]: entry['x-progress-deadline'],
-    [hostLabels.devices]: [...(entry.devices ?? []), ...sharedGpus(entry)].join(',') || undefined,
-    [hostLabels.deviceRules]: entry.device_cgroup_rules?.join(','),
-    [hostLabels.privileged]: text(entry.privileged || undefined),
-    [hostLabels.pid]: entry.pid,
-    [hostLabels.ipc]: entry.ipc,
-    [hostLabels.runtime]: entry.runtime,
-    [hostLabels.exclusive]: text(entry['x-exclusive'] || undefined),
+function keyLabels(entry: ServiceEntry): Labels {
+  const entries = Object.values(ownLabels).flatMap(({ name, stackKey, isOfTask }) => {
+    const given: unknown = stackKey && Reflect.get(entry, stackKey);
+    const text = [given].flat().join(',');
+    // Writing `privileged: false` into a file must replace no task.
+    return text === '' || (isOfTask && given === false) ? [] : [[name, text]];
   });
+  return Object.fromEntries(entries);
 }
 
 function serviceMode({ mode = 'replicated', replicas }: Deploy): ServiceMode {

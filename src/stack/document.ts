@@ -72,13 +72,6 @@ export interface ServiceEntry {
   readonly runtime?: string;
   /** `2` or `all`, or as in `deploy`. */
   readonly gpus?: string | readonly GpuUse[];
-  /** Extension: whether tasks return to the node with their volume. */
-  readonly 'x-exclusive'?: boolean;
-  readonly 'x-sticky'?: boolean;
-  /** Extensions: `--failover-delay`, `--drain-delay` and `--update-progress-deadline`. */
-  readonly 'x-failover-delay'?: string;
-  readonly 'x-drain-delay'?: string;
-  readonly 'x-progress-deadline'?: string;
   readonly credential_spec?: { readonly config?: string; readonly file?: string; readonly registry?: string };
 }
 

@@ -1,5 +1,7 @@
 /** The schema of stack files, for `check.ts`. Key names are Compose's. */
+
 import { parseDuration } from '../model/duration.ts';
+import { ownLabels } from '../model/service-labels.ts';
 import { parseBytes, parseCpus } from './values.ts';
 
 export type Shape =
@@ -49,6 +51,13 @@ const fileUse = either(
   'a name or a mapping',
   text,
   open({ source: text, target: text, uid: text, gid: text, mode: integer }),
+);
+
+const labelShapes = { duration, switch: boolean, list: texts, text };
+const extensions = Object.fromEntries(
+  Object.values(ownLabels).flatMap(({ stackKey, value }) =>
+    stackKey?.startsWith('x-') ? [[stackKey, labelShapes[value.form]]] : [],
+  ),
 );
 
 const update = object({
@@ -255,11 +264,7 @@ const service = object({
   volumes: list(volume),
   volumes_from: refused('Define the volume under the top-level `volumes` and name it in each service that shares it.'),
   working_dir: text,
-  'x-drain-delay': duration,
-  'x-failover-delay': duration,
-  'x-progress-deadline': duration,
-  'x-exclusive': boolean,
-  'x-sticky': boolean,
+  ...extensions,
 });
 
 const network = object({

@@ -1,4 +1,4 @@
-import { dependsOnLabel } from '../model/service-labels.ts';
+import { ownLabels } from '../model/service-labels.ts';
 import type { Pairs, StackFile } from './document.ts';
 import { PathError } from './location.ts';
 import type { ConvertInput } from './names.ts';
@@ -7,7 +7,7 @@ import type { ConvertInput } from './names.ts';
 export function startOrder(key: string, { stack, file }: ConvertInput): Pairs {
   if (orderOf(file).circular === key) throw new PathError(['depends_on'], ': it waits for a service that waits for it');
   const text = conditionsOf(file, key).map(([name, { condition }]) => `${stack}_${name}=${condition}`);
-  return text.length === 0 ? {} : { [dependsOnLabel]: text.sort().join(',') };
+  return text.length === 0 ? {} : { [ownLabels.dependsOn.name]: text.sort().join(',') };
 }
 
 /** True when another service waits for this one to complete: it exists to run once. */

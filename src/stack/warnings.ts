@@ -1,6 +1,7 @@
 /** Warnings about settings that a cluster ignores or treats differently. */
 
-import { allGpus, securityOption } from '../model/rules/host.ts';
+import { allGpus } from '../model/rules/host.ts';
+import { securityOption } from '../model/rules/host-values.ts';
 import { hostNetwork, publishedPorts } from './attachments.ts';
 import type { GpuUse, NetworkEntry, ServiceEntry, StackFile } from './document.ts';
 import { hasConditions } from './start-order.ts';

@@ -2,9 +2,10 @@
  * The home of a task: the node that has the files of its plain volume. Global tasks never move and
  * need none. Pure.
  */
+
 import { constraintsMatch } from '../model/constraint.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
-import { isSticky } from '../model/service-labels.ts';
+import { ownLabels } from '../model/service-labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
@@ -27,7 +28,7 @@ export interface Home {
  * task has no data yet. `spec` is the service's.
  */
 export function homesOf(view: ClusterView, task: Task, spec: ServiceSpec): readonly Home[] {
-  if (task.pinned === true || !isSticky(spec.Labels)) return [];
+  if (task.pinned === true || !ownLabels.sticky.read(spec.Labels)) return [];
   const own = ownVolumes(view, task, spec);
   const isOwn = own.length > 0;
   const volumes = isOwn ? own : plainVolumes(view, task);

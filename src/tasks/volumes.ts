@@ -1,7 +1,8 @@
 /** Resolves a task's volumes and their definitions. Pure. */
+
 import { jobSizeOf, replicasOf } from '../model/defaults.ts';
 import type { Node, Task } from '../model/objects.ts';
-import { failoverDelayLabel, isSticky } from '../model/service-labels.ts';
+import { ownLabels } from '../model/service-labels.ts';
 import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { expandTemplate } from '../model/template.ts';
 import type { ClusterView } from '../model/view.ts';
@@ -61,7 +62,7 @@ function isRemote(definition: VolumeDefinition | undefined): boolean {
  * for them, and no other replica has. `spec` is the service's, which may be newer than the task.
  */
 export function ownVolumes(view: Volumes, task: Named, spec: ServiceSpec): readonly string[] {
-  const names = isGlobal({ spec }) || !isSticky(spec.Labels) ? [] : plainVolumes(view, task);
+  const names = isGlobal({ spec }) || !ownLabels.sticky.read(spec.Labels) ? [] : plainVolumes(view, task);
   if (names.length === 0) return names;
   const namesOf = (other: Named) => volumesOf(other, undefined).map(({ name }) => name);
   const next = namesOf({ ...task, id: `${task.id}-next` });
@@ -87,7 +88,7 @@ export function ownsVolume(view: Volumes, spec: ServiceSpec): boolean {
 
 /** Whether its tasks wait for their nodes without limit. */
 export function waitsForData(view: Volumes, spec: ServiceSpec): boolean {
-  return ownsVolume(view, spec) && failoverDelayLabel.read(spec.Labels) === undefined;
+  return ownsVolume(view, spec) && ownLabels.failoverDelay.read(spec.Labels) === undefined;
 }
 
 export interface VolumeDefinition {

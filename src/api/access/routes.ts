@@ -1,5 +1,6 @@
 import type { FastifyInstance } from 'fastify';
 import { ClusterError } from '../../lib/errors.ts';
+import type { ApiAccess, CreatedAccess, NewAccess } from '../../model/api-types.ts';
 import type { Access } from '../../model/objects.ts';
 import { boolean, object, string } from '../../model/rules/types.ts';
 import { decodeBody } from '../body.ts';
@@ -9,14 +10,7 @@ import { pathId } from '../query.ts';
 import { apiHosts } from './addresses.ts';
 import { controlOf, stateOf } from './rights.ts';
 
-interface CreateBody {
-  readonly Name: string;
-  readonly ReadOnly: boolean;
-  /** The private key stays with the client. */
-  readonly SigningRequest: string;
-}
-
-const createBody = object<CreateBody>(
+const createBody = object<NewAccess>(
   { Name: string, ReadOnly: boolean, SigningRequest: string },
   { zero: { Name: '', ReadOnly: false, SigningRequest: '' } },
 );
@@ -39,7 +33,7 @@ export function accessRoutes(app: FastifyInstance, context: ApiContext): void {
       throw new ClusterError('failed_precondition', `no manager serves the API to other machines: ${advice}`);
     }
     const { id, certPem, caPem } = await control.call('access.create', { name, readOnly, csrPem });
-    return respond.json(reply, { ID: id, Certificate: certPem, CA: caPem, Hosts: hosts }, 201);
+    return respond.json(reply, { ID: id, Certificate: certPem, CA: caPem, Hosts: hosts } satisfies CreatedAccess, 201);
   });
 
   app.delete('/tscluster/access/:id', async (request, reply) => {
@@ -48,7 +42,7 @@ export function accessRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 }
 
-function convertAccess({ id, name, readOnly, meta, expiresAt }: Access, state: string) {
+function convertAccess({ id, name, readOnly, meta, expiresAt }: Access, state: string): ApiAccess {
   return {
     ID: id,
     Name: name,

@@ -24,7 +24,7 @@ export function listedContainer(view: ClusterView, task: Task, now: number) {
   return {
     Id: containerId(task.id),
     Names: [`/${taskName(task)}`],
-    Image: Image.split('@')[0],
+    Image: Image.replace(/@.*/s, ''),
     ImageID: digestOf(Image),
     Command: commandOf(task).join(' '),
     Created: Math.floor(task.meta.createdAt / 1000),
@@ -162,7 +162,7 @@ function convertConfig(view: ClusterView, task: Task) {
     Env: (Env ?? []).map((entry) => expand(entry, 'env')),
     Cmd: Args ?? null,
     Entrypoint: Command ?? null,
-    Image: Image.split('@')[0],
+    Image: Image.replace(/@.*/s, ''),
     WorkingDir: Dir ?? '',
     Labels: containerLabels(task),
     ...defined({ StopSignal }),

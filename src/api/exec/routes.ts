@@ -7,6 +7,7 @@ import type { Cancel } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { writeTo } from '../../lib/write-to.ts';
+import type { CreateExecBody } from '../../model/api-types.ts';
 import type { ExecRequest, TerminalSize } from '../../model/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import { boolean, list, object, string, unsigned } from '../../model/rules/types.ts';
@@ -21,16 +22,7 @@ import { param, pathId } from '../query.ts';
 import { hijack, pass } from '../upgrade.ts';
 import { Exec } from './exec.ts';
 
-interface CreateBody {
-  readonly Cmd: readonly string[];
-  readonly Env: readonly string[];
-  readonly User: string;
-  readonly WorkingDir: string;
-  readonly Privileged: boolean;
-  readonly Tty: boolean;
-  readonly AttachStdin: boolean;
-  readonly AttachStdout: boolean;
-  readonly AttachStderr: boolean;
+interface CreateBody extends CreateExecBody {
   readonly ConsoleSize: readonly number[];
 }
 

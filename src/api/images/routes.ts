@@ -1,6 +1,8 @@
 /** The images of all nodes. */
+
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { ClusterError, invalid } from '../../lib/errors.ts';
+import type { PrunedImages } from '../../model/api-types.ts';
 import type { ImageDetails, ImageList } from '../../model/image.ts';
 import { object, string } from '../../model/rules/types.ts';
 import { controlOf, isReadOnly } from '../access/rights.ts';
@@ -54,7 +56,11 @@ export function imageRoutes(app: FastifyInstance, context: ApiContext): void {
       ...((filters.has('label') || filters.has('label!')) && { digests: labelled(await list(), filters) }),
     });
     const ImagesDeleted = images.map(({ name, hostname }) => ({ Deleted: name, Node: hostname }));
-    return respond.json(reply, { ImagesDeleted, SpaceReclaimed: totalBytes, Warnings: warnings });
+    return respond.json(reply, {
+      ImagesDeleted,
+      SpaceReclaimed: totalBytes,
+      Warnings: warnings,
+    } satisfies PrunedImages);
   });
 }
 

@@ -44,7 +44,7 @@ function secretOf({ headers }: FastifyRequest): string {
   return typeof secret === 'string' ? decodeURIComponent(secret) : '';
 }
 
-function convertReport({ refusal, managers, ledUntil, otherNodes, searchingNodes }: RecoveryReport) {
+export function convertReport({ refusal, managers, ledUntil, otherNodes, searchingNodes }: RecoveryReport) {
   return {
     Refusal: refusal,
     Managers: managers.map(({ nodeId, hostname, addr, isSelf, changedAt }) => ({

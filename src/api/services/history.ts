@@ -2,6 +2,7 @@
 
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
+import type { ApiRevision } from '../../model/api-types.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Service } from '../../model/objects.ts';
 import { revisionsOf } from '../../model/revisions.ts';
@@ -39,7 +40,7 @@ function history(view: ClusterView, service: Service) {
   ];
 }
 
-function revision({ number, since, spec }: { number: number; since: number; spec: ServiceSpec }) {
+function revision({ number, since, spec }: { number: number; since: number; spec: ServiceSpec }): ApiRevision {
   return { Revision: number, Since: time(since), Spec: convertServiceSpec(maskServiceSpec(spec)) };
 }
 

@@ -1,3 +1,4 @@
+import type { ApiTlsInfo } from '../../model/api-types.ts';
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
 import type { Cluster, RootCa } from '../../model/objects.ts';
 import { issuerOfRoot } from '../../pki/facts.ts';
@@ -27,10 +28,10 @@ export function convertSwarm(cluster: Cluster) {
   return { ...convertCluster(cluster), JoinTokens: { Worker: worker, Manager: manager } };
 }
 
-let memo: { readonly roots: string; readonly info: object } | undefined;
+let memo: { readonly roots: string; readonly info: ApiTlsInfo } | undefined;
 
 /** Docker's description of the root. During a rotation the issuer is already the next root. */
-function tlsInfo({ certPem, rotation }: RootCa): object {
+function tlsInfo({ certPem, rotation }: RootCa): ApiTlsInfo {
   const issuing = rotation?.certPem ?? certPem;
   const roots = certPem + issuing;
   if (memo?.roots !== roots) {

@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { checkAddressPlan } from '../../model/address-plan.ts';
+import type { JoinBody } from '../../model/api-types.ts';
 import { type ClusterChanges, mergeClusterSpec } from '../../model/cluster-spec.ts';
 import type { AddressRequest, RaftMemberInfo } from '../../model/control.ts';
 import type { Cluster, ClusterNetwork } from '../../model/objects.ts';
@@ -8,14 +9,7 @@ import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { flag, versionParam } from '../query.ts';
-import {
-  clusterSpec,
-  type SwarmInitBody,
-  type SwarmJoinBody,
-  swarmInitBody,
-  swarmJoinBody,
-  swarmUnlockBody,
-} from '../schemas.ts';
+import { clusterSpec, type SwarmInitBody, swarmInitBody, swarmJoinBody, swarmUnlockBody } from '../schemas.ts';
 import { convertSwarm } from './convert.ts';
 import { refuseMember } from './member.ts';
 
@@ -125,11 +119,11 @@ function askedNetwork({
   };
 }
 
-function addressesOf(body: SwarmInitBody | SwarmJoinBody): AddressRequest {
+function addressesOf(body: SwarmInitBody | JoinBody): AddressRequest {
   return { listenAddr: body.ListenAddr, advertiseAddr: body.AdvertiseAddr, dataPathAddr: body.DataPathAddr };
 }
 
-function checkJoin(body: SwarmJoinBody): void {
+function checkJoin(body: JoinBody): void {
   if (body.RemoteAddrs.length === 0) throw invalid('at least 1 RemoteAddr is required to join');
   if (body.JoinToken === '') throw invalid('a join token is required to join');
 }

@@ -1,8 +1,10 @@
 /** The service tables of `service ls` and `stack services`. */
+
 import type { ApiService } from '../../client/index.ts';
 import { compareStrings } from '../../lib/compare.ts';
-import { jobSizeOf } from '../../model/defaults.ts';
+import { isJobSpec } from '../../model/job.ts';
 import type { PortConfig } from '../../model/spec.ts';
+import { serviceProgress } from '../../tasks/progress.ts';
 import type { Context } from '../context.ts';
 import { type Column, printList } from './table.ts';
 import { imageWithoutDigest, naturally, shortId } from './text.ts';
@@ -52,12 +54,9 @@ function replicasText(service: ApiService): string {
     DesiredTasks: desired = 0,
     CompletedTasks: completed = 0,
   } = service.ServiceStatus ?? {};
-  const { Mode, TaskTemplate } = service.Spec;
-  if (Mode.ReplicatedJob !== undefined) {
-    return `${running}/${desired} (${completed}/${jobSizeOf(service.Spec).totalCompletions} completed)`;
-  }
-  if (Mode.GlobalJob !== undefined) return `${running}/${desired} (${completed}/${desired + completed} completed)`;
-  const max = TaskTemplate.Placement?.MaxReplicas ?? 0;
+  const { done, total } = serviceProgress(service.Spec, { running, desired, completed });
+  if (isJobSpec(service.Spec)) return `${running}/${desired} (${done}/${total} completed)`;
+  const max = service.Spec.TaskTemplate.Placement?.MaxReplicas ?? 0;
   return `${running}/${desired}${max > 0 ? ` (max ${max} per node)` : ''}`;
 }
 

@@ -40,6 +40,16 @@ function task(text: string): ApiTask {
 const look = (mode: object, tasks: string[], nodes = [node('n')]) => progressOf(service(mode), tasks.map(task), nodes);
 
 describe('progress', () => {
+  test.each([
+    ['on-failure', true],
+    ['any', false],
+  ])('with the restart condition %s, a slot whose task has succeeded is done: %s', (Condition, converged) => {
+    const once = service({ Replicated: { Replicas: 2 } });
+    Object.assign(once.Spec.TaskTemplate, { RestartPolicy: { Condition } });
+    const tasks = ['1 complete shutdown', '2 running'].map(task);
+    expect(progressOf(once, tasks, [node('n')])).toMatchObject({ converged });
+  });
+
   test.each<[string, number, string[], string, boolean]>([
     ['nothing yet', 2, [], '0 out of 2', false],
     ['all run', 2, ['1 running', '2 running'], '2 out of 2', true],

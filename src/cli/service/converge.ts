@@ -2,11 +2,12 @@
  * How many slots of a service have reached their desired state, in the form of Docker's progress
  * display. Pure.
  */
+
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
-import { jobSizeOf, replicasOf } from '../../model/defaults.ts';
 import { isJobSpec } from '../../model/job.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { currentTask, type Slot, slotOf, slotsOf } from '../../tasks/slot.ts';
+import { isOneShot, serviceProgress } from '../../tasks/progress.ts';
+import { currentTask, isGlobal, type Slot, slotOf, slotsOf } from '../../tasks/slot.ts';
 import { isLost, isWanted, type TaskFacts } from '../../tasks/task.ts';
 import { naturally, shortId } from '../output/text.ts';
 import { readNode, readTask } from '../read-task.ts';
@@ -34,41 +35,21 @@ const slotsShownMax = 20;
 const errorWidth = 75;
 
 export function progressOf(service: ApiService, tasks: readonly ApiTask[], nodes: readonly ApiNode[]): Progress {
-  return isJobSpec(service.Spec) ? jobProgress(service, tasks, nodes) : serviceProgress(service, tasks, nodes);
-}
-
-function serviceProgress(service: ApiService, tasks: readonly ApiTask[], nodes: readonly ApiNode[]): Progress {
-  const { Spec, UpdateStatus } = service;
-  const wanted = currentTasks(tasks, nodes).filter(isWanted);
-  const running = count(wanted, TaskState.running);
-  const isGlobal = Spec.Mode.Global !== undefined;
-  const total = isGlobal ? wanted.length : replicasOf(Spec);
-  const action = UpdateStatus?.State === 'rollback_started' ? 'rolling back update: ' : '';
-  const isEmpty = isGlobal && total === 0;
-  return {
-    header: `overall progress: ${isEmpty ? 'waiting for new tasks' : `${action}${running} out of ${total} tasks`}`,
-    slots: show(wanted, total, 1),
-    converged: running === total && !isEmpty,
-    job: false,
-  };
-}
-
-function jobProgress(service: ApiService, tasks: readonly ApiTask[], nodes: readonly ApiNode[]): Progress {
-  const iterationOf = (task: ApiTask) => task.JobIteration?.Index ?? 0;
-  const iteration = service.JobStatus?.JobIteration?.Index ?? 0;
-  const current = currentTasks(
-    tasks.filter((task) => iterationOf(task) === iteration),
-    nodes,
+  const { Spec, JobStatus, UpdateStatus } = service;
+  const job = isJobSpec(Spec);
+  const isOfThisRun = (task: ApiTask) => (task.JobIteration?.Index ?? 0) === (JobStatus?.JobIteration?.Index ?? 0);
+  const current = currentTasks(tasks.filter(isOfThisRun), nodes).filter(
+    (task) => job || isWanted(task) || (isOneShot(Spec) && task.status.state === TaskState.complete),
   );
-  const complete = count(current, TaskState.complete);
-  const isGlobal = service.Spec.Mode.GlobalJob !== undefined;
-  const total = isGlobal ? current.length : jobSizeOf(service.Spec).totalCompletions;
-  return {
-    header: `job progress: ${complete} out of ${total} complete`,
-    slots: show(current, total, 0),
-    converged: total > 0 ? complete === total : !isGlobal,
-    job: true,
-  };
+  const completed = job || isOneShot(Spec) ? count(current, TaskState.complete) : 0;
+  const running = count(current, TaskState.running);
+  const { done, total } = serviceProgress(Spec, { running, completed, desired: current.length - completed });
+  const isEmpty = isGlobal({ spec: Spec }) && total === 0;
+  const action = UpdateStatus?.State === 'rollback_started' ? 'rolling back update: ' : '';
+  const header = job
+    ? `job progress: ${done} out of ${total} complete`
+    : `overall progress: ${isEmpty ? 'waiting for new tasks' : `${action}${done} out of ${total} tasks`}`;
+  return { header, slots: show(current, total, job ? 0 : 1), converged: done === total && !isEmpty, job };
 }
 
 /** Tasks on lost nodes do not count. */

@@ -17,9 +17,9 @@ import type {
 import { effectiveCapabilities, splitWords } from '../../stack/values.ts';
 import { labelMap } from '../options.ts';
 import type { CommonFlags } from './flags.ts';
+import { flagLabels } from './label-flags.ts';
 import { type FileReference, parseCredentialSpec } from './parse-values.ts';
 import {
-  flagLabels,
   gpus,
   healthcheck,
   logDriver,

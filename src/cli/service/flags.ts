@@ -1,20 +1,17 @@
 /** The flags that `service create` and `service update` share, with the types of their values. */
+
 import type { Command } from 'commander';
 import { bytes, collect, cpus, duration, integer, ratio, uint } from '../options.ts';
+import { addLabelFlags } from './label-flags.ts';
 
 export interface CommonFlags {
   readonly capAdd?: string[];
   readonly capDrop?: string[];
   readonly credentialSpec?: string;
   readonly detach?: boolean;
-  readonly device?: string[];
-  readonly deviceCgroupRule?: string[];
-  readonly drainDelay?: number;
   readonly dryRun?: boolean;
   readonly endpointMode?: string;
   readonly entrypoint?: string;
-  readonly exclusive?: boolean;
-  readonly failoverDelay?: number;
   readonly gpus?: number | 'all';
   readonly healthCmd?: string;
   readonly healthInterval?: number;
@@ -26,8 +23,6 @@ export interface CommonFlags {
   readonly healthcheck: boolean;
   readonly hostname?: string;
   readonly init?: boolean;
-  readonly ipc?: string;
-  readonly runtime?: string;
   readonly isolation?: string;
   readonly limitCpu?: number;
   readonly limitMemory?: number;
@@ -36,8 +31,6 @@ export interface CommonFlags {
   readonly logOpt?: string[];
   readonly maxConcurrent?: number;
   readonly oomScoreAdj?: number;
-  readonly pid?: string;
-  readonly privileged?: boolean;
   readonly quiet?: boolean;
   readonly readOnly?: boolean;
   readonly replicas?: number;
@@ -56,7 +49,6 @@ export interface CommonFlags {
   readonly rollbackMonitor?: number;
   readonly rollbackOrder?: string;
   readonly rollbackParallelism?: number;
-  readonly securityOpt?: string[];
   readonly shmSize?: number;
   readonly stopGracePeriod?: number;
   readonly stopSignal?: string;
@@ -67,7 +59,6 @@ export interface CommonFlags {
   readonly updateMonitor?: number;
   readonly updateOrder?: string;
   readonly updateParallelism?: number;
-  readonly updateProgressDeadline?: number;
   readonly user?: string;
   readonly withRegistryAuth?: boolean;
   readonly workdir?: string;
@@ -75,22 +66,11 @@ export interface CommonFlags {
 
 export function addCommonFlags(command: Command): void {
   addContainerFlags(command);
-  addHostFlags(command);
+  addLabelFlags(command);
   addPolicyFlags(command);
   command
     .option('-d, --detach', 'Exit immediately instead of waiting for the service to converge')
-    .option(
-      '--drain-delay <duration>',
-      'Time between removing a task from names and published ports and stopping it (default 1s)',
-      duration,
-    )
     .option('--dry-run', 'Show the placement that would result, and change nothing')
-    .option('--exclusive', 'Never run two tasks of a replica at once: a node that loses the managers stops its task')
-    .option(
-      '--failover-delay <duration>',
-      'Time to wait for a node that is down before its tasks are replaced (default 0s; no limit for a task with its own volume)',
-      duration,
-    )
     .option('-q, --quiet', 'Suppress progress output')
     .option('--no-resolve-image', 'Do not query the registry to resolve image digest and supported platforms')
     .option('--with-registry-auth', 'Send registry authentication details to the nodes');
@@ -102,6 +82,9 @@ function addContainerFlags(command: Command): void {
     .option('--cap-drop <capability>', 'Drop Linux capabilities', collect)
     .option('--credential-spec <spec>', 'Not supported: credential specs are for Windows containers')
     .option('--entrypoint <command>', 'Overwrite the default ENTRYPOINT of the image')
+    .option('--gpus <count>', 'GPUs for each task alone, or "all" to share those of its node', (text) =>
+      text === 'all' ? text : uint(text),
+    )
     .option('--health-cmd <command>', 'Command to run to check health')
     .option('--health-interval <duration>', 'Time between running the check (ms|s|m|h)', duration)
     .option('--health-retries <count>', 'Consecutive failures needed to report unhealthy', uint)
@@ -125,6 +108,7 @@ function addContainerFlags(command: Command): void {
     .option('--read-only', "Mount the container's root filesystem as read only")
     .option('--reserve-cpu <cpus>', 'Reserve CPUs', cpus)
     .option('--reserve-memory <bytes>', 'Reserve memory', bytes)
+    .option('--shm-size <bytes>', 'Size of /dev/shm', bytes)
     .option(
       '--stop-grace-period <duration>',
       'Time to wait before force killing a container (ns|us|ms|s|m|h)',
@@ -134,22 +118,6 @@ function addContainerFlags(command: Command): void {
     .option('-t, --tty', 'Allocate a pseudo-TTY')
     .option('-u, --user <user>', 'Username or UID (<name|uid>[:<group|gid>])')
     .option('-w, --workdir <dir>', 'Working directory inside the container');
-}
-
-/** Most of these flags need a matching `daemon --allow` on the node. */
-function addHostFlags(command: Command): void {
-  command
-    .option('--device <device>', 'Devices of the node (/dev/NAME[:PATH][:rwm], or VENDOR/CLASS=NAME)', collect)
-    .option('--device-cgroup-rule <rule>', 'Access to devices that appear later ("c 188:* rwm")', collect)
-    .option('--gpus <count>', 'GPUs for each task alone, or "all" to share those of its node', (text) =>
-      text === 'all' ? text : uint(text),
-    )
-    .option('--runtime <name>', 'OCI runtime, by the name that "daemon --runtime" gives it')
-    .option('--ipc <mode>', 'IPC namespace ("host")')
-    .option('--pid <mode>', 'PID namespace ("host")')
-    .option('--privileged', 'Give extended privileges to the containers')
-    .option('--security-opt <option>', 'no-new-privileges, seccomp=unconfined or apparmor=unconfined', collect)
-    .option('--shm-size <bytes>', 'Size of /dev/shm', bytes);
 }
 
 function addPolicyFlags(command: Command): void {
@@ -162,11 +130,6 @@ function addPolicyFlags(command: Command): void {
     .option('--restart-delay <duration>', 'Delay between restart attempts (ns|us|ms|s|m|h)', duration)
     .option('--restart-max-attempts <count>', 'Maximum number of restarts before giving up', uint)
     .option('--restart-window <duration>', 'Window used to evaluate the restart policy (ns|us|ms|s|m|h)', duration);
-  command.option(
-    '--update-progress-deadline <duration>',
-    'Time within which a new task must run, or it has failed (default 10m, 0 = no limit)',
-    duration,
-  );
   for (const [flag, what] of [
     ['update', 'updates'],
     ['rollback', 'task rollbacks'],

@@ -2,12 +2,12 @@
  * Groups of settings in a service spec. One flag of a group fills the others with defaults. Create
  * and update share them.
  */
+
 import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import { defaultRestartPolicy, defaultUpdateConfig } from '../../model/defaults.ts';
-import { formatDuration } from '../../model/duration.ts';
-import { allGpus, hostLabels } from '../../model/rules/host.ts';
-import { drainDelayLabel, failoverDelayLabel, progressDeadlineLabel } from '../../model/service-labels.ts';
+import { allGpus } from '../../model/rules/host.ts';
+import { ownLabels } from '../../model/service-labels.ts';
 import type {
   GenericResource,
   Healthcheck,
@@ -63,29 +63,6 @@ export function updateConfig(
   return { ...defaults, ...current, ...set };
 }
 
-/** Flags that become labels: Docker's spec has no field for them. */
-export function flagLabels(flags: CommonFlags): Labels {
-  const { updateProgressDeadline, failoverDelay, drainDelay } = flags;
-  const { device, deviceCgroupRule, securityOpt, privileged, pid, ipc, runtime, exclusive } = flags;
-  return {
-    ...defined({
-      [hostLabels.devices]: device?.join(','),
-      [hostLabels.deviceRules]: deviceCgroupRule?.join(','),
-      [hostLabels.securityOptions]: securityOpt?.join(','),
-      [hostLabels.privileged]: privileged === undefined ? undefined : String(privileged),
-      [hostLabels.pid]: pid,
-      [hostLabels.ipc]: ipc,
-      [hostLabels.runtime]: runtime,
-      [hostLabels.exclusive]: exclusive === undefined ? undefined : String(exclusive),
-    }),
-    ...(updateProgressDeadline === undefined
-      ? {}
-      : { [progressDeadlineLabel.name]: formatDuration(updateProgressDeadline) }),
-    ...(failoverDelay === undefined ? {} : { [failoverDelayLabel.name]: formatDuration(failoverDelay) }),
-    ...(drainDelay === undefined ? {} : { [drainDelayLabel.name]: formatDuration(drainDelay) }),
-  };
-}
-
 /** Docker's specs have no field for its size, but a tmpfs on /dev/shm has the same effect. */
 export function sharedMemory({ shmSize }: CommonFlags): readonly Mount[] {
   return shmSize === undefined ? [] : [{ Type: 'tmpfs', Target: '/dev/shm', TmpfsOptions: { SizeBytes: shmSize } }];
@@ -94,10 +71,10 @@ export function sharedMemory({ shmSize }: CommonFlags): readonly Mount[] {
 /** `--gpus all` adds a device to the service's labels, and a count takes it away again. */
 export function withGpuDevice(labels: Labels, { gpus: count }: CommonFlags): Labels {
   if (count === undefined) return labels;
-  const { [hostLabels.devices]: text = '', ...others } = labels;
+  const { [ownLabels.devices.name]: text = '', ...others } = labels;
   const devices = text.split(',').filter((device) => !['', allGpus].includes(device.trim()));
   if (count === 'all') devices.push(allGpus);
-  return devices.length === 0 ? others : { ...others, [hostLabels.devices]: devices.join(',') };
+  return devices.length === 0 ? others : { ...others, [ownLabels.devices.name]: devices.join(',') };
 }
 
 /** Nodes report their GPUs as generic resources. */

@@ -28,9 +28,9 @@ import { normalizeCapabilities, splitWords } from '../../stack/values.ts';
 import { labelMap } from '../options.ts';
 import { resolveEnv } from './create-spec.ts';
 import type { CommonFlags } from './flags.ts';
+import { flagLabels } from './label-flags.ts';
 import { type FileReference, parseCredentialSpec } from './parse-values.ts';
 import {
-  flagLabels,
   gpus,
   healthcheck,
   logDriver,

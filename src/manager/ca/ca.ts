@@ -9,7 +9,7 @@ import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import type { Random } from '../../lib/random.ts';
-import { certGraceMs } from '../../model/cluster-labels.ts';
+import { certGraceLabel } from '../../model/cluster-labels.ts';
 import { nanosToMs } from '../../model/defaults.ts';
 import { isFirstRelease } from '../../model/kinds.ts';
 import type { Access, Cluster, Node } from '../../model/objects.ts';
@@ -117,7 +117,7 @@ export class CertificateAuthority {
     if (now < until) return true;
     const missedSince = status.state === 'ready' ? now : status.since;
     const isLast = until >= (description?.certificate?.expiresAt ?? 0);
-    return isLast && now < Math.max(until, missedSince) + certGraceMs(this.#cluster().spec.Labels);
+    return isLast && now < Math.max(until, missedSince) + certGraceLabel.read(this.#cluster().spec.Labels);
   }
 
   /**

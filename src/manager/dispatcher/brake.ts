@@ -4,8 +4,9 @@
  * place. After a wait they are released a few at a time. The mark and the start of the wait are in
  * the store, so a new leader continues.
  */
+
 import type { Cancel, Clock } from '../../lib/clock.ts';
-import { failoverBrakeMs } from '../../model/cluster-labels.ts';
+import { failoverBrakeLabel } from '../../model/cluster-labels.ts';
 import type { Node } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -68,7 +69,7 @@ export class Brake {
   }
 
   get #waitMs(): number {
-    return failoverBrakeMs(this.#options.view.cluster()?.spec.Labels);
+    return failoverBrakeLabel.read(this.#options.view.cluster()?.spec.Labels);
   }
 
   /** The silence of a node that said goodbye is no sign of a broken network. */

@@ -1,4 +1,4 @@
-import { nodeGraceMs } from '../../model/cluster-labels.ts';
+import { nodeGraceLabel } from '../../model/cluster-labels.ts';
 import { nanosToMs } from '../../model/defaults.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { DispatcherLimits } from './limits.ts';
@@ -27,7 +27,7 @@ function heartbeatPeriodMs(view: ClusterView, { nodesPerPeriod, stretchMax }: Di
  * heartbeats.
  */
 function heartbeatGraceMs(view: ClusterView, heartbeatMs: number, { missedHeartbeats }: DispatcherLimits): number {
-  const set = nodeGraceMs(view.cluster()?.spec.Labels);
+  const set = nodeGraceLabel.read(view.cluster()?.spec.Labels);
   return set === undefined ? heartbeatMs * missedHeartbeats : Math.max(set, 2 * heartbeatMs);
 }
 

@@ -23,7 +23,7 @@ import type {
   ManagerPeer,
   TaskReport,
 } from '../../model/assignment.ts';
-import { nodeGraceMs } from '../../model/cluster-labels.ts';
+import { nodeGraceLabel } from '../../model/cluster-labels.ts';
 import type { NodeReply, NodeRequest } from '../../model/node-request.ts';
 import type { Cluster, NodeDescription } from '../../model/objects.ts';
 import { address, within } from '../../model/parse.ts';
@@ -328,7 +328,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
 
   #clusterChanged(before: Cluster | undefined, after: Cluster | undefined): void {
     if (rootsOf(before) !== rootsOf(after)) this.#certificates.changed(this.#nodes.keys());
-    if (nodeGraceMs(before?.spec.Labels) === nodeGraceMs(after?.spec.Labels)) return;
+    if (nodeGraceLabel.read(before?.spec.Labels) === nodeGraceLabel.read(after?.spec.Labels)) return;
     // Restart every connected node's deadline with the new grace period.
     for (const [nodeId, node] of this.#nodes) this.#liveness.touch(nodeId, this.#heartbeats.graceMs(node));
   }

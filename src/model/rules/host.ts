@@ -3,41 +3,9 @@
  * for it, so it lives in service labels, which every client preserves. A node grants only the
  * access listed in `daemon --allow`.
  */
-import { invalid } from '../../lib/errors.ts';
-import { quote } from '../../lib/text.ts';
+import { ownLabels } from '../service-labels.ts';
 import type { Labels } from '../spec.ts';
-
-export const hostLabels = {
-  /** `/dev/dri,/dev/ttyUSB0:/dev/tty0:rw,vendor.com/class=name`. */
-  devices: 'tscluster.devices',
-  /** `c 188:* rwm`, separated by commas. */
-  deviceRules: 'tscluster.device-cgroup-rules',
-  privileged: 'tscluster.privileged',
-  pid: 'tscluster.pid',
-  ipc: 'tscluster.ipc',
-  securityOptions: 'tscluster.security-opt',
-  /** A name that `daemon --runtime` defines. */
-  runtime: 'tscluster.runtime',
-  /** No access, see `model/lease.ts`. Like the others, it is fixed for the life of a task. */
-  exclusive: 'tscluster.exclusive',
-} as const;
-
-export interface DeviceUse {
-  /** A device, or a folder of devices. */
-  readonly host: string;
-  /** In the container. */
-  readonly path: string;
-  /** Any of `r`, `w` and `m`. */
-  readonly access: string;
-}
-
-export interface DeviceRule {
-  readonly type: string;
-  /** Absent: all. */
-  readonly major?: number;
-  readonly minor?: number;
-  readonly access: string;
-}
+import type { DeviceRule, DeviceUse } from './host-values.ts';
 
 /** The CDI device that `--gpus all` means. As in Docker, tasks share it and reserve nothing. */
 export const allGpus = 'nvidia.com/gpu=all';
@@ -59,86 +27,27 @@ export interface HostAccess {
 
 /** Errors: `invalid`, for a label that cannot be read. */
 export function hostAccess(labels: Labels = {}): HostAccess {
-  const text = (name: keyof typeof hostLabels) =>
-    Object.hasOwn(labels, hostLabels[name]) ? (labels[hostLabels[name]] ?? '') : '';
-  const list = (name: keyof typeof hostLabels) =>
-    text(name)
-      .split(',')
-      .map((part) => part.trim())
-      .filter((part) => part !== '');
-  const isCdi = (device: string) => !device.startsWith('/');
-  const security = list('securityOptions').map(securityOption);
+  const devices = ownLabels.devices.parse(labels);
+  const security = ownLabels.securityOptions.parse(labels);
   return {
-    devices: list('devices')
-      .filter((device) => !isCdi(device))
-      .map(deviceUse),
-    cdiDevices: list('devices').filter(isCdi).map(cdiName),
-    deviceRules: list('deviceRules').map(deviceRule),
-    isPrivileged: choice('privileged', text('privileged'), ['true', 'false']) === 'true',
-    hasHostPid: choice('pid', text('pid'), ['host', 'private']) === 'host',
-    hasHostIpc: choice('ipc', text('ipc'), ['host', 'private', 'shareable']) === 'host',
+    devices: devices.filter((device) => typeof device !== 'string'),
+    cdiDevices: devices.filter((device) => typeof device === 'string'),
+    deviceRules: ownLabels.deviceRules.parse(labels),
+    isPrivileged: ownLabels.privileged.parse(labels),
+    hasHostPid: ownLabels.pid.parse(labels) === 'host',
+    hasHostIpc: ownLabels.ipc.parse(labels) === 'host',
     unconfined: new Set(security.filter((option) => option !== 'no-new-privileges')),
     hasNoNewPrivileges: security.includes('no-new-privileges'),
-    runtime: runtimeName(text('runtime')),
-    isExclusive: choice('exclusive', text('exclusive'), ['true', 'false']) === 'true',
+    runtime: ownLabels.runtime.parse(labels),
+    isExclusive: ownLabels.exclusive.parse(labels),
   };
 }
 
-function choice(name: keyof typeof hostLabels, text: string, values: readonly string[]): string {
-  if (text === '' || values.includes(text)) return text;
-  throw invalid(`label ${hostLabels[name]}: use ${values.join(' or ')}, not ${quote(text)}`);
-}
-
-export const runtimePattern = /^[A-Za-z0-9][\w.-]{0,62}$/;
-
-function runtimeName(text: string): string {
-  if (text === '' || runtimePattern.test(text)) return text;
-  throw invalid(`invalid runtime name ${quote(text)}: use a name that "daemon --runtime" defines`);
-}
-
-const isMode = (text: string) => /^(?!.*(.).*\1)[rwm]{1,3}$/.test(text);
-
-/** Docker's `HOST[:CONTAINER][:rwm]`. */
-function deviceUse(text: string): DeviceUse {
-  const [host = '', second, third, ...others] = text.split(':');
-  const path = second === undefined || isMode(second) ? host : second;
-  const access = third ?? (second !== undefined && isMode(second) ? second : 'rwm');
-  const isPath = (value: string) => value.startsWith('/dev/') && !value.split('/').includes('..');
-  if (others.length === 0 && isPath(host) && path.startsWith('/') && isMode(access)) return { host, path, access };
-  throw invalid(`invalid device specification: ${quote(text)}: use /dev/NAME[:PATH][:rwm]`);
-}
-
-function cdiName(text: string): string {
-  if (/^[\w.-]+\/[\w.-]+=[\w.:-]+$/.test(text)) return text;
-  throw invalid(`invalid device specification: ${quote(text)}: use /dev/NAME[:PATH][:rwm] or VENDOR/CLASS=NAME`);
-}
-
-function deviceRule(text: string): DeviceRule {
-  const [, type, major, minor, access] = /^([abc]) (\d{1,7}|\*):(\d{1,7}|\*) ([rwm]{1,3})$/.exec(text) ?? [];
-  if (type === undefined || access === undefined) throw invalid(`invalid device cgroup format ${quote(text)}`);
-  return {
-    type,
-    ...(major === '*' ? {} : { major: Number(major) }),
-    ...(minor === '*' ? {} : { minor: Number(minor) }),
-    access,
-  };
-}
-
-export type SecurityOption = 'seccomp' | 'apparmor' | 'no-new-privileges';
-
-/** Parses a value of Docker's `--security-opt`. Errors: `invalid`, also for unsupported options. */
-export function securityOption(text: string): SecurityOption {
-  if (/^no-new-privileges([:=]true)?$/.test(text)) return 'no-new-privileges';
-  const [, kind] = /^(seccomp|apparmor)[:=]unconfined$/.exec(text) ?? [];
-  if (kind !== undefined) return kind as SecurityOption;
-  throw invalid(
-    `invalid security option: ${quote(text)}: use no-new-privileges, seccomp=unconfined or apparmor=unconfined`,
-  );
-}
+export const hostLabelNames = Object.values(ownLabels).flatMap(({ name, isOfTask }) => (isOfTask ? [name] : []));
 
 /** Whether both label sets request the same host access. */
 export function sameHostAccess(a: Labels, b: Labels): boolean {
-  return Object.values(hostLabels).every((name) => (a[name] ?? '') === (b[name] ?? ''));
+  return hostLabelNames.every((name) => (a[name] ?? '') === (b[name] ?? ''));
 }
 
 /** Valid `--allow` values. `device` grants all devices, `device=/dev/dri` only that path. */

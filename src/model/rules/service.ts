@@ -4,6 +4,7 @@
  * is accepted exactly when the cluster can run it. The control API adds the checks that depend on
  * other objects.
  */
+
 import { invalid, unsupported } from '../../lib/errors.ts';
 import { parseConstraint } from '../constraint.ts';
 import {
@@ -19,7 +20,7 @@ import { isExclusive } from '../lease.ts';
 import { logLimits } from '../log-options.ts';
 import { checkName } from '../names.ts';
 import { hostIpOf, publishMode } from '../ports.ts';
-import { checkServiceLabels, failoverDelayLabel } from '../service-labels.ts';
+import { checkServiceLabels, ownLabels } from '../service-labels.ts';
 import type {
   EndpointSpec,
   GenericResource,
@@ -284,8 +285,8 @@ export const serviceRules = object<ServiceSpec>(
       if (isExclusive(spec.Labels) && [spec.UpdateConfig?.Order, spec.RollbackConfig?.Order].includes('start-first'))
         throw invalid('an exclusive service never runs two tasks in a slot: update and roll it back with stop-first');
       const isGlobal = (spec.Mode.Global ?? spec.Mode.GlobalJob) !== undefined;
-      if (isGlobal && failoverDelayLabel.read(spec.Labels) !== undefined) {
-        throw invalid(`label ${failoverDelayLabel.name}: tasks of a global service do not move`);
+      if (isGlobal && ownLabels.failoverDelay.read(spec.Labels) !== undefined) {
+        throw invalid(`label ${ownLabels.failoverDelay.name}: tasks of a global service do not move`);
       }
     },
   },

@@ -1,9 +1,11 @@
 /** Resolves a container's host devices to OCI device entries. */
+
 import { readdir, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClusterError } from '../../lib/errors.ts';
 import type { AssignedTask } from '../../model/assignment.ts';
-import { type DeviceUse, type HostAccess, missingGrants } from '../../model/rules/host.ts';
+import { type HostAccess, missingGrants } from '../../model/rules/host.ts';
+import type { DeviceUse } from '../../model/rules/host-values.ts';
 import { isMissing } from '../storage/files.ts';
 import { assignedDevices, cdiDevices, partsOf } from './cdi.ts';
 import { deviceAt, type Found, ruleOf } from './device-node.ts';

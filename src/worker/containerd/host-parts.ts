@@ -1,5 +1,5 @@
+import type { DeviceRule } from '../../model/rules/host-values.ts';
 /** Additions to the OCI spec of a container with host access. */
-import type { DeviceRule } from '../../model/rules/host.ts';
 
 export interface HostParts {
   readonly devices: readonly OciDevice[];

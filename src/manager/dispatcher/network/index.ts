@@ -4,11 +4,12 @@
  * problems. It delays the stop of a task while nodes route to it. A node gets its networks before
  * the tasks on them. Nothing here outlives the leader.
  */
+
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { boundedProblems } from '../../../model/assignment.ts';
 import type { NetworkSet } from '../../../model/network.ts';
 import type { NetworkProblem, Node, Task } from '../../../model/objects.ts';
-import { drainDelayMs } from '../../../model/service-labels.ts';
+import { ownLabels } from '../../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import { isOnNode, isWanted } from '../../../tasks/task.ts';
@@ -133,7 +134,7 @@ export class Networks {
   #delay(task: Task): void {
     const { id: taskId, nodeId, serviceLabels } = task;
     const connected = this.#feed.versionOf(nodeId) > 0;
-    this.#gate.delay({ taskId, nodeId, drainMs: drainDelayMs(serviceLabels) }, { connected });
+    this.#gate.delay({ taskId, nodeId, drainMs: ownLabels.drainDelay.read(serviceLabels) }, { connected });
   }
 
   /** The store no longer says whether a removed service had published ports. */

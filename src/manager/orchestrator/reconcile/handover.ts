@@ -6,9 +6,10 @@
  * If the new task fails before that, the old one is still there, and the restart policy tries
  * again. Without handovers, an image that cannot be pulled would take its service down.
  */
+
 import { defined } from '../../../lib/defined.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { progressDeadlineMs } from '../../../model/service-labels.ts';
+import { ownLabels } from '../../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused, isUpdating, updateConfigOf } from '../../../model/update.ts';
 import { slotOf } from '../../../tasks/slot.ts';
@@ -31,7 +32,7 @@ export function isStuck(fresh: Task): boolean {
 
 /** When a move stops waiting for a new task that is merely slow. */
 export function moveDeadline(begunAt: number, { spec }: Service): number {
-  return begunAt + progressDeadlineMs(spec.Labels);
+  return begunAt + ownLabels.progressDeadline.read(spec.Labels);
 }
 
 interface Pair {

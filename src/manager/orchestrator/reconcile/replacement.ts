@@ -1,8 +1,9 @@
 /** The rules that a service and its volumes set for replacing a task on another node. Pure. */
+
 import { effectiveUpdateConfig } from '../../../model/defaults.ts';
 import { isExclusive } from '../../../model/lease.ts';
 import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts';
-import { failoverDelayMs, isSticky } from '../../../model/service-labels.ts';
+import { ownLabels } from '../../../model/service-labels.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { isDefined, ownsVolume } from '../../../tasks/volumes.ts';
 
@@ -11,11 +12,11 @@ import { isDefined, ownsVolume } from '../../../tasks/volumes.ts';
  * may be back soon, so a task that has a failover delay or may have data there waits for it.
  */
 export function failoverAt(task: Task, { status }: Node, { spec }: Service): number | undefined {
-  const delayMs = failoverDelayMs(spec.Labels);
+  const delayMs = ownLabels.failoverDelay.read(spec.Labels) ?? 0;
   if (status.state === 'down') return status.since + delayMs;
   const { Mounts: mounts = [] } = task.spec.ContainerSpec;
   const hasVolume = mounts.some((mount) => mount.Type === 'volume' && Boolean(mount.Source) && !isDefined(mount));
-  return delayMs > 0 || (hasVolume && isSticky(spec.Labels)) ? undefined : status.since;
+  return delayMs > 0 || (hasVolume && ownLabels.sticky.read(spec.Labels)) ? undefined : status.since;
 }
 
 /**

@@ -4,10 +4,11 @@
  * One task of a slot is kept. The others are history, are stopping, run until the new one takes
  * over (`handover.ts`), or stand by on a lost node in case it returns before the new one runs.
  */
+
 import { defined } from '../../../lib/defined.ts';
 import { stopGraceMs } from '../../../model/defaults.ts';
 import type { Service, Task } from '../../../model/objects.ts';
-import { drainDelayMs } from '../../../model/service-labels.ts';
+import { ownLabels } from '../../../model/service-labels.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused } from '../../../model/update.ts';
@@ -131,7 +132,7 @@ function startIfDue(task: Task, tasks: readonly Task[], context: SlotContext): S
 
 /** The task's stop deadline, counted from now if its stop has not been requested yet. */
 function stopsBy({ stopAskedAt, spec, serviceLabels }: Task, now: number): number {
-  return (stopAskedAt ?? now) + drainDelayMs(serviceLabels) + stopGraceMs(spec) + stopPatienceMs;
+  return (stopAskedAt ?? now) + ownLabels.drainDelay.read(serviceLabels) + stopGraceMs(spec) + stopPatienceMs;
 }
 
 /**

@@ -10,10 +10,11 @@
  * Unlike Swarm, a new task that does not run within the progress deadline has failed; failures are
  * counted per slot, so a crash loop counts as one; and all progress is persisted.
  */
+
 import { assert } from '../../../lib/assert.ts';
 import { defined } from '../../../lib/defined.ts';
 import type { Service, UpdateStatus } from '../../../model/objects.ts';
-import { progressDeadlineMs } from '../../../model/service-labels.ts';
+import { ownLabels } from '../../../model/service-labels.ts';
 import { completedUpdate, isUpdating, pausedUpdate, startedUpdate, updateConfigOf } from '../../../model/update.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import type { Slot } from '../../../tasks/slot.ts';
@@ -182,7 +183,7 @@ export class Rollout {
   }
 
   get #deadlineMs(): number {
-    return progressDeadlineMs(this.service.spec.Labels);
+    return ownLabels.progressDeadline.read(this.service.spec.Labels);
   }
 
   #next(free: number): readonly Slot[] {

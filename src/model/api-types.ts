@@ -1,8 +1,8 @@
 /**
- * The Docker Engine API (1.50) response fields that the CLI reads. Specs are those of
- * `src/model/spec.ts`.
+ * The Docker Engine API's request bodies, and the fields of its answers that our clients read.
+ * `src/api/conformance.ts` holds the converters to them.
  */
-import type { ApiTaskOutput } from '../model/explain.ts';
+import type { ApiTaskOutput } from './explain.ts';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -13,7 +13,7 @@ import type {
   Resources,
   ServiceSpec,
   TaskSpec,
-} from '../model/spec.ts';
+} from './spec.ts';
 
 export interface ApiObject {
   readonly ID: string;
@@ -58,7 +58,6 @@ export interface ApiUpdateStatus {
 }
 
 export interface ApiTask extends ApiObject {
-  readonly Name?: string;
   readonly Labels?: Labels | null;
   readonly Spec: TaskSpec;
   readonly ServiceID: string;
@@ -94,13 +93,13 @@ export interface ApiContainer {
   readonly State: string;
   readonly Status: string;
   readonly NetworkSettings: { readonly Networks: Readonly<Record<string, unknown>> };
-  readonly Mounts: readonly { readonly Name?: string; readonly Source?: string }[];
+  readonly Mounts: readonly { readonly Name?: string | undefined; readonly Source?: string | undefined }[];
 }
 
 export interface ApiContainerPort {
   readonly IP: string;
   readonly PrivatePort: number;
-  readonly PublicPort?: number;
+  readonly PublicPort?: number | undefined;
   readonly Type: string;
 }
 
@@ -276,7 +275,7 @@ export interface ApiInfo {
     readonly Managers?: number;
     readonly Cluster?: ApiCluster | null;
     /** A tscluster extension. */
-    readonly TsCluster?: { readonly DataPathAddr?: string; readonly AddressNotes?: readonly string[] };
+    readonly TsCluster?: { readonly DataPathAddr?: string | undefined; readonly AddressNotes?: readonly string[] };
   };
   readonly Warnings?: readonly string[] | null;
   readonly [key: string]: unknown;
@@ -350,6 +349,7 @@ export interface NewAccess {
 }
 
 export interface CreatedAccess {
+  readonly ID: string;
   readonly Certificate: string;
   readonly CA: string;
   /** `tcp://` of each manager that serves the API, the one that was asked first. */

@@ -1,0 +1,24 @@
+/** The flags that become labels, because Docker's spec has no field for them. */
+import { type Command, Option } from 'commander';
+import { formatDuration } from '../../model/duration.ts';
+import { ownLabels } from '../../model/service-labels.ts';
+import type { Labels } from '../../model/spec.ts';
+import { collect, duration } from '../options.ts';
+
+export function addLabelFlags(command: Command): void {
+  for (const { flag, help, value } of Object.values(ownLabels)) {
+    if (flag === undefined) continue;
+    if (value.form === 'list') command.option(flag, help, collect);
+    else if (value.form === 'duration') command.option(flag, help, duration);
+    else command.option(flag, help);
+  }
+}
+
+export function flagLabels(flags: object): Labels {
+  const entries = Object.values(ownLabels).flatMap(({ name, flag, value }) => {
+    const given: unknown = flag && Reflect.get(flags, new Option(flag).attributeName());
+    if (given === undefined) return [];
+    return [[name, value.form === 'duration' ? formatDuration(Number(given)) : [given].flat().join(',')]];
+  });
+  return Object.fromEntries(entries);
+}

@@ -1,0 +1,25 @@
+/** How far a service is. Lists, waiting commands, `top` and the dashboard all ask here. Pure. */
+import { jobSizeOf, replicasOf } from '../model/defaults.ts';
+import { isJobSpec } from '../model/job.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import type { TaskCounts } from './count.ts';
+
+export interface ServiceProgress {
+  /** The slots that are as they should be: running, or completed for good. */
+  readonly done: number;
+  readonly total: number;
+}
+
+export function serviceProgress(spec: ServiceSpec, { running, desired, completed }: TaskCounts): ServiceProgress {
+  const finished = isJobSpec(spec) || isOneShot(spec) ? completed : 0;
+  const done = isJobSpec(spec) ? finished : running + finished;
+  if (spec.Mode.ReplicatedJob !== undefined) return { done, total: jobSizeOf(spec).totalCompletions };
+  const isGlobal = (spec.Mode.Global ?? spec.Mode.GlobalJob) !== undefined;
+  return { done, total: isGlobal ? desired + finished : replicasOf(spec) };
+}
+
+/** It is no job, but a task that succeeds is not replaced. */
+export function isOneShot(spec: ServiceSpec): boolean {
+  const condition = spec.TaskTemplate.RestartPolicy?.Condition;
+  return !isJobSpec(spec) && (condition === 'none' || condition === 'on-failure');
+}
