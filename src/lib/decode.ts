@@ -7,8 +7,8 @@ const garbled = '\udcfd';
 export const garbledAdvice = 'is not UTF-8, but perhaps Windows-1252 or Latin-1: save the file as UTF-8';
 
 /** Readers ask this of what they use, so that a comment in another encoding does no harm. */
-export function isGarbled(text: string): boolean {
-  return /\p{Cs}/u.test(text);
+export function isGarbled(data: unknown): boolean {
+  return typeof data === 'string' ? /\p{Cs}/u.test(data) : Object.values(data ?? {}).some(isGarbled);
 }
 
 /**

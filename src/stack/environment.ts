@@ -63,7 +63,9 @@ export class Environments {
     );
     const outer: LookUp = (name) => project(name) ?? own.get(name) ?? undefined;
     const values = new Map<string, string>();
-    for (const file of files) await this.#addFile(file, { values, outer, project });
+    // Compose reads a repeated file once: at its first place, with its last options.
+    const byPath = new Map(files.map((file) => [typeof file === 'string' ? file : file.path, file]));
+    for (const file of byPath.values()) await this.#addFile(file, { values, outer, project });
     return Object.fromEntries([...values, ...own]);
   }
 

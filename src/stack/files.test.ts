@@ -44,6 +44,24 @@ describe('.env', () => {
     expect((await read(files, { COMPOSE_DISABLE_ENV_FILE: 'true' })).env).toEqual({ A: '', B: null, C: '' });
   });
 
+  test('gives way to the files of COMPOSE_ENV_FILES, which must exist', async () => {
+    expect(await read({ ...files, one: 'A=1', two: 'C=2$A' }, { COMPOSE_ENV_FILES: 'one,two,' })).toMatchObject({
+      env: { A: '1', B: null, C: '21' },
+      warnings: [expect.stringContaining('Using one for A'), expect.stringContaining('Using two for C')],
+    });
+    await expect(read(files, { COMPOSE_ENV_FILES: 'gone' })).rejects.toThrow('gone: no such file');
+  });
+
+  test.each([
+    ["A='it\\'s'", "it's"],
+    ['A="x"#c', 'x'],
+    ['A="one', expect.stringContaining('.env:1: the value of A has an unterminated quote')],
+    ['A=${NOPE:?give it}', expect.stringContaining('.env:1: A: required variable NOPE')],
+    ['set A=1', expect.stringContaining('.env:1: a name cannot contain a space')],
+  ])('%s ends as in Compose', async (line, result) => {
+    expect(await read({ ...files, '.env': line }).then(({ env }) => env?.['A'], String)).toEqual(result);
+  });
+
   test('may be a directory', async () => {
     expect((await read({ 's.yml': service('environment: [A=1]'), '.env/bin/python': '' })).env).toEqual({ A: '1' });
   });
@@ -85,6 +103,11 @@ describe('env_file', () => {
     await expect(read({ 's.yml': service('env_file: e'), e: 'A="x' })).rejects.toThrow(/e:1: .*quote.*format: raw/);
   });
 
+  test('a file that is named twice is read at its first place, with its last options', async () => {
+    const files = { 's.yml': service('env_file: [e, f, { path: e, format: raw }]'), e: 'A="e"', f: 'A=f$A' };
+    expect((await read(files)).env).toEqual({ A: 'f"e"' });
+  });
+
   test('its variables come from the project, then from environment, then from earlier lines', async () => {
     const files = {
       's.yml': service('env_file: [e, f], environment: { P: own, O: own }'),
@@ -121,6 +144,10 @@ describe.each([
 
 test.each([
   [service('environment: *envs'), "unknown anchor 'envs' referenced at line 2, column 31: define &envs"],
+  [service('labels: { *key : 1 }'), "unknown anchor 'key' referenced at line 2"],
+  [service('<<: base'), '<< needs a mapping at line 2, column 18: write <<: *anchor'],
+  [service('env_file: $D/gone'), /^s.yml:2: services.a.env_file: open \/gone: no such .* \.env: D\)$/],
+  ['secrets: { k: { file: $D } }', /^s.yml:1: secrets.k.file: open .* is a directory .* \.env: D\)$/],
   ['```yaml\nservices:\n  a:\n    image: x\n```\n', 'line 1 has a Markdown fence'],
   ['services:\n  a:\n    image:\u00a0x\n    tty: true\n', 'line 3 has a no-break'],
   ['services:\n\u00a0\u00a0a:\n\u00a0\u00a0\u00a0\u00a0image: x\n', 'line 2 has a no-break'],
@@ -128,6 +155,11 @@ test.each([
   [service('enviroment: []'), 'Additional property enviroment is not allowed: did you mean environment?'],
 ])('%j is refused with its cause', async (text, cause) => {
   await expect(read({ 's.yml': text })).rejects.toThrow(cause);
+});
+
+test('a key may have an anchor, or be an alias', async () => {
+  const text = `x-a: { &key K: &value V }\n${service('environment: { *value : *key }')}`;
+  expect((await read({ 's.yml': text })).env).toEqual({ V: 'K' });
 });
 
 describe('limits', () => {

@@ -1,5 +1,6 @@
 import { ClusterError } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
+import { likelyCause } from '../lib/yaml.ts';
 import { Budget } from './budget.ts';
 import { checkFile } from './check.ts';
 import type { Data, StackFile } from './document.ts';
@@ -7,7 +8,7 @@ import { changeTexts, interpolate, type LookUp, lookUpIn, type Variables } from 
 import { locatedError, type Path, PathError, type Unset } from './location.ts';
 import type { MergePart } from './merge.ts';
 import { normalize, type PathResolver } from './normalize.ts';
-import { likelyCause, type ParsedYaml, parseYaml } from './yaml.ts';
+import { type ParsedYaml, parseYaml } from './yaml.ts';
 
 export interface Source {
   /** As the user named it, for messages. */

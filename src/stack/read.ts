@@ -8,7 +8,7 @@ import { convertStack, type StackPlan } from './convert.ts';
 import type { ServiceEntry, StackFile } from './document.ts';
 import { Environments } from './environment.ts';
 import type { LookUp, Variables } from './interpolate.ts';
-import { locatedError, PathError } from './location.ts';
+import { locatedError, type Path, PathError } from './location.ts';
 import { mergeFiles, mergeService, without } from './merge.ts';
 import { scopedName } from './names.ts';
 import { type ParsedSource, parseSource } from './parse.ts';
@@ -39,7 +39,11 @@ export async function loadStack(request: ReadRequest): Promise<LoadedStack> {
   const directory = first === '-' ? request.cwd : dirname(resolve(request.cwd, first));
   const reader = new Reader(request);
   const { environments } = reader;
-  const environment = await environments.withDotenv(environments.shell, join(directory, '.env'));
+  const named = (environments.shell('COMPOSE_ENV_FILES') ?? '').split(',').filter((name) => name !== '');
+  const paths = named.map((name) => resolve(request.cwd, name));
+  const environment = await (paths.length > 0
+    ? environments.withFiles(environments.shell, paths)
+    : environments.withDotenv(environments.shell, join(directory, '.env')));
   const parts = await reader.project({ files: request.files, directory, environment, trail: [] });
   const located = (error: unknown) => locate(parts, error);
   const merged = mergeFiles(parts);
@@ -74,8 +78,11 @@ export async function planStack(stack: string, { file, environment, located }: L
     ['secrets', 'a secret'],
     ['configs', 'a config'],
   ] as const) {
-    for (const { file: path, external, environment: name = '' } of Object.values(file[section])) {
-      const bytes = path === undefined || external === true ? undefined : await readUserFile(path, kind);
+    for (const [key, { file: path, external, environment: name = '' }] of Object.entries(file[section])) {
+      const fail = (error: unknown) => {
+        throw located(namedAt([section, key, 'file'], error));
+      };
+      const bytes = path === undefined || external === true ? undefined : await readUserFile(path, kind).catch(fail);
       budget.spend((bytes ?? environment[name])?.length ?? 0);
       if (path !== undefined && bytes !== undefined) contents.set(path, bytes);
     }
@@ -225,10 +232,17 @@ async function settled(file: StackFile, environments: Environments, variables: L
   for (const [name, service] of Object.entries(file.services)) {
     const { profiles = [], env_file: _, ...entry } = service;
     if (profiles.length > 0 && !active.has('*') && !profiles.some((profile) => active.has(profile))) continue;
-    const environment = await environments.ofService(service, variables);
+    const environment = await environments.ofService(service, variables).catch((error: unknown) => {
+      throw namedAt(['services', name, 'env_file'], error);
+    });
     services[name] = Object.keys(environment).length === 0 ? entry : { ...entry, environment };
   }
   return { ...file, services };
+}
+
+/** For a file that cannot be opened, points to where the stack names it. */
+function namedAt(path: Path, error: unknown): unknown {
+  return codeOf(error) === '' ? error : new PathError(path, `: ${messageOf(error)}`, error);
 }
 
 /** Finds the last file that contains the longest part of the error's path. */

@@ -1,23 +1,10 @@
 /** Parses YAML to plain data and remembers the line of each value. */
-import {
-  Composer,
-  type CST,
-  isAlias,
-  isMap,
-  isScalar,
-  isSeq,
-  Lexer,
-  LineCounter,
-  type ParsedNode,
-  Parser,
-  type ScalarTag,
-  type Tags,
-  type YAMLMap,
-} from 'yaml';
+import { isAlias, isMap, isScalar, isSeq, type ParsedNode, type ScalarTag, type Tags, type YAMLMap } from 'yaml';
 import { garbledAdvice, isGarbled } from '../lib/decode.ts';
 import { type ClusterError, invalid } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
 import { quote } from '../lib/text.ts';
+import { composeYaml, depthMax, tooDeep, wrongAt } from '../lib/yaml.ts';
 import { unfoldedMax } from './budget.ts';
 import type { Data } from './document.ts';
 import type { Path, PathTree } from './location.ts';
@@ -34,9 +21,6 @@ export interface ParsedYaml {
   /** How many keys of `path` are in the text, and the line of the last one. */
   locate(path: Path): { readonly depth: number; readonly line: number };
 }
-
-const depthMax = 100;
-const tooDeep = `it may be nested at most ${depthMax} levels deep`;
 
 interface Built {
   readonly data: unknown;
@@ -75,29 +59,6 @@ export function parseYaml(written: string): ParsedYaml {
   };
 }
 
-function wrongAt(lines: LineCounter, offset: number, problem: string, advice = ''): ClusterError {
-  const { line, col } = lines.linePos(offset);
-  return invalid(`invalid YAML: ${problem} at line ${line}, column ${col}${advice === '' ? '' : `: ${advice}`}`);
-}
-
-/** What comes along when a file is copied from a web page or a chat. */
-const pasted: readonly (readonly [RegExp, string])[] = [
-  [/^```/m, 'has a Markdown fence: remove it'],
-  [
-    /^(?:[ -]*|[ \w.-]+:)[\u00a0\u2000-\u200b\u202f\u3000\ufeff]/m,
-    'has a no-break or other special space: use plain spaces',
-  ],
-];
-
-/** For errors. A pasted mark confuses the parser, which then complains of something else. */
-export function likelyCause(text: string): string {
-  for (const [pattern, advice] of pasted) {
-    const found = pattern.exec(text);
-    if (found !== null) return ` (line ${text.slice(0, found.index).split('\n').length} ${advice})`;
-  }
-  return '';
-}
-
 const repairsMax = 100;
 /** Each repair parses the whole text again. */
 const repairedCharsMax = 8 * 1024 * 1024;
@@ -123,23 +84,7 @@ function parseIndented(text: string) {
 type Parsed = ReturnType<typeof parseLines>;
 
 function parseLines(text: string) {
-  const lines = new LineCounter();
-  const customTags = (tags: Tags) => tags.map(keepingText);
-  // The library's search for repeated keys takes quadratic time.
-  const composer = new Composer({ customTags, uniqueKeys: false });
-  return { documents: [...composer.compose(tokensOf(text, lines))], lines, text };
-}
-
-/** Stops at the limit of depth, before anything recurses. */
-function* tokensOf(text: string, lines: LineCounter): Generator<CST.Token> {
-  const parser = new Parser(lines.addNewLine);
-  lines.addNewLine(0);
-  for (const lexeme of new Lexer().lex(text)) {
-    yield* parser.next(lexeme);
-    // The stack also holds the document and a scalar.
-    if (parser.stack.length > depthMax + 2) throw wrongAt(lines, parser.offset, tooDeep);
-  }
-  yield* parser.end();
+  return composeYaml(text, { customTags: (tags) => tags.map(keepingText) });
 }
 
 /** The row that needs indentation, counted from 0. Undefined for other problems. */
@@ -220,15 +165,15 @@ class Builder {
     };
     let data: object;
     if (isMap<ParsedNode, ParsedNode | null>(node)) {
-      let merged: unknown = null;
+      let merged: readonly Data[] = [];
       for (const { name, key, value } of this.#entries(node)) {
         if (value?.tag === '!reset' || value?.tag === '!override') this.#clear([...path, name]);
         if (value?.tag === '!reset') continue;
         const found = add(name, value, key.range[0]);
-        if (name === '<<') merged = found;
+        if (name === '<<') merged = this.#mappings(key, found);
       }
       values.delete('<<');
-      for (const source of [merged].flat()) this.#merge(source, values, offsets);
+      for (const source of merged) this.#merge(source, values, offsets);
       data = Object.fromEntries(values);
     } else if (isSeq<ParsedNode>(node)) {
       for (const [index, item] of node.items.entries()) add(String(index), item, item.range[0]);
@@ -244,12 +189,17 @@ class Builder {
   *#entries(node: YAMLMap<ParsedNode, ParsedNode | null>) {
     const names = new Set<string>();
     for (const { key, value } of node.items) {
-      const written = isScalar(key) ? key.source : this.#parsed.text.slice(key.range[0], key.range[1]);
-      const name = this.#checked(key, written);
+      const name = this.#checked(key, this.#nameOf(key));
       if (names.has(name)) throw this.#wrong(key, 'Map keys must be unique', `remove one ${quote(name)}`);
       names.add(name);
       yield { name, key, value };
     }
+  }
+
+  #nameOf(key: ParsedNode): string {
+    const data = isAlias(key) || key.anchor !== undefined ? this.build(key, []).data : undefined;
+    if (isScalar(key)) return key.source;
+    return typeof data === 'string' ? data : this.#parsed.text.slice(key.range[0], key.range[1]);
   }
 
   #checked(node: ParsedNode, text: string): string {
@@ -268,10 +218,14 @@ class Builder {
     }
   }
 
+  #mappings(key: ParsedNode, value: unknown): readonly Data[] {
+    const sources = [value].flat().filter((source) => source !== null);
+    if (!sources.every(isRecord)) throw this.#wrong(key, '<< needs a mapping', 'write <<: *anchor');
+    return sources;
+  }
+
   /** A mapping's own keys win, then those of the mapping that is named first. */
-  #merge(source: unknown, values: Map<string, unknown>, offsets: Map<string, number>): void {
-    if (source === null) return;
-    if (!isRecord(source)) throw invalid('invalid YAML: << needs a mapping');
+  #merge(source: Data, values: Map<string, unknown>, offsets: Map<string, number>): void {
     for (const [key, value] of Object.entries(source)) {
       if (values.has(key)) continue;
       values.set(key, value);

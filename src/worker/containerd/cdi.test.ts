@@ -37,6 +37,25 @@ test('a node has each GPU of its files once; a file that makes no sense is left 
   expect(broken).toEqual([join(folder, 'bad.json')]);
 });
 
+const saved = 'kind: a.test/b\ndevices:\n  - name: ü\n';
+
+test.each([
+  ['with CR', saved.replaceAll('\n', '\r'), 'a.test/b=ü'],
+  ['in UTF-16', Buffer.from(`\ufeff${saved}`, 'utf16le'), 'a.test/b=ü'],
+  ['in Latin-1', Buffer.from(saved, 'latin1'), 'is not UTF-8'],
+  ['with a comment in Latin-1', Buffer.from(saved.replace('ü', 'u # ü'), 'latin1'), 'a.test/b=u'],
+  ['from a web page', `\`\`\`\n${saved}`, 'line 1 has a Markdown fence'],
+  ['with many keys', saved + Array.from({ length: 60_000 }, (_, at) => `k${at}:\n`).join(''), 'a.test/b=ü'],
+  ['that is too deep', '['.repeat(20_000), 'at most 100 levels deep'],
+  ['that is too large', '#'.repeat(2 ** 20 + 1), 'at most 1 MiB'],
+])('a file %s gives its devices or the cause', async (_, content, result) => {
+  const own = mkdtempSync(join(folder, 'saved-'));
+  writeFileSync(join(own, 'a.yaml'), content);
+  const reasons: string[] = [];
+  const found = await cdiDevices((_path, reason) => reasons.push(reason), [own]);
+  expect([...found.keys(), ...reasons]).toEqual([expect.stringContaining(result)]);
+});
+
 test.each([
   ['GPU', 'nvidia.com/gpu=1', ['nvidia.com/gpu=1']],
   ['GPU', 'GPU-abc', ['nvidia.com/gpu=GPU-abc']],

@@ -3,9 +3,11 @@
  * the node describe the container edits for devices such as GPUs. containerd does not apply them
  * for clients of its native API.
  */
-import { readdir, readFile, stat } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { decodeText, garbledAdvice, isGarbled } from '../../lib/decode.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { readUserFile } from '../../lib/user-file.ts';
 import type { GenericResource } from '../../model/spec.ts';
 import { isMissing } from '../storage/files.ts';
 import { deviceAt, ruleOf } from './device-node.ts';
@@ -14,7 +16,6 @@ import type { Hook, HostMount, HostParts, OciDevice } from './host-parts.ts';
 /** Later ones win. */
 export const cdiFolders = ['/etc/cdi', '/var/run/cdi'];
 const filesMax = 100;
-const fileBytesMax = 1024 * 1024;
 /** The OCI hook stages. */
 const hookStages = ['prestart', 'createRuntime', 'createContainer', 'startContainer', 'poststart', 'poststop'];
 
@@ -72,10 +73,11 @@ async function namesIn(folder: string): Promise<readonly string[]> {
 }
 
 async function devicesIn(path: string): Promise<readonly CdiDevice[]> {
-  if ((await stat(path)).size > fileBytesMax) throw new ClusterError('invalid', 'it is too large');
+  const text = decodeText(await readUserFile(path, 'a file of settings'), path);
   // JSON is YAML, too. Most hosts have no such file, and need not keep the parser in memory.
-  const { parse } = await import('yaml');
-  const file: unknown = parse(await readFile(path, 'utf8'));
+  const { yamlData } = await import('../../lib/yaml.ts');
+  const file = yamlData(text);
+  if (isGarbled(file)) throw new ClusterError('invalid', `it ${garbledAdvice}`);
   const {
     kind,
     devices,
