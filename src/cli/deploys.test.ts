@@ -84,6 +84,16 @@ describe('what the allocator will lack is said at once', () => {
     expect((await run('service', 'scale', '-d', 'app_a=9')).stderr).toContain('need 14');
   });
 
+  test.each([
+    ['', 253],
+    ['enable_ipv6: true, ipam: { config: [{ subnet: "fd00::/64" }] }', 253],
+    ['ipam: { config: [{ subnet: 10.1.0.0/24, aux_addresses: { a: 10.1.0.9 } }] }', 252],
+  ])('addresses of a network that is new: { %s }', async (keys, count) => {
+    const { deploy } = await cluster();
+    const { stderr } = await deploy(`services:\n${on('n', 'a', `scale: ${count}`)}networks: { n: { ${keys} } }`);
+    expect(stderr).toContain(`app_n has ${count} addresses, and its tasks and virtual IPs need ${count + 1}`);
+  });
+
   test('a subnet of the pools', async () => {
     const { api, deploy } = await cluster();
     await api.node.store.transact((tx) => {
@@ -124,6 +134,13 @@ describe('files of commands', () => {
     expect(stderr).toContain('config.json is too large');
   });
 
+  test('a login in Latin-1 is not sent garbled', async () => {
+    const { run, write } = await cluster();
+    write('config.json', Buffer.from('{"auths":{"registry.test":{"username":"a","password":"ü"}}}', 'latin1'));
+    const { stderr } = await run('service', 'create', '-d', '--with-registry-auth', 'registry.test/x');
+    expect(stderr).toContain('config.json is not UTF-8');
+  });
+
   test('an endless input ends at the limit', async () => {
     const endless = new Readable({ read: () => void endless.push(Buffer.alloc(65_536)) });
     await expect(readUserStream(endless, 'a secret', 'standard input')).rejects.toThrow('standard input is too large');
@@ -150,6 +167,15 @@ describe('foreign text stays text', () => {
     const updateStatus = { state: 'paused', message: hostile, startedAt: 1 } as const;
     await api.node.store.transact((tx) => tx.update('service', { ...draft, updateStatus }));
     expect((await run('service', 'scale', '-d', 'web=2')).stderr).toContain(escaped);
+  });
+
+  test('in the lists of inspect --pretty', async () => {
+    const { deploy, run } = await cluster();
+    const a = { image: 'registry.test/x', tmpfs: `/${hostile}`, configs: [{ source: 'c', target: '/\u202e' }] };
+    await deploy(JSON.stringify({ services: { a }, configs: { c: { content: 'c' } } }));
+    const { stdout } = await run('service', 'inspect', '--pretty', 'app_a');
+    expect(stdout).toContain(`/${escaped} (tmpfs`);
+    expect(stdout).toContain('/\\u202e (config');
   });
 
   test('in warnings and in errors of this client', async () => {

@@ -94,7 +94,10 @@ function readLine(prompt: string): Promise<string> {
       size += chunk.length;
       if (size > lineBytesMax) reject(new CliError('Error: the line is too long: enter only the token or key'));
     });
-    lines.once('line', resolve);
+    lines.once('line', (text) => {
+      if (text.includes('\0')) reject(new CliError('Error: the input is UTF-16 or binary: save it as UTF-8'));
+      else resolve(text);
+    });
     lines.once('line', () => lines.close());
     lines.once('close', () => reject(new CliError('Error: nothing was entered')));
   });

@@ -1,4 +1,4 @@
-import { printable } from '../../lib/text.ts';
+import { printable, printableLines } from '../../lib/text.ts';
 
 /** Lines of `--pretty` texts: `Name:<tab>value`. Absent values are left out. */
 export type PrettyValue = string | number | boolean | undefined;
@@ -9,7 +9,7 @@ export function line(label: string, value: PrettyValue, indent = 0): string {
 }
 
 export function heading(label: string, body: string, indent = 0): string {
-  return body === '' ? '' : `${' '.repeat(indent)}${label}:\n${body}`;
+  return body === '' ? '' : `${' '.repeat(indent)}${label}:\n${printableLines(body)}`;
 }
 
 export function labelLines(labels: Readonly<Record<string, string>> | null | undefined, indent = 1): string {

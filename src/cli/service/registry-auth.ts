@@ -1,6 +1,6 @@
 /** The logins that `docker login` keeps: in Docker's `config.json`, or with a credential helper. */
 import { join } from 'node:path';
-import { decodeText } from '../../lib/decode.ts';
+import { decodeText, garbledAdvice, isGarbled } from '../../lib/decode.ts';
 import { invalid, messageOf } from '../../lib/errors.ts';
 import { isRecord } from '../../lib/record.ts';
 import { codeOf, readUserFile } from '../../lib/user-file.ts';
@@ -46,6 +46,7 @@ async function headerFor(ctx: Command, registry: string): Promise<string | undef
   const login =
     (helper === '' ? undefined : await askHelper(ctx, String(helper), server).catch(warn)) ??
     (isRecord(entry) ? credentialsIn(entry) : undefined);
+  if (isGarbled(login)) throw invalid(`the login for ${registry} in ${file} ${garbledAdvice}`);
   if (login !== undefined) return encode({ ...wireForm(login), serveraddress: server });
   if (!isFailed) return encode({});
   ctx.stderr.write('No login is sent. Public images need none, and a service keeps the one that it has.\n');

@@ -25,21 +25,32 @@ function addressShortage(view: ClusterView, network: Network, spec: ServiceSpec)
   const { Name, Driver } = network.spec;
   const error = network.allocation === undefined ? (network.allocationError ?? poolShortage(view, network)) : undefined;
   if (error !== undefined) return `network ${Name} has no subnet: ${error}`;
-  const rings = (network.allocation?.subnets ?? askedSubnets(network)).map((subnet) => new Ring(subnet));
-  const capacity = rings.reduce((sum, ring) => sum + (ring.family === 4 ? ring.capacity : 0), 0);
+  const capacity = capacityOf(view, network);
   const needs = (one: ServiceSpec) =>
     tasksOf(view, one) + Number(Driver === 'overlay' && one.EndpointSpec?.Mode !== 'dnsrr');
   const needed = together(spec, view.servicesUsingNetwork(network.id)).reduce((sum, one) => sum + needs(one), 0);
-  if (capacity === 0 || needed <= capacity) return undefined;
+  if (needed <= capacity) return undefined;
   return `network ${Name} has ${capacity} addresses, and its tasks and virtual IPs need ${needed}: run fewer tasks on it, or use a network with a larger subnet`;
 }
 
 /** A stack's services follow their network at once, perhaps before the allocator has seen it. */
+function capacityOf(view: ClusterView, network: Network): number {
+  const rings = (network.allocation?.subnets ?? askedSubnets(network)).map((subnet) => new Ring(subnet));
+  // A subnet of the pools, without its first address, its last and its gateway.
+  if (rings.length === 0) return 2 ** (32 - clusterNetworkOf(view.cluster()).subnetSize) - 3;
+  return rings.reduce((sum, ring) => sum + (ring.family === 4 ? ring.capacity : 0), 0);
+}
+
+/** Those of IPv4. A network without one gets one from the pools. */
 function askedSubnets({ spec }: Network): NetworkSubnet[] {
-  return (spec.IPAM?.Config ?? []).flatMap(({ Subnet: subnet = '', IPRange: range, Gateway: gateway }) => {
-    const block = parseBlock(subnet);
-    return block === undefined ? [] : { subnet, gateway: gateway || addressAt(block, 1n), ...(range ? { range } : {}) };
-  });
+  return (spec.IPAM?.Config ?? []).flatMap(
+    ({ Subnet: subnet = '', IPRange: range, Gateway: gateway, AuxiliaryAddresses }) => {
+      const block = parseBlock(subnet);
+      if (block?.family !== 4) return [];
+      const reserved = Object.values(AuxiliaryAddresses ?? {});
+      return { subnet, reserved, gateway: gateway || addressAt(block, 1n), ...(range ? { range } : {}) };
+    },
+  );
 }
 
 function poolShortage(view: ClusterView, network: Network): string | undefined {
