@@ -5,7 +5,8 @@
  *
  * A record is written only when the one before it is durable, so nothing follows a torn one. A torn
  * record also lacks its end, or whole sectors, where the file has zeros (record.ts). Everything
- * else is damage. So is a file that is shorter than its last record states: no crash does that.
+ * else is damage. So is a file that is shorter than its last record states, or that ends inside a
+ * record: no crash does that.
  */
 import { fileSizeIn } from './batch.ts';
 import type { FileHandle } from './file-system.ts';
@@ -123,14 +124,18 @@ export async function scanSegment(
     if (final) break;
     next = { sequence: next.sequence + 1, previousCrc: found.crc };
   }
-  const tail = (await cutOf(source, last)) ?? (await judge(source, { position, next, segment }));
+  const suspect = { position, next, segment };
+  const tail = (await cutOf(source, last, suspect)) ?? (await judge(source, suspect));
   return { end: position, next, last, tail };
 }
 
-async function cutOf(source: Source, last: ScannedRecord | undefined): Promise<Tail | undefined> {
+async function cutOf(source: Source, last: ScannedRecord | undefined, suspect: Suspect): Promise<Tail | undefined> {
   const stated = last === undefined ? 0 : fileSizeIn(last.body);
-  if (stated <= source.size || stated <= (await source.sizeNow())) return undefined;
-  return { kind: 'corrupt', reason: `it was cut short, from ${stated} to ${source.size} bytes` };
+  if (stated === 0) return undefined; // of a release that grew its files with the record itself
+  const head = readHead(await source.read(suspect.position, recordHeaderSize), suspect.segment);
+  const size = Math.max(stated, head === undefined ? 0 : suspect.position + recordHeaderSize + head.length);
+  if (size <= source.size || size <= (await source.sizeNow())) return undefined;
+  return { kind: 'corrupt', reason: `it was cut short, from ${size} to ${source.size} bytes` };
 }
 
 async function recordAt(

@@ -75,9 +75,11 @@ export class SegmentWriter {
   async write(content: Uint8Array): Promise<void> {
     const { segmentBytes, growBytes } = this.#options;
     const tail = this.#opened();
+    const room = this.#roomFor(tail.position, content);
+    if (room > tail.allocated) await this.#grow(tail, room);
     const body = withFileSize(content, tail.allocated);
     const end = tail.position + align(recordHeaderSize + body.length);
-    // Early, so that the records before an earlier end of the file state a size beyond it.
+    // Early and in the same write, so that only a large record waits for the file to grow.
     const wanted = Math.max(end, Math.min(end + growBytes / 2, segmentBytes));
     const grown = wanted > tail.allocated ? this.#grownTo(wanted) : end;
     const bytes = new Uint8Array(grown - tail.position);
@@ -97,9 +99,10 @@ export class SegmentWriter {
     const { fileSystem, directory, segmentBytes } = this.#options;
     const header = encodeSegmentHeader({ number, firstSequence: this.#next.sequence, ...this.#previous() });
     const spare = await this.#takeSpare(number);
-    const body = withFileSize(content, spare === undefined ? this.#grownTo(content.length) : segmentBytes);
+    const size = spare === undefined ? this.#grownTo(this.#roomFor(segmentHeaderSize, content)) : segmentBytes;
+    const body = withFileSize(content, size);
     const position = segmentHeaderSize + align(recordHeaderSize + body.length);
-    const bytes = new Uint8Array(spare === undefined ? this.#grownTo(position) : position);
+    const bytes = new Uint8Array(spare === undefined ? size : position);
     bytes.set(header.bytes);
     const crc = this.#put(bytes, body, {
       at: segmentHeaderSize,
@@ -130,6 +133,7 @@ export class SegmentWriter {
     const mark = encodeFollowed(full.number + 1);
     const bytes = new Uint8Array(align(recordHeaderSize + mark.length));
     putRecord(bytes, 0, { ...chain, body: mark, segmentCrc: full.segmentCrc, position: full.position });
+    if (full.position + bytes.length > full.allocated) await this.#grow(full, full.position + bytes.length);
     await full.file.write(full.position, bytes);
     await full.file.close();
   }
@@ -187,6 +191,19 @@ export class SegmentWriter {
 
   #advance(crc: number): void {
     this.#next = { sequence: this.#next.sequence + 1, previousCrc: crc };
+  }
+
+  /** The size of a file that holds this record and, if more may follow, the head of the next. */
+  #roomFor(position: number, content: Uint8Array): number {
+    const end = position + align(recordHeaderSize + fileSizeBytesMax + content.length);
+    return Math.max(end, Math.min(end + recordHeaderSize, this.#options.segmentBytes));
+  }
+
+  /** In a write of its own, so that no crash leaves a record that ends beyond its file. */
+  async #grow(tail: Tail, end: number): Promise<void> {
+    const size = this.#grownTo(end);
+    await tail.file.write(tail.allocated, new Uint8Array(size - tail.allocated));
+    tail.allocated = size;
   }
 
   #grownTo(end: number): number {

@@ -65,6 +65,20 @@ test('the refusal and the report name the file and both sizes', async () => {
   expect((await inspectLog({ directory: '/log', fileSystem })).corruption).toMatchObject({ path, reason });
 });
 
+test('a cut is noticed inside records that are larger than a step of growth', async () => {
+  const fileSystem = new MemoryFileSystem();
+  const log = createWalLogStore({ ...sizes, fileSystem });
+  await log.open();
+  for (const [at, size] of [10, 2500, 1400, 10].entries())
+    await log.append({ entries: [{ term: 1, index: at + 1, kind: 0, data: Buffer.alloc(size, 'x') }], sync: true });
+  await log.close();
+  const whole = fileSystem.peek(path);
+  for (let length = 200; length < used(whole); length += 7) {
+    const opening = createWalLogStore({ ...sizes, fileSystem: holding(whole.subarray(0, length)) }).open();
+    await expect(opening, `${length} bytes`).rejects.toThrow('cut short');
+  }
+});
+
 test('the removal of a torn write leaves no file that looks cut', async () => {
   const torn = await appended(new MemoryFileSystem(), 2);
   torn.fill(0, used(torn) - 10);
