@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest';
+import { sleep } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { silentLog } from '../lib/log.ts';
 import { seededRandom } from '../lib/random.ts';
@@ -17,14 +18,15 @@ async function node() {
   const task = assignedTask('db', { spec: { ContainerSpec: { Image: 'db', StopGracePeriod: 120e9 } } });
   await disk.open().write([{ kind: 'put', entry: { task, status: task.status, bootId: '' } }]);
   const reporter = { has: () => false, put: () => {}, forget: () => {} };
+  const fresh = () => new NodeTasks({ executor, clock, random, log: silentLog, db: disk.open(), reporter });
   const resumed = async (halts = false) => {
-    const tasks = new NodeTasks({ executor, clock, random, log: silentLog, db: disk.open(), reporter });
+    const tasks = fresh();
     await tasks.resume({ halts });
     return tasks;
   };
   const tasks = await resumed();
   await clock.until(() => executor.isRunning('db'));
-  return { clock, executor, tasks, resumed };
+  return { clock, executor, tasks, fresh, resumed };
 }
 
 test('under a leader that never answers, a container still gets its whole grace period', async () => {
@@ -39,6 +41,17 @@ test('under a leader that never answers, a container still gets its whole grace 
   expect(tasks.list()).toMatchObject([{ status: { state: TaskState.running, halted: true } }]);
   await resumed();
   await clock.until(() => executor.isRunning('db'));
+});
+
+test('a halt that comes while the agent still reads its tasks stops them', async () => {
+  const { clock, executor, tasks, fresh } = await node();
+  await tasks.detach();
+  await tasks.close();
+  const bootId = await executor.bootId();
+  vi.spyOn(executor, 'bootId').mockImplementation(() => sleep(clock, 1_000).then(() => bootId));
+  const next = fresh();
+  await clock.settle(Promise.all([next.resume(), next.halt()]), 200_000);
+  expect(executor.running()).toEqual([]);
 });
 
 test('a halt without a daemon starts no task that a boot has ended', async () => {

@@ -78,7 +78,12 @@ export class NodeTasks {
   }
 
   /** Continues with the tasks on disk. With `halts`, none starts: call `halt` next. */
-  async resume({ halts = false } = {}): Promise<void> {
+  resume({ halts = false } = {}): Promise<void> {
+    // In the queue, so that a halt waits until it knows these tasks.
+    return this.#applying.run(() => this.#resume(halts));
+  }
+
+  async #resume(halts: boolean): Promise<void> {
     const { executor, db, reporter } = this.#options;
     this.#bootId = (await executor.bootId?.()) ?? '';
     const entries = (await db.load()).filter(({ task }) => this.#hasId(task));
