@@ -34,7 +34,7 @@ export class AgentHost {
   /** On disk: the cluster has removed this node. */
   removed = false;
   #attempts = 0;
-  #process: { readonly clock: ProcessClock; readonly agent: Agent } | undefined;
+  #process: { readonly clock: ProcessClock; readonly agent: Agent; stopped?: Promise<unknown> } | undefined;
 
   constructor(world: World, number: number, name = `a${number}`) {
     this.name = name;
@@ -157,12 +157,18 @@ export class AgentHost {
   async stop(): Promise<void> {
     const process = this.#process;
     if (process === undefined) return;
-    await Promise.race([process.agent.stop(), process.clock.killed]);
+    process.stopped ??= Promise.race([process.agent.stop(), process.clock.killed]);
+    await process.stopped;
     if (this.#process === process) this.crash();
   }
 
   /** The host shuts down in order. Checks that the power goes off with no container running. */
   async shutDown(): Promise<void> {
+    // A daemon that stops refuses the halt. `daemon --halt` then takes over its tasks.
+    if (this.#process?.stopped !== undefined) {
+      await this.stop();
+      this.start();
+    }
     const process = this.#process;
     if (process === undefined) return;
     await Promise.race([process.agent.halt(), process.clock.killed]);
