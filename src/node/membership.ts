@@ -1,27 +1,43 @@
 /**
- * This node as a member of a cluster: its identity, its worker, and its manager while it has that
+ * This node as a member of a cluster: its identity, its agent, and its manager while it has that
  * role. A membership starts once and ends once. Changes of its role, certificate and identity run
  * one after the other.
  */
-import { type Clock } from '../lib/clock.ts';
+import type { Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
+import type { ManagerPeer } from '../model/assignment.ts';
 import type { FinalBackup, NodeInfo } from '../model/control.ts';
+import { isTerminal, TaskState } from '../model/task-state.ts';
 import { certificateFacts } from '../pki/facts.ts';
 import { GrpcDialer } from '../rpc/client.ts';
 import type { TlsIdentity } from '../rpc/credentials.ts';
 import type { Group, Route } from '../rpc/port.ts';
-import type { AgentActivity } from '../worker/agent.ts';
-import { KnownManagers } from './known-managers.ts';
+import { type Agent, type AgentActivity, createAgent } from '../worker/agent.ts';
+import type { Examiner } from '../worker/examiner.ts';
+import type { Executor } from '../worker/executor/port.ts';
+import type { NetworkStateDriver } from '../worker/network/network-driver.ts';
+import type { TaskDb } from '../worker/task-db.ts';
 import type { LocalManager } from './local-manager.ts';
-import { LocalWorker, type WorkerParts } from './local-worker.ts';
 import { type Bootstrap, ManagerRole } from './manager-role.ts';
 import type { MemberIdentity } from './member-identity.ts';
 import { type AddressInfo, OwnAddresses } from './own-addresses.ts';
 import { OwnCertificate } from './own-certificate.ts';
 import { Rediscovery } from './rediscovery.ts';
+import { waitUntil } from './wait.ts';
+
+/** What a worker needs of this machine; the same before and after joining. */
+export interface WorkerParts {
+  readonly executor: Executor;
+  /** Absent: this node has no networks. */
+  readonly network?: NetworkStateDriver | undefined;
+  /** Absent: this node has no real disk or network to examine. */
+  readonly examiner?: Examiner | undefined;
+  /** A fresh handle on the tasks kept on disk. */
+  openTaskDb(): TaskDb;
+}
 
 export interface MembershipOptions {
   readonly dataDir: string;
@@ -54,18 +70,18 @@ const removedMessage =
 export const lockedMessage =
   'this manager is locked, but its containers continue: run "tscluster unlock" and give it the unlock key of the cluster';
 const managerReadyMs = 15_000;
+const sessionLimitMs = 15_000;
 const managerReturnMs = 3_000;
 
 export class Membership {
   readonly #options: MembershipOptions;
   readonly identity: MemberIdentity;
   readonly #dialer: GrpcDialer;
-  readonly #worker: LocalWorker;
+  readonly #agent: Agent;
   readonly #role: ManagerRole;
   readonly #certificate: OwnCertificate;
   readonly #rediscovery: Rediscovery;
   readonly #addresses: OwnAddresses;
-  readonly #managers: KnownManagers;
   readonly #changes = new SerialQueue();
   readonly #end = new AbortController();
 
@@ -74,9 +90,13 @@ export class Membership {
     this.#options = options;
     this.identity = identity;
     const serially = (work: () => Promise<void>) => this.#serially(work);
-    const shared = { identity, clock, ended: this.#end.signal, worker: () => this.#worker, serially };
-    this.#addresses = new OwnAddresses({ ...shared, isManager: () => this.manager !== undefined });
-    this.#managers = new KnownManagers({ ...shared, peers: () => this.manager?.peers() });
+    this.#addresses = new OwnAddresses({
+      identity,
+      clock,
+      ended: this.#end.signal,
+      networks: () => this.#agent.networks(),
+      isManager: () => this.manager !== undefined,
+    });
     this.#dialer = new GrpcDialer(identity.current, clock, (addr) => route(this.#addresses.target(addr)));
     this.#certificate = this.#newCertificate();
     this.#role = new ManagerRole({
@@ -88,14 +108,14 @@ export class Membership {
       ended: this.#end.signal,
       onLaterGroup: (group) => this.#followLaterGroup(group),
       // The leader's own agent sends few heartbeats, so it would notice a broken session late.
-      onDeposed: () => this.#worker.reconnect(),
+      onDeposed: () => this.#agent.reconnect(),
     });
-    this.#worker = this.#newWorker();
+    this.#agent = this.#newAgent();
     this.#rediscovery = new Rediscovery({
       ...options,
       identity: () => identity.current,
       clusterId: identity.subject.clusterId,
-      isConnected: () => this.#worker.connected() || this.manager !== undefined,
+      isConnected: () => this.#agent.connected() || this.manager !== undefined,
       onGroup: (group) => this.#followLaterGroup(group),
     });
   }
@@ -105,12 +125,13 @@ export class Membership {
   }
 
   get agent(): AgentActivity {
-    return this.#worker.agent;
+    return this.#agent;
   }
 
   info(): MemberInfo {
     const { nodeId, clusterId, role } = this.identity.subject;
     const addresses = this.#addresses.info();
+    const states = this.#agent.tasks().map(({ status }) => status.state);
     return {
       nodeId,
       clusterId,
@@ -118,8 +139,11 @@ export class Membership {
       ...addresses,
       error: this.#trouble(),
       warnings: [...addresses.warnings, ...this.#role.warnings],
-      managers: this.#managers.list(),
-      containers: this.#worker.containers(),
+      managers: this.#managers(),
+      containers: {
+        running: states.filter((state) => state === TaskState.running).length,
+        stopped: states.filter(isTerminal).length,
+      },
     };
   }
 
@@ -128,7 +152,7 @@ export class Membership {
     const identity = this.identity;
     const trouble = identity.standing === 'locked' ? lockedMessage : this.#trouble();
     if (trouble !== '') this.#options.log.error('this node cannot take part in its cluster', { reason: trouble });
-    if (identity.standing !== 'member') return this.#worker.start();
+    if (identity.standing !== 'member') return this.#agent.start();
     await this.#role.leaveEarlierGroup(); // a crash came before
     const { role } = identity.subject;
     // An interrupted promotion needs other managers, so it resumes below, after the tasks.
@@ -138,7 +162,7 @@ export class Membership {
     if (isNew) await this.manager?.ready(managerReadyMs);
     // Saved only now, so that a crash during bootstrap leaves the node outside a cluster.
     await identity.save();
-    await this.#worker.start();
+    await this.#agent.start();
     this.#certificate.start();
     this.#rediscovery.start();
     // After a power cut this may be the first manager up: it waits a little for the others, then
@@ -152,8 +176,17 @@ export class Membership {
    * Adds manager addresses given by the user. Resolves once this node is in a session. Errors:
    * `unavailable`.
    */
-  lookFor(addrs: readonly string[]): Promise<void> {
-    return this.#managers.lookFor(addrs);
+  async lookFor(addrs: readonly string[]): Promise<void> {
+    const known = this.#managers().filter(({ addr }) => !addrs.includes(addr));
+    const managers = [...addrs.map((addr) => ({ nodeId: '', addr })), ...known];
+    this.#agent.setManagers(managers);
+    this.#remember(managers);
+    const waiting = { clock: this.#options.clock, ended: this.#end.signal };
+    if (await waitUntil(waiting, sessionLimitMs, () => this.#agent.connected())) return;
+    throw new ClusterError(
+      'unavailable',
+      `This node belongs to the cluster, and its containers go on, but it finds no leader: does a manager at ${addrs.join(', ')} run, and can this node reach it?`,
+    );
   }
 
   /** Moves the traffic between containers to this IP address. Containers keep running. */
@@ -162,20 +195,20 @@ export class Membership {
       this.#end.signal.throwIfAborted();
       await this.identity.save({ ...this.identity.current, dataPathAddr });
     });
-    await this.#worker.describe();
+    await this.#agent.describe();
     await this.#addresses.settle();
   }
 
   /** Transfers leadership and ends the agent's session. Containers keep running. */
   async stop(): Promise<void> {
     this.#finish();
-    await this.#worker.stop();
+    await this.#agent.stop();
     await this.#changes.idle(); // one under way may be starting the manager
     await this.#role.stop();
   }
 
   halt(): Promise<void> {
-    return this.#worker.halt();
+    return this.#agent.halt();
   }
 
   finalBackup(): Promise<FinalBackup | undefined> {
@@ -187,10 +220,25 @@ export class Membership {
     this.#finish();
     try {
       await this.#changes.idle();
-      await this.#worker.leave();
+      await this.#agent.leave().finally(() => this.#options.worker.network?.destroy());
     } finally {
       await this.#role.leave().catch((error) => this.#options.log.warn('leaving', { reason: messageOf(error) }));
     }
+  }
+
+  #managers(): readonly ManagerPeer[] {
+    return this.manager?.peers() ?? this.identity.current.managers;
+  }
+
+  /** For the next start. */
+  #remember(managers: readonly ManagerPeer[]): void {
+    if (managers.length === 0) return;
+    this.#serially(async () => {
+      const identity = this.identity;
+      if (JSON.stringify(identity.current.managers) === JSON.stringify(managers)) return;
+      identity.current = { ...identity.current, managers };
+      await identity.save();
+    });
   }
 
   #finish(): void {
@@ -216,24 +264,27 @@ export class Membership {
     return this.identity.standing === 'locked' ? '' : this.#certificate.trouble();
   }
 
-  #newWorker(): LocalWorker {
+  #newAgent(): Agent {
     const { worker, clock, random, log } = this.#options;
     const { current, subject, standing } = this.identity;
-    return new LocalWorker({
-      parts: worker,
+    return createAgent({
+      executor: worker.executor,
+      network: worker.network,
+      examiner: worker.examiner,
+      db: worker.openTaskDb(),
       nodeId: subject.nodeId,
       dialer: this.#dialer,
       managers: current.managers,
       clock,
       random,
-      log,
+      log: log.part('agent'),
       addr: this.#addresses.nodeAddr,
       dataPathAddr: () => this.identity.current.dataPathAddr,
       managerProblems: this.#role,
       certificate: () => certificateFacts(this.identity.current),
       onRole: (role) => this.#role.follow(role),
       onCertificate: (desired) => this.#certificate.follow(desired),
-      onManagers: (peers) => this.#managers.remember(peers),
+      onManagers: (peers) => this.#remember(peers),
       onRemoved: () => this.#removed(),
       recoveredAt: current.recoveredAt ?? 0,
       onRecovered: (recoveredAt) => this.#followLaterGroup({ recoveredAt, managers: [] }),
@@ -246,10 +297,10 @@ export class Membership {
     return new OwnCertificate({
       current: () => this.identity.current,
       use: (next) => this.#useCertificate(next),
-      isAccepted: () => this.#worker.connected(),
+      isAccepted: () => this.#agent.connected(),
       signOwn: (csrPem) => this.manager?.signOwn(csrPem),
       dialer: this.#dialer,
-      managers: () => this.#managers.list().map(({ addr }) => addr),
+      managers: () => this.#managers().map(({ addr }) => addr),
       serially: (work) => this.#serially(work),
       clock,
       random,
@@ -263,8 +314,8 @@ export class Membership {
     await this.identity.save(identity);
     this.#dialer.renew(identity);
     this.manager?.renew(identity);
-    if (isRenewed) this.#worker.reconnect();
-    else await this.#worker.describe().catch(() => this.#worker.reconnect());
+    if (isRenewed) this.#agent.reconnect();
+    else await this.#agent.describe().catch(() => this.#agent.reconnect());
   }
 
   /** The managers removed this node, which is final. Resolves once that is on disk. */
@@ -290,11 +341,11 @@ export class Membership {
       const identity = this.identity;
       const own = identity.current.recoveredAt ?? 0;
       // A last message of the earlier group's leader may have replaced the later group's managers.
-      const isLost = recoveredAt === own && this.manager === undefined && !this.#worker.connected();
+      const isLost = recoveredAt === own && this.manager === undefined && !this.#agent.connected();
       if (recoveredAt > own || (isLost && managers.length > 0)) {
         const known = managers.length > 0 ? managers : identity.current.managers;
         await identity.save({ ...identity.current, recoveredAt, managers: known });
-        this.#worker.setManagers(known);
+        this.#agent.setManagers(known);
       }
       await this.#role.leaveEarlierGroup();
       const isManager = identity.subject.role === 'manager' && this.#role.desired !== 'worker';

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import { realClock } from '../lib/real.ts';
-import type { LocalWorker } from './local-worker.ts';
 import type { MemberIdentity } from './member-identity.ts';
 import { OwnAddresses } from './own-addresses.ts';
 
@@ -11,7 +10,7 @@ test('the wait for the first network sync ends, and a warning says so until the 
     clock: { ...realClock, monotonic: () => (now += 4_000) },
     ended: new AbortController().signal,
     identity: { current: { listenAddr: '127.0.0.1:2377', advertiseAddr: '127.0.0.1:2377' } } as MemberIdentity,
-    worker: () => ({ networks: () => networks }) as LocalWorker,
+    networks: () => networks,
     isManager: () => false,
   });
   expect(addresses.info().warnings).toEqual([]);

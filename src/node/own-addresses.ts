@@ -1,15 +1,15 @@
 /** The addresses of a member: what `info` says about them, and whether its networks use them. */
 import { defined } from '../lib/defined.ts';
 import type { NodeInfo } from '../model/control.ts';
+import type { Agent } from '../worker/agent.ts';
 import { addressDoubts, type Doubt, localAddress } from './addresses.ts';
-import type { LocalWorker } from './local-worker.ts';
 import type { MemberIdentity } from './member-identity.ts';
 import { hostOf, interfaceAddresses } from './system.ts';
 import { type Waiting, waitUntil } from './wait.ts';
 
 export interface OwnAddressesOptions extends Waiting {
   readonly identity: MemberIdentity;
-  readonly worker: () => LocalWorker;
+  readonly networks: Agent['networks'];
   readonly isManager: () => boolean;
 }
 
@@ -37,8 +37,8 @@ export class OwnAddresses {
   }
 
   info(): AddressInfo {
-    const { identity, worker } = this.#options;
-    const networks = worker().networks();
+    const { identity } = this.#options;
+    const networks = this.#options.networks();
     const doubts = (isWrong: boolean) =>
       this.#currentDoubts().flatMap(({ message, isLikelyWrong }) => (isLikelyWrong === isWrong ? message : []));
     const late = this.#isLate && networks?.state.self === undefined ? [noNetworksMessage] : [];
@@ -64,9 +64,9 @@ export class OwnAddresses {
    * the sync finds, a firewall for instance. The first records may still have the old address.
    */
   async settle(): Promise<void> {
-    const { identity, worker } = this.#options;
+    const { identity } = this.#options;
     const { advertiseAddr, dataPathAddr = hostOf(advertiseAddr) } = identity.current;
-    const isUsed = () => worker().networks()?.state.self?.underlay === dataPathAddr;
+    const isUsed = () => this.#options.networks()?.state.self?.underlay === dataPathAddr;
     this.#doubts = undefined;
     this.#isLate = !(await waitUntil(this.#options, networksLimitMs, isUsed));
   }
