@@ -5,7 +5,7 @@
  */
 import type { Duplex } from '../../src/lib/stream.ts';
 import type { AgentMessage, AssignedTask, ManagerMessage } from '../../src/model/assignment.ts';
-import type { Service } from '../../src/model/objects.ts';
+import type { Node, Service } from '../../src/model/objects.ts';
 import { isTerminal, TaskState } from '../../src/model/task-state.ts';
 import type { ChangeEvent } from '../../src/model/view.ts';
 import type { ProcessClock } from './process-clock.ts';
@@ -27,6 +27,8 @@ export class Stops {
   readonly #decided = new Map<string, number>();
   /** When each service lost its last published port, which withdrew its tasks as backends. */
   readonly #unpublished = new Map<string, number>();
+  /** When each host announced its shutdown, which withdrew its tasks. */
+  readonly #halting = new Map<string, number>();
   /** Tasks whose stop was sent. It is sent again whenever their node opens a session. */
   readonly #letGo = new Set<string>();
   /** Tasks that their own host has stopped for a shutdown. A manager's stop takes nothing more. */
@@ -42,12 +44,18 @@ export class Stops {
   committed(events: readonly ChangeEvent[]): void {
     for (const event of events) {
       if (event.table === 'service') this.#service(event.before, event.after);
+      if (event.table === 'node' && event.after !== undefined) this.#node(event.after);
       if (event.table !== 'task') continue;
       const { before, after } = event;
       if (after === undefined) this.#decided.delete(before?.id ?? '');
       else if (after.desired > TaskState.complete && !this.#decided.has(after.id))
         this.#decided.set(after.id, this.#world.clock.monotonic());
     }
+  }
+
+  #node({ id, description }: Node): void {
+    if (description?.halting !== true) this.#halting.delete(id);
+    else if (!this.#halting.has(id)) this.#halting.set(id, this.#world.clock.monotonic());
   }
 
   #service(before: Service | undefined, after: Service | undefined): void {
@@ -96,7 +104,7 @@ export class Stops {
     if (this.#halted.has(id)) return;
     const world = this.#world;
     const unpublishedAt = this.#unpublished.get(serviceId) ?? Number.POSITIVE_INFINITY;
-    const since = Math.min(this.#decided.get(id) ?? 0, unpublishedAt);
+    const since = Math.min(this.#decided.get(id) ?? 0, unpublishedAt, this.#halting.get(nodeId) ?? unpublishedAt);
     const now = world.clock.monotonic();
     const sinceMs = now - since;
     if (sinceMs >= limitMs) return;

@@ -34,6 +34,8 @@ export interface BrakeOptions {
 export class Brake {
   readonly #options: BrakeOptions;
   #releasedAt = 0;
+  /** Released, as far as the store does not show it yet. */
+  #releasing: readonly string[] = [];
   #cancel: Cancel | undefined;
 
   constructor(options: BrakeOptions) {
@@ -126,10 +128,13 @@ export class Brake {
     const ready = nodes.filter(({ status }) => status.state === 'ready');
     const braked = nodes.filter(({ status }) => status.braked === true);
     if (braked.length > 0 || ready.some(({ id }) => !liveness.has(id))) this.#checkLater();
-    const isOff = this.#waitMs === 0;
-    if (!isOff && clock.monotonic() < this.#releasedAt + releaseEveryMs) return;
-    const count = isOff ? braked.length : Math.max(1, Math.floor(ready.length / readyPerRelease));
-    for (const { id } of braked.filter((node) => this.#hasWaited(node)).slice(0, count)) {
+    const due = braked.filter((node) => this.#hasWaited(node)).map(({ id }) => id);
+    if (this.#waitMs === 0) this.#releasing = due;
+    // The pause counts from the commit of a release, which a slow disk delays.
+    else if (clock.monotonic() < this.#releasedAt + releaseEveryMs)
+      this.#releasing = this.#releasing.filter((id) => due.includes(id));
+    else this.#releasing = due.slice(0, Math.max(1, Math.floor(ready.length / readyPerRelease)));
+    for (const id of this.#releasing) {
       this.#releasedAt = clock.monotonic();
       release(id);
     }

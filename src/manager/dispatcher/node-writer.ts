@@ -30,6 +30,11 @@ export class NodeWriter {
   readonly #log: Log;
   readonly #loop: Loop;
   readonly #updates = new Map<string, NodeUpdate>();
+  /**
+   * A write has failed, but its entry may still be committed. Then the store's view proves nothing,
+   * and only an entry behind that one settles a node's status.
+   */
+  #isUnsure = false;
 
   constructor(store: Store, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
     this.#store = store;
@@ -59,12 +64,13 @@ export class NodeWriter {
     let again = false;
     try {
       // A transaction reads the update when it is built: a newer one may have replaced it.
-      again =
-        (await this.#store.batch(taken, (tx, [nodeId]) => apply(tx, nodeId, this.#updates.get(nodeId)))).refused > 0;
+      const build = (tx: Transaction, nodeId: string) => apply(tx, nodeId, this.#updates.get(nodeId), this.#isUnsure);
+      again = (await this.#store.batch([...this.#updates.keys()], build)).refused > 0;
     } catch (error) {
       again = true;
       this.#log.debug('writing node status', { reason: messageOf(error) });
     }
+    this.#isUnsure = again;
     if (again) {
       this.#clock.timer(retryMs, () => this.#loop.trigger());
       return;
@@ -74,7 +80,7 @@ export class NodeWriter {
   }
 }
 
-function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined): void {
+function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined, evenIfSame: boolean): void {
   const node = tx.get('node', nodeId);
   if (node === undefined || update === undefined) return;
   const { networkProblems: reported = [], volumes: known = [], readmission: asked, ...rest } = node;
@@ -85,7 +91,7 @@ function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined):
   const status: NodeStatus = { state, message, addr, since, ...(isBraked ? { braked: true } : {}) };
   const readmission = state === 'ready' ? undefined : asked;
   const stored = [node.status, node.description, reported, known, asked] as const;
-  if (same([status, description, networkProblems, volumes, readmission], stored)) return;
+  if (!evenIfSame && same([status, description, networkProblems, volumes, readmission], stored)) return;
   tx.update('node', {
     ...rest,
     status,
