@@ -20,7 +20,7 @@ module.exports = {
     only('model', ['lib'], 'the vocabulary everyone may import'),
     only(
       'legacy',
-      ['manager/store', 'worker/storage/files.ts', 'pki', 'model', 'lib'],
+      ['rpc/port.ts', 'manager/store', 'worker/storage/files.ts', 'pki', 'model', 'lib'],
       'converts at the doors, so that nothing behind them knows an earlier form',
     ),
     only('rpc', ['legacy/messages.ts', 'pki', 'model', 'lib'], 'knows peers, not what they do'),
@@ -48,7 +48,7 @@ module.exports = {
       'sees the cluster through its backends, never the store',
     ),
     only('metrics', ['worker/agent.ts', 'worker/executor', 'tasks', 'model', 'lib'], 'only reads, through ports'),
-    only('worker', ['pki', 'rpc', 'tasks', 'model', 'lib'], 'shares only words with the manager'),
+    only('worker', ['legacy/asking.ts', 'pki', 'rpc', 'tasks', 'model', 'lib'], 'shares only words with the manager'),
     only(
       'node',
       ['api', 'legacy', 'metrics', 'manager', 'worker', 'rpc', 'pki', 'tasks', 'model', 'lib'],
@@ -56,7 +56,7 @@ module.exports = {
     ),
     only(
       'manager',
-      ['legacy/objects.ts', 'scheduler', 'rpc', 'pki', 'tasks', 'model', 'lib'],
+      ['legacy/asking.ts', 'legacy/objects.ts', 'scheduler', 'rpc', 'pki', 'tasks', 'model', 'lib'],
       'shares only words with the worker',
     ),
     only('manager/store', ['tasks', 'model', 'lib'], 'Raft is behind the Proposer port'),

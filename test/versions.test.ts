@@ -8,6 +8,7 @@ import { dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { convertTask } from '../src/api/tasks/convert.ts';
+import { logsPassLeader } from '../src/legacy/asking.ts';
 import { removeKeyFiles } from '../src/legacy/files.ts';
 import { withAnyAgent, withAnyManager } from '../src/legacy/messages.ts';
 import { convertObjects } from '../src/legacy/objects.ts';
@@ -190,6 +191,10 @@ describe.each(names)('release %s', (name) => {
     receive(sample('session response', 'network'));
     session.send({ kind: 'unusedImages', names: [] });
     expect(sent.map(({ kind }) => kind)).toEqual(name === names[0] ? ['beat'] : ['beat', 'volumes', 'unusedImages']);
+  });
+
+  test('is asked for logs through the leader', async () => {
+    expect(logsPassLeader((await storeIn(await opened(unpacked(files)))).view)).toBe(true);
   });
 
   test('counts as reading its own tables', () => {

@@ -54,7 +54,7 @@ export function withAnyAgent(stream: Duplex<ManagerMessage, AgentMessage>): Dupl
   };
 }
 
-function delegate<Out, In>(stream: Duplex<Out, In>): Omit<Duplex<Out, In>, 'send'> {
+export function delegate<Out, In>(stream: Duplex<Out, In>): Omit<Duplex<Out, In>, 'send'> {
   return {
     onMessage: (handle) => stream.onMessage(handle),
     onClose: (handle) => stream.onClose(handle),

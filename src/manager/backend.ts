@@ -2,6 +2,7 @@
  * The backend of a manager's HTTP API. It reads the local store and forwards writes to the leader.
  */
 
+import { logsPassLeader, readLogs } from '../legacy/asking.ts';
 import { type Clock, sleep } from '../lib/clock.ts';
 import { ClusterError, isKind } from '../lib/errors.ts';
 import type { Histogram } from '../lib/histogram.ts';
@@ -24,7 +25,7 @@ import { sealBackup } from '../pki/backup.ts';
 import type { Dialer, Peer } from '../rpc/port.ts';
 import { type Consensus, type Leader, noLeaderMessage } from './consensus.ts';
 import type { Leadership } from './leadership.ts';
-import { readLogs } from './log-stream.ts';
+import type { LogBroker } from './logs/index.ts';
 import type { NodeStreams } from './node-streams.ts';
 import type { Store } from './store/port.ts';
 import { survey } from './survey.ts';
@@ -37,6 +38,7 @@ export interface BackendOptions {
   readonly clock: Clock;
   readonly events?: EventSource;
   readonly streams: NodeStreams;
+  readonly broker: LogBroker;
   readonly random: Random;
   /** Throws `unavailable` unless this manager leads. */
   readonly leadership: () => Leadership;
@@ -229,10 +231,10 @@ export class Backend implements ManagerBackend {
     query: LogQuery,
     signal: AbortSignal,
   ): AsyncIterable<LogLine> {
-    const { nodeId, dialer, leadership } = this.#options;
+    const { nodeId, dialer, broker } = this.#options;
     const leader = await this.#leader(leaderWaitMs);
-    if (leader.nodeId === nodeId) {
-      yield* leadership().broker.logs(selector, query, signal);
+    if (leader.nodeId === nodeId || !logsPassLeader(this.view)) {
+      yield* broker.logs(selector, query, signal);
       return;
     }
     const peer = dialer.dial(leader.addr);

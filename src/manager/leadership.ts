@@ -1,12 +1,10 @@
 import type { Control } from '../model/control.ts';
 import type { CertificateAuthority } from './ca/ca.ts';
 import type { Dispatcher } from './dispatcher/index.ts';
-import type { LogBroker } from './logs/index.ts';
 
 /** The parts that exist only while this manager leads. */
 export interface Leadership {
   readonly dispatcher: Dispatcher;
-  readonly broker: LogBroker;
   readonly control: Control;
   readonly ca: CertificateAuthority;
 }

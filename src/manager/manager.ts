@@ -3,6 +3,8 @@
  * run here and nowhere else. This file only composes: `peer-api.ts` serves other nodes,
  * `backend.ts` the HTTP API.
  */
+
+import { ReleasedAgents } from '../legacy/asking.ts';
 import { convertObjects } from '../legacy/objects.ts';
 import { assert } from '../lib/assert.ts';
 
@@ -28,7 +30,7 @@ import { createDispatcher } from './dispatcher/index.ts';
 import { Leases } from './dispatcher/leases.ts';
 import { Recall } from './group.ts';
 import type { Leadership } from './leadership.ts';
-import { createLogBroker } from './logs/index.ts';
+import { LogBroker } from './logs/index.ts';
 import { NodeStreams } from './node-streams.ts';
 import { createOrchestrators } from './orchestrator/index.ts';
 import { PeerApi } from './peer-api.ts';
@@ -68,6 +70,7 @@ export class Manager {
   readonly backend: Backend;
   readonly #options: ManagerOptions;
   readonly #streams: NodeStreams;
+  readonly #broker: LogBroker;
   #leadership: Leadership | undefined;
   #loops: readonly LeaderLoop[] = [];
   /** Whether Raft last reported this manager as the leader. */
@@ -88,10 +91,13 @@ export class Manager {
     const leadership = () => this.#leading();
     const { store, clock, random } = options;
     const ask = (nodeId: string, streamId: string) => this.#askForStream(nodeId, streamId);
-    this.#streams = new NodeStreams({ view: store.view, clock, random, ask });
-    this.service = new PeerApi({ ...options, store: attributed(store, 'roles'), streams: this.#streams, leadership });
+    const released = new ReleasedAgents(store.view, random, () => options.consensus.isLeader());
+    this.#streams = new NodeStreams({ view: store.view, clock, random, ask, released });
+    this.#broker = new LogBroker({ store, clock, random, open: (id, signal) => this.#streams.openLogs(id, signal) });
+    const shared = { ...options, streams: this.#streams, broker: this.#broker, leadership };
+    this.service = new PeerApi({ ...shared, store: attributed(store, 'roles'), released });
     const searchingNodes = () => this.service.searchingNodes();
-    this.backend = new Backend({ ...options, streams: this.#streams, leadership, searchingNodes });
+    this.backend = new Backend({ ...shared, searchingNodes });
   }
 
   start(): void {
@@ -104,6 +110,7 @@ export class Manager {
     this.#unsubscribe();
     this.#follow(false);
     await this.#transitions.idle();
+    this.#broker.close();
     this.#streams.close();
     this.backend.close();
   }
@@ -215,7 +222,6 @@ export class Manager {
         return cluster === undefined ? undefined : desiredCertificate(cluster.rootCa);
       },
     });
-    const broker = createLogBroker({ store, dispatcher, clock, random, log: log.part('logs') });
     const roles = createRoles({
       store: attributed(store, 'roles'),
       clock,
@@ -256,9 +262,9 @@ export class Manager {
       changeRoot: changedRoot,
       members: () => consensus.members(),
       sendTo: (id, message) => dispatcher.sendTo(id, message),
-      ask: (id, request) => dispatcher.ask(id, request),
+      ask: (id, request) => this.#streams.request(id, request),
     });
-    return { dispatcher, broker, control, ca };
+    return { dispatcher, control, ca };
   }
 }
 

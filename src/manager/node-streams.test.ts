@@ -123,6 +123,19 @@ describe('a stream to a node', () => {
     expect(await clock.settle(result(next))).toMatchObject({ exitCode: 0 });
   });
 
+  test('stays open when later ones get a new connection', async () => {
+    const { clock, manager, node, dialled } = await setUp();
+    const open = () => clock.settle(manager.open('n1'));
+    const first = await open();
+    node.redial();
+    await open();
+    expect(first.ended.aborted).toBe(false);
+    first.close();
+    await clock.advance(10);
+    await open();
+    expect(dialled()).toBe(2);
+  });
+
   test('is refused by a node that has too many', async () => {
     const { clock, manager } = await setUp();
     const open = () => clock.settle(manager.open('n1'));

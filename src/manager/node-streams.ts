@@ -2,17 +2,23 @@
  * Streams between this manager and nodes, see `model/node-stream.ts`. Any manager can open them,
  * and they survive leader changes.
  */
+
+import type { ReleasedAgents } from '../legacy/asking.ts';
 import { ByteStream, type Frame } from '../lib/byte-stream.ts';
 import { type Clock, deadline } from '../lib/clock.ts';
 import { deferred } from '../lib/deferred.ts';
-import { ClusterError } from '../lib/errors.ts';
+import { ClusterError, isKind } from '../lib/errors.ts';
 import { newId } from '../lib/ids.ts';
 import type { Random } from '../lib/random.ts';
+import { Semaphore } from '../lib/semaphore.ts';
 import type { Duplex } from '../lib/stream.ts';
+import type { LogChannel } from '../model/log-read.ts';
+import { type NodeReply, type NodeRequest, replyLimitMs } from '../model/node-request.ts';
 import type { FromNode, NodeStream, ToNode } from '../model/node-stream.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Identity } from '../rpc/port.ts';
 import { hostnameOf } from '../tasks/name.ts';
+import { logChannelOn } from './logs/channel.ts';
 
 export interface NodeStreamsOptions {
   readonly view: ClusterView;
@@ -20,6 +26,7 @@ export interface NodeStreamsOptions {
   readonly random: Random;
   /** Lets the leader ask the node for a stream. False: the node has no session. */
   readonly ask: (nodeId: string, streamId: string) => Promise<boolean>;
+  readonly released?: ReleasedAgents;
 }
 
 interface Expected {
@@ -27,8 +34,14 @@ interface Expected {
   arrived(stream: NodeStream, refusal: string | undefined): void;
 }
 
-/** The most streams, open or expected, that one manager has. */
-const streamsMax = 512;
+/**
+ * The most streams, open or expected, that one manager has. Logs and requests go to many nodes at
+ * once, so they are counted apart: they leave room for `exec`, and `exec` for them.
+ */
+const streamsMax = { streams: 512, 'log streams': 10_000, requests: 10_000 };
+type Purpose = keyof typeof streamsMax;
+/** Streams for logs and requests that are being opened. Each may cost a TLS handshake. */
+const openingMax = 64;
 /** Timeout for a node to open a stream, and for the stream's hello. */
 const answerLimitMs = 5_000;
 
@@ -36,21 +49,77 @@ export class NodeStreams {
   readonly #options: NodeStreamsOptions;
   readonly #expected = new Map<string, Expected>();
   readonly #open = new Set<NodeStream>();
+  readonly #counts: Record<Purpose, number> = { streams: 0, 'log streams': 0, requests: 0 };
+  readonly #opening = new Semaphore(openingMax);
 
   constructor(options: NodeStreamsOptions) {
     this.#options = options;
   }
 
-  async open(nodeId: string): Promise<NodeStream> {
+  open(nodeId: string): Promise<NodeStream> {
+    return this.#counted(nodeId, 'streams');
+  }
+
+  async openLogs(nodeId: string, signal: AbortSignal): Promise<LogChannel> {
+    return this.#options.released?.openLogs(nodeId) ?? logChannelOn(await this.#counted(nodeId, 'log streams', signal));
+  }
+
+  /** Undefined: the node is not connected, or does not answer. Errors: `exhausted`. */
+  async request(nodeId: string, request: NodeRequest): Promise<NodeReply | undefined> {
+    const { clock, released } = this.#options;
+    const done = new AbortController();
+    const reply = released?.request(nodeId, request, done.signal) ?? this.#request(nodeId, request, done.signal);
+    try {
+      return await deadline(clock, replyLimitMs, reply, () => this.#silence(nodeId));
+    } catch (error) {
+      if (isKind(error, 'exhausted')) throw error;
+      return undefined;
+    } finally {
+      done.abort();
+    }
+  }
+
+  async #request(nodeId: string, request: NodeRequest, done: AbortSignal): Promise<NodeReply | undefined> {
+    const stream = await this.#counted(nodeId, 'requests', done);
+    done.addEventListener('abort', () => stream.close());
+    if (done.aborted) stream.close();
+    else stream.send({ kind: 'request', request });
+    // The error of one node must not fail a call that asks all.
+    const answer = await stream
+      .messages()
+      .next()
+      .catch(() => undefined);
+    return answer?.done === false && answer.value.kind === 'reply' ? answer.value.reply : undefined;
+  }
+
+  async #counted(nodeId: string, purpose: Purpose, signal?: AbortSignal): Promise<NodeStream> {
+    if (this.#counts[purpose] >= streamsMax[purpose])
+      throw new ClusterError(
+        'exhausted',
+        `this manager has ${streamsMax[purpose]} ${purpose} to nodes: end some first`,
+      );
+    const release = () => void this.#counts[purpose]--;
+    const expect = () => this.#expect(nodeId, purpose);
+    this.#counts[purpose]++;
+    try {
+      const stream = await (purpose === 'streams' ? expect() : this.#opening.run(expect, signal));
+      if (stream.ended.aborted) release();
+      else stream.ended.addEventListener('abort', release);
+      return stream;
+    } catch (error) {
+      release();
+      throw error;
+    }
+  }
+
+  async #expect(nodeId: string, purpose: Purpose): Promise<NodeStream> {
     const { clock, random, ask } = this.#options;
-    if (this.#open.size + this.#expected.size >= streamsMax)
-      throw new ClusterError('exhausted', `this manager has ${streamsMax} streams to nodes: end some first`);
     const streamId = newId(random);
     const arrival = deferred<NodeStream>();
     this.#expected.set(streamId, {
       nodeId,
       arrived: (stream, refusal) => {
-        if (refusal === undefined) return arrival.resolve(stream);
+        if (refusal === undefined || purpose !== 'streams') return arrival.resolve(stream);
         stream.close();
         arrival.reject(new ClusterError('exhausted', refusal));
       },
@@ -58,6 +127,13 @@ export class NodeStreams {
     try {
       if (!(await ask(nodeId, streamId))) throw this.#silence(nodeId);
       return await deadline(clock, answerLimitMs, arrival.promise, () => this.#silence(nodeId));
+    } catch (error) {
+      // The stream may have come although the leader's answer was lost.
+      arrival.promise.then(
+        (stream) => stream.close(),
+        () => {},
+      );
+      throw error;
     } finally {
       this.#expected.delete(streamId);
     }

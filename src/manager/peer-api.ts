@@ -3,6 +3,7 @@
  * forward.
  */
 
+import { type ReleasedAgents, serveLogs } from '../legacy/asking.ts';
 import type { Frame } from '../lib/byte-stream.ts';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
@@ -30,7 +31,7 @@ import { takeOutNode } from './controlapi/node.ts';
 import { isRemovedNode, sendRemoved } from './dispatcher/removed-node.ts';
 import { groupStateOf } from './group.ts';
 import type { Leadership } from './leadership.ts';
-import { serveLogs } from './log-stream.ts';
+import type { LogBroker } from './logs/index.ts';
 import type { NodeStreams } from './node-streams.ts';
 import type { Store } from './store/port.ts';
 
@@ -41,6 +42,8 @@ export interface PeerApiOptions {
   readonly dialer: Dialer;
   readonly clock: Clock;
   readonly streams: NodeStreams;
+  readonly broker: LogBroker;
+  readonly released: ReleasedAgents;
   readonly leadership: () => Leadership;
   /** When this manager's Raft group began, see `Group`. Absent: 0. */
   readonly recoveredAt?: number;
@@ -107,7 +110,8 @@ export class PeerApi implements ManagerService {
     if (isRemovedNode(this.#options.store.view, caller.nodeId)) return sendRemoved(stream);
     if (this.#leads()) {
       const isKnown = this.#takeInAgain(caller);
-      if (isKnown) this.#options.leadership().dispatcher.accept(stream, caller, peerAddress);
+      const { leadership, released } = this.#options;
+      if (isKnown) leadership().dispatcher.accept(released.watch(caller.nodeId, stream), caller, peerAddress);
       else stream.close(new ClusterError('unavailable', 'this node is taken in again: it joined after the backup'));
       return;
     }
@@ -245,9 +249,9 @@ export class PeerApi implements ManagerService {
 
   logs(stream: Duplex<LogsMessage, LogsAsk>, caller: Identity): void {
     serveLogs(stream, this.#options.clock, ({ selector, query }, signal) => {
-      const { broker } = this.#options.leadership();
+      this.#options.leadership();
       this.#assertManager(caller);
-      return broker.logs(selector, query, signal);
+      return this.#options.broker.logs(selector, query, signal);
     });
   }
 

@@ -131,6 +131,7 @@ export type AgentMessage =
   | { readonly kind: 'volumes'; readonly volumes: readonly KnownVolume[] }
   /** Canonical names of images that the node would remove. The answer is `unneededImages`. */
   | { readonly kind: 'unusedImages'; readonly names: readonly string[] }
+  /** This and the next two are for released nodes only: `legacy/asking.ts`. */
   | { readonly kind: 'reply'; readonly id: string; readonly reply: NodeReply }
   | { readonly kind: 'log'; readonly subscription: string; readonly lines: readonly LogLine[] }
   | { readonly kind: 'logEnd'; readonly subscription: string; readonly error: string };
@@ -175,30 +176,21 @@ export type ManagerMessage =
   | { readonly kind: 'role'; readonly role: NodeRole }
   /** The agent renews its certificate or updates its trusted roots to match. */
   | ({ readonly kind: 'certificate' } & DesiredCertificate)
-  /** Answered by a `reply` with this id. */
-  | { readonly kind: 'request'; readonly id: string; readonly request: NodeRequest }
   /** Those of `unusedImages` that no service needs, in the same order. */
   | { readonly kind: 'unneededImages'; readonly names: readonly string[] }
+  /** This and the next three are for released nodes only: `legacy/asking.ts`. */
+  | { readonly kind: 'request'; readonly id: string; readonly request: NodeRequest }
   | {
       readonly kind: 'logOpen';
       readonly subscription: string;
       readonly taskIds: readonly string[];
       readonly query: LogQuery;
     }
-  /**
-   * The reader has read this many more `log` messages. An agent sends at most `logWindow`
-   * unacknowledged ones per subscription.
-   */
   | { readonly kind: 'logAck'; readonly subscription: string; readonly messages: number }
   | { readonly kind: 'logClose'; readonly subscription: string }
   /** A manager at `addr` waits for a stream from this node, see `node-stream.ts`. */
   | { readonly kind: 'streamOpen'; readonly id: string; readonly addr: string };
 
-/**
- * Unacknowledged `log` messages of one subscription. With `logMessageBytesMax` this bounds the
- * broker's memory.
- */
-export const logWindow = 16;
 /** Maximum network problems per message. The rest are dropped. */
 export const networkProblemsMax = 100;
 const problemCharsMax = 500;
@@ -211,7 +203,5 @@ export function boundedProblems(problems: readonly NetworkProblem[]): readonly N
   }));
 }
 
-/** Text in one `log` message. */
-export const logMessageBytesMax = 64 * 1024;
 /** Reports in one `status` message; a longer one ends the session. */
 export const reportsPerMessageMax = 1000;

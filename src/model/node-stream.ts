@@ -7,6 +7,8 @@
  */
 import type { ByteStream } from '../lib/byte-stream.ts';
 import type { NodeFacts, ProbeResult } from './doctor.ts';
+import type { LogRead } from './log-read.ts';
+import type { NodeReply, NodeRequest } from './node-request.ts';
 import type { NodeUsage, UsageQuery } from './usage.ts';
 
 export interface TerminalSize {
@@ -114,6 +116,10 @@ export interface Usage {
 export type ToNode =
   | ExecRequest
   | CopyRequest
+  /** Answered with bytes: each `LogPart` is a line of JSON. Another one adds its reads. */
+  | { readonly kind: 'readLogs'; readonly reads: readonly LogRead[] }
+  /** Answered with `reply`. */
+  | { readonly kind: 'request'; readonly request: NodeRequest }
   /** Answered with `health`. */
   | { readonly kind: 'queryHealth'; readonly taskId: string }
   /** Answered with `processes`. */
@@ -136,8 +142,9 @@ export type ToNode =
 
 /** Node → manager: `hello` first. */
 export type FromNode =
-  /** `refusal`: the node has reached its stream limit. */
+  /** `refusal`: the node has reached its stream limit. It still serves logs and `request`. */
   | { readonly kind: 'hello'; readonly id: string; readonly refusal?: string }
+  | { readonly kind: 'reply'; readonly reply: NodeReply }
   | { readonly kind: 'started'; readonly pid: number }
   | { readonly kind: 'exit'; readonly exitCode: number }
   | { readonly kind: 'pathStat'; readonly stat: PathStat }
@@ -159,8 +166,9 @@ export type NodeStream = ByteStream<ToNode, FromNode>;
 /** The node's end. */
 export type ManagerStream = ByteStream<FromNode, ToNode>;
 
-/** Streams that a node serves at a time. */
+/** Streams that a node serves at a time, besides those for logs. */
 export const nodeStreamsMax = 64;
+export const nodeLogStreamsMax = 200;
 /** Processes of one container in one answer. */
 export const processesMax = 1_000;
 /** Results of a health check that a node keeps, as Docker does. */

@@ -95,6 +95,8 @@ export interface NodeDescription {
   readonly halting?: true;
   /** Its version knows the leases of exclusive tasks, as an agent and as a manager. */
   readonly leases?: true;
+  /** Its version answers for logs, volumes and images on streams (`node-stream.ts`). */
+  readonly streams?: true;
 }
 
 export interface NodeCertificate {

@@ -2,7 +2,7 @@
  * Authorisation and resource limits for each kind of caller on the manager port. The server
  * consults only this table, when a connection opens and before it reads a call's body.
  */
-import { nodeStreamsMax } from '../model/node-stream.ts';
+import { nodeLogStreamsMax, nodeStreamsMax } from '../model/node-stream.ts';
 import type { NodeRole } from '../model/spec.ts';
 import { type ManagerMethod, messageBytesMax } from './services.ts';
 
@@ -31,7 +31,7 @@ const worker: Rights = {
   methods: [...anyone, 'session', 'withdraw', 'stream'],
   messageBytesMax: 2 << 20,
   // Its streams share a connection, and a node that has too many needs another one to say so.
-  callsMax: nodeStreamsMax + 8,
+  callsMax: nodeStreamsMax + nodeLogStreamsMax + 8,
   connectionsMax: 4,
   limitMs: 30_000,
 };

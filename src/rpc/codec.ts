@@ -11,6 +11,7 @@ import { type AgentMessage, type ManagerMessage, networkProblemsMax } from '../m
 import { groupNodesMax, probedPortsMax } from '../model/doctor.ts';
 import { imageDetailsCharsMax, imagesMax } from '../model/image.ts';
 import { parseAddress } from '../model/ip.ts';
+import type { LogPart } from '../model/log-read.ts';
 import { type FromNode, healthResultsMax, processesMax, type ToNode } from '../model/node-stream.ts';
 import { usageStepsMax } from '../model/usage.ts';
 import { anonymousVolumesMax, knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
@@ -126,6 +127,7 @@ const description = bounded(
     }),
     halting: optional(set),
     leases: optional(set),
+    streams: optional(set),
     reads: optional(list(short, 1000)),
     allows: optional(list(short, 100)),
     cdiDevices: optional(list(short, 1000)),
@@ -160,6 +162,12 @@ const inventory = shape({
   details: optional(bounded(list(imageDetails, imagesMax), imageDetailsCharsMax)),
   totalBytes: whole,
 });
+const reply = shape({
+  volumes: optional(list(volumeFacts, volumeFactsMax)),
+  removed: optional(flag),
+  error: optional(text),
+  inventory: optional(inventory),
+});
 
 const agentMessages: Readonly<Record<AgentMessage['kind'], Check>> = {
   hello: shape({ description, addr: short }),
@@ -171,13 +179,7 @@ const agentMessages: Readonly<Record<AgentMessage['kind'], Check>> = {
   networkAck: shape({ version: count, problems: list(networkProblem, networkProblemsMax) }),
   volumes: shape({ volumes: list(shape(knownVolume), knownVolumesMax) }),
   unusedImages: shape({ names: list(short, imagesMax) }),
-  reply: shape({
-    id: short,
-    reply: shape({
-      ...{ volumes: optional(list(volumeFacts, volumeFactsMax)), removed: optional(flag), error: optional(text) },
-      inventory: optional(inventory),
-    }),
-  }),
+  reply: shape({ id: short, reply }),
   log: shape({ subscription: text, lines: list(line, 100_000) }),
   logEnd: shape({ subscription: text, error: text }),
 };
@@ -241,6 +243,18 @@ export function decodeLogsMessage(document: object): LogsMessage {
   return document as LogsMessage;
 }
 
+const logPart = shape({ id: short, lines: list(line, 100_000), end: optional(text) });
+
+export function decodeLogPart(json: string): LogPart {
+  try {
+    const part: unknown = JSON.parse(json);
+    if (logPart(part)) return part as LogPart;
+  } catch {
+    // It is no JSON.
+  }
+  throw malformed('log lines');
+}
+
 const processInfo = shape({
   ...{ pid: whole, parentPid: whole, uid: whole, startedAt: timestamp, cpuMs: number },
   ...{ residentBytes: whole, virtualBytes: whole, state: short, command: text },
@@ -274,6 +288,7 @@ const probeResult = shape({
 const healthResult = shape({ startedAt: timestamp, endedAt: timestamp, exitCode: whole, output: text });
 const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   hello: shape({ id: short, refusal: optional(short) }),
+  reply: shape({ reply }),
   started: shape({ pid: whole }),
   exit: shape({ exitCode: whole }),
   pathStat: shape({ stat: shape({ mode: whole, size: number, changedAt: number, linkTarget: text }) }),

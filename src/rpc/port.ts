@@ -95,7 +95,7 @@ export interface Peer {
    */
   withdraw(): Promise<{ redirect?: string }>;
   /**
-   * Log lines of tasks, from the leader's log broker. The stream's first message is the request.
+   * Logs through the leader, see `legacy/asking.ts`. The stream's first message is the request.
    */
   openLogs(): Duplex<LogsAsk, LogsMessage>;
   /** For a manager that asked for it, see `model/node-stream.ts`. */

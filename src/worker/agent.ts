@@ -9,6 +9,7 @@
  * It never decides what should run, and never keeps secrets on disk.
  */
 
+import { SessionAnswers } from '../legacy/asking.ts';
 import { type Clock, deadline } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
@@ -32,7 +33,6 @@ import type { Examiner } from './examiner.ts';
 import type { Executor, ProblemSource } from './executor/port.ts';
 import { Halt } from './halt.ts';
 import { ImageCollector } from './image-collector.ts';
-import { LogSubscriptions } from './log-subscriptions.ts';
 import { ManagerStreams } from './manager-streams.ts';
 import type { NetworkStateDriver } from './network/network-driver.ts';
 import { type AppliedNetworks, NodeNetworks } from './node-networks.ts';
@@ -127,7 +127,7 @@ class NodeAgent implements Agent {
   readonly #options: AgentOptions;
   readonly #session: ManagerSession;
   readonly #reporter: Reporter;
-  readonly #logs: LogSubscriptions;
+  readonly #released: SessionAnswers;
   readonly #streams: ManagerStreams;
   readonly #usage: UsageHistory | undefined;
   readonly #networks: NodeNetworks;
@@ -150,10 +150,11 @@ class NodeAgent implements Agent {
     this.#leases = new TaskLeases({ watchdog: executor.watchdog, session: () => this.#session, clock, log });
     this.#tasks = new NodeTasks({ executor, db, reporter: this.#reporter, leases: this.#leases, clock, random, log });
     const send = (message: AgentMessage) => this.#session.send(message);
-    this.#logs = new LogSubscriptions({ executor, clock, send });
+    const reply = (request: NodeRequest) => replyTo(request, { volumes: executor.volumes, images: this.#images });
+    this.#released = new SessionAnswers({ executor, clock, reply, send });
     const running = () => this.tasks().flatMap(({ task, status }) => (status.state === TaskState.running ? task : []));
     this.#usage = executor.meter && new UsageHistory({ meter: executor.meter, clock, running });
-    this.#streams = new ManagerStreams({ executor, history: this.#usage, examiner, dialer, clock, log });
+    this.#streams = new ManagerStreams({ executor, history: this.#usage, examiner, reply, dialer, clock, log });
     this.#volumes = new VolumeReports({ volumes: executor.volumes, clock, log, send });
     const { images, forwarding } = executor;
     this.#images = images && new ImageCollector({ images, tasks: this.#tasks, clock, log, send });
@@ -252,6 +253,7 @@ class NodeAgent implements Agent {
   }
 
   reconnect(): void {
+    this.#streams.redial();
     this.#session.restart('reconnecting');
   }
 
@@ -268,11 +270,12 @@ class NodeAgent implements Agent {
   }
 
   streams(): ReturnType<Agent['streams']> {
-    return { exec: this.#streams.count('exec'), forward: this.#streams.count('forward'), logs: this.#logs.size };
+    const logs = this.#streams.count('readLogs') + this.#released.reads;
+    return { exec: this.#streams.count('exec'), forward: this.#streams.count('forward'), logs };
   }
 
   async #disconnect(): Promise<void> {
-    this.#logs.closeAll();
+    this.#released.closeAll();
     this.#streams.closeAll();
     this.#leases.stop();
     this.#volumes.stop();
@@ -307,7 +310,7 @@ class NodeAgent implements Agent {
   #closed(): void {
     this.#reporter.session(undefined);
     this.#halt.proceed();
-    this.#logs.closeAll();
+    this.#released.closeAll();
   }
 
   #receive(message: ManagerMessage): void {
@@ -332,16 +335,13 @@ class NodeAgent implements Agent {
         return this.#options.onRole(message.role);
       case 'certificate':
         return this.#options.onCertificate?.(message);
-      case 'request':
-        return void this.#reply(message.id, message.request);
       case 'unneededImages':
         return this.#images?.collect(message.names);
+      case 'request':
       case 'logOpen':
-        return this.#logs.open(message.subscription, message.taskIds, message.query);
       case 'logAck':
-        return this.#logs.acknowledged(message.subscription, message.messages);
       case 'logClose':
-        return this.#logs.close(message.subscription);
+        return this.#released.receive(message);
       case 'streamOpen':
         return void this.#streams.open(message.id, message.addr);
       case 'welcome':
@@ -353,11 +353,6 @@ class NodeAgent implements Agent {
         // Ignored: a newer manager may send unknown messages.
         return message satisfies never;
     }
-  }
-
-  async #reply(id: string, request: NodeRequest): Promise<void> {
-    const reply = await replyTo(request, { volumes: this.#options.executor.volumes, images: this.#images });
-    this.#session.send({ kind: 'reply', id, reply });
   }
 
   #assign(part: AssignmentSet): void {

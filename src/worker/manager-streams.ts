@@ -2,16 +2,22 @@
  * Serves the managers' streams to this node, see `model/node-stream.ts`. Streams survive session
  * and leader changes.
  */
+
+import { setMaxListeners } from 'node:events';
 import { abortable } from '../lib/abortable.ts';
 import { ByteStream, type Channel, channels } from '../lib/byte-stream.ts';
 import { type Clock, sleep } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
+import { SerialQueue } from '../lib/serial-queue.ts';
+import { answerRead, type LogPart } from '../model/log-read.ts';
+import type { NodeReply, NodeRequest } from '../model/node-request.ts';
 import {
   type CopyRequest,
   type ExecRequest,
   type ManagerStream,
+  nodeLogStreamsMax,
   nodeStreamsMax,
   type ToNode,
   type Usage,
@@ -23,7 +29,9 @@ import type { Connection, Execution, Executor } from './executor/port.ts';
 import type { UsageHistory } from './usage-history.ts';
 
 export interface ManagerStreamsOptions {
-  readonly executor: Pick<Executor, 'exec' | 'processes' | 'usage' | 'connect' | 'copies' | 'healthLogs'>;
+  readonly executor: Pick<Executor, 'exec' | 'processes' | 'usage' | 'connect' | 'copies' | 'healthLogs' | 'logs'>;
+  /** Absent: this node has no volumes or images. */
+  readonly reply?: (request: NodeRequest) => Promise<NodeReply>;
   readonly history?: UsageHistory | undefined;
   /** Absent: this node has no real disk or network to examine. */
   readonly examiner?: Examiner | undefined;
@@ -58,6 +66,11 @@ interface SharedConnection {
   readonly reuse: AbortController;
 }
 
+/** What a stream may begin with. */
+type Kind = Exclude<ToNode['kind'], 'queryTime' | 'probe' | 'resize' | 'detach'>;
+/** The stream ends when its handler does, with the handler's error. */
+type Handler<Request> = (stream: ManagerStream, request: Request) => Promise<void>;
+
 export class ManagerStreams {
   readonly #options: ManagerStreamsOptions;
   /** Open streams, with the kind of their request once it has arrived. */
@@ -68,6 +81,20 @@ export class ManagerStreams {
   readonly #detached = new Set<ManagerStream>();
   /** Running commands whose stream has ended, oldest first. */
   readonly #abandoned = new Set<Execution>();
+  /** All that a manager can ask of a node. */
+  readonly #handlers: { readonly [K in Kind]: Handler<Extract<ToNode, { kind: K }>> } = {
+    exec: (stream, request) => this.#exec(stream, request),
+    copy: (stream, request) => this.#copy(stream, request),
+    forward: (stream, request) => this.#forward(stream, request),
+    readLogs: (stream, request) => this.#logs(stream, request),
+    stats: (stream, request) => this.#stats(stream, request),
+    top: (stream, { taskId }) => this.#top(stream, taskId),
+    queryHealth: (stream, { taskId }) => this.#health(stream, taskId),
+    queryRates: (stream, { query }) => this.#rates(stream, query),
+    examine: (stream, { nodeIds }) => this.#examine(stream, nodeIds),
+    request: async (stream, { request }) =>
+      stream.send({ kind: 'reply', reply: (await this.#options.reply?.(request)) ?? {} }),
+  };
 
   constructor(options: ManagerStreamsOptions) {
     this.#options = options;
@@ -93,8 +120,14 @@ export class ManagerStreams {
     return [...this.#open.values()].filter((one) => one === kind).length;
   }
 
-  closeAll(): void {
+  /** Later streams get new connections: a followed log may keep one beyond its certificate. */
+  redial(): void {
     for (const { reuse } of this.#connections.values()) reuse.abort();
+    this.#connections.clear();
+  }
+
+  closeAll(): void {
+    this.redial();
     for (const stream of [...this.#open.keys()]) stream.close(new ClusterError('unavailable', 'the node stops'));
   }
 
@@ -110,12 +143,12 @@ export class ManagerStreams {
   #release(addr: string, connection: SharedConnection): void {
     connection.users -= 1;
     if (connection.users > 0) return;
-    this.#connections.delete(addr);
+    if (this.#connections.get(addr) === connection) this.#connections.delete(addr);
     connection.peer.close();
   }
 
   async #serve(id: string, stream: ManagerStream): Promise<void> {
-    const isFull = this.#open.size >= nodeStreamsMax;
+    const isFull = this.#open.size - this.count('readLogs') >= nodeStreamsMax;
     if (stream.ended.aborted) return;
     this.#open.set(stream, undefined);
     stream.ended.addEventListener('abort', () => {
@@ -139,32 +172,30 @@ export class ManagerStreams {
   }
 
   #answer(stream: ManagerStream, request: ToNode): Promise<void> {
-    switch (request.kind) {
-      case 'exec':
-        return this.#exec(stream, request);
-      case 'copy':
-        return this.#copy(stream, request);
-      case 'queryHealth':
-        return this.#health(stream, request.taskId);
-      case 'top':
-        return this.#top(stream, request.taskId);
-      case 'stats':
-        return this.#stats(stream, request);
-      case 'queryRates':
-        return this.#rates(stream, request.query);
-      case 'forward':
-        return this.#forward(stream, request);
-      case 'examine':
-        return this.#examine(stream, request.nodeIds);
-      case 'queryTime':
-      case 'probe':
-      case 'resize':
-      case 'detach':
-        throw new ClusterError('invalid', 'the stream has no request');
-      default:
-        // A newer manager may send unknown requests.
-        throw new ClusterError('unimplemented', `this node cannot do ${(request as ToNode).kind}: update it`);
-    }
+    // A newer manager may send unknown requests.
+    if (!Object.hasOwn(this.#handlers, request.kind))
+      throw new ClusterError('unimplemented', `this node cannot do ${request.kind}: update it`);
+    return (this.#handlers[request.kind as Kind] as Handler<ToNode>)(stream, request);
+  }
+
+  /** The manager ends the stream: only it knows whether more reads will come. */
+  async #logs(stream: ManagerStream, first: ToNode): Promise<void> {
+    const { executor, clock } = this.#options;
+    if (this.count('readLogs') > nodeLogStreamsMax)
+      throw new ClusterError('exhausted', `it serves ${nodeLogStreamsMax} readers of logs: end some`);
+    setMaxListeners(0, stream.ended); // one for each task
+    // One at a time, because a part may take several chunks.
+    const writes = new SerialQueue();
+    const write = (part: LogPart) => stream.write(channels.output, Buffer.from(`${JSON.stringify(part)}\n`));
+    const send = (part: LogPart) => writes.run(() => write(part)).catch(() => {}); // the reader has left
+    const begin = (message: ToNode) => {
+      if (message.kind !== 'readLogs') return;
+      for (const read of message.reads)
+        answerRead(executor, read, { clock, signal: stream.ended, send }).catch((error) => stream.close(error));
+    };
+    begin(first);
+    stream.onMessage(begin);
+    await new Promise((resolve) => stream.ended.addEventListener('abort', resolve));
   }
 
   async #copy(stream: ManagerStream, request: CopyRequest): Promise<void> {

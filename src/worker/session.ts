@@ -108,7 +108,7 @@ export class ManagerSession {
 
   #completed(host: NodeDescription): NodeDescription {
     const certificate = this.#options.certificate();
-    return { reads: readableKinds(), ...host, leases: true, ...defined({ certificate }) };
+    return { reads: readableKinds(), ...host, leases: true, streams: true, ...defined({ certificate }) };
   }
 
   /** Replaces the session, e.g. after a gap or to present a new certificate. */

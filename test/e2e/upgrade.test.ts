@@ -87,8 +87,8 @@ async function upgrade(host: Host): Promise<void> {
   await until('a new names process', async () => namesFile(host, 'names.pid') !== names || undefined);
 }
 
-/** Every manager accepts a write, and every node runs a new task. */
-async function useMixedCluster(name: string): Promise<void> {
+/** Every manager accepts a write, every node runs a new task, and `asked` hear from them all. */
+async function useMixedCluster(name: string, commit: string, asked = hosts.hosts.slice(0, 3)): Promise<void> {
   await hosts.host(1).ok(['secret', 'create', name, '-'], 'hello');
   await hosts
     .host(2)
@@ -100,17 +100,41 @@ async function useMixedCluster(name: string): Promise<void> {
       name,
       '--mode',
       'global-job',
+      '--mount',
+      `type=volume,src=${name},dst=/data`,
       '--secret',
       name,
       'busybox',
       'cat',
       `/run/secrets/${name}`,
     ]);
-  await until(
-    'five lines',
-    async () => (await hosts.host(3).ok(['service', 'logs', '--raw', name])).match(/hello/g)?.length === 5 || undefined,
-  );
+  for (const host of asked) {
+    const log = () => host.ok(['service', 'logs', '--raw', name]);
+    await until(`five lines on ${host.name}`, async () => (await log()).match(/hello/g)?.length === 5 || undefined);
+    if (commit === releases[0]) continue; // it lists neither volumes nor images
+    for (const kind of ['volume', 'image']) {
+      const stdout = expect.stringContaining(kind === 'volume' ? name : 'busybox');
+      // A node that does not answer is named in a warning.
+      expect(await host.cli([kind, 'ls'])).toMatchObject({ stdout, stderr: '' });
+    }
+  }
   await hosts.host(3).ok(['service', 'rm', name]);
+}
+
+/** Restarts the leader while another manager follows a log. Returns what `restart` does. */
+async function restartUnderLog(leader: Host): Promise<number> {
+  const asked = hosts.host(leader === hosts.host(1) ? 2 : 1);
+  const create = `service create -q --name count --stop-grace-period 0s --constraint node.hostname==${leader.name}`;
+  await asked.ok([...create.split(' '), 'busybox', 'sh', '-c', 'while :; do echo $((i=i+1)); sleep 1; done']);
+  const following = asked.cli(['service', 'logs', '--raw', '-f', 'count']);
+  const stopMs = await restart(leader);
+  const log = () => until('the log', () => asked.ok(['service', 'logs', '--raw', 'count']));
+  const written = await log();
+  await until('further lines', async () => (await log()).length > written.length + 15 || undefined);
+  await asked.ok(['service', 'rm', 'count']);
+  const { stdout, stderr } = await following;
+  expect([stdout.slice(0, written.length), stderr]).toEqual([written, '']);
+  return stopMs;
 }
 
 /** A node gets a new certificate for each role. As a manager it decides what may be stored. */
@@ -124,6 +148,7 @@ async function changeRoles(old: Host, commit: string): Promise<void> {
     });
   await first.ok(['node', 'promote', old.name]);
   await becomes('Reachable');
+  await useMixedCluster('old-manager', commit, [old]);
   const { stderr } = await first.cli(['volume', 'create', 'shared']);
   if (commit === releases[0]) expect(stderr).toContain(`upgrade tscluster on ${old.name},`);
   else expect(stderr).toBe('');
@@ -154,15 +179,15 @@ test.for(releases)(
     const began = performance.now();
 
     for (const host of [hosts.host(4), ...followers]) await upgrade(host);
-    await useMixedCluster('old-leader');
+    await useMixedCluster('old-leader', commit);
     await upgrade(leader);
-    await useMixedCluster('old-worker');
+    await useMixedCluster('old-worker', commit);
     await changeRoles(hosts.host(5), commit);
     await upgrade(hosts.host(5));
     expect(await containerIds()).toEqual(idsBefore);
 
     const seconds = ((performance.now() - began) / 1000).toFixed(1);
-    const stopsMs = [await restart(hosts.host(4)), await restart(await leaderOf(hosts, leader))];
+    const stopsMs = [await restart(hosts.host(4)), await restartUnderLog(await leaderOf(hosts, leader))];
     await Promise.all(loads.map((load) => load.phase('afterwards')));
     const odd = (await Promise.all(loads.map((load) => load.stop()))).flat();
     process.stdout.write(

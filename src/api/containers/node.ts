@@ -33,7 +33,7 @@ export async function checkNodeAnswers(context: ApiContext, task: Task): Promise
   try {
     (await manager(context).openStream(task.nodeId)).close();
   } catch (error) {
-    // Logs travel in the node's session, so they need no free stream.
+    // Streams for logs have a limit of their own.
     if (!isKind(error, 'exhausted')) throw error;
   }
 }

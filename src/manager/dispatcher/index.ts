@@ -12,7 +12,6 @@ import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
-import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
@@ -24,11 +23,9 @@ import type {
   TaskReport,
 } from '../../model/assignment.ts';
 import { nodeGraceLabel } from '../../model/cluster-labels.ts';
-import type { NodeReply, NodeRequest } from '../../model/node-request.ts';
 import type { Cluster, NodeDescription } from '../../model/objects.ts';
 import { address, within } from '../../model/parse.ts';
 import type { KnownVolume } from '../../model/volume.ts';
-import type { LogMessage, NodeSessions, SessionChange } from '../../rpc/node-sessions.ts';
 import type { Identity } from '../../rpc/port.ts';
 import { neededImages } from '../../tasks/images.ts';
 import type { LeaderLoop, Store } from '../store/port.ts';
@@ -45,7 +42,6 @@ import { Networks } from './network/index.ts';
 import { type NodeUpdate, NodeWriter } from './node-writer.ts';
 import { RegisteredNode } from './registered-node.ts';
 import { isRemovedNode, sendRemoved } from './removed-node.ts';
-import { NodeRequests } from './requests.ts';
 import { type NetworkAck, Session, type SessionEvents } from './session.ts';
 import { Updates } from './updates.ts';
 
@@ -65,13 +61,13 @@ export interface DispatcherOptions {
   readonly limits?: Partial<DispatcherLimits>;
 }
 
-export interface Dispatcher extends LeaderLoop, NodeSessions {
+export interface Dispatcher extends LeaderLoop {
   /** A new stream from an authenticated node. */
   accept(stream: Duplex<ManagerMessage, AgentMessage>, identity: Identity, peerAddress: string): void;
   sessionCount(): number;
   hasSession(nodeId: string): boolean;
-  /** Undefined: the node is not connected, or does not answer. */
-  ask(nodeId: string, request: NodeRequest): Promise<NodeReply | undefined>;
+  /** False when the node has no session. */
+  sendTo(nodeId: string, message: ManagerMessage): boolean;
 }
 
 export function createDispatcher(options: DispatcherOptions): Dispatcher {
@@ -91,16 +87,11 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   readonly #networks: Networks;
   readonly #certificates: Certificates;
   readonly #updates: Updates;
-  readonly #requests: NodeRequests;
   readonly #nodes = new Map<string, RegisteredNode>();
-  readonly #logHandlers = new Listeners<[nodeId: string, message: LogMessage]>();
-  readonly #sessionHandlers = new Listeners<[change: SessionChange]>();
-  readonly onLog = this.#logHandlers.add;
-  readonly onSessions = this.#sessionHandlers.add;
   #running = false;
 
   constructor(options: DispatcherOptions) {
-    const { store, clock, random, log, managers } = options;
+    const { store, clock, log, managers } = options;
     this.#options = options;
     this.#limits = { ...defaultDispatcherLimits, ...options.limits };
     this.#admission = new Admission({ view: store.view, clock, limits: this.#limits });
@@ -119,7 +110,6 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
       desired: options.certificate,
       send: (nodeId, desired) => this.sendTo(nodeId, { kind: 'certificate', ...desired }),
     });
-    this.#requests = new NodeRequests({ clock, random, send: (nodeId, message) => this.sendTo(nodeId, message) });
     this.#networks = new Networks({
       view: store.view,
       clock,
@@ -156,10 +146,8 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#brake.stop();
     this.#networks.stop();
     this.#certificates.clear();
-    this.#requests.ended();
     const registered = [...this.#nodes.values()].map((node) => node.session);
     for (const session of [...this.#admission.waiting(), ...registered]) redirect(session);
-    this.#sessionHandlers.emit({ kind: 'stopped' });
     await Promise.all([updated, this.#intake.stop(), this.#writer.stop()]);
   }
 
@@ -179,10 +167,6 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
 
   sessionCount(): number {
     return this.#nodes.size;
-  }
-
-  ask(nodeId: string, request: NodeRequest): Promise<NodeReply | undefined> {
-    return this.#requests.ask(nodeId, request);
   }
 
   sendTo(nodeId: string, message: ManagerMessage): boolean {
@@ -205,7 +189,6 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
       ?.session.close(new ClusterError('cancelled', 'replaced by a newer session of the same node'));
     this.#writer.write(nodeId, { ...described(description), addr: nodeAddr });
     this.#register(session, description);
-    this.#sessionHandlers.emit({ kind: 'opened', nodeId });
     log.debug('node registered', { node: nodeId, addr: session.peerAddress });
   }
 
@@ -280,13 +263,8 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     session.send({ kind: 'unneededImages', names: names.filter((name) => !needed.has(name)) });
   }
 
-  reply(session: Session, id: string, reply: NodeReply): void {
-    if (this.#alive(session) !== undefined) this.#requests.replied(session.nodeId, id, reply);
-  }
-
-  log(session: Session, message: LogMessage): void {
-    if (this.#alive(session) === undefined) return;
-    this.#logHandlers.emit(session.nodeId, message);
+  answered(session: Session): void {
+    this.#alive(session);
   }
 
   closed(session: Session, error: Error | undefined): void {
@@ -295,9 +273,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     if (this.#nodes.get(nodeId)?.session !== session) return;
     this.#nodes.delete(nodeId);
     this.#networks.left(nodeId);
-    this.#requests.ended(nodeId);
     if (error !== undefined) this.#options.log.debug('session ended', { node: nodeId, reason: messageOf(error) });
-    this.#sessionHandlers.emit({ kind: 'ended', nodeId });
   }
 
   // Liveness.

@@ -8,10 +8,8 @@ import {
   type TaskReport,
 } from '../../model/assignment.ts';
 import type { LeaseRequest } from '../../model/lease.ts';
-import type { NodeReply } from '../../model/node-request.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import type { KnownVolume } from '../../model/volume.ts';
-import type { LogMessage } from '../../rpc/node-sessions.ts';
 import type { Identity } from '../../rpc/port.ts';
 
 export type NetworkAck = Extract<AgentMessage, { kind: 'networkAck' }>;
@@ -26,8 +24,8 @@ export interface SessionEvents {
   networkAck(session: Session, message: NetworkAck): void;
   volumes(session: Session, volumes: readonly KnownVolume[]): void;
   unusedImages(session: Session, names: readonly string[]): void;
-  reply(session: Session, id: string, reply: NodeReply): void;
-  log(session: Session, message: LogMessage): void;
+  /** `legacy/asking.ts` has taken the answer itself. */
+  answered(session: Session): void;
   closed(session: Session, error: Error | undefined): void;
 }
 
@@ -134,10 +132,9 @@ export class Session {
       case 'unusedImages':
         return this.#events.unusedImages(this, message.names);
       case 'reply':
-        return this.#events.reply(this, message.id, message.reply);
       case 'log':
       case 'logEnd':
-        return this.#events.log(this, message);
+        return this.#events.answered(this);
       default:
         // No bug here: a newer agent may send messages that this manager does not know.
         return message satisfies never;

@@ -1,52 +1,38 @@
 /**
- * The log broker: log lines of tasks, wherever they run, as one stream. It runs on the leader,
- * where the agents' sessions are. A node that cannot be asked makes the stream end with a warning
- * that names it; the other nodes' lines are still delivered. At most `logWindow` messages per node
- * and request are in memory: an agent sends more only as they are read.
+ * The log broker: log lines of tasks, wherever they run, as one stream. Every manager has one, and
+ * reads from the nodes itself. A node that cannot be asked makes the stream end with a warning that
+ * names it; the other nodes' lines are still delivered.
  */
-import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import type { Log } from '../../lib/log.ts';
-import type { Random } from '../../lib/random.ts';
 import type { LogLine, LogQuery } from '../../model/assignment.ts';
-import type { LogMessage, NodeSessions } from '../../rpc/node-sessions.ts';
-import type { Store } from '../store/port.ts';
-import { LogRequest, type LogSelector } from './request.ts';
-
-export interface LogBrokerOptions {
-  readonly store: Store;
-  readonly dispatcher: NodeSessions;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Log;
-}
-
-export interface LogBroker {
-  logs(selector: LogSelector, query: LogQuery, signal: AbortSignal): AsyncIterable<LogLine>;
-}
+import type { LogSelector } from '../../model/log-read.ts';
+import { LogRequest, type LogRequestOptions } from './request.ts';
 
 /** The most concurrent log requests. */
 const requestsMax = 1_000;
 
-export function createLogBroker({ store, dispatcher, clock, random }: LogBrokerOptions): LogBroker {
-  const requests = new Set<LogRequest>();
-  dispatcher.onLog((nodeId: string, message: LogMessage) => {
-    for (const request of requests) if (request.receive(nodeId, message)) return;
-  });
-  dispatcher.onSessions((change) => {
-    for (const request of [...requests]) request.sessionChanged(change);
-  });
-  return {
-    async *logs(selector, query, signal) {
-      if (requests.size >= requestsMax) throw new ClusterError('exhausted', 'too many log requests at a time');
-      const request = new LogRequest({ store, dispatcher, clock, random, selector, query });
-      requests.add(request);
-      try {
-        yield* request.lines(signal);
-      } finally {
-        requests.delete(request);
-        request.close();
-      }
-    },
-  };
+export class LogBroker {
+  readonly #options: LogRequestOptions;
+  readonly #requests = new Set<LogRequest>();
+
+  constructor(options: LogRequestOptions) {
+    this.#options = options;
+  }
+
+  async *logs(selector: LogSelector, query: LogQuery, signal: AbortSignal): AsyncIterable<LogLine> {
+    if (this.#requests.size >= requestsMax) throw new ClusterError('exhausted', 'too many log requests at a time');
+    const request = new LogRequest(this.#options, selector, query);
+    this.#requests.add(request);
+    try {
+      yield* request.lines(signal);
+    } finally {
+      this.#requests.delete(request);
+      request.close();
+    }
+  }
+
+  close(): void {
+    const error = new ClusterError('unavailable', 'log stream closed: this manager stops');
+    for (const request of this.#requests) request.close(error);
+  }
 }

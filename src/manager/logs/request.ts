@@ -1,128 +1,105 @@
-import { assert } from '../../lib/assert.ts';
-import type { Clock } from '../../lib/clock.ts';
-import { ClusterError } from '../../lib/errors.ts';
+import { Backoff } from '../../lib/backoff.ts';
+import { type Clock, sleep } from '../../lib/clock.ts';
+import { ClusterError, isKind } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import type { Random } from '../../lib/random.ts';
+import { Semaphore } from '../../lib/semaphore.ts';
 import { Signal } from '../../lib/signal.ts';
-import { type LogLine, type LogQuery, logWindow } from '../../model/assignment.ts';
+import type { LogLine, LogQuery } from '../../model/assignment.ts';
+import type { LogChannel, LogPart, LogRead, LogSelector } from '../../model/log-read.ts';
 import type { Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
-import type { LogMessage, NodeSessions, SessionChange } from '../../rpc/node-sessions.ts';
 import { hasContainer } from '../../tasks/task.ts';
 import type { CommitEvent, Store } from '../store/port.ts';
 
-export type LogSelector = { readonly serviceId: string } | { readonly taskId: string };
-
 export interface LogRequestOptions {
   readonly store: Store;
-  readonly dispatcher: NodeSessions;
   readonly clock: Clock;
   readonly random: Random;
-  readonly selector: LogSelector;
-  readonly query: LogQuery;
+  /** The errors `exhausted` and `unimplemented` end the request. Others concern this node only. */
+  readonly open: (nodeId: string, signal: AbortSignal) => Promise<LogChannel>;
 }
 
-interface Subscription {
-  readonly id: string;
-  readonly nodeId: string;
-  /** By task: the time of the last line before an interruption, or ''. Used to drop duplicates. */
-  readonly after: ReadonlyMap<string, string>;
-  waiting: number;
-}
-
-/** A task whose log was requested. */
-interface Asked {
-  readonly nodeId: string;
-  /** It had ended by then, so its log was complete. */
-  readonly hadEnded: boolean;
-  /** Where its log resumes until a line of it has arrived. */
-  readonly from: string;
-  /** The time of its last received line, or ''. */
+interface Position {
+  /** After an interruption, lines up to this time are duplicates. */
+  after: string;
+  /** The time of the last received line, or ''. */
   last: string;
 }
 
-interface Batch {
-  readonly subscription: Subscription;
-  readonly lines: readonly LogLine[];
+interface Read {
+  request: LogRead;
+  /** Where the log of a task resumes until a line of it has arrived. */
+  readonly from: string;
+  /** By task. */
+  readonly positions: ReadonlyMap<string, Position>;
 }
 
-const taskIdsPerMessageMax = 1_000;
+/** A node with reads that have not ended. */
+interface Source {
+  readonly nodeId: string;
+  readonly reads: Map<string, Read>;
+  readonly stop: AbortController;
+  channel?: LogChannel | undefined;
+}
+
+/** Nodes that are read at a time, unless the request follows. */
+const nodesMax = 64;
 const reasonsMax = 10;
 
 /**
- * One reader's request: a subscription per node that has matching tasks, in follow mode also of
- * tasks that appear later.
+ * One reader's request: a channel to each node that has matching tasks, in follow mode also tasks
+ * that appear later.
  */
 export class LogRequest {
   readonly #options: LogRequestOptions;
-  readonly #subscriptions = new Map<string, Subscription>();
-  readonly #asked = new Map<string, Asked>();
-  /** In follow mode: disconnected nodes, to resubscribe when they reconnect. */
-  readonly #lost = new Set<string>();
+  readonly #selector: LogSelector;
+  readonly #query: LogQuery;
+  readonly #turns: Semaphore;
+  readonly #sources = new Map<string, Source>();
+  readonly #askedTasks = new Set<string>();
   readonly #reasons = new Set<string>();
-  readonly #batches: Batch[] = [];
-  #failure: ClusterError | undefined;
+  /** At most one of each node. */
+  readonly #batches: { readonly lines: readonly LogLine[]; readonly taken: () => void }[] = [];
   readonly #changed = new Signal();
+  #failure: ClusterError | undefined;
   #unsubscribe = () => {};
 
-  constructor(options: LogRequestOptions) {
+  constructor(options: LogRequestOptions, selector: LogSelector, query: LogQuery) {
     this.#options = options;
+    this.#selector = selector;
+    this.#query = query;
+    this.#turns = new Semaphore(query.follow ? Infinity : nodesMax);
   }
 
   async *lines(signal: AbortSignal): AsyncGenerator<LogLine> {
     this.#open();
     while (!signal.aborted) {
+      if (this.#failure !== undefined) throw this.#failure;
       const batch = this.#batches.shift();
-      if (batch !== undefined) {
-        yield* batch.lines;
-        this.#read(batch.subscription);
-      } else if (this.#ended()) {
-        break;
-      } else {
-        await this.#changed.next(signal);
-      }
+      batch?.taken();
+      if (batch !== undefined) yield* batch.lines;
+      else if (this.#sources.size > 0 || this.#expectsMore()) await this.#changed.next(signal);
+      else if (this.#reasons.size > 0) throw incomplete([...this.#reasons].slice(0, reasonsMax));
+      else return;
     }
-    if (signal.aborted) return;
-    if (this.#failure !== undefined) throw this.#failure;
-    if (this.#reasons.size > 0) throw incomplete([...this.#reasons]);
   }
 
-  /** True when the message was for this request. */
-  receive(nodeId: string, message: LogMessage): boolean {
-    const subscription = this.#subscriptions.get(message.subscription);
-    if (subscription === undefined || subscription.nodeId !== nodeId) return false;
-    if (message.kind === 'logEnd') {
-      this.#subscriptions.delete(subscription.id);
-      if (message.error !== '') this.#warn(message.error.slice(0, 1_000));
-    } else {
-      this.#take(subscription, message.lines);
-    }
-    this.#changed.notify();
-    return true;
-  }
-
-  sessionChanged(change: SessionChange): void {
-    if (change.kind === 'stopped') {
-      this.#failure ??= new ClusterError('unavailable', 'log stream closed: this manager is not the leader any more');
-    } else if (change.kind === 'opened') {
-      if (this.#lost.delete(change.nodeId)) this.#resume(change.nodeId);
-    } else {
-      this.#nodeLost(change.nodeId);
-    }
-    this.#changed.notify();
-  }
-
-  close(): void {
+  close(failure?: ClusterError): void {
+    this.#failure ??= failure;
     this.#unsubscribe();
-    for (const { id, nodeId } of this.#subscriptions.values())
-      this.#options.dispatcher.sendTo(nodeId, { kind: 'logClose', subscription: id });
-    this.#subscriptions.clear();
-    this.#batches.length = 0;
+    for (const { stop, channel } of this.#sources.values()) {
+      stop.abort();
+      channel?.close();
+    }
+    for (const { taken } of this.#batches.splice(0)) taken();
+    this.#changed.notify();
   }
 
   #open(): void {
-    const { store, selector, query } = this.#options;
+    const { store } = this.#options;
+    const selector = this.#selector;
     if ('taskId' in selector) {
       const task = store.view.get('task', selector.taskId);
       if (task === undefined) throw new ClusterError('not_found', `task ${selector.taskId} not found`);
@@ -132,12 +109,20 @@ export class LogRequest {
     if ('serviceId' in selector && store.view.get('service', selector.serviceId) === undefined) {
       throw new ClusterError('not_found', `service ${selector.serviceId} not found`);
     }
-    this.#ask(this.#matching());
-    if (query.follow) this.#unsubscribe = store.subscribe((commit) => this.#record(commit));
+    const tasks = this.#matching();
+    // Logs that are complete get a read of their own: it ends, so no interruption repeats it.
+    const isComplete = ({ status }: Task) => this.#query.follow && isTerminal(status.state);
+    this.#ask(tasks.filter(isComplete), this.#query);
+    this.#ask(
+      tasks.filter((task) => !isComplete(task)),
+      this.#query,
+    );
+    this.#unsubscribe = store.subscribe((commit) => this.#record(commit));
   }
 
   #matching(): readonly Task[] {
-    const { store, selector } = this.#options;
+    const { store } = this.#options;
+    const selector = this.#selector;
     const task = 'taskId' in selector ? store.view.get('task', selector.taskId) : undefined;
     const tasks =
       'serviceId' in selector ? [...store.view.tasksOfService(selector.serviceId)] : task === undefined ? [] : [task];
@@ -145,115 +130,134 @@ export class LogRequest {
   }
 
   #record(commit: CommitEvent): void {
-    const { selector, store } = this.#options;
+    const { view } = this.#options.store;
+    const selector = this.#selector;
     const fresh: Task[] = [];
-    for (const { table, after } of commit.events) {
-      if (table !== 'task' || after === undefined || !('status' in after) || !('slot' in after)) continue;
-      const matches = 'taskId' in selector ? after.id === selector.taskId : after.serviceId === selector.serviceId;
-      if (matches && hasLog(after, store.view) && !this.#asked.has(after.id)) fresh.push(after);
+    for (const { table, before, after } of commit.events) {
+      const id = (after ?? before)?.id ?? '';
+      // The connection itself takes a minute to notice.
+      if (table === 'node' && !isUp(id, view)) this.#sources.get(id)?.channel?.close();
+      if (table !== 'task' || !this.#query.follow) continue;
+      if (after === undefined) this.#askedTasks.delete(id);
+      if (after === undefined || !('status' in after) || !('slot' in after)) continue;
+      const matches = 'taskId' in selector ? id === selector.taskId : after.serviceId === selector.serviceId;
+      if (matches && hasLog(after, view) && !this.#askedTasks.has(id)) fresh.push(after);
     }
-    this.#ask(fresh, true);
+    this.#ask(fresh, { ...this.#query, tail: -1 });
     this.#changed.notify();
   }
 
-  #ask(tasks: readonly Task[], fromStart = false): void {
-    const { clock, query } = this.#options;
-    const tail = fromStart ? -1 : query.tail;
+  #ask(tasks: readonly Task[], query: LogQuery): void {
+    const { clock, random } = this.#options;
     // In nanoseconds, as the times of lines, with which it is compared.
-    const from = tail < 0 ? '' : new Date(clock.now() - 1).toISOString().replace('Z', '999999Z');
-    const byNode = new Map<string, [string, string][]>();
-    for (const { id, nodeId, status } of tasks) {
-      this.#asked.set(id, { nodeId, hadEnded: isTerminal(status.state), from, last: '' });
-      const others = byNode.get(nodeId);
-      if (others === undefined) byNode.set(nodeId, [[id, '']]);
-      else others.push([id, '']);
+    const from = query.tail < 0 ? '' : new Date(clock.now() - 1).toISOString().replace('Z', '999999Z');
+    const byNode = new Map<string, Map<string, Position>>();
+    for (const { id, nodeId } of tasks) {
+      this.#askedTasks.add(id);
+      byNode.set(nodeId, (byNode.get(nodeId) ?? new Map<string, Position>()).set(id, { after: '', last: '' }));
     }
-    for (const [nodeId, positions] of byNode) this.#askNode(nodeId, positions, { ...query, tail });
+    for (const [nodeId, positions] of byNode) {
+      const request = { id: newId(random), taskIds: [...positions.keys()], query };
+      const source: Source = this.#sources.get(nodeId) ?? { nodeId, reads: new Map(), stop: new AbortController() };
+      source.reads.set(request.id, { request, from, positions });
+      source.channel?.ask([request]);
+      if (this.#sources.has(nodeId)) continue;
+      this.#sources.set(nodeId, source);
+      // Deferred, because this may run inside a commit handler.
+      clock.defer(() => void this.#turns.run(() => this.#drain(source)));
+    }
   }
 
-  /** Asks for all that the tasks wrote in the gap, also those that ended in it. */
-  #resume(nodeId: string): void {
-    const { query } = this.#options;
-    const positions = [...this.#asked]
-      .filter(([, asked]) => asked.nodeId === nodeId && !(asked.hadEnded && asked.last !== ''))
-      .map(([id, { last, from }]) => [id, last || from] as const);
-    // From the task that is furthest behind. `#take` drops the duplicates.
-    const earliest = positions.reduce((min, [, time]) => Math.min(min, Date.parse(time) || 0), Infinity);
-    this.#reasons.delete(notAvailable(nodeId));
-    this.#askNode(nodeId, positions, { ...query, since: Math.max(query.since, earliest), tail: -1 });
+  /** Reads until the node has no more. In follow mode it resumes after each interruption. */
+  async #drain(source: Source): Promise<void> {
+    const { store, clock, random } = this.#options;
+    const { nodeId, reads, stop } = source;
+    const backoff = new Backoff({ firstMs: 200, maxMs: 2_000, random });
+    while (reads.size > 0 && !stop.signal.aborted) {
+      if (isUp(nodeId, store.view) && (await this.#read(source))) continue;
+      this.#reasons.add(notAvailable(nodeId));
+      if (!this.#expectsMore() || store.view.get('node', nodeId) === undefined) break;
+      for (const read of reads.values()) resume(read);
+      await sleep(clock, backoff.nextMs(), stop.signal).catch(() => {}); // the reader has left
+    }
+    this.#sources.delete(nodeId);
+    this.#changed.notify();
   }
 
-  #askNode(nodeId: string, positions: readonly (readonly [string, string])[], query: LogQuery): void {
-    const { random, dispatcher } = this.#options;
-    for (let at = 0; at < positions.length; at += taskIdsPerMessageMax) {
-      const id = newId(random);
-      const after = new Map(positions.slice(at, at + taskIdsPerMessageMax));
-      if (dispatcher.sendTo(nodeId, { kind: 'logOpen', subscription: id, taskIds: [...after.keys()], query })) {
-        this.#subscriptions.set(id, { id, nodeId, after, waiting: 0 });
-      } else {
-        this.#unavailable(nodeId);
+  /** False: the node was not reached, or was lost. */
+  async #read(source: Source): Promise<boolean> {
+    const { nodeId, reads, stop } = source;
+    try {
+      source.channel = await this.#options.open(nodeId, stop.signal);
+      stop.signal.throwIfAborted();
+      this.#reasons.delete(notAvailable(nodeId));
+      source.channel.ask([...reads.values()].map(({ request }) => request));
+      for await (const part of source.channel.parts()) {
+        stop.signal.throwIfAborted();
+        await this.#take(source, part);
+        if (reads.size === 0) return true;
       }
+    } catch (error) {
+      if (source.channel === undefined) {
+        if (isKind(error, 'exhausted') || isKind(error, 'unimplemented')) this.close(error);
+      } else if (isKind(error, 'exhausted') || isKind(error, 'invalid')) {
+        this.#warn(`node ${nodeId}: ${error.message}`);
+        reads.clear();
+        return true;
+      }
+    } finally {
+      source.channel?.close();
+      source.channel = undefined;
     }
+    return false;
   }
 
-  #take(subscription: Subscription, lines: readonly LogLine[]): void {
-    if (subscription.waiting >= logWindow) {
-      this.#subscriptions.delete(subscription.id);
-      this.#warn(`node ${subscription.nodeId} sent more than it was asked for`);
-      return;
-    }
-    subscription.waiting += 1;
-    const wanted = lines.filter(({ taskId, time }) => {
-      const after = subscription.after.get(taskId);
-      return after !== undefined && (after === '' || time > after);
+  /** Resolves when the reader has taken the lines. */
+  #take({ reads }: Source, part: LogPart): Promise<void> {
+    const positions = reads.get(part.id)?.positions;
+    const lines = part.lines.filter(({ taskId, time }) => {
+      const position = positions?.get(taskId);
+      if (position === undefined || time <= position.after) return false;
+      if (time > position.last) position.last = time;
+      return true;
     });
-    for (const { taskId, time } of wanted) {
-      const asked = this.#asked.get(taskId);
-      if (asked !== undefined && time > asked.last) asked.last = time;
-    }
-    this.#batches.push({ subscription, lines: wanted });
-  }
-
-  #read(subscription: Subscription): void {
-    subscription.waiting -= 1;
-    assert(subscription.waiting >= 0, `node ${subscription.nodeId} has ${subscription.waiting} unread log batches`);
-    if (!this.#subscriptions.has(subscription.id)) return;
-    this.#options.dispatcher.sendTo(subscription.nodeId, {
-      kind: 'logAck',
-      subscription: subscription.id,
-      messages: 1,
+    if (part.end !== undefined) reads.delete(part.id);
+    if (part.end) this.#warn(part.end);
+    return new Promise((taken) => {
+      this.#batches.push({ lines, taken });
+      this.#changed.notify();
     });
-  }
-
-  #nodeLost(nodeId: string): void {
-    let lost = false;
-    for (const subscription of [...this.#subscriptions.values()]) {
-      if (subscription.nodeId !== nodeId) continue;
-      this.#subscriptions.delete(subscription.id);
-      lost = true;
-    }
-    if (lost) this.#unavailable(nodeId);
-  }
-
-  #unavailable(nodeId: string): void {
-    if (this.#options.query.follow) this.#lost.add(nodeId);
-    this.#warn(notAvailable(nodeId));
   }
 
   #warn(reason: string): void {
-    if (this.#reasons.size < reasonsMax) this.#reasons.add(reason);
+    if (this.#reasons.size < reasonsMax) this.#reasons.add(reason.slice(0, 1_000));
   }
 
-  #ended(): boolean {
-    if (this.#failure !== undefined) return true;
-    if (this.#subscriptions.size > 0) return false;
-    const { query, selector, store } = this.#options;
-    if (!query.follow) return true;
+  #expectsMore(): boolean {
+    const { store } = this.#options;
+    const selector = this.#selector;
+    if (!this.#query.follow) return false;
     // A service can have new tasks for as long as it exists; a task ends.
-    if ('serviceId' in selector) return store.view.get('service', selector.serviceId) === undefined;
+    if ('serviceId' in selector) return store.view.get('service', selector.serviceId) !== undefined;
     const task = store.view.get('task', selector.taskId);
-    return task === undefined || isTerminal(task.status.state);
+    return task !== undefined && !isTerminal(task.status.state);
   }
+}
+
+/** Makes it ask for all that its tasks wrote in the gap, also those that ended in it. */
+function resume(read: Read): void {
+  const { query } = read.request;
+  // From the task that is furthest behind. The duplicates of the others are dropped.
+  let earliest = Infinity;
+  for (const position of read.positions.values()) {
+    position.after = position.last || read.from;
+    earliest = Math.min(earliest, Date.parse(position.after) || 0);
+  }
+  read.request = { ...read.request, query: { ...query, since: Math.max(query.since, earliest), tail: -1 } };
+}
+
+function isUp(nodeId: string, view: Pick<ClusterView, 'get'>): boolean {
+  return (view.get('node', nodeId)?.status.state ?? 'down') !== 'down';
 }
 
 /** The log of a task goes when the task is removed, or its node is. */

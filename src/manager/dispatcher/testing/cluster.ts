@@ -3,6 +3,8 @@
  * under a virtual clock.
  */
 
+import { ReleasedAgents } from '../../../legacy/asking.ts';
+import type { Frame } from '../../../lib/byte-stream.ts';
 import { ClusterError } from '../../../lib/errors.ts';
 import { silentLog } from '../../../lib/log.ts';
 import { seededRandom } from '../../../lib/random.ts';
@@ -10,12 +12,14 @@ import { type MemoryDuplexPair, memoryDuplex } from '../../../lib/testing/memory
 import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
 import type { AgentMessage, DesiredCertificate, ManagerMessage, ManagerPeer } from '../../../model/assignment.ts';
 import { defaultClusterSpec } from '../../../model/defaults.ts';
+import type { FromNode, ToNode } from '../../../model/node-stream.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { Dialer, Peer } from '../../../rpc/port.ts';
 import { type Agent, createAgent } from '../../../worker/agent.ts';
 import { MemoryExecutor } from '../../../worker/executor/memory.ts';
 import { MemoryTaskDisk } from '../../../worker/task-db.ts';
-import { createLogBroker, type LogBroker } from '../../logs/index.ts';
+import { LogBroker } from '../../logs/index.ts';
+import { NodeStreams } from '../../node-streams.ts';
 import type { Draft } from '../../store/port.ts';
 import { createStore, type MemoryStore } from '../../store/store.ts';
 import { createDispatcher, type Dispatcher } from '../index.ts';
@@ -36,7 +40,11 @@ export class TestCluster {
   /** Addresses of managers that never answer. */
   readonly silentManagers = new Set<string>();
   dispatcher: Dispatcher;
-  broker: LogBroker;
+  readonly broker: LogBroker;
+  readonly streams: NodeStreams;
+  readonly released: ReleasedAgents;
+  /** Agents say that they are of a release, and open no stream. */
+  hasReleasedAgents = false;
   /** Address of the leader. */
   leader = 'm1:2377';
   commits = 0;
@@ -60,7 +68,12 @@ export class TestCluster {
       now: () => this.clock.now(),
     });
     this.dispatcher = this.#newDispatcher();
-    this.broker = this.#newBroker();
+    const { store, clock, random } = this;
+    const ask = async (nodeId: string, id: string) =>
+      !this.hasReleasedAgents && this.dispatcher.sendTo(nodeId, { kind: 'streamOpen', id, addr: 'm1:2377' });
+    this.released = new ReleasedAgents(store.view, random, () => this.leader === 'm1:2377');
+    this.streams = new NodeStreams({ view: store.view, clock, random, ask, released: this.released });
+    this.broker = new LogBroker({ store, clock, random, open: (id, signal) => this.streams.openLogs(id, signal) });
   }
 
   async start(): Promise<void> {
@@ -89,7 +102,6 @@ export class TestCluster {
     else this.silentManagers.add(this.leader);
     this.leader = addr;
     this.dispatcher = this.#newDispatcher();
-    this.broker = this.#newBroker();
     if (!clean) await this.clock.settle(before.stop());
     this.dispatcher.start();
   }
@@ -123,11 +135,6 @@ export class TestCluster {
       limits: this.#limits,
     });
   }
-
-  #newBroker(): LogBroker {
-    const { store, clock, random, dispatcher } = this;
-    return createLogBroker({ store, dispatcher, clock, random, log: silentLog });
-  }
 }
 
 export class TestHost {
@@ -137,7 +144,7 @@ export class TestHost {
   readonly disk = new MemoryTaskDisk();
   readonly roles: string[] = [];
   readonly seenManagers: (readonly ManagerPeer[])[] = [];
-  readonly #pairs = new Set<Pair>();
+  readonly #pairs = new Set<Pick<Pair, 'cut' | 'stall'>>();
   agent: Agent;
   /** Survives a restart, like the node's flag on disk. */
   removed = false;
@@ -204,7 +211,16 @@ export class TestHost {
   }
 
   #dialer(): Dialer {
-    return { dial: (addr) => ({ openSession: () => this.#open(addr), close: () => {} }) as Partial<Peer> as Peer };
+    const openStream = () => {
+      const pair = memoryDuplex<Frame<FromNode>, Frame<ToNode>>(this.cluster.clock, { delayMs: () => 1 });
+      this.#pairs.add(pair);
+      pair.stall(this.#stalled);
+      this.cluster.streams.accept(pair.right, { nodeId: this.nodeId, role: 'worker', clusterId: 'cluster' });
+      return pair.left;
+    };
+    return {
+      dial: (addr) => ({ openSession: () => this.#open(addr), openStream, close: () => {} }) as Partial<Peer> as Peer,
+    };
   }
 
   #open(addr: string): Pair['left'] {
@@ -214,11 +230,18 @@ export class TestHost {
     this.#pairs.add(pair);
     pair.stall(this.#stalled || silentManagers.has(addr));
     if (addr === leader) {
-      dispatcher.accept(pair.right, { nodeId: this.nodeId, role: 'worker', clusterId: 'cluster' }, '10.0.0.9');
+      const watched = this.cluster.released.watch(this.nodeId, pair.right);
+      dispatcher.accept(watched, { nodeId: this.nodeId, role: 'worker', clusterId: 'cluster' }, '10.0.0.9');
     } else if (!silentManagers.has(addr)) {
       pair.right.send({ kind: 'redirect', leader: { nodeId: leader, addr: leader } });
       pair.right.close();
     }
+    const send = pair.left.send.bind(pair.left);
+    pair.left.send = (message) => {
+      if (message.kind !== 'hello' || !this.cluster.hasReleasedAgents) return send(message);
+      const { streams: _, ...description } = message.description;
+      return send({ ...message, description });
+    };
     return pair.left;
   }
 }

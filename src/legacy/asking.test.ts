@@ -3,7 +3,7 @@ import { memoryDuplex } from '../lib/testing/memory-duplex.ts';
 import { VirtualClock } from '../lib/testing/virtual-clock.ts';
 import type { LogLine } from '../model/assignment.ts';
 import type { LogsAsk, LogsMessage } from '../rpc/port.ts';
-import { readLogs, serveLogs } from './log-stream.ts';
+import { readLogs, serveLogs } from './asking.ts';
 
 const query = { stdout: true, stderr: true, follow: false, tail: -1, since: 0, until: 0 };
 const request = { selector: { serviceId: 'web' }, query };

@@ -1,0 +1,27 @@
+import { ClusterError } from '../../lib/errors.ts';
+import type { LogChannel } from '../../model/log-read.ts';
+import type { NodeStream } from '../../model/node-stream.ts';
+import { decodeLogPart } from '../../rpc/codec.ts';
+
+/** Holds the longest line, of 256 KiB, when JSON escapes each of its bytes. */
+const partCharsMax = 2 << 20;
+
+export function logChannelOn(stream: NodeStream): LogChannel {
+  return {
+    ask: (reads) => stream.send({ kind: 'readLogs', reads }),
+    close: () => stream.close(),
+    async *parts() {
+      const decoder = new TextDecoder();
+      let begun = '';
+      for await (const { bytes } of stream.chunks()) {
+        const [first = '', ...others] = decoder.decode(bytes, { stream: true }).split('\n');
+        begun += first;
+        if (begun.length > partCharsMax) throw new ClusterError('invalid', 'a line of the log is too long');
+        for (const next of others) {
+          yield decodeLogPart(begun);
+          begun = next;
+        }
+      }
+    },
+  };
+}

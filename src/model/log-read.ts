@@ -1,0 +1,84 @@
+/** How a manager reads the logs of tasks from their node. */
+import type { Clock } from '../lib/clock.ts';
+import { isKind, messageOf } from '../lib/errors.ts';
+import type { LogLine, LogQuery } from './assignment.ts';
+
+export type LogSelector = { readonly serviceId: string } | { readonly taskId: string };
+
+export interface LogRead {
+  readonly id: string;
+  readonly taskIds: readonly string[];
+  readonly query: LogQuery;
+}
+
+/** A part of the answer to the read with this id. */
+export interface LogPart {
+  readonly id: string;
+  readonly lines: readonly LogLine[];
+  /** In the last part: why lines are missing, or ''. */
+  readonly end?: string;
+}
+
+/** One reader's connection to one node. The node sends parts no faster than they are taken. */
+export interface LogChannel {
+  ask(reads: readonly LogRead[]): void;
+  /** Ends or fails when the channel has closed. */
+  parts(): AsyncIterable<LogPart>;
+  close(): void;
+}
+
+export interface TaskLogs {
+  logs(taskId: string, query: LogQuery, signal: AbortSignal): AsyncIterable<LogLine>;
+}
+
+interface Outlet<T> {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  /** Resolves when there is room for more. Never rejects. */
+  readonly send: (value: T) => Promise<void>;
+}
+
+/** A longer line is a batch of its own. */
+const batchBytesMax = 64 * 1024;
+
+export async function answerRead(node: TaskLogs, { id, taskIds, query }: LogRead, to: Outlet<LogPart>): Promise<void> {
+  const sources = taskIds.map((taskId) => () => node.logs(taskId, query, to.signal));
+  const errors = await sendInBatches(sources, { ...to, send: (lines) => to.send({ id, lines }) });
+  // A task that is not here was removed with its log, or never had a container.
+  const [end = ''] = errors.filter((error) => !isKind(error, 'not_found')).map(messageOf);
+  await to.send({ id, lines: [], end });
+}
+
+/** Sends the lines of one turn together, one batch at a time. Returns the errors of the sources. */
+export async function sendInBatches(
+  sources: readonly (() => AsyncIterable<LogLine>)[],
+  { clock, signal, send }: Outlet<readonly LogLine[]>,
+): Promise<readonly unknown[]> {
+  let lines: LogLine[] = [];
+  let bytes = 0;
+  let taken = Promise.resolve(lines);
+  let sent = Promise.resolve();
+  const take = async () => {
+    await new Promise<void>((resolve) => clock.defer(resolve));
+    const batch = lines;
+    lines = [];
+    bytes = 0;
+    return batch;
+  };
+  const results = await Promise.allSettled(
+    sources.map(async (source) => {
+      for await (const line of source()) {
+        const size = Buffer.byteLength(line.text) + 100;
+        // Again after each wait: other sources may have filled the next batch.
+        while (lines.length > 0 && bytes + size > batchBytesMax) await taken;
+        if (signal.aborted) return;
+        bytes += size;
+        if (lines.push(line) > 1) continue;
+        taken = sent.then(take);
+        sent = taken.then(send);
+      }
+    }),
+  );
+  await sent;
+  return results.filter((result) => result.status === 'rejected').map(({ reason }): unknown => reason);
+}
