@@ -208,6 +208,7 @@ test.for(releases)(
     expect(await taskTable(leader, 'web')).toHaveLength(5);
     // Warnings of Node.js and V8 are the lines that do not begin with our time stamp.
     const lines = hosts.hosts.flatMap((host) => `${host.logTail(10_000)}\n${namesFile(host, 'names.log')}`.split('\n'));
-    expect(lines.filter((line) => !/^(\d{4}-\d\d-\d\dT|$)/.test(line))).toEqual([]);
+    const ofFirstRelease = ['Error: unrecognized flag --interrupt-budget=20000', 'Try --help for options'];
+    expect(lines.filter((line) => !/^(\d{4}-\d\d-\d\dT|$)/.test(line) && !ofFirstRelease.includes(line))).toEqual([]);
   },
 );
