@@ -25,7 +25,8 @@ export async function askHelper(
   const { code, output } = await run(world, program, server);
   if (output === notFound) return undefined;
   if (code !== 0) {
-    const words = output === '' || /"secret"/i.test(output) ? '' : `: ${printable(output.slice(0, 300))}`;
+    const words =
+      output === '' || /"secret"/i.test(output) ? '' : `: ${printable(output.slice(0, 300).replace(/\s+/g, ' '))}`;
     throw new Error(`${program} failed${code === null ? '' : ` with exit code ${code}`}${words}`);
   }
   const login = loginIn(output);

@@ -99,7 +99,11 @@ describe('credential helpers', () => {
 
   test.each([
     ['missing', '', 'docker-credential-missing is not installed, or not on PATH'],
-    ['x', 'echo the keychain is locked; exit 3', 'docker-credential-x failed with exit code 3: the keychain is locked'],
+    [
+      'x',
+      'echo the keychain; echo is locked; exit 3',
+      'docker-credential-x failed with exit code 3: the keychain is locked',
+    ],
     ['x', `echo '{"Secret":"hunter2"}'; exit 1`, 'docker-credential-x failed with exit code 1\n'],
     ['x', 'echo hunter2', 'docker-credential-x did not answer with "Username" and "Secret"'],
     ['x', 'exec yes', 'docker-credential-x answered with too much text'],
