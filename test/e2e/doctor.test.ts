@@ -1,8 +1,9 @@
 /** `tscluster doctor` on real hosts: each fault is made, found with its remedy, and mended. */
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { DoctorReport, Finding } from '../../src/model/doctor.ts';
 import { beCalm, formCluster, nodeTable, page } from './cluster.ts';
-import { type Host, Hosts, must, until } from './hosts.ts';
+import { type Host, Hosts, must, projectDir, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 import { buildPrevious, hasPreviousCommit, releases } from './previous-version.ts';
 
@@ -12,7 +13,7 @@ let n2: Host;
 let n3: Host;
 
 beforeAll(async () => {
-  hosts = await Hosts.up({ prefix: 'tsdr', network: '10.130.0', count: 4 });
+  hosts = await Hosts.up({ prefix: 'tsdr', network: '10.130.0', count: 5 });
   [n1, n2, n3] = [hosts.host(1), hosts.host(2), hosts.host(3)];
   await serveLocalImages(hosts);
   await formCluster(hosts, 1, 3);
@@ -232,6 +233,38 @@ test('a network that closes the data path port between all hosts', async () => {
     nft('table bridge wall { chain f { type filter hook forward priority 0; udp dport 4789 drop; }; }'),
   );
   expect(finding.problem).toContain('open udp/4789 in the firewall of their network');
+});
+
+test('a manager whose clock is far ahead blames that clock, and no certificate', async () => {
+  // Namespaces share the machine's clock, so the daemon's own jumps, at a signal.
+  const jump = `process.on('SIGUSR2', () => { const { now } = Date; Date.now = () => now() + 80 * 86_400_000; })`;
+  const daemon = [join(projectDir, 'bin/tscluster'), 'daemon', ...n1.daemonFlags];
+  await n1.stop();
+  await n1.startEngine(process.execPath, ['--import', `data:text/javascript,${jump}`, ...daemon]);
+  onTestFinished(() =>
+    n1
+      .stop()
+      .then(() => n1.start())
+      .then(clean),
+  );
+  await clean();
+  process.kill(n1.pid ?? expect.fail(), 'SIGUSR2');
+  expect((await settled()).findings).toMatchObject([{ check: 'clock', node: 'n1' }]);
+});
+
+test('a disk that is nearly full', async () => {
+  const small = hosts.host(5);
+  const data = join(small.dir, 'data');
+  await sh(
+    small,
+    `mkdir -p ${data}; mount -t tmpfs -o size=200m,mode=700 small ${data}; head -c 190000000 /dev/zero >${data}/fill`,
+  );
+  await small.start();
+  await small.ok(['init']);
+  onTestFinished(() => small.stop());
+  await expect
+    .poll(async () => (await small.cli(['doctor'])).stdout)
+    .toMatch(/\[disk\] n5 reports: the disk of \S+\/n5\/data\S* is 9\d% full.*\n {2}n5# tscluster image prune/);
 });
 
 test.skipIf(!hasPreviousCommit(releases[1]))(

@@ -18,6 +18,7 @@ const report = (nodes: readonly Examined[], more: Partial<ClusterFacts> = {}) =>
 const told = (nodes: readonly Examined[], more: Partial<ClusterFacts> = {}) =>
   report(nodes, more).findings.map(({ check, node, remedy }) => [check, node, ...remedy.map(({ run }) => run)]);
 const ahead = (name: string, aheadMs: number, errorMs = 1) => examined(name, { clock: { aheadMs, errorMs } });
+const join = 'tscluster join --token MANAGER_TOKEN a:2377';
 const down = { status: { state: 'down' } } as Partial<Node>;
 
 test('the clock that differs from most is blamed, also if it is that of the manager', () => {
@@ -41,7 +42,7 @@ test('a manager needs a faster disk than a worker', () => {
     examined('c', { syncMs: 1_500 }),
   ];
   expect(told(nodes)).toEqual([
-    ['sync', 'a', 'tscluster node demote id-a'],
+    ['sync', 'a', join, 'tscluster node demote id-a'],
     ['sync', 'c', 'tscluster node update --availability drain id-c'],
   ]);
 });
@@ -51,15 +52,34 @@ test('a full disk is told once, though the node reports it and cannot write', ()
   expect(told([examined('a', { diskError: 'ENOSPC' }, { networkProblems })])).toEqual([
     ['disk', 'a', 'tscluster image prune --force'],
   ]);
-  expect(report([examined('a', { diskError: 'EROFS' })]).findings).toMatchObject([{ check: 'disk' }]);
+});
+
+test('a disk that fails or hangs is not mended by removing images', () => {
+  const networkProblems = [{ message: 'manager b waits for its disk' }];
+  expect(told([examined('a', { diskError: 'EROFS' }), examined('b', {}, { networkProblems })])).toEqual([
+    ['disk', 'a', 'dmesg --level=err,crit,warn'],
+    ['disk', 'b', 'dmesg --level=err,crit,warn'],
+  ]);
+});
+
+test('each slow manager gets a successor of its own, and no other advice contradicts that', () => {
+  const slow = ['a', 'b'].map((name) => examined(name, { syncMs: 150 }, { role: 'manager' }));
+  expect(told([...slow, examined('c')], { members: [member('a'), member('b')] })).toEqual([
+    ['sync', 'a', 'tscluster node promote id-c', 'tscluster node demote id-a'],
+    ['sync', 'b', join, 'tscluster node demote id-b'],
+  ]);
 });
 
 test('a manager that is down is told once, and one that only the managers miss is told too', () => {
   const members = [member('a'), member('b', 'unreachable'), member('c', 'unreachable')];
-  const nodes = [examined('a'), examined('b', {}, { ...down, networkProblems: [{ message: 'old' }] }), examined('c')];
+  const nodes = [
+    examined('a', {}, { role: 'manager' }),
+    examined('b', {}, { ...down, networkProblems: [{ message: 'old' }] }),
+    examined('c'),
+  ];
   const certificateWarnings = ['the certificate of node b expires: "tscluster node readmit id-b"'];
   expect(told(nodes, { members, certificateWarnings })).toEqual([
-    ['quorum', 'c', 'tscluster node demote id-c'],
+    ['quorum', 'c', join, 'tscluster node demote id-c'],
     ['nodes', 'b', 'systemctl start tscluster'],
   ]);
 });
@@ -68,7 +88,7 @@ test('two managers get a third if there is a worker, and else become one', () =>
   const managers = ['a', 'b'].map((name) => examined(name, {}, { role: 'manager' }));
   const members = [member('a'), member('b')];
   expect(told(managers, { members })).toEqual([['quorum', undefined, 'tscluster node demote id-b']]);
-  expect(told([...managers, examined('c')], { members })).toEqual([
+  expect(told([...managers, examined('slow', { syncMs: 150 }), examined('c')], { members })).toEqual([
     ['quorum', undefined, 'tscluster node promote id-c'],
   ]);
 });

@@ -31,7 +31,7 @@ export function reportOf(facts: ClusterFacts): DoctorReport {
     ...nodes.flatMap((one) => silenceFindings(one, manager)),
     ...certificateFindings(facts),
     ...clockFindings(nodes),
-    ...nodes.flatMap((one) => [...diskFindings(one, manager), ...reportedFindings(one, packets, manager)]),
+    ...nodes.flatMap((one) => [...diskFindings(one, facts), ...reportedFindings(one, packets, manager)]),
     ...packets,
   ];
   return { findings, ...coverageOf(nodes) };
@@ -45,21 +45,52 @@ function isSilent({ node, failure }: Examined): boolean {
   return node.status.state === 'down' || failure !== undefined;
 }
 
-function quorumFindings({ members, nodes, manager }: ClusterFacts): readonly Finding[] {
-  const silentIds = nodes.filter(isSilent).map(({ node }) => node.id);
-  const cutOff = members
-    .filter(({ nodeId, reachability }) => reachability === 'unreachable' && !silentIds.includes(nodeId))
-    .map(({ nodeId, addr }): Finding => {
-      const node = nameIn(nodes, nodeId);
-      const problem = `manager ${node} runs, but the other managers do not reach it at ${addr}: open that TCP port, or make it a worker`;
-      return { check: 'quorum', node, problem, remedy: on(manager, `tscluster node demote ${nodeId}`) };
+function isCutOff(one: Examined, members: ClusterFacts['members']): boolean {
+  return (
+    !isSilent(one) &&
+    members.some(({ nodeId, reachability }) => nodeId === one.node.id && reachability === 'unreachable')
+  );
+}
+
+/** The managers that should give up their role, and the workers that could take it. */
+function candidatesOf({ nodes, members }: ClusterFacts) {
+  const isSlow = ({ syncMs = 0 }: Examined) => syncMs > syncLimitMs.manager;
+  const isFit = (one: Examined) =>
+    !isSilent(one) && !isSlow(one) && one.diskError === undefined && !isShortOfSpace(one);
+  const unfit = nodes.filter((one) => isCutOff(one, members) || (one.node.role === 'manager' && isSlow(one)));
+  return { unfit, spares: nodes.filter((one) => one.node.role === 'worker' && isFit(one) && !unfit.includes(one)) };
+}
+
+const replaceIt = 'add another manager, and demote this one once "tscluster node ls" shows that one as Reachable';
+
+/** A successor comes first: the only manager cannot be demoted, and three must not become two. */
+function replacement(one: Examined, facts: ClusterFacts): Finding['remedy'] {
+  const { unfit, spares } = candidatesOf(facts);
+  const spare = spares[unfit.indexOf(one)];
+  const leader = facts.members.find((member) => member.leader);
+  const successor =
+    spare === undefined
+      ? on('NEW_HOST', `tscluster join --token MANAGER_TOKEN ${leader?.addr}`)
+      : on(facts.manager, `tscluster node promote ${spare.node.id}`);
+  return [...successor, ...on(facts.manager, `tscluster node demote ${one.node.id}`)];
+}
+
+function quorumFindings(facts: ClusterFacts): readonly Finding[] {
+  const { members, nodes, manager } = facts;
+  const cutOff = nodes
+    .filter((one) => isCutOff(one, members))
+    .map((one): Finding => {
+      const addr = members.find(({ nodeId }) => nodeId === one.node.id)?.addr;
+      const problem = `manager ${one.name} runs, but the other managers do not reach it at ${addr}: open that TCP port, or ${replaceIt}`;
+      return { check: 'quorum', node: one.name, problem, remedy: replacement(one, facts) };
     });
-  if (members.length !== 2) return cutOff;
-  const third = nodes.find((one) => one.node.role === 'worker' && !isSilent(one));
+  const { unfit, spares } = candidatesOf(facts);
+  if (members.length !== 2 || unfit.length > 0) return cutOff;
+  const [third] = spares;
   const follower = members.find(({ leader }) => !leader);
   const command = third === undefined ? `demote ${follower?.nodeId}` : `promote ${third.node.id}`;
   const problem = 'with two managers, nothing can be changed once either of them is lost';
-  return [...cutOff, { check: 'quorum', problem, remedy: on(manager, `tscluster node ${command}`) }];
+  return [{ check: 'quorum', problem, remedy: on(manager, `tscluster node ${command}`) }];
 }
 
 function silenceFindings({ node, name, failure, networkError }: Examined, manager: string): readonly Finding[] {
@@ -97,15 +128,22 @@ function certificateFindings({ certificateWarnings, nodes, manager }: ClusterFac
   });
 }
 
-/** Compares with the middle clock, because that of the manager that asks may be the wrong one. */
-function clockFindings(nodes: readonly Examined[]): readonly Finding[] {
-  const clocks = nodes.flatMap(({ name, clock }) => (clock === undefined ? [] : [{ name, ...clock }]));
-  const sorted = clocks.toSorted((a, b) => a.aheadMs - b.aheadMs);
-  const [middle] = sorted
+function clocksOf(nodes: readonly Examined[]) {
+  return nodes.flatMap(({ name, clock }) => (clock === undefined ? [] : [{ name, ...clock }]));
+}
+
+/** The clock to go by, because that of the manager that asks may be the wrong one. */
+export function middleClock(nodes: readonly Examined[]) {
+  const sorted = clocksOf(nodes).toSorted((a, b) => a.aheadMs - b.aheadMs);
+  return sorted
     .slice(Math.floor((sorted.length - 1) / 2), Math.floor(sorted.length / 2) + 1)
-    .toSorted((a, b) => Math.abs(a.aheadMs) - Math.abs(b.aheadMs));
+    .toSorted((a, b) => Math.abs(a.aheadMs) - Math.abs(b.aheadMs))[0];
+}
+
+function clockFindings(nodes: readonly Examined[]): readonly Finding[] {
+  const middle = middleClock(nodes);
   if (middle === undefined) return [];
-  return clocks.flatMap(({ name, aheadMs, errorMs }): readonly Finding[] => {
+  return clocksOf(nodes).flatMap(({ name, aheadMs, errorMs }): readonly Finding[] => {
     const skewMs = aheadMs - middle.aheadMs;
     if (Math.abs(skewMs) - errorMs - middle.errorMs <= skewLimitMs) return [];
     const problem = `the clock of ${name} is ${Math.round(Math.abs(skewMs) / 1000)} s ${skewMs > 0 ? 'ahead of' : 'behind'} that of ${middle.name}`;
@@ -116,19 +154,25 @@ function clockFindings(nodes: readonly Examined[]): readonly Finding[] {
 
 const prune = 'tscluster image prune --force';
 const isDiskWarning = (message: string) => message.startsWith('the disk of ');
+const isShortOfSpace = ({ node }: Examined) => node.networkProblems?.some(({ message }) => isDiskWarning(message));
+/** No command mends a disk that fails. This one shows why it does. */
+const kernelLog = 'dmesg --level=err,crit,warn';
 
-function diskFindings({ node, name, syncMs = 0, diskError }: Examined, manager: string): readonly Finding[] {
-  if (diskError !== undefined && !node.networkProblems?.some(({ message }) => isDiskWarning(message))) {
-    const problem = `${name} cannot write to its data directory: ${diskError}`;
-    return [{ check: 'disk', node: name, problem, remedy: on(manager, prune) }];
+function diskFindings(one: Examined, facts: ClusterFacts): readonly Finding[] {
+  const { node, name, syncMs = 0, diskError } = one;
+  if (diskError !== undefined) {
+    const isFull = /^(ENOSPC|EDQUOT)/.test(diskError);
+    if (isFull && isShortOfSpace(one)) return [];
+    const problem = `${name} cannot write to its data directory: ${diskError}. ${isFull ? 'Free some space' : 'Repair or replace the disk, and keep all its files'}`;
+    return [{ check: 'disk', node: name, problem, remedy: isFull ? on(facts.manager, prune) : on(name, kernelLog) }];
   }
   if (syncMs <= syncLimitMs[node.role]) return [];
-  const [slowed, otherwise, command] =
+  const [slowed, otherwise, remedy] =
     node.role === 'manager'
-      ? ['every change', 'promote another node and demote this one', 'demote']
-      : ['its tasks', 'move them away', 'update --availability drain'];
+      ? ['every change', replaceIt, replacement(one, facts)]
+      : ['its tasks', 'move them away', on(facts.manager, `tscluster node update --availability drain ${node.id}`)];
   const problem = `the disk of ${name} takes ${Math.round(syncMs)} ms to sync a write, which slows ${slowed}: give it a faster one, or ${otherwise}`;
-  return [{ check: 'sync', node: name, problem, remedy: on(manager, `tscluster node ${command} ${node.id}`) }];
+  return [{ check: 'sync', node: name, problem, remedy }];
 }
 
 /** What the node has reported by itself. Its messages say what to do. */
@@ -137,7 +181,8 @@ function reportedFindings({ node, name }: Examined, packets: readonly Finding[],
   const advised = packets.flatMap(({ remedy }) => remedy.flatMap((step) => (step.on === name ? step.run : [])));
   return (node.networkProblems ?? []).flatMap(({ message }): readonly Finding[] => {
     const told = { node: name, problem: `${name} reports: ${message}` };
-    if (isManagerProblem(message)) return [{ check: 'disk', node: name, problem: message, remedy: [] }];
+    if (isManagerProblem(message))
+      return [{ check: 'disk', node: name, problem: message, remedy: on(name, kernelLog) }];
     if (isDiskWarning(message)) return [{ check: 'disk', ...told, remedy: on(manager, prune) }];
     const commands = commandsIn(message);
     if (commands.length === 0) return [{ check: 'nodes', ...told, remedy: on(name, restart) }];

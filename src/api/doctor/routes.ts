@@ -5,7 +5,7 @@ import { hostnameOf } from '../../tasks/name.ts';
 import { type ApiContext, manager } from '../context.ts';
 import { certificateWarnings } from '../system/warnings.ts';
 import { examine } from './examine.ts';
-import { reportOf } from './report.ts';
+import { middleClock, reportOf } from './report.ts';
 
 export function doctorRoutes(app: FastifyInstance, context: ApiContext): void {
   /** Clients that ask at the same time share one examination. */
@@ -30,7 +30,7 @@ async function diagnose(context: ApiContext): Promise<DoctorReport> {
   return reportOf({
     manager: context.hostname(),
     members: backend.members(),
-    certificateWarnings: certificateWarnings(view, context.clock.now()),
+    certificateWarnings: certificateWarnings(view, context.clock.now() + (middleClock(examined)?.aheadMs ?? 0)),
     // A node may have gone down, or found a problem, in the meantime.
     nodes: examined.flatMap((one) => {
       const node = view.get('node', one.node.id);
