@@ -10,7 +10,7 @@ import { parseBytes, parseCpus, parseUint } from '../stack/values.ts';
 
 type Reader<T> = (text: string) => T;
 
-function reader<T>(parse: Reader<T>): Reader<T> {
+export function reader<T>(parse: Reader<T>): Reader<T> {
   return (text) => {
     try {
       return parse(text);

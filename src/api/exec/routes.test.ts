@@ -17,11 +17,13 @@ let folder: string;
 let socketPath: string;
 let api: TestApi;
 let app: ReturnType<typeof createApi>;
-const records: object[] = [];
-const log: Log = { ...silentLog, info: (message, fields) => records.push({ message, ...fields }) };
+let records: readonly object[];
 
 beforeEach(async () => {
-  records.length = 0;
+  // The commands of an earlier test may still end, and log that.
+  const own: object[] = [];
+  const log: Log = { ...silentLog, info: (message, fields) => own.push({ message, ...fields }) };
+  records = own;
   folder = await mkdtemp(join(tmpdir(), 'exec-'));
   socketPath = join(folder, 'api.sock');
   api = await TestApi.make();
@@ -102,6 +104,20 @@ describe('a command in a container', () => {
     let received = 0;
     for await (const { payload } of demultiplex(piped.socket)) received += payload.length;
     expect(received).toBe(sent.length);
+  });
+
+  test('goes on when the client types its DetachKeys, which count only on a terminal', async () => {
+    const keys = { AttachStdin: true, DetachKeys: 'ctrl-x,q' };
+    const id = await create(['sleep', '100'], { ...keys, Tty: true });
+    const { socket, text } = await start(id);
+    socket.write('\x18q');
+    expect(await text()).toBe('');
+    expect(await stateOf(id)).toMatchObject({ Running: true, DetachKeys: btoa('\x18q') });
+    const piped = await start(await create(['cat'], keys));
+    piped.socket.end('\x18q');
+    expect(await piped.text()).toContain('\x18q');
+    const refused = await answerOf(post('/containers/web.1/exec', { Cmd: ['sh'], DetachKeys: 'ctrl-xy' }));
+    expect([refused.status, refused.body.message]).toEqual([400, expect.stringContaining('"ctrl-xy"')]);
   });
 
   test('that cannot start says so where Docker shows it', async () => {

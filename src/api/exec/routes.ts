@@ -1,10 +1,12 @@
 /** `docker exec`, in any container of the cluster. */
 
 import { randomBytes } from 'node:crypto';
+import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { channels } from '../../lib/byte-stream.ts';
 import type { Cancel } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
+import { parseDetachKeys, untilDetached } from '../../lib/detach-keys.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { writeTo } from '../../lib/write-to.ts';
 import type { CreateExecBody } from '../../model/api-types.ts';
@@ -23,6 +25,7 @@ import { hijack, pass } from '../upgrade.ts';
 import { Exec } from './exec.ts';
 
 interface CreateBody extends CreateExecBody {
+  readonly DetachKeys: string;
   readonly ConsoleSize: readonly number[];
 }
 
@@ -30,12 +33,12 @@ const createBody = object<CreateBody>(
   {
     ...{ Cmd: list(string), Env: list(string), User: string, WorkingDir: string, Privileged: boolean },
     ...{ Tty: boolean, AttachStdin: boolean, AttachStdout: boolean, AttachStderr: boolean },
-    ConsoleSize: list(unsigned),
+    ...{ DetachKeys: string, ConsoleSize: list(unsigned) },
   },
   {
     zero: {
       ...{ Cmd: [], Env: [], User: '', WorkingDir: '', Privileged: false, ConsoleSize: [] },
-      ...{ Tty: false, AttachStdin: false, AttachStdout: false, AttachStderr: false },
+      ...{ Tty: false, AttachStdin: false, AttachStdout: false, AttachStderr: false, DetachKeys: '' },
     },
   },
 );
@@ -52,7 +55,7 @@ const execsMax = 1_000;
 
 export function execRoutes(app: FastifyInstance, context: ApiContext): void {
   const { respond, clock } = context;
-  const execs = new Map<string, { readonly exec: Exec; readonly task: Task }>();
+  const execs = new Map<string, { readonly exec: Exec; readonly task: Task; readonly keys: readonly number[] }>();
 
   const known = (request: FastifyRequest) => {
     const found = execs.get(pathId(request));
@@ -84,19 +87,21 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
     const body = decodeBody(request.body, createBody);
     const task = findContainer(freshView(context), pathId(request));
     if (body.Cmd.length === 0) throw invalid('No exec command specified');
+    // No default: clients that watch for other keys themselves must be able to send Ctrl-P.
+    const keys = body.DetachKeys === '' ? [] : parseDetachKeys(body.DetachKeys);
     const [oldest] = [...execs.values()].filter(({ exec }) => exec.state === 'exited');
     if (execs.size >= execsMax && execs.delete(oldest?.exec.id ?? '') === false)
       throw new ClusterError('exhausted', `more than ${execsMax} commands run in containers`);
     const stream = await openStream(context, task);
     const attached = [...(body.AttachStdout ? [channels.output] : []), ...(body.AttachStderr ? [channels.errors] : [])];
     const exec = new Exec(randomBytes(32).toString('hex'), requestOf(task.id, body), stream, attached);
-    execs.set(exec.id, { exec, task });
+    execs.set(exec.id, { exec, task, keys });
     forgetLater(exec);
     return respond.json(reply, { Id: exec.id }, 201);
   });
 
   app.post('/exec/:id/start', async (request, reply) => {
-    const { exec, task } = known(request);
+    const { exec, task, keys } = known(request);
     const { Detach, ConsoleSize } = decodeBody(request.body, startBody);
     if (exec.state !== 'created') throw new ClusterError('conflict', `Error: Exec command ${exec.id} has already run`);
     const record = auditor(context, request, task);
@@ -106,7 +111,7 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
       else record('exec_detach', { execID: exec.id });
       forgetLater(exec);
     });
-    if (!Detach) return attach(exec, { reply, request, size: sizeOf(ConsoleSize) });
+    if (!Detach) return attach(exec, { reply, request, keys, size: sizeOf(ConsoleSize) });
     await exec.runAlone();
     return respond.empty(reply);
   });
@@ -118,7 +123,9 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
     return respond.empty(reply);
   });
 
-  app.get('/exec/:id/json', (request, reply) => respond.json(reply, convertExec(known(request).exec)));
+  app.get('/exec/:id/json', (request, reply) =>
+    respond.json(reply, convertExec(known(request).exec, known(request).keys)),
+  );
 }
 
 function requestOf(taskId: string, body: CreateBody): ExecRequest {
@@ -152,18 +159,21 @@ function detailsOf({ id, request: { user, privileged } }: Exec): Record<string, 
 }
 
 interface Attachment {
+  /** They detach the client from a terminal. */
+  readonly keys: readonly number[];
   readonly request: FastifyRequest;
   readonly reply: FastifyReply;
   readonly size: TerminalSize | undefined;
 }
 
-async function attach(exec: Exec, { request, reply, size }: Attachment): Promise<void> {
+async function attach(exec: Exec, { request, reply, keys, size }: Attachment): Promise<void> {
   const { terminal, input: wantsInput } = exec.request;
   const { input, output } = hijack(reply, { 'Content-Type': streamType(request, terminal) });
   const gone = new AbortController();
   const leave = () => {
     gone.abort();
     output.end();
+    input?.resume(); // unread input would keep the connection open
   };
   output.once('close', leave);
   const ended = exec.run(
@@ -174,16 +184,21 @@ async function attach(exec: Exec, { request, reply, size }: Attachment): Promise
     },
     size,
   );
+  const typed = (all: Readable) =>
+    terminal && keys.length > 0
+      ? Readable.from(untilDetached(all.iterator({ destroyOnReturn: false }), keys, () => {}))
+      : all;
   // EOF on stdin means a disconnect only with a TTY. Other clients half-close at once if they have
   // no input.
-  if (input !== undefined && wantsInput) void pass(input, (bytes) => exec.write(bytes)).then(() => terminal && leave());
+  if (input !== undefined && wantsInput)
+    void pass(typed(input), (bytes) => exec.write(bytes)).then(() => terminal && leave());
   else input?.resume();
   await ended;
   output.off('close', leave);
   output.end();
 }
 
-function convertExec({ id, request, attached, state, exitCode, pid }: Exec) {
+function convertExec({ id, request, attached, state, exitCode, pid }: Exec, keys: readonly number[]) {
   const [entrypoint = '', ...rest] = request.args;
   const { terminal: tty, privileged, user } = request;
   return {
@@ -196,7 +211,7 @@ function convertExec({ id, request, attached, state, exitCode, pid }: Exec) {
     OpenStdout: attached.includes(channels.output),
     CanRemove: state === 'exited',
     ContainerID: containerId(request.taskId),
-    DetachKeys: '',
+    DetachKeys: Buffer.from(keys).toString('base64'),
     Pid: pid,
   };
 }

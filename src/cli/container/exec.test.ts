@@ -7,9 +7,9 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { listen } from '../../api/index.ts';
 import { runContainer } from '../../api/testing/container.ts';
 import { TestApi } from '../../api/testing/fake-node.ts';
+import { parseDetachKeys, untilDetached } from '../../lib/detach-keys.ts';
 import type { World } from '../context.ts';
 import { runCommand } from '../testing/fake-daemon.ts';
-import { parseDetachKeys, untilDetached } from './detach-keys.ts';
 
 let folder: string;
 let api: TestApi;

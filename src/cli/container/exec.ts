@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
+import { defaultDetachKeys, parseDetachKeys } from '../../lib/detach-keys.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { collect } from '../options.ts';
+import { collect, reader } from '../options.ts';
 import { readEnvFiles } from '../service/env-file.ts';
-import { defaultDetachKeys, parseDetachKeys } from './detach-keys.ts';
 import { relay } from './relay.ts';
 
 interface Options {
@@ -27,7 +27,7 @@ export function define(command: Command, ctx: Context): void {
     .option(
       '--detach-keys <keys>',
       'The keys that leave a terminal',
-      parseDetachKeys,
+      reader(parseDetachKeys),
       parseDetachKeys(defaultDetachKeys),
     )
     .option('-e, --env <variable>', 'Set environment variables', collect)

@@ -1,11 +1,11 @@
 /** Connects standard input and output with a program that runs on another machine. */
 import type { Socket } from 'node:net';
 import { demultiplex } from '../../client/index.ts';
+import { untilDetached } from '../../lib/detach-keys.ts';
 import { writeTo } from '../../lib/write-to.ts';
 import type { TerminalSize } from '../../model/node-stream.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { untilDetached } from './detach-keys.ts';
 
 export class Detached extends CliError {}
 

@@ -1,5 +1,6 @@
 /** The keys that leave a program on a terminal without ending it. */
-import { InvalidArgumentError } from 'commander';
+import { invalid } from './errors.ts';
+import { quote } from './text.ts';
 
 export const defaultDetachKeys = 'ctrl-p,ctrl-q';
 
@@ -9,7 +10,7 @@ export function parseDetachKeys(text: string): readonly number[] {
     const control = /^ctrl-([a-z@[\\\]^_])$/i.exec(key)?.[1];
     if (control !== undefined) return control.toUpperCase().charCodeAt(0) & 0x1f;
     if (key.length === 1 && key <= '~') return key.charCodeAt(0);
-    throw new InvalidArgumentError(`unknown character '${key}'`);
+    throw invalid(`unknown character ${quote(key)} in the detach keys: give keys such as ${defaultDetachKeys}`);
   });
 }
 
