@@ -7,7 +7,7 @@ import { isRecord } from '../lib/record.ts';
 import { suggestion } from '../lib/suggestion.ts';
 import type { Data } from './document.ts';
 import { type Path, PathError } from './location.ts';
-import { fileShape, type Shape } from './schema.ts';
+import { extensions, fileShape, type Shape } from './schema.ts';
 
 /** Throws at the first invalid value. Unknown `x-…` keys are not validated. */
 export function checkFile(data: Data, { raw }: { readonly raw: boolean }): CheckedFile {
@@ -95,14 +95,23 @@ function conformMap(value: unknown, shape: Extract<Shape, { kind: 'map' }>, posi
   );
 }
 
+/** A misspelt or misplaced `x-exclusive` must not pass in silence. */
+function isFree(key: string, { path }: Position): boolean {
+  return key.startsWith('x-') && (path[0] !== 'services' || suggestion(key, Object.keys(extensions)) === undefined);
+}
+
 /** Leaves keys without a value out, e.g. `labels:` with nothing below it. */
 function conformObject(value: unknown, shape: Extract<Shape, { kind: 'object' }>, position: Position): unknown {
   if (!isRecord(value)) throw wrong(position, 'a mapping', value);
   const entries: [string, unknown][] = [];
   for (const [key, item] of Object.entries(value)) {
     const known = Object.hasOwn(shape.keys, key) ? shape.keys[key] : undefined;
-    if (item === null || (known === undefined && key.startsWith('x-'))) continue;
+    if (item === null || (known === undefined && isFree(key, position))) continue;
     const inner = { ...below(position, key), words: [...position.words, key] };
+    if (known === undefined && key.startsWith('x-')) {
+      position.ignored.add(inner.words.join('.'));
+      continue;
+    }
     if (known === undefined && !shape.open) {
       const meant = suggestion(key, Object.keys(shape.keys));
       const advice = meant === undefined ? '' : `: did you mean ${meant}?`;

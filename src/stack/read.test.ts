@@ -90,6 +90,13 @@ volumes: { data: }`);
     expect(warnings).toEqual(['Ignoring unsupported options: volumes.bind.selinux']);
   });
 
+  test('a misspelt or misplaced x- key of tscluster causes a warning, and others do not', async () => {
+    const { warnings } = await plan(
+      'services: { a: { image: busybox, x-mine: 1, x-exlusive: true, deploy: { x-exclusive: true } } }',
+    );
+    expect(warnings).toEqual(['Ignoring unsupported options: deploy.x-exclusive, x-exlusive']);
+  });
+
   test('a Windows path is a path, which no node has', async () => {
     const mounts = (volume: string) =>
       plan(`services: { a: { image: busybox, volumes: [${volume}] } }\nvolumes: { d: }`);

@@ -54,7 +54,7 @@ const fileUse = either(
 );
 
 const labelShapes = { duration, switch: boolean, list: texts, text };
-const extensions = Object.fromEntries(
+export const extensions = Object.fromEntries(
   Object.values(ownLabels).flatMap(({ stackKey, value }) =>
     stackKey?.startsWith('x-') ? [[stackKey, labelShapes[value.form]]] : [],
   ),
