@@ -1,16 +1,39 @@
 /** Volume messages between nodes and managers. Each node has its own data for a volume name. */
 import type { Labels } from './spec.ts';
 
+export interface VolumeUse {
+  /** The slot of the task, `web.1`. */
+  readonly usedBy: string;
+  /** Ms since the epoch. */
+  readonly usedAt: number;
+}
+
+/** The last use of a volume. */
+export interface VolumeUses extends VolumeUse {
+  /** The last use by each other slot, newest first. A backup job must not hide whose copy it is. */
+  readonly earlier?: readonly VolumeUse[];
+}
+
+export const earlierUsesMax = 8;
+
+/** Newest first. */
+export function usesOf({ usedBy, usedAt, earlier = [] }: VolumeUses): readonly VolumeUse[] {
+  return [{ usedBy, usedAt }, ...earlier];
+}
+
+export function usesAfter(use: VolumeUse, before: VolumeUses | undefined): VolumeUses {
+  const others = before === undefined ? [] : usesOf(before).filter(({ usedBy }) => usedBy !== use.usedBy);
+  // The oldest stays, however many jobs follow: it is the likeliest owner.
+  const earlier = others.length > earlierUsesMax ? others.toSpliced(-2, 1) : others;
+  return earlier.length === 0 ? use : { ...use, earlier };
+}
+
 /**
  * A plain volume, recorded on its node so that the scheduler can return tasks to their data.
  * Volumes that mount a file system are not recorded.
  */
-export interface KnownVolume {
+export interface KnownVolume extends VolumeUses {
   readonly name: string;
-  /** The slot whose task used it last, `web.1`. */
-  readonly usedBy: string;
-  /** Ms since the epoch. */
-  readonly usedAt: number;
 }
 
 /** Volume details that a node returns on request. */

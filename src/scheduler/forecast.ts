@@ -107,7 +107,7 @@ function anew(made: readonly Task[], present: readonly SlotTasks[]): Plan {
 
 function replicatedPlan(view: ClusterView, proposal: Proposal, present: readonly SlotTasks[]): Plan {
   const replicas = replicasOf(proposal.spec);
-  const { kept: staying, surplus } = rank(present, replicas);
+  const { kept: staying, surplus } = rank(present, proposal.spec, view);
   const taken = new Set(present.map(({ slot }) => slot));
   const slots: number[] = [];
   for (let slot = 1; staying.length + slots.length < replicas; slot++) if (!taken.has(slot)) slots.push(slot);

@@ -6,6 +6,7 @@ import { createControlApi } from '../manager/controlapi/index.ts';
 import { nginx, obedient, rests, World, worldOf } from '../manager/orchestrator/testing/world.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
+import type { KnownVolume } from '../model/volume.ts';
 import { dataNotes } from '../tasks/home.ts';
 import { ownsVolume } from '../tasks/volumes.ts';
 import { explainService } from './explain.ts';
@@ -27,13 +28,15 @@ const nodesOf = (world: World, id = 'db') => world.running(id).map(({ nodeId }) 
 const notes = (world: World) => dataNotes(world.store.view, world.get('db') ?? expect.fail());
 
 /** What the node reports. `world.node` forgets it. */
-async function keeps(world: World, id: string, usedBy = 'db.1', usedAt = 1) {
+async function reports(world: World, id: string, volumes: readonly KnownVolume[]) {
   await world.store.transact((tx) => {
-    const volumes = usedBy === '' ? [] : [{ name: 'data', usedBy, usedAt }];
     tx.update('node', { ...(tx.get('node', id) ?? expect.fail()), volumes });
   });
   await world.settle();
 }
+
+const keeps = (world: World, id: string, usedBy = 'db.1', usedAt = 1) =>
+  reports(world, id, usedBy === '' ? [] : [{ name: 'data', usedBy, usedAt }]);
 
 /** `db` runs on n1. Like a node of the first release, n1 reports no volumes. */
 async function running(change: Partial<ServiceSpec> = {}, others = ['n2']) {
@@ -158,6 +161,63 @@ describe('a task with its own volume', () => {
     expect(nodesOf(world)).toEqual(['n1']);
   });
 
+  test('waits without a task history for a node that has not reported the volume', async () => {
+    const world = await running();
+    await world.cluster(0);
+    await world.node('n1', { Availability: 'drain' });
+    await world.advance(day);
+    await world.node('n3');
+    expect(nodesOf(world)).toEqual([]);
+  });
+
+  test.each(['data', 'd{{.Task.Slot}}'])('outlasts a second replica, though it is restarting: %s', async (name) => {
+    const world = await running({ TaskTemplate: db(name) });
+    const [first] = world.running('db');
+    await world.spec('db', replicas(2));
+    await world.report(first?.id ?? '', TaskState.failed);
+    await world.spec('db', replicas(1));
+    await world.advance(day);
+    expect(world.running('db')).toMatchObject([{ slot: 1, nodeId: 'n1' }]);
+  });
+
+  test('is warned of the copy that a second replica left', async () => {
+    const world = await running();
+    await keeps(world, 'n2', 'db.2');
+    expect(notes(world).copies).toEqual([expect.stringContaining('node n2 has another copy')]);
+  });
+
+  test('finds its copy after a backup service has mounted the name on every node', async () => {
+    const world = await worldOf(2);
+    await reports(world, 'n1', [
+      { name: 'data', usedBy: 'save.n1', usedAt: 2, earlier: [{ usedBy: 'db.1', usedAt: 1 }] },
+    ]);
+    await keeps(world, 'n2', 'save.n2', 3);
+    await world.spec('db', specOf());
+    expect(nodesOf(world)).toEqual(['n1']);
+  });
+
+  test("is not drawn away from its copy by another service's volume that it also mounts", async () => {
+    const world = await worldOf(2);
+    await keeps(world, 'n1');
+    await reports(world, 'n2', [{ name: 'dumps', usedBy: 'other.1', usedAt: 2 }]);
+    const Mounts = ['dumps', 'data'].map((Source) => ({ Type: 'volume', Source, Target: `/${Source}` }) as const);
+    await world.spec('db', { TaskTemplate: { ContainerSpec: { Image: 'db:1', Mounts } } });
+    expect(nodesOf(world)).toEqual(['n1']);
+  });
+
+  test('does not start beside the task of a removed service of its name', async () => {
+    const world = await running();
+    await keeps(world, 'n1');
+    world.agent = (task) => (task.desired >= TaskState.shutdown ? undefined : obedient(task));
+    await world.removeService('db');
+    const { id } = await control(world).call('service.create', { spec: specOf() });
+    await world.settle();
+    expect(nodesOf(world, id)).toEqual([]);
+    world.agent = obedient;
+    await world.settle();
+    expect(nodesOf(world, id)).toEqual(['n1']);
+  });
+
   test('does not wait for the volume of a service that its constraints keep apart', async () => {
     const world = await worldOf(2);
     await keeps(world, 'n1', 'other.1');
@@ -265,6 +325,13 @@ test('a service is told once that it is tied to a node', async () => {
   const version = world.get(id)?.meta.version ?? 0;
   const spec = specOf({ TaskTemplate: db('data', {}, 'db:2') });
   expect(await control(world).call('service.update', { id, version, spec })).toEqual({ warnings: [] });
+});
+
+test('a service is told that a second replica gets none of its data, and ends the tie', async () => {
+  const world = await running();
+  const request = { id: 'db', version: world.get('db')?.meta.version ?? 0, spec: specOf(replicas(2)) };
+  const { warnings } = await control(world).call('service.update', request);
+  expect(warnings).toEqual([expect.stringContaining('no longer wait for their data')]);
 });
 
 describe('the preview of a node', () => {

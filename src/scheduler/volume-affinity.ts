@@ -82,14 +82,15 @@ export function wayHome(task: Task, context: HomeContext): { readonly info?: Nod
 
 /**
  * The task that this one would start beside, unasked, on the same files. A node that returns may
- * still run the task that this one was made to replace.
+ * still run the task that this one was made to replace, and the task of a removed service of the
+ * same name may still be stopping.
  */
 function otherWriter(view: ClusterView, task: Task, nodeId: string): Task | undefined {
   if (task.desired === TaskState.ready) return undefined;
   const isAsked = (other: Task) => task.handover === 'start-first' && task.replaces === other.id && isWanted(other);
-  return view
-    .tasksOfSlot(task.serviceId, task.slot)
-    .find((other) => other.nodeId === nodeId && isOnNode(other) && !isAsked(other));
+  return [...view.tasksOfNode(nodeId)].find(
+    (other) => other.serviceName === task.serviceName && other.slot === task.slot && isOnNode(other) && !isAsked(other),
+  );
 }
 
 function refusalText({ spec, status }: Node, refusal: FilterName): string {

@@ -9,7 +9,7 @@ import { ownLabels } from '../model/service-labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
-import type { KnownVolume } from '../model/volume.ts';
+import { type KnownVolume, usesOf } from '../model/volume.ts';
 import { displayName, hostnameOf } from './name.ts';
 import { currentTask, slotsOf } from './slot.ts';
 import { isLive, isLost, isOnNode, isPending, isRunningOn } from './task.ts';
@@ -35,9 +35,7 @@ export function homesOf(view: ClusterView, task: Task, spec: ServiceSpec): reado
   return [
     // The nodes' reports may lag behind the slot's history.
     ...volumes.flatMap((volume) => lastNodeOfSlot(view, task, volume).map((nodeId) => ({ nodeId, volume, isOwn }))),
-    ...volumes.flatMap((volume) =>
-      keepersOf(view, task, volume, isOwn).map(({ id }) => ({ nodeId: id, volume, isOwn })),
-    ),
+    ...reportedHomes(view, task, volumes, isOwn),
   ];
 }
 
@@ -67,17 +65,17 @@ function lastNodeOfSlot(view: ClusterView, task: Task, name: string): readonly s
 }
 
 /**
- * The nodes that report the volume: the slot's copies first, then the last used. A task that owns
- * the name also takes another service's copy, unless its constraints keep the two apart.
+ * The nodes that report one of the volumes: where the slot was last, then the last used. A task
+ * that owns the name also takes another service's copy, unless its constraints keep the two apart.
  */
-function keepersOf(view: ClusterView, task: Task, name: string, isOwn: boolean): readonly Node[] {
+function reportedHomes(view: ClusterView, task: Task, names: readonly string[], isOwn: boolean): readonly Home[] {
   const slot = displayName(task, undefined);
-  return copiesOf(view, name)
-    .filter(
-      ({ node, usedBy }) => usedBy === slot || (isOwn && constraintsMatch(task.spec.Placement?.Constraints, node)),
-    )
-    .sort((one, other) => Number(other.usedBy === slot) - Number(one.usedBy === slot) || other.usedAt - one.usedAt)
-    .map(({ node }) => node);
+  return names
+    .flatMap((name) => copiesOf(view, name))
+    .map((copy) => ({ ...copy, ownAt: usesOf(copy).find(({ usedBy }) => usedBy === slot)?.usedAt ?? -1 }))
+    .filter(({ node, ownAt }) => ownAt >= 0 || (isOwn && constraintsMatch(task.spec.Placement?.Constraints, node)))
+    .sort((one, other) => other.ownAt - one.ownAt || other.usedAt - one.usedAt)
+    .map(({ node, name }) => ({ nodeId: node.id, volume: name, isOwn }));
 }
 
 export function copiesOf(view: ClusterView, name: string): (KnownVolume & { readonly node: Node })[] {
@@ -132,19 +130,21 @@ export interface SpareCopy {
   readonly node: Node;
 }
 
-/** A copy that a slot of another service, or another replica, used last is theirs. */
+/** A copy that only other services used is theirs, while one of them exists. */
 export function spareCopies(
   view: ClusterView,
   { spec }: Service,
   { task, node: home }: SlotData,
 ): readonly SpareCopy[] {
-  const slot = displayName(task, undefined);
-  const isSpare = (usedBy: string) => usedBy === slot || view.serviceByName(usedBy.split('.')[0] ?? '') === undefined;
+  const isSpare = (copy: KnownVolume) => {
+    const users = usesOf(copy).map(({ usedBy }) => usedBy.split('.')[0] ?? '');
+    return users.includes(spec.Name) || users.every((name) => view.serviceByName(name) === undefined);
+  };
   return ownVolumes(view, task, spec).flatMap((volume) => {
     const copies = copiesOf(view, volume);
     // A node reports a new volume some seconds after its task began.
     if (!isOnNode(task) && !copies.some(({ node }) => node.id === home.id)) return [];
-    const spares = copies.filter(({ node, usedBy }) => node.id !== home.id && isSpare(usedBy));
+    const spares = copies.filter((copy) => copy.node.id !== home.id && isSpare(copy));
     return spares.map(({ node }) => ({ task, volume, home, node }));
   });
 }

@@ -1,18 +1,29 @@
 /** Which slots of a replicated service stay when it has fewer replicas. Pure. */
+import { replicasOf } from '../model/defaults.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import type { ClusterView } from '../model/view.ts';
 import type { SlotTasks } from './slot.ts';
+import { ownsVolume } from './volumes.ts';
 
 /**
  * Swarm's order. Slots that run come first, then the lower numbers. Each slot counts the slots
  * before it on its node, and the lowest counts stay: so the fullest node loses tasks first, and a
  * slot without a node goes before all others.
+ *
+ * Slots with data of their own are not interchangeable. The lowest numbers stay, whether they run
+ * or not, because a new deployment of the service has these numbers, too.
  */
 export function rank(
   slots: readonly SlotTasks[],
-  replicas: number,
+  spec: ServiceSpec,
+  view: ClusterView,
 ): { readonly kept: readonly SlotTasks[]; readonly surplus: readonly SlotTasks[] } {
+  const replicas = replicasOf(spec);
   if (slots.length <= replicas) return { kept: slots, surplus: [] };
+  const byNumber = slots.toSorted((one, other) => Number(one.slot) - Number(other.slot));
+  if (ownsVolume(view, spec)) return { kept: byNumber.slice(0, replicas), surplus: byNumber.slice(replicas) };
   const runs = ({ running }: SlotTasks) => Number(running !== undefined);
-  const ordered = [...slots].sort((one, other) => runs(other) - runs(one) || Number(one.slot) - Number(other.slot));
+  const ordered = byNumber.sort((one, other) => runs(other) - runs(one));
   const perNode = new Map<string, number>();
   const ranked = ordered.map((slot) => {
     if (slot.nodeId === '') return { slot, index: Number.POSITIVE_INFINITY };

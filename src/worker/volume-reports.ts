@@ -1,5 +1,6 @@
 /** Reports this node's plain volumes to the managers, and answers their requests about volumes. */
 import type { Clock } from '../lib/clock.ts';
+import { defined } from '../lib/defined.ts';
 import { messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { AgentMessage } from '../model/assignment.ts';
@@ -52,7 +53,7 @@ export class VolumeReports {
     try {
       const plain = (await volumes.list(false)).filter((one) => isPlainVolume(one) && one.taskId === undefined);
       const known: readonly KnownVolume[] = plain
-        .map(({ name, usedBy, usedAt }) => ({ name, usedBy, usedAt }))
+        .map(({ name, usedBy, usedAt, earlier }) => ({ name, usedBy, usedAt, ...defined({ earlier }) }))
         .sort((one, other) => other.usedAt - one.usedAt)
         .slice(0, knownVolumesMax);
       const text = JSON.stringify(known);

@@ -73,6 +73,21 @@ test('a drain names the data beforehand and when it begins, and the task returns
   expect(await rowsOn(home)).toBe('first\n');
 });
 
+test('it finds its data when it is created again after a job has mounted the name elsewhere', async () => {
+  const mount = '--stop-grace-period 0s --mount source=data,target=/data busybox';
+  for (const { name } of [home, other])
+    await ok(
+      `service create --name save-${name} --mode replicated-job --constraint node.hostname==${name} ${mount} true`,
+    );
+  await ok('service rm save-n2 save-n3');
+  await eventually(warnings).toContain(`node ${other.name} has another copy`);
+  await ok('service rm db');
+  await ok(`service create -d --name db ${mount} sleep 1d`);
+  expect(await rowsOn(home)).toBe('first\n');
+  await eventually(async () => (await cli(`volume rm --node ${other.name} data`)).code).toBe(0);
+  await eventually(warnings).toBe('');
+});
+
 test('its owner starts it empty, is warned of two copies, and returns to the old one', async () => {
   await ok(`node update --availability drain ${home.name}`);
   await eventually(warnings).toContain('task move --without-data db.1');

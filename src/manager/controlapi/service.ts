@@ -146,9 +146,14 @@ export function updateWarnings(tx: Transaction, spec: ServiceSpec): string[] {
   ];
 }
 
-/** Said once: when a service gets a volume that its tasks wait for. */
+/** Said once: when a service gets a volume that its tasks wait for, and when replicas end that. */
 export function tieNotice(tx: Transaction, spec: ServiceSpec, before?: ServiceSpec): string[] {
-  if (!waitsForData(tx, spec) || (before !== undefined && waitsForData(tx, before))) return [];
+  const isTied = waitsForData(tx, spec);
+  if (isTied === (before !== undefined && waitsForData(tx, before))) return [];
+  if (!isTied) {
+    const shares = `the replicas of ${spec.Name} now share a volume name: each node has its own files under it, and the tasks no longer wait for their data. A database needs one replica, or {{.Task.Slot}} in the name`;
+    return waitsForData(tx, { ...spec, Mode: { Replicated: { Replicas: 1 } } }) ? [shares] : [];
+  }
   return [
     `service ${spec.Name} is tied to a node by its volume: while that node is down, drained or full, its task waits. If the files may be lost, set --failover-delay (x-failover-delay in a stack file)`,
   ];

@@ -37,9 +37,9 @@ export function decideReap(tasks: readonly Task[], service: Service | undefined,
   if (max < 0) return unwanted;
   const excess = Math.max(0, history.length - max);
   const evidence = evidenceOf(history, service);
-  // Until a later task runs, only this one knows the node that a user chose for the data.
+  // Until a later task runs, this may be the only record of the node with the data.
   const home = history.findLast(showsHome);
-  const isNeeded = (task: Task) => evidence.has(task) || (task === home && task.movesTo !== undefined);
+  const isNeeded = (task: Task) => evidence.has(task) || (task === home && hasNamedVolume(task.spec));
   const old = history.slice(0, -1).filter((task) => isHistory(task) && !isNeeded(task));
   return [...unwanted, ...old.slice(0, excess)];
 }
@@ -64,12 +64,15 @@ function evidenceOf(history: readonly Task[], service: Service): ReadonlySet<Tas
  * volume has the same delay, because its node may not have reported it yet.
  */
 export function quarantinedUntil({ attachments = [], status, meta, spec, serviceLabels }: Task): number {
-  const hasVolume = spec.ContainerSpec.Mounts?.some(({ Type, Source }) => Type === 'volume' && Source) === true;
   const mayHoldLease = status.state === TaskState.orphaned && isExclusive(serviceLabels);
   return Math.max(
-    (attachments.length > 0 || hasVolume) && isTerminal(status.state) ? meta.updatedAt + quarantineMs : 0,
+    (attachments.length > 0 || hasNamedVolume(spec)) && isTerminal(status.state) ? meta.updatedAt + quarantineMs : 0,
     mayHoldLease ? meta.updatedAt + leaseWaitMs(spec) : 0,
   );
+}
+
+function hasNamedVolume({ ContainerSpec }: Task['spec']): boolean {
+  return ContainerSpec.Mounts?.some(({ Type, Source }) => Type === 'volume' && Source) === true;
 }
 
 export class ReaperLoop implements LeaderLoop {

@@ -3,7 +3,7 @@ import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { AssignedTask } from '../../model/assignment.ts';
 import type { NodeDescription } from '../../model/objects.ts';
-import type { VolumeFacts } from '../../model/volume.ts';
+import { usesAfter, type VolumeFacts } from '../../model/volume.ts';
 import { withoutPasswords } from '../../model/volume-options.ts';
 import { displayName } from '../../tasks/name.ts';
 import { volumesOf } from '../../tasks/volumes.ts';
@@ -35,7 +35,8 @@ export class MemoryVolumes implements NodeVolumes {
       );
       const now = clock.now();
       const before = this.#volumes.get(name) ?? { name, labels, options: Object.fromEntries(options), createdAt: now };
-      this.#volumes.set(name, { ...before, usedBy: displayName(task, undefined), usedAt: now });
+      const uses = usesAfter({ usedBy: displayName(task, undefined), usedAt: now }, this.#volumes.get(name));
+      this.#volumes.set(name, { ...before, ...uses });
     }
     this.#used.set(
       task.id,

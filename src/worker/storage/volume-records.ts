@@ -7,7 +7,7 @@ import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Labels } from '../../model/spec.ts';
-import { anonymousLabel, type VolumeFacts } from '../../model/volume.ts';
+import { anonymousLabel, usesAfter, type VolumeFacts, type VolumeUse, type VolumeUses } from '../../model/volume.ts';
 import {
   describeFileSystem,
   describePlugin,
@@ -32,8 +32,6 @@ export interface VolumeRecord extends VolumeKind {
   readonly createdAt?: number;
 }
 
-type LastUse = Pick<VolumeFacts, 'usedBy' | 'usedAt'>;
-
 export class VolumeRecords {
   readonly #directory: string;
 
@@ -53,9 +51,9 @@ export class VolumeRecords {
     return writeAtomically(join(this.#directory, record.name, 'volume.json'), JSON.stringify(record));
   }
 
-  /** Losing it in a power cut costs nothing but the order in which nodes are asked for the data. */
-  writeUse(name: string, use: LastUse): Promise<void> {
-    return writeAtomically(join(this.#directory, name, 'used.json'), JSON.stringify(use), { durable: false });
+  async writeUse(name: string, use: VolumeUse): Promise<void> {
+    const path = join(this.#directory, name, 'used.json');
+    await writeAtomically(path, JSON.stringify(usesAfter(use, await readJson(path))));
   }
 
   /** Without sizes. Anonymous volumes come last, so that a full list loses them first. */
@@ -69,7 +67,7 @@ export class VolumeRecords {
       const { type, device, options: o } = fileSystem ?? {};
       const options = shownOptions(plugin?.options ?? defined({ type, device, o: o || undefined }));
       const createdAt = record.createdAt ?? (await stat(join(this.#directory, name))).birthtimeMs;
-      const last = await readJson<LastUse>(join(this.#directory, name, 'used.json'));
+      const last = await readJson<VolumeUses>(join(this.#directory, name, 'used.json'));
       const more = defined({ driver: plugin?.driver, taskId });
       found.push({ name, labels, options, usedBy: '', usedAt: createdAt, createdAt, ...more, ...last });
     }

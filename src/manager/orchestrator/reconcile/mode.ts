@@ -13,10 +13,9 @@ import type { Intent } from './slot.ts';
 
 /** Slots without an entry need no action. */
 type Intents = ReadonlyMap<Slot, Intent>;
-type Nodes = Pick<ClusterView, 'get' | 'list'>;
 
-export function decideService(service: Service, tasks: Iterable<Task>, nodes: Nodes): Intents {
-  return isGlobal(service) ? decideGlobal(service, tasks, nodes) : decideReplicated(service, tasks, nodes);
+export function decideService(service: Service, tasks: Iterable<Task>, view: ClusterView): Intents {
+  return isGlobal(service) ? decideGlobal(service, tasks, view) : decideReplicated(service, tasks, view);
 }
 
 /** The intent for a slot that has tasks. Undefined: the whole service must be reconciled. */
@@ -26,11 +25,12 @@ export function intentAt(service: Service, slot: Slot, node: Node | undefined): 
 }
 
 /** As many slots as replicas: those with tasks first, then the lowest free numbers. */
-function decideReplicated(service: Service, tasks: Iterable<Task>, nodes: Nodes): Intents {
+function decideReplicated(service: Service, tasks: Iterable<Task>, view: ClusterView): Intents {
   const replicas = replicasOf(service.spec);
   const { kept, surplus } = rank(
-    slotsOf(tasks, (id) => nodes.get('node', id)),
-    replicas,
+    slotsOf(tasks, (id) => view.get('node', id)),
+    service.spec,
+    view,
   );
   const intents = new Map<Slot, Intent>(surplus.map(({ slot }) => [slot, 'remove']));
   for (const { slot } of kept) intents.set(slot, 'keep');
@@ -43,13 +43,13 @@ function decideReplicated(service: Service, tasks: Iterable<Task>, nodes: Nodes)
 }
 
 /** One task on every node that fits. The slots are nodes, so the tasks never move. */
-function decideGlobal(service: Service, tasks: Iterable<Task>, nodes: Nodes): Intents {
+function decideGlobal(service: Service, tasks: Iterable<Task>, view: ClusterView): Intents {
   const intents = new Map<Slot, Intent>();
   for (const task of tasks) {
     const slot = slotOf(task);
-    if (isKept(task) && !intents.has(slot)) intents.set(slot, globalIntent(service, nodes.get('node', String(slot))));
+    if (isKept(task) && !intents.has(slot)) intents.set(slot, globalIntent(service, view.get('node', String(slot))));
   }
-  for (const node of nodes.list('node')) {
+  for (const node of view.list('node')) {
     if (!intents.has(node.id) && globalIntent(service, node) === 'keep') intents.set(node.id, 'keep');
   }
   return intents;
