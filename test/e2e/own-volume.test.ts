@@ -113,3 +113,18 @@ test('removing its node names the data, and ends the wait', async () => {
   );
   expect(await rowsOn(other)).toBe('');
 });
+
+test('a restored manager knows where the data of a service without tasks is', async () => {
+  const file = `${hosts.dir}/cluster.backup`;
+  await write('third');
+  await ok('service scale db=0');
+  await ok(`node update --availability pause ${other.name}`);
+  const token = await ok('join-token --quiet manager');
+  await ok(`backup ${file}`);
+  await ok('leave --force');
+  await manager.ok(['restore', '--advertise-addr', manager.address, file], token);
+  await ok('service scale -d db=1');
+  await eventually(warnings).toContain(`db.1 is waiting for node ${other.name}`);
+  await eventually(async () => (await cli(`node update --availability active ${other.name}`)).code).toBe(0);
+  expect(await rowsOn(other)).toBe('third\n');
+});
