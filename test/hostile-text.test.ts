@@ -292,7 +292,10 @@ const agentMessages: { readonly [K in AgentMessage['kind']]: Extract<AgentMessag
   lease: { kind: 'lease', askedAt: 1, held: ['t0'], wanted: ['t0'] },
   status: { kind: 'status', reports: [{ taskId: 't0', status }] },
   networkAck: { kind: 'networkAck', version: 1, problems: [{ serviceId: 'web', networkId: 'app', message: 'no' }] },
-  volumes: { kind: 'volumes', volumes: [{ name: 'data', usedBy: 'web.1', usedAt: 1 }] },
+  volumes: {
+    kind: 'volumes',
+    volumes: [{ name: 'data', usedBy: 'web.1', usedAt: 1, earlier: [{ usedBy: 'db.1', usedAt: 0 }] }],
+  },
   unusedImages: { kind: 'unusedImages', names: ['docker.io/library/nginx:1'] },
   reply: { kind: 'reply', id: 'r', reply: { error: 'no' } },
   log: {

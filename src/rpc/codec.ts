@@ -14,7 +14,7 @@ import { parseAddress } from '../model/ip.ts';
 import type { LogPart } from '../model/log-read.ts';
 import { type FromNode, healthResultsMax, processesMax, type ToNode } from '../model/node-stream.ts';
 import { usageStepsMax } from '../model/usage.ts';
-import { anonymousVolumesMax, knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
+import { anonymousVolumesMax, earlierUsesMax, knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
 import type { Group, IssueRequest, LogsAsk, LogsMessage, RaftJoinRequest } from './port.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -143,7 +143,8 @@ const line = shape({ taskId: text, time: timeText, text, stream: (value) => valu
 
 const networkProblem = shape({ serviceId: optional(short), networkId: optional(short), message: short });
 
-const knownVolume = { name: short, usedBy: short, usedAt: timestamp };
+const volumeUse = { usedBy: short, usedAt: timestamp };
+const knownVolume = { name: short, ...volumeUse, earlier: optional(list(shape(volumeUse), earlierUsesMax)) };
 const volumeFacts = shape({
   ...{ ...knownVolume, createdAt: timestamp, labels: dictionary(text), options: dictionary(text) },
   sizeBytes: optional(whole),
