@@ -4,8 +4,9 @@ import { VirtualClock } from '../lib/testing/virtual-clock.ts';
 import type { AgentMessage } from '../model/assignment.ts';
 import type { NetworkSet, NetworkState, PeerRecord } from '../model/network.ts';
 import type { NetworkProblem } from '../model/objects.ts';
+import type { ProblemSource } from './executor/port.ts';
 import { NetworkInbox } from './network-inbox.ts';
-import { NodeNetworks } from './node-networks.ts';
+import { NodeNetworks, noVersion } from './node-networks.ts';
 
 function peer(number: number, underlay = '10.0.0.1'): PeerRecord {
   return {
@@ -119,7 +120,7 @@ class SlowNetworks {
   }
 }
 
-function nodeNetworks() {
+function nodeNetworks(others: readonly ProblemSource[] = []) {
   const clock = new VirtualClock();
   const networks = new SlowNetworks();
   const sent: AgentMessage[] = [];
@@ -130,7 +131,7 @@ function nodeNetworks() {
     networks,
     sent,
     versions,
-    applier: new NodeNetworks({ driver: networks, clock, log: silentLog, send }),
+    applier: new NodeNetworks({ driver: networks, others, clock, log: silentLog, send }),
   };
 }
 
@@ -164,6 +165,7 @@ describe('node networks', () => {
     networks.problems([{ message: 'x'.repeat(2_000) }]);
     expect(sent.pop()).toMatchObject({ problems: [{ message: 'x'.repeat(500) }] });
     expect(sent).toEqual([
+      { kind: 'networkAck', version: noVersion, problems: [taken] },
       { kind: 'networkAck', version: 1, problems: [taken] },
       { kind: 'networkAck', version: 1, problems: [] },
     ]);
@@ -195,7 +197,7 @@ describe('node networks', () => {
     await clock.runUntilIdle();
     networks.finish([refused]);
     await clock.runUntilIdle();
-    expect(sent).toEqual([]);
+    expect(sent.splice(0)).toEqual([{ kind: 'networkAck', version: noVersion, problems: [refused] }]);
     inPlace = networks.applied.at(-1);
     networks.problems([]);
     expect(sent.splice(0)).toEqual([{ kind: 'networkAck', version: 1, problems: [] }]);
@@ -214,7 +216,16 @@ describe('node networks', () => {
     await clock.runUntilIdle();
     networks.finish([refused]);
     await clock.runUntilIdle();
-    expect(sent).toEqual([]);
+    expect(sent).toEqual([taken, refused].map((one) => ({ kind: 'networkAck', version: noVersion, problems: [one] })));
+  });
+
+  test('a new session learns of a hanging disk although the driver hangs too', async () => {
+    const problems = [{ message: 'manager n1 waits for its disk' }];
+    const { clock, sent, applier } = nodeNetworks([{ problems: () => problems, onProblems: () => {} }]);
+    applier.reset();
+    applier.add(full());
+    await clock.runUntilIdle();
+    expect(sent).toEqual([{ kind: 'networkAck', version: noVersion, problems }]);
   });
 
   test('a state that could not be applied is tried again', async () => {

@@ -17,7 +17,7 @@ import { NetworkInbox } from './network-inbox.ts';
 export interface NodeNetworksOptions {
   /** Absent: every state counts as applied at once. */
   readonly driver: NetworkStateDriver | undefined;
-  /** Log forwarding problems, reported together with the network problems. */
+  /** Problems of disks and log servers, reported together with the network problems. */
   readonly others?: readonly ProblemSource[];
   readonly clock: Clock;
   readonly log: Log;
@@ -32,6 +32,8 @@ export interface AppliedNetworks {
 
 /** A state whose `apply` threw is tried again after this. */
 const retryMs = 1_000;
+/** Reports problems and acknowledges nothing. Every release ignores this version, but refuses 0. */
+export const noVersion = Number.MAX_SAFE_INTEGER;
 
 export class NodeNetworks {
   readonly #options: NodeNetworksOptions;
@@ -43,7 +45,7 @@ export class NodeNetworks {
   /** The last state passed to the driver in this session, applied or not. */
   #handedOver: NetworkState | undefined;
   /** The last version applied in this session. */
-  #applied = 0;
+  #applied = noVersion;
   #stopped = false;
   #problems: readonly NetworkProblem[] = [];
   #latest: AppliedNetworks | undefined;
@@ -68,9 +70,11 @@ export class NodeNetworks {
   reset(): void {
     this.#session += 1;
     this.#handedOver = undefined;
-    this.#applied = 0;
+    this.#applied = noVersion;
     this.#inbox.reset();
     this.#waiting = false;
+    // A disk that hangs can hold up the driver, so its report must not wait for that.
+    if (this.#options.others?.some((other) => other.problems().length > 0)) this.#acknowledge(this.#problems);
   }
 
   /** Returns false on a gap. */
@@ -119,7 +123,6 @@ export class NodeNetworks {
     const all = boundedProblems([...this.#inbox.problems(), ...problems, ...others]);
     const state = this.#handedOver ?? this.#latest?.state;
     this.#latest = state && { state, problems: all };
-    if (this.#applied === 0 || this.#stopped) return; // nothing of this session is in place
-    this.#options.send({ kind: 'networkAck', version: this.#applied, problems: all });
+    if (!this.#stopped) this.#options.send({ kind: 'networkAck', version: this.#applied, problems: all });
   }
 }

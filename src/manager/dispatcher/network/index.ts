@@ -121,8 +121,8 @@ export class Networks {
   }
 
   acknowledged(nodeId: string, version: number, problems: readonly NetworkProblem[]): void {
-    if (version < 1 || version > this.#feed.versionOf(nodeId)) return; // not sent in this session
-    this.#gate.acknowledged(nodeId, version);
+    // A node that has applied nothing in this session reports with a version that was never sent.
+    if (version <= this.#feed.versionOf(nodeId)) this.#gate.acknowledged(nodeId, version);
     this.#note(nodeId, problems);
   }
 

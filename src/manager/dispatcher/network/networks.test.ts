@@ -462,6 +462,15 @@ describe('acknowledgements', () => {
     expect(sentState(n1)).toBe(TaskState.running);
   });
 
+  test('bring problems also from a node that has applied nothing in its session', async () => {
+    const cluster = await twoTasks();
+    const [n1] = await connected(cluster);
+    const problems = [{ message: 'manager n1 waits for its disk' }];
+    n1.left.send({ kind: 'networkAck', version: Number.MAX_SAFE_INTEGER, problems });
+    await cluster.clock.advance(10);
+    expect(cluster.store.view.get('node', 'n1')?.networkProblems).toEqual(problems);
+  });
+
   test('bring problems, which are stored once, bounded in pace and length, and cleared when they are gone', async () => {
     const cluster = await twoTasks();
     const [n1] = await connected(cluster);
