@@ -1,4 +1,4 @@
-import { mkdtemp, readFile, rm, stat } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
@@ -51,6 +51,17 @@ describe('on disk', () => {
     expect(unlockIdentity(found, ` ${manager.unlock?.key}\n`)).toEqual(manager);
     expect(() => unlockIdentity(found, newUnlockKey(random))).toThrow('invalid key provided');
   });
+
+  test.each([/(caPem.*?)MI/, /(certPem.*?)MI/, /(keyPem.*?)MI/, /(mana)ge/, /(listen)Ad/, /(data)Ke/])(
+    'damage at %s is refused with the file and the step',
+    async (place) => {
+      const directory = await mkdtemp(join(tmpdir(), 'identity-'));
+      onTestFinished(() => rm(directory, { recursive: true }));
+      const path = join(directory, 'identity.json');
+      await writeFile(path, JSON.stringify(identity('manager')).replace(place, '$1XX'));
+      await expect(new IdentityStore(path).load()).rejects.toThrow(`${path} is damaged: move identity.json aside`);
+    },
+  );
 
   test('A3 A11 A14: without autolock nothing is sealed, and of a worker never', () => {
     const manager = identity('manager', { unlock: { key: '', version: 9 } });

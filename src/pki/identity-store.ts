@@ -4,6 +4,7 @@
  * without its certificate, or only one of two keys sealed.
  */
 
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFile, rm } from 'node:fs/promises';
 import { writeAtomically } from '../lib/atomic-file.ts';
 import { ClusterError } from '../lib/errors.ts';
@@ -38,7 +39,7 @@ export class IdentityStore {
     }
     const parsed = parse(text);
     refuseNewer(this.#path, parsed?.format, 1);
-    if (parsed?.format !== 1 || (parsed.raft !== undefined && !Array.isArray(parsed.raft.dataKeys))) {
+    if (parsed?.format !== 1 || !isWhole(parsed)) {
       throw new ClusterError('failed_precondition', `${this.#path} is damaged: ${lostIdentityAdvice}`);
     }
     return parsed;
@@ -52,6 +53,19 @@ export class IdentityStore {
 
   remove(): Promise<void> {
     return this.#writes.run(() => rm(this.#path, { force: true }));
+  }
+}
+
+/** Damage inside a name or a key leaves the file valid JSON. */
+function isWhole({ caPem, certPem, keyPem, sealed, raft, ...rest }: StoredIdentity): boolean {
+  const lists = [rest.managers, ...(raft ? [raft.dataKeys, raft.members] : [])];
+  if (!lists.every(Array.isArray) || typeof rest.listenAddr !== 'string' || typeof rest.advertiseAddr !== 'string')
+    return false;
+  try {
+    const [own, root] = [new X509Certificate(certPem), new X509Certificate(caPem)];
+    return root.ca && (sealed !== undefined || own.checkPrivateKey(createPrivateKey(keyPem)));
+  } catch {
+    return false;
   }
 }
 
