@@ -36,6 +36,9 @@ export async function syncHost(kernel: Kernel, plan: HostPlan, before: Namespace
     await removeEntries(kernel, undefined, changes);
     return { observed: wanted, isCertain: true, problems };
   } catch (error) {
+    // A host that became a new node still has its old address, which no route accepts as gateway.
+    const ip = changes.removed.ip.filter((line) => line.startsWith('addr '));
+    await removeEntries(kernel, undefined, { removed: { ip, bridge: [] } }).catch(() => {});
     return { observed, isCertain: false, problems: [...problems, { message: `routes: ${messageOf(error)}` }] };
   }
 }
