@@ -19,7 +19,7 @@ export async function writeAtomically(
   data: string | Uint8Array | AsyncIterable<Uint8Array>,
   { durable = true, shared = false }: WriteOptions = {},
 ): Promise<void> {
-  const made = shared ? undefined : await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+  const made = shared ? undefined : await makeFolder(dirname(path), 0o700);
   // With a fixed name, the next write removes what a crash left. But others could put a link there.
   const draft = shared ? `${path}.${newId(realRandom)}.new` : `${path}.new`;
   const file = await open(draft, shared ? 'wx' : 'w', 0o600);
@@ -39,6 +39,19 @@ export async function writeAtomically(
   // A name is stored in its folder, also that of a folder that was just made.
   const top = resolve(dirname(made ?? path));
   for (let name = resolve(path); name !== top; name = dirname(name)) await syncFolder(dirname(name));
+}
+
+/** Makes a folder with its parents, and returns the first one that was missing. */
+export async function makeFolder(path: string, mode = 0o777): Promise<string | undefined> {
+  try {
+    return await mkdir(path, { recursive: true, mode });
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || dirname(path) === path) throw error;
+    // With `recursive`, Node.js reports a full or read-only disk as ENOENT.
+    const made = await makeFolder(dirname(path), mode);
+    await mkdir(path, { mode });
+    return made ?? path;
+  }
 }
 
 export async function syncFolder(path: string): Promise<void> {

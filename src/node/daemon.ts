@@ -4,10 +4,11 @@
  */
 
 import { existsSync } from 'node:fs';
-import { chmod, mkdir } from 'node:fs/promises';
+import { chmod } from 'node:fs/promises';
 import { arch, cpus, release, totalmem } from 'node:os';
 import { dirname, join } from 'node:path';
 import { apiLabel, assertUnused, createApi, listen, RemoteListener } from '../api/index.ts';
+import { makeFolder } from '../lib/atomic-file.ts';
 import { deferred } from '../lib/deferred.ts';
 import { defined } from '../lib/defined.ts';
 import { ClusterError } from '../lib/errors.ts';
@@ -73,14 +74,14 @@ interface Start {
 
 async function startParts(options: DaemonOptions, { parts, log, halts, end }: Start): Promise<void> {
   await assertUnused(options.socket); // before anything is touched that the other one uses
-  await mkdir(options.dataDir, { recursive: true, mode: 0o711 });
+  await makeFolder(options.dataDir, 0o711);
   parts.add(await openDataDir(options.dataDir));
   for (const line of checkPrograms({ hasContainerd: existsSync(options.containerd) })) log.warn(line);
   for (const line of optionWarnings(options)) log.warn(line);
   await warnOfPrivateMounts(log);
-  await mkdir(dirname(options.socket), { recursive: true });
+  await makeFolder(dirname(options.socket));
   const workerDir = join(options.dataDir, 'worker');
-  await mkdir(workerDir, { recursive: true });
+  await makeFolder(workerDir);
   await chmod(workerDir, 0o700); // below are setuid files of containers
 
   const network = createNetworkDriver({

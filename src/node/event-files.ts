@@ -1,5 +1,6 @@
-import { appendFile, mkdir, readdir, rm, stat } from 'node:fs/promises';
+import { appendFile, readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
+import { makeFolder } from '../lib/atomic-file.ts';
 import { messageOf } from '../lib/errors.ts';
 import type { SegmentFiles } from '../manager/events/segments.ts';
 import { readOrUndefined } from '../worker/storage/files.ts';
@@ -9,7 +10,7 @@ export function eventFiles(directory: string): SegmentFiles {
   const pathOf = (name: number) => join(directory, `${name}.jsonl`);
   return {
     async list() {
-      await mkdir(directory, { recursive: true, mode: 0o700 });
+      await makeFolder(directory, 0o700);
       const names = (await readdir(directory))
         .flatMap((file) => /^([1-9]\d*)\.jsonl$/.exec(file)?.[1] ?? [])
         .map(Number);

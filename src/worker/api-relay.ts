@@ -4,9 +4,10 @@
  * process that outlives daemons, and passes each connection on to the current one. It runs only
  * while a task of this node has that mount.
  */
-import { mkdir, readlink, realpath, rename, rm, symlink } from 'node:fs/promises';
+import { readlink, realpath, rename, rm, symlink } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { basename, dirname, join, resolve } from 'node:path';
+import { makeFolder } from '../lib/atomic-file.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
 import { runApart } from './run.ts';
@@ -72,7 +73,7 @@ export class ApiRelay {
     if (wanted !== api) return undefined;
     const socket = join(this.#folder, 'sock');
     await this.#queue.run(async () => {
-      await mkdir(join(this.#folder, 'tasks'), { recursive: true, mode: 0o700 });
+      await makeFolder(join(this.#folder, 'tasks'), 0o700);
       await touch(join(this.#folder, 'tasks', taskId));
       await this.#link();
       if (!(await answers(socket))) await this.#start(socket);

@@ -10,14 +10,16 @@ import {
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   truncateSync,
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { beCalm, containerMap, formCluster, leaderOf, running } from './cluster.ts';
 import { configNames, untilManagers } from './disasters.ts';
-import { execute, type Host, Hosts, must, until } from './hosts.ts';
+import { execute, type Host, Hosts, hangMs, must, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -46,6 +48,10 @@ const moveAside = (host: Host, name: string) => {
 };
 const newest = (directory: string, ending: string) =>
   join(directory, readdirSync(directory).findLast((name) => name.endsWith(ending)) ?? '');
+const createOnFirst = (name: string) => [
+  ...['service', 'create', '-d', '--name', name, '--constraint', 'node.hostname==n1'],
+  ...['--restart-condition', 'none', '--stop-grace-period', '100ms'],
+];
 const usedBytes = (path: string) => readFileSync(path).findLastIndex((byte) => byte !== 0) + 1;
 
 async function aFollower(): Promise<Host> {
@@ -90,6 +96,11 @@ beforeAll(async () => {
   await hosts.host(1).ok(beCalm);
   await hosts.host(1).ok(['service', 'create', '-d', '--name', 'web', '--mode', 'global', 'nginx']);
   await until('web runs', async () => (await running(hosts.host(1), 'web')).length === 3 || undefined);
+  await hosts.host(1).ok(['network', 'create', 'app']);
+  // On a disk that hangs, their logs occupy all threads of the daemon.
+  const count = ['busybox', 'sh', '-c', 'i=0; while :; do printf "%0200d\\n" $((i += 1)); sleep 0.2; done'];
+  await hosts.host(1).ok([...createOnFirst('count'), '--replicas', '4', '--network', 'app', ...count]);
+  await until('count runs', async () => (await running(hosts.host(1), 'count')).length === 4 || undefined);
   containersBefore = await containerMap(hosts);
 });
 afterAll(async () => {
@@ -122,6 +133,32 @@ test('a leader whose disk hangs hands over, and every manager names the disk', a
     await must('fsfreeze', ['--unfreeze', inData(hung)]);
   }
   await untilWell('during-hang');
+});
+
+test('a full disk is named to new tasks, and running ones lose only output that a line counts', async () => {
+  const host = hosts.host(1);
+  const [{ id } = expect.fail()] = await running(host, 'count');
+  const home = inData(host, 'worker/tasks', id);
+  const warnings = () => host.logTail(10_000).match(new RegExp(`cannot store a task's output.*${home}`, 'g')) ?? [];
+  // Files that the daemon replaces give some blocks back.
+  const fill = () =>
+    execute('dd', ['if=/dev/zero', `of=${inData(host, 'filler')}`, 'bs=1k', 'oflag=append', 'conv=notrunc']);
+  await until('the output finds no room', async () => {
+    const size = statSync(join(home, 'stdout')).size;
+    await fill();
+    await sleep(2_000);
+    return statSync(join(home, 'stdout')).size === size || undefined;
+  });
+  await host.ok([...createOnFirst('late'), 'nginx']);
+  await untilSaid(host, ['service', 'ps', '--no-trunc', 'late'], 'no space left on device');
+  await host.ok(['service', 'rm', 'late']);
+  rmSync(inData(host, 'filler'));
+  const loss = /^\d*\ntscluster: more than \d+ bytes of output are lost here: the disk was full\n/m;
+  await untilSaid(host, ['logs', id], 'the disk was full');
+  const [before = ''] = (await host.ok(['logs', id])).split(loss);
+  const numbers = before.trimEnd().split('\n').map(Number);
+  expect(numbers).toEqual(numbers.map((_, at) => at + 1));
+  expect(warnings().length).toBeLessThanOrEqual(hangMs / 60_000);
 });
 
 test('a daemon on a full disk says so, and starts once there is space', async () => {
@@ -214,6 +251,10 @@ test('the only manager is told how to restore a backup in place, which keeps the
   for (const worker of hosts.hosts.slice(1))
     await until(`${worker.name} follows it`, async () => (await info(worker)).includes(NodeID) || undefined);
   expect(await configNames(host)).toContain('backed-up');
+  await until('it has routes to all three earlier nodes', async () => {
+    const { stdout } = await host.run('ip', ['route']);
+    return stdout.match(/ via \S+ dev ing0/g)?.length === 3 || undefined;
+  });
   const ofOthers = (map: string) => map.split('\n').slice(1);
   expect(ofOthers(await containerMap(hosts))).toEqual(ofOthers(containersBefore));
 });

@@ -1,9 +1,10 @@
 /** Exec processes with stdio. Pipes provide back-pressure when the output is not read. */
 
 import { constants, openSync } from 'node:fs';
-import { mkdir, readdir } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { Socket } from 'node:net';
 import { join } from 'node:path';
+import { makeFolder } from '../../lib/atomic-file.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
@@ -175,7 +176,7 @@ interface OpenPipes {
  */
 async function openPipes(directory: string, { input, terminal }: ExecOptions): Promise<OpenPipes> {
   const [inPath, outPath, errPath] = [join(directory, 'stdin'), join(directory, 'stdout'), join(directory, 'stderr')];
-  await mkdir(directory, { recursive: true, mode: 0o700 });
+  await makeFolder(directory, 0o700);
   await run('mkfifo', ['-m', '600', inPath, outPath, errPath]);
   const open = (path: string, flags: number, mode: { readonly readable: boolean; readonly writable: boolean }) =>
     new Socket({ fd: openSync(path, flags | constants.O_NONBLOCK), ...mode }).on('error', () => {});

@@ -3,9 +3,9 @@
  * 127.0.0.1 only. Node.js cannot switch namespaces, so a helper process proxies from a Unix socket.
  */
 import { once } from 'node:events';
-import { mkdir } from 'node:fs/promises';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { makeFolder } from '../../lib/atomic-file.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { Connection } from '../executor/port.ts';
@@ -63,7 +63,7 @@ export class Connections {
   }
 
   async #start(key: string, [network = '', port = '']: readonly string[]): Promise<string> {
-    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    await makeFolder(this.#directory, 0o700);
     const path = join(this.#directory, `${this.#started++}`);
     const ready = deferred<string>();
     const node = [process.execPath, '--max-old-space-size=32', '-e', program.replaceAll('\n', ' ')];

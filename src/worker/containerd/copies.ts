@@ -1,9 +1,10 @@
 /** `cp` with the daemon's rights: each one is a process whose root is the container's. */
 import { once } from 'node:events';
-import { mkdir, open, stat } from 'node:fs/promises';
+import { open, stat } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { basename, join } from 'node:path';
 import { abortable } from '../../lib/abortable.ts';
+import { makeFolder } from '../../lib/atomic-file.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { ClusterError, type ErrorKind, messageOf } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
@@ -52,7 +53,7 @@ export class Copies {
 
   async #run(request: CopyRequest, signal: AbortSignal, onBegun: (copy: Copy) => void): Promise<void> {
     const job = await this.#jobOf(request);
-    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    await makeFolder(this.#directory, 0o700);
     await removeTree(job.socket);
     const namespace = await this.#openNamespace(request.taskId);
     const connected = deferred<Socket>();

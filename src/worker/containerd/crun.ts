@@ -3,8 +3,9 @@
  * such as those that mix both versions of cgroups. Only a container that runs proves it.
  */
 import { existsSync } from 'node:fs';
-import { mkdir, writeFile } from 'node:fs/promises';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { makeFolder } from '../../lib/atomic-file.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { run } from '../run.ts';
 import { defaultSeccomp, isAtLeast } from './seccomp.ts';
@@ -30,7 +31,7 @@ export async function tryCrun(binary: string, trial: Trial): Promise<void> {
   const lacking = ['SECCOMP', 'CAP'].filter((feature) => !about.split(/\s/).includes(`+${feature}`));
   if (lacking.length > 0) throw new ClusterError('failed_precondition', `crun was built without ${lacking.join(', ')}`);
   const { directory } = trial;
-  await mkdir(join(directory, 'rootfs'), { recursive: true });
+  await makeFolder(join(directory, 'rootfs'));
   await writeFile(join(directory, 'config.json'), JSON.stringify(trialSpec(trial)));
   const crun = (...args: string[]) => run(binary, ['--root', join(directory, 'state'), ...args, id], { limitMs });
   if (existsSync(join(directory, 'state', id))) await crun('delete', '--force'); // left by a kill

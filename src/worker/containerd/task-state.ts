@@ -3,9 +3,9 @@
  * host.
  */
 
-import { mkdir, readdir } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeAtomically } from '../../lib/atomic-file.ts';
+import { makeFolder, writeAtomically } from '../../lib/atomic-file.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { AnonymousVolume } from '../../model/volume.ts';
 import type { Exit } from '../executor/port.ts';
@@ -64,7 +64,7 @@ export class TaskStates {
   /** Not atomic: a torn record is treated as missing. */
   async saveContainer(taskId: string, record: ContainerRecord): Promise<void> {
     (await this.#knownTasks()).add(taskId);
-    await mkdir(this.home(taskId), { recursive: true, mode: 0o700 });
+    await makeFolder(this.home(taskId), 0o700);
     await writeSmallFile(join(this.home(taskId), 'container.json'), JSON.stringify(record), { mode: 0o600 });
   }
 

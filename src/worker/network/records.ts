@@ -4,9 +4,9 @@
  * the same networks when the host restarts without managers.
  */
 
-import { mkdir, readdir, rm } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeAtomically } from '../../lib/atomic-file.ts';
+import { makeFolder, writeAtomically } from '../../lib/atomic-file.ts';
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';
@@ -51,7 +51,7 @@ export class SandboxRecords {
   }
 
   async load(): Promise<readonly StoredSandbox[]> {
-    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    await makeFolder(this.#directory, 0o700);
     const found: StoredSandbox[] = [];
     for (const taskId of (await readdir(this.#directory)).toSorted()) {
       const record = parse(await readOrUndefined(join(this.#directory, taskId, 'sandbox.json')));
@@ -65,7 +65,7 @@ export class SandboxRecords {
 
   async save(record: StoredSandbox): Promise<void> {
     const directory = join(this.#directory, record.taskId);
-    await mkdir(directory, { recursive: true, mode: 0o755 });
+    await makeFolder(directory, 0o755);
     // No atomic rename: it costs more, and `load` discards a partial record.
     await writeSmallFile(join(directory, 'sandbox.json'), JSON.stringify(record), { mode: 0o600 });
   }
@@ -98,7 +98,7 @@ export class SandboxRecords {
 
   async clear(): Promise<void> {
     await Promise.all([removeTree(this.#directory), rm(this.#lastPath, { force: true })]);
-    await mkdir(this.#directory, { recursive: true, mode: 0o700 });
+    await makeFolder(this.#directory, 0o700);
   }
 }
 
@@ -141,7 +141,10 @@ export class StateFile {
         this.#log.warn('a record of the last state of the networks on disk is left out', { error: messageOf(error) }),
       );
     } catch (error) {
-      this.#log.warn('the last state of the networks on disk is unreadable', { error: messageOf(error) });
+      this.#log.warn('the last state of the networks on disk is unreadable; the managers send it again', {
+        path: this.#path,
+        error: messageOf(error),
+      });
       return emptyNetworkState;
     }
   }
@@ -173,7 +176,10 @@ export class StateFile {
     const text = encodeState(state);
     this.#writing = writeAtomically(this.#path, text, { durable: false })
       .catch((error: unknown) => {
-        this.#log.warn('keeping the state of the networks', { error: messageOf(error) });
+        this.#log.warn('cannot keep the state of the networks: check that the disk works and has space', {
+          path: this.#path,
+          error: messageOf(error),
+        });
       })
       .finally(() => {
         this.#writing = undefined;

@@ -1,6 +1,7 @@
 /** Reads an image's file system from the host. Symlinks resolve within the image. */
-import { lstat, mkdir, readFile, readlink } from 'node:fs/promises';
+import { lstat, readFile, readlink } from 'node:fs/promises';
 import { join, posix } from 'node:path';
+import { makeFolder } from '../../lib/atomic-file.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { ClusterError, toClusterError } from '../../lib/errors.ts';
 import { start } from '../run.ts';
@@ -30,7 +31,7 @@ export async function withRootfs<T>(
     throw new ClusterError('unimplemented', `a snapshot of ${mounts.length} mounts is not supported yet`);
   }
   if (mount.type === 'bind') return work(mount.source);
-  await mkdir(scratch, { recursive: true, mode: 0o700 });
+  await makeFolder(scratch, 0o700);
   const { options, directory } = shorten(mount.options);
   const script = 'cd "$4" && mount -t "$1" -o "$2" -- "$3" "$5" && echo $$ && read -r end';
   const args = [mount.type, ['ro', ...options].join(','), mount.source, directory, scratch];

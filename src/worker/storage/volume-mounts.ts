@@ -4,9 +4,10 @@
  * their data.
  */
 import { createHash } from 'node:crypto';
-import { mkdir, rm, rmdir, writeFile } from 'node:fs/promises';
+import { rm, rmdir, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
+import { makeFolder } from '../../lib/atomic-file.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { SerialQueue, SerialQueues } from '../../lib/serial-queue.ts';
@@ -102,7 +103,7 @@ export class VolumeMounts {
       await this.#notes.run(() => this.#note(taskId, key));
       // Even `mkdir` must not touch a mounted path: it calls `stat`, which waits for the server.
       if (await isMounted(path)) return;
-      await mkdir(path, { recursive: true, mode: 0o700 });
+      await makeFolder(path, 0o700);
       await mount(path);
     });
     return path;
@@ -114,11 +115,11 @@ export class VolumeMounts {
    */
   async #note(taskId: string, key: string): Promise<void> {
     const { directory, programs } = this.#options;
-    await mkdir(directory, { recursive: true, mode: 0o700 });
+    await makeFolder(directory, 0o700);
     if (!(await isMounted(directory))) {
       await programs.run('mount', ['-t', 'tmpfs', '-o', 'mode=0700,nosuid,nodev,noexec', 'tmpfs', directory]);
     }
-    await mkdir(this.#usesOf(taskId), { recursive: true });
+    await makeFolder(this.#usesOf(taskId));
     await writeFile(join(this.#usesOf(taskId), key), '');
   }
 

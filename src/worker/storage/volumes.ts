@@ -4,8 +4,9 @@
  * and mode included.
  */
 
-import { mkdir, readdir, realpath, rename } from 'node:fs/promises';
+import { readdir, realpath, rename } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { makeFolder } from '../../lib/atomic-file.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
@@ -231,7 +232,7 @@ export class Volumes implements NodeVolumes {
     if (isNew && !(await namesIn(dirname(volume))).includes('_data')) {
       const unfinished = `${volume}.new`;
       await removeTree(unfinished);
-      await mkdir(unfinished, { recursive: true });
+      await makeFolder(unfinished);
       if (request.copy) await fill(unfinished);
       await rename(unfinished, volume);
     } else if (request.copy && (await this.#isEmpty(volume))) await fill(volume);

@@ -253,6 +253,22 @@ describe('a task log', () => {
     expect(kept).toEqual(written.slice(-kept.length));
   });
 
+  test("the daemon's log has the whole loss in the end, however short the flood", async () => {
+    const sums: unknown[] = [];
+    const warn = (_: string, fields?: Record<string, unknown>) => void sums.push(fields?.['lostBytes']);
+    const log = new TaskLog({
+      directory,
+      clock: realClock,
+      log: { ...silentLog, warn },
+      fileBytesMax: 1e6,
+      filesMax: 1,
+    });
+    for (const stream of ['stdout', 'stderr']) appendFileSync(join(directory, stream), numbered(400).join(''));
+    await log.finish();
+    await log.close();
+    expect(sums).toEqual([2_460_000, 4_920_000]);
+  });
+
   test('closing does not wait for a backlog', async () => {
     const log = open();
     appendFileSync(join(directory, 'stdout'), 'y\n'.repeat(1_000_000));

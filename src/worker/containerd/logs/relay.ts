@@ -21,7 +21,8 @@ const endPollMs = 10;
 /**
  * The shim passes the pipes as descriptors 3 and 4, and waits until 5 is closed. After the exit it
  * sends SIGTERM, when the pipes may still hold output. Each `dd` copies at most 1 MiB, and writes
- * what it has read at once. If the disk is full, the second `dd` keeps the container running.
+ * what it has read at once. If the disk is full, the second `dd` keeps the container running,
+ * until there is room for the line that counts the loss.
  */
 const script = `trap '' HUP INT TERM
 exec 5>&-
@@ -34,7 +35,13 @@ copy() {
       [ "$size" != "$before" ] || return
       [ "$size" -le "$1" ] || fallocate -p -l $((size - $1)) /proc/self/fd/6
     else
-      dd bs=4096 count=16 >/dev/null || return
+      lost=0
+      while :; do
+        read=$(dd bs=65536 count=1 | wc -c)
+        [ "$read" -gt 0 ] || return
+        lost=$((lost + read))
+        printf '\\ntscluster: more than %s bytes of output are lost here: the disk was full\\n' "$lost" >&6 && break
+      done
     fi
   done
 }

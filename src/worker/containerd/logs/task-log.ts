@@ -5,8 +5,9 @@
  * exactly where it stopped.
  */
 import { closeSync, type FSWatcher, openSync, renameSync, watch } from 'node:fs';
-import { access, type FileHandle, mkdir, open, readFile, truncate } from 'node:fs/promises';
+import { access, type FileHandle, open, readFile, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
+import { makeFolder } from '../../../lib/atomic-file.ts';
 import type { Clock } from '../../../lib/clock.ts';
 import { messageOf } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/log.ts';
@@ -29,7 +30,8 @@ export interface TaskLogOptions {
   readonly discards?: boolean;
 }
 
-const lossWarningMs = 60_000;
+const warningEveryMs = 60_000;
+const lossWarning = 'a task wrote more than its log keeps before it was read';
 
 export class TaskLog {
   readonly #options: TaskLogOptions;
@@ -51,7 +53,8 @@ export class TaskLog {
   #lastMs = 0;
   #counter = 0;
   #lostBytes = 0;
-  #warnedAt = Number.NEGATIVE_INFINITY;
+  /** By message. */
+  readonly #warnedAt = new Map<string, number>();
   #written: Promise<void> | undefined;
 
   constructor(options: TaskLogOptions) {
@@ -60,7 +63,10 @@ export class TaskLog {
     this.#loop = new Loop(
       options.clock,
       () => this.#pump(false),
-      (error) => options.log.warn('reading a container log', { error: messageOf(error) }),
+      (error) =>
+        this.#warn("cannot store a task's output: check that its disk works and has space", {
+          error: messageOf(error),
+        }),
     );
   }
 
@@ -103,8 +109,7 @@ export class TaskLog {
     await this.#written;
     this.#unwatch();
     await this.#pump(true);
-    this.#ended = true;
-    this.#wake();
+    this.#end();
   }
 
   /** Stops reading; the files stay and another object can continue. */
@@ -116,8 +121,7 @@ export class TaskLog {
     await this.#pumping.idle();
     await this.#file?.close();
     this.#file = undefined;
-    this.#ended = true;
-    this.#wake();
+    this.#end();
   }
 
   /** Path of the stored file `back` rotations ago. */
@@ -138,7 +142,7 @@ export class TaskLog {
   async #open(): Promise<void> {
     if (this.#closed) return;
     const { directory } = this.#options;
-    const isNew = (await mkdir(directory, { recursive: true, mode: 0o700 })) !== undefined;
+    const isNew = (await makeFolder(directory, 0o700)) !== undefined;
     await Promise.all(this.#sources.map(({ path }) => touch(path)));
     if (!isNew) await this.#recover();
     this.#watcher = watch(directory, (_, name) => {
@@ -171,7 +175,6 @@ export class TaskLog {
         missing.delete(source);
       }
     }
-    if (whole === 0 && newest.length > 0) await this.#begin();
   }
 
   #pump(final: boolean): Promise<void> {
@@ -192,15 +195,18 @@ export class TaskLog {
   async #store(source: RawFile, { lostBytes, lines }: RawLines): Promise<void> {
     const entries = lines.map((line) => ({ log: line.toString('utf8'), bytes: line.length }));
     if (lostBytes > 0) entries.unshift({ log: this.#countLoss(lostBytes), bytes: lostBytes });
-    let [text, end, sizeBytes] = ['', source.offset, this.#sizeBytes];
+    let [text, end] = [this.#header(), source.offset];
+    let sizeBytes = this.#sizeBytes + text.length;
     for (const { log, bytes } of entries) {
       const stored = formatLine({ log, stream: source.stream, time: this.#stamp(), end: end + bytes });
       const storedBytes = Buffer.byteLength(stored);
-      if (sizeBytes > 0 && sizeBytes + storedBytes > this.#options.fileBytesMax) {
+      const hasLines = this.#sizeBytes > 0 || end > source.offset;
+      if (hasLines && sizeBytes + storedBytes > this.#options.fileBytesMax) {
         await this.#append(source, text, end);
         if (this.#closed) return;
         await this.#rotate();
-        [text, sizeBytes] = ['', this.#sizeBytes];
+        text = this.#header();
+        sizeBytes = text.length;
       }
       text += stored;
       end += bytes;
@@ -213,7 +219,13 @@ export class TaskLog {
     const data = Buffer.from(text);
     // Opened lazily, because many containers never log.
     this.#file ??= await open(this.storedPath(0), 'a', 0o640);
-    await this.#file.appendFile(data);
+    try {
+      await this.#file.appendFile(data);
+    } catch (error) {
+      // A full disk takes a part, and the next try writes all of it again.
+      await this.#file.truncate(this.#sizeBytes);
+      throw error;
+    }
     this.#sizeBytes += data.length;
     source.offset = end;
     this.#wake();
@@ -221,29 +233,30 @@ export class TaskLog {
 
   /** Returns the line that stands for the lost output. */
   #countLoss(bytes: number): string {
-    const { clock, log, directory } = this.#options;
     this.#lostBytes += bytes;
-    if (clock.monotonic() - this.#warnedAt >= lossWarningMs) {
-      this.#warnedAt = clock.monotonic();
-      log.warn('a task wrote more than its log keeps before it was read', { directory, lostBytes: this.#lostBytes });
-    }
+    this.#warn(lossWarning, { lostBytes: this.#lostBytes });
     return `tscluster: ${bytes} bytes of output are lost here: more was waiting than max-size and max-file allow\n`;
+  }
+
+  /** Each line of a task can cause a warning, and these would fill a disk too. */
+  #warn(message: string, fields: Readonly<Record<string, unknown>>): void {
+    const { clock, log, directory } = this.#options;
+    if (clock.monotonic() - (this.#warnedAt.get(message) ?? Number.NEGATIVE_INFINITY) < warningEveryMs) return;
+    this.#warnedAt.set(message, clock.monotonic());
+    log.warn(message, { directory, ...fields });
   }
 
   async #rotate(): Promise<void> {
     await this.#file?.close();
+    this.#file = undefined;
     this.#shift();
-    await this.#begin();
-    this.#wake();
   }
 
-  /** Starts a file after a rotation with a header of the raw file offsets. */
-  async #begin(): Promise<void> {
+  /** Every file but the first begins with the offsets of the raw files. */
+  #header(): string {
+    if (this.#sizeBytes > 0 || this.totalBytes === 0) return '';
     const [stdout, stderr] = this.#sources.map((source) => source.offset);
-    const header = Buffer.from(`${JSON.stringify({ offsets: { stdout, stderr } })}\n`);
-    this.#file = await open(this.storedPath(0), 'a', 0o640);
-    await this.#file.appendFile(header);
-    this.#sizeBytes = header.length;
+    return `${JSON.stringify({ offsets: { stdout, stderr } })}\n`;
   }
 
   /** In one turn of the event loop: a reader never sees names and generation disagree. */
@@ -256,6 +269,7 @@ export class TaskLog {
       }
     }
     closeSync(openSync(this.storedPath(0), 'w', 0o640));
+    this.#sizeBytes = 0;
     this.#generation += 1;
   }
 
@@ -264,6 +278,14 @@ export class TaskLog {
     this.#counter = now <= this.#lastMs ? this.#counter + 1 : 0;
     this.#lastMs = Math.max(now, this.#lastMs);
     return formatTime(this.#lastMs, this.#counter);
+  }
+
+  #end(): void {
+    const { log, directory } = this.#options;
+    // The last warning may be a minute old, and the lines that count a loss are rotated away.
+    if (!this.#ended && this.#lostBytes > 0) log.warn(lossWarning, { directory, lostBytes: this.#lostBytes });
+    this.#ended = true;
+    this.#wake();
   }
 
   #unwatch(): void {

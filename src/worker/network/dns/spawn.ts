@@ -1,7 +1,7 @@
 /** Starts the names process, and ends one that no longer answers on its socket. */
 import { readFileSync } from 'node:fs';
-import { mkdir } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { makeFolder } from '../../../lib/atomic-file.ts';
 import { type Clock, deadline } from '../../../lib/clock.ts';
 import { deferred } from '../../../lib/deferred.ts';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
@@ -47,7 +47,7 @@ const script = `cd "$1" && log=$2 && shift 2 && exec env -i "$@" ${readyFd}>&1 <
  * `TSCLUSTER_TRACE`.
  */
 export async function startProcess(command: readonly string[], paths: NamesPaths, clock: Clock): Promise<void> {
-  await mkdir(paths.dir, { recursive: true, mode: 0o700 });
+  await makeFolder(paths.dir, 0o700);
   await touch(paths.log);
   const inherited = ['PATH', 'TSCLUSTER_TRACE'].map((name) => `${name}=${process.env[name] ?? ''}`);
   const words = [
