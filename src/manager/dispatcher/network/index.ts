@@ -70,7 +70,8 @@ export class Networks {
   /** Called with every commit's events. True: `push` has something to do. */
   record(event: ChangeEvent): boolean {
     if (event.table === 'node' && event.before !== undefined && isAway(event.after)) {
-      this.#gate.lost(event.before.id);
+      // It may have registered again before its `down` was committed.
+      if (this.#feed.versionOf(event.before.id) === 0) this.#gate.lost(event.before.id);
       if (event.after === undefined) this.#forgetProblems(event.before.id);
     } else if (event.table === 'task' && (event.after === undefined || isTerminal(event.after.status.state))) {
       this.#gate.release(event.after?.id ?? event.before?.id ?? '');

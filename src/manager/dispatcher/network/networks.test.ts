@@ -237,6 +237,17 @@ describe('a task that is to stop', () => {
     expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 
+  test('waits for a node that has a session when its earlier "down" is committed', async () => {
+    const cluster = await twoTasks();
+    const [n1] = await connected(cluster);
+    await stop(cluster);
+    await cluster.clock.runUntilIdle();
+    acknowledge(n1);
+    await cluster.change((tx) => tx.update('node', { ...tx.get('node', 'n2'), status: { ...ready, state: 'down' } }));
+    await cluster.clock.advance(1_500);
+    expect(sentState(n1)).toBe(TaskState.running);
+  });
+
   test('waits for a node that returns during the drain, for the time that is left', async () => {
     const cluster = await twoTasks();
     const [n1, n2] = await connected(cluster);
