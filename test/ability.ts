@@ -24,7 +24,7 @@ export function missingForContainers(): string | undefined {
   if (right !== undefined) return right;
   const missing = programs.filter(
     (program) =>
-      !['peer', 'guests'].includes(program.use) && isNeeded(program) && findProgram(program.name) === undefined,
+      !['peer', 'guests', 'lint'].includes(program.use) && isNeeded(program) && findProgram(program.name) === undefined,
   );
   return missing.length === 0 ? undefined : missing.map(({ name }) => name).join(', ');
 }

@@ -19,9 +19,9 @@ export interface Program {
    * `optional`: the daemon runs without it; `test`: only tests and the demo start it; `peer`: what
    * tests and benchmarks compare with; `systemd`: started only on hosts that systemd runs;
    * `firewall`: started only on hosts that have it, and never installed for the daemon;
-   * `guests`: only `npm run test:hosts` starts it.
+   * `guests`: only `npm run test:hosts` starts it; `lint`: only `npm run lint`.
    */
-  readonly use: 'runtime' | 'daemon' | 'optional' | 'systemd' | 'firewall' | 'test' | 'peer' | 'guests';
+  readonly use: 'runtime' | 'daemon' | 'optional' | 'systemd' | 'firewall' | 'test' | 'peer' | 'guests' | 'lint';
   /** What does not work without it. */
   readonly without: string;
   /** Only needed on hosts where this path exists. */
@@ -93,7 +93,7 @@ export const programs: readonly Program[] = [
   { name: 'pgrep', package: 'procps', use: 'test', without: 'tests cannot look at processes' },
   { name: 'sysctl', package: 'procps', use: 'test', without: 'tests cannot change settings of the kernel' },
   { name: 'git', package: 'git', use: 'test', without: 'the rules about this repository are not checked' },
-  { name: 'shellcheck', package: 'shellcheck', use: 'test', without: 'shell scripts are not linted' },
+  { name: 'shellcheck', package: 'shellcheck', use: 'lint', without: 'shell scripts are not linted' },
   { name: 'debootstrap', package: 'debootstrap', use: 'peer', without: 'nothing is tried with Debian 13' },
   { name: 'zsh', package: 'zsh', use: 'peer', without: 'its completion is not tried' },
   { name: 'fish', package: 'fish', use: 'peer', without: 'its completion is not tried' },
