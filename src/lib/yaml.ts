@@ -24,8 +24,13 @@ export function composeYaml(text: string, options: SchemaOptions = {}) {
 function* tokensOf(text: string, lines: LineCounter): Generator<CST.Token> {
   const parser = new Parser(lines.addNewLine);
   lines.addNewLine(0);
+  let errors = 0;
   for (const lexeme of new Lexer().lex(text)) {
-    yield* parser.next(lexeme);
+    for (const token of parser.next(lexeme)) {
+      // Only the first error is shown, and each takes a kilobyte.
+      if (token.type === 'error' && ++errors > 1) continue;
+      yield token;
+    }
     // The stack also holds the document and a scalar.
     if (parser.stack.length > depthMax + 2) throw wrongAt(lines, parser.offset, tooDeep);
   }

@@ -71,3 +71,13 @@ test('a join that fails takes back its settings and its daemon', async () => {
   expect((await joinWith(['--api-addr', '0.0.0.0:2377'])).stderr).toContain('port in use');
   expect([existsSync(socket), readFileSync(file, 'utf8')]).toEqual([false, handwritten]);
 });
+
+test('a file of settings that is a device is refused before it is read, except /dev/null', () => {
+  const from = (device) => {
+    unlinkSync(file);
+    symlinkSync(device, file);
+    return readSettings({ dataDir: daemon.dir }, {}).variables;
+  };
+  expect(from('/dev/null')).toEqual({});
+  expect(() => from('/dev/zero')).toThrow(`${file} is not a regular file`);
+});

@@ -3,7 +3,7 @@
  * `EnvironmentFile`. `init`, `join` and `restore` save their flags there. Flags and variables of
  * the process override it.
  */
-import { readFileSync, statSync } from 'node:fs';
+import { readFileSync, realpathSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { ClusterError } from '../../lib/errors.ts';
@@ -45,7 +45,11 @@ export function readSettings(flags: DaemonFlagValues, env: World['env']): Settin
 
 function read(path: string): Settings {
   try {
-    checkSize(statSync(path).size, 'a file of settings', path);
+    const facts = statSync(path);
+    // A pipe or device could block, or never end. A link to /dev/null turns the file off.
+    if (!facts.isFile() && !facts.isDirectory() && realpathSync(path) !== '/dev/null')
+      throw new ClusterError('invalid', `${path} is not a regular file: replace or remove it`);
+    checkSize(facts.size, 'a file of settings', path);
     const text = readFileSync(path, 'utf8');
     return { path, text, variables: parseVariables(text) };
   } catch (error) {
