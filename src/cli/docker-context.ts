@@ -1,13 +1,16 @@
 /**
  * Contexts of Docker's client: the address of an API and the files for TLS. `access create` writes
- * one as an archive for `docker context import`. `--context` reads those of Docker's client.
+ * one as an archive for `docker context import`. `--context` reads that, or an imported one.
  */
 import { createHash } from 'node:crypto';
-import { join } from 'node:path';
-import type { Endpoint, TlsFiles } from '../client/index.ts';
+import { existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { Readable } from 'node:stream';
+import { defaultHost, type Endpoint, type TlsFiles } from '../client/index.ts';
 import { decodeText } from '../lib/decode.ts';
-import { ClusterError, messageOf } from '../lib/errors.ts';
-import { codeOf, type FileKind, readUserFile } from '../lib/user-file.ts';
+import { ClusterError, invalid, messageOf } from '../lib/errors.ts';
+import { readTar } from '../lib/tar.ts';
+import { codeOf, type FileKind, readUserFile, readUserStream } from '../lib/user-file.ts';
 import type { World } from './context.ts';
 
 /** Where Docker's client keeps its configuration. */
@@ -15,25 +18,76 @@ export function dockerFolder(env: World['env']): string {
   return env['DOCKER_CONFIG'] ?? join(env['HOME'] ?? '/root', '.docker');
 }
 
+type Place = Pick<World, 'env' | 'cwd'>;
+
+/** The context that Docker's client would use, or else the local socket. */
+export async function currentContext(place: Place): Promise<Endpoint> {
+  const { env } = place;
+  // DOCKER_HOST turns contexts off. Who has set it does not expect a command to reach one.
+  const name = env['DOCKER_HOST'] ? '' : env['DOCKER_CONTEXT'] || (await savedName(env));
+  const endpoint = await readContext(place, name || 'default');
+  // Docker Desktop and its like make their own engine the current context.
+  return endpoint.host.endsWith('/docker.sock') ? { host: defaultHost } : endpoint;
+}
+
+/** What `docker context use` has saved. */
+async function savedName(env: World['env']): Promise<string> {
+  const path = join(dockerFolder(env), 'config.json');
+  const text = existsSync(path) ? await readText(path, 'a file of settings') : '';
+  try {
+    return String(JSON.parse(text.trim() || '{}').currentContext ?? '');
+  } catch {
+    // The parser's message would quote the file, which holds passwords.
+    throw invalid(`cannot read the current context: ${path} is not a JSON object. Repair it, or use --host`);
+  }
+}
+
 /**
+ * `name`: of an imported context, or the path of an archive.
  * Errors: `not_found`; `invalid` also when a TCP context has no certificate, so that nothing is
  * ever sent in the clear by mistake.
  */
-export async function readContext(env: World['env'], name: string): Promise<Endpoint> {
+export async function readContext({ env, cwd }: Place, name: string): Promise<Endpoint> {
+  if (name === 'default') return { host: defaultHost };
   const folder = join(dockerFolder(env), 'contexts');
   const id = createHash('sha256').update(name).digest('hex');
-  const meta = await readText(join(folder, 'meta', id, 'meta.json'), 'a file of settings').catch((cause) => {
+  const path = join(folder, 'meta', id, 'meta.json');
+  if (/\/|\.tar$/.test(name) && !existsSync(path)) return readArchive(resolve(cwd, name), name);
+  const meta = await readText(path, 'a file of settings').catch((cause) => {
     if (codeOf(cause) !== 'ENOENT') throw cause;
-    const advice = `import it with "docker context import ${name} FILE", FILE being from "tscluster access create"`;
+    const advice = `give the path of FILE, or import it with "docker context import ${name} FILE", FILE being from "tscluster access create"`;
     throw new ClusterError('not_found', `there is no context "${name}" in ${folder}: ${advice}`, { cause });
   });
   try {
-    const host = String(JSON.parse(meta).Endpoints.docker.Host);
+    const host = hostOf(meta);
     if (!host.startsWith('tcp:')) return { host };
     return { host, tls: await readTls(join(folder, 'tls', id, 'docker')) };
   } catch (cause) {
     throw new ClusterError('invalid', `cannot use the context "${name}": ${messageOf(cause)}`, { cause });
   }
+}
+
+async function readArchive(path: string, name: string): Promise<Endpoint> {
+  const kind = 'a file of certificates or keys';
+  const archive = await readUserFile(path, kind, name);
+  const files = new Map<string, Buffer>();
+  const text = (file: string) => {
+    if (!files.has(file)) throw invalid(`${file} is missing`);
+    return String(files.get(file));
+  };
+  const pem = (file: string) => text(`tls/docker/${file}.pem`);
+  try {
+    for await (const { entry, content } of readTar(Readable.from([archive])))
+      files.set(entry.name, await readUserStream(content, kind, name));
+    return { host: hostOf(text('meta.json')), tls: { ca: pem('ca'), cert: pem('cert'), key: pem('key') } };
+  } catch (cause) {
+    const message = `cannot use ${name}: it is damaged, or not from "tscluster access create". Copy that file again`;
+    throw new ClusterError('invalid', message, { cause });
+  }
+}
+
+function hostOf(meta: string): string {
+  return String(JSON.parse(meta).Endpoints.docker.Host);
 }
 
 /**

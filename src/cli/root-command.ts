@@ -6,7 +6,10 @@ export function rootCommand(): Command {
   return new Command('tscluster')
     .description("A container orchestrator with Docker Swarm's commands, stack files and API")
     .usage('[OPTIONS] COMMAND')
-    .option('-H, --host <address>', `Daemon to talk to (env TSCLUSTER_HOST, default ${defaultHost})`)
-    .option('--context <name>', 'Context of Docker\'s client to use (see "tscluster access create")')
+    .option(
+      '-H, --host <address>',
+      `Daemon to talk to: unix://, tcp:// or ssh:// (env TSCLUSTER_HOST, default ${defaultHost})`,
+    )
+    .option('--context <name>', 'Context of Docker\'s client, or the .tar file of "tscluster access create"')
     .option('-v, --version', 'Print the version of this client');
 }

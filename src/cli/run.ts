@@ -4,11 +4,12 @@
  * the process.
  */
 import { type Command, CommanderError, Option } from 'commander';
-import { type Client, defaultHost, type Endpoint, formatAddress } from '../client/index.ts';
+import { type Client, type Endpoint, formatAddress } from '../client/index.ts';
 import { suggestion } from '../lib/suggestion.ts';
 import { findCommand, normalizeFlags } from './argv.ts';
 import type { Context, World } from './context.ts';
 import { describeError } from './describe-error.ts';
+import { chooseEndpoint, hasLocalDaemon } from './endpoint.ts';
 import { CliError, exitCodes } from './failure.ts';
 import { adviceFor, translate } from './habits.ts';
 import { escaping } from './output/safe-output.ts';
@@ -142,17 +143,13 @@ class Session {
 
   #context(command: Command): Context {
     const session = this;
-    const endpoint = async (): Promise<Endpoint> => {
+    const endpoint = (): Promise<Endpoint> => {
       const own = command.options.find((option) => option.short === '-H');
       const { env } = this.#world;
       const { context, ...global } = this.#program.opts<{ readonly host?: string; readonly context?: string }>();
       const given: unknown = (own && command.opts()[own.attributeName()]) ?? global.host;
-      if (context !== undefined && given !== undefined)
-        throw new CliError('Error: --host and --context cannot be combined: use one of them');
-      const host = typeof given === 'string' ? given : env['TSCLUSTER_HOST'] || defaultHost;
-      if (context === undefined && !host.startsWith('tcp:')) return { host };
-      const { endpointOf, readContext } = await import('./docker-context.ts');
-      return context === undefined ? endpointOf(env, host) : readContext(env, context);
+      const host = typeof given === 'string' ? given : undefined;
+      return chooseEndpoint(this.#world, { host, context, verb: command.name(), hasDaemon: hasLocalDaemon(env) });
     };
     return {
       ...this.#world,

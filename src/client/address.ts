@@ -4,6 +4,7 @@ import { defaultSocket } from '../model/api-socket.ts';
 /** Where a daemon's API listens. */
 export type Address =
   | { readonly kind: 'unix'; readonly path: string }
+  | SshAddress
   | {
       readonly kind: 'tcp';
       readonly host: string;
@@ -12,6 +13,16 @@ export type Address =
       /** Undefined: no encryption. */
       readonly tls?: TlsFiles | undefined;
     };
+
+export interface SshAddress {
+  readonly kind: 'ssh';
+  /** `host` or `user@host`. */
+  readonly login: string;
+  /** Undefined: ssh's configuration decides. */
+  readonly port: number | undefined;
+  /** Of the socket on that host. */
+  readonly path: string;
+}
 
 /** PEM: the root for the daemon's certificate, and the client's own certificate and key. */
 export interface TlsFiles {
@@ -28,11 +39,12 @@ export interface Endpoint {
 export const defaultHost = `unix://${defaultSocket}`;
 
 /**
- * Reads `unix:///path`, `tcp://host:port[/base]`, `http://host:port[/base]` or a bare absolute
- * path.
+ * Reads `unix:///path`, `tcp://host:port[/base]`, `http://host:port[/base]`,
+ * `ssh://[user@]host[:port][/path]` or a bare absolute path.
  */
 export function parseAddress(text: string): Address {
   if (text.startsWith('/')) return { kind: 'unix', path: text };
+  if (text.startsWith('ssh://')) return parseSsh(text);
   if (text.startsWith('unix://')) {
     const path = text.slice('unix://'.length);
     if (path === '') throw invalid(`unable to parse host "${text}": the socket path is missing`);
@@ -41,13 +53,26 @@ export function parseAddress(text: string): Address {
   const match = /^(?:tcp|http):\/\/(\[[0-9a-fA-F:]+\]|[^/:]+)(?::(\d+))?(\/.*)?$/.exec(text);
   const port = Number(match?.[2] ?? 2375);
   if (match?.[1] === undefined || port < 1 || port > 65_535) {
-    throw invalid(`unable to parse host "${text}": use unix:///path/to/socket or tcp://host:port`);
+    throw invalid(`unable to parse host "${text}": use unix:///path/to/socket, tcp://host:port or ssh://user@host`);
   }
   const base = (match[3] ?? '').replace(/\/+$/, '');
   return { kind: 'tcp', host: match[1].replace(/^\[|\]$/g, ''), port, base };
 }
 
+/** Accepts nothing that ssh could read as a flag, or the remote shell as more than a word. */
+function parseSsh(text: string): SshAddress {
+  const pattern = /^ssh:\/\/((?:\w[\w.@-]*@)?(?:\w[\w.-]*|\[[0-9a-fA-F:]+\]))(?::([1-9]\d*))?(?:\/|(\/[\w./-]+))?$/;
+  const [, login, port, path = defaultSocket] = pattern.exec(text) ?? [];
+  if (login === undefined || Number(port) > 65_535)
+    throw invalid(`unable to parse host "${text}": use ssh://[user@]host[:port][/path/to/socket]`);
+  return { kind: 'ssh', login, port: port === undefined ? undefined : Number(port), path };
+}
+
 export function formatAddress(address: Address): string {
+  if (address.kind === 'ssh') {
+    const { login, port, path } = address;
+    return `ssh://${login}${port === undefined ? '' : `:${port}`}${path === defaultSocket ? '' : path}`;
+  }
   if (address.kind === 'unix') return `unix://${address.path}`;
   const host = address.host.includes(':') ? `[${address.host}]` : address.host;
   return `tcp://${host}:${address.port}${address.base}`;

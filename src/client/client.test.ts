@@ -57,10 +57,23 @@ describe('addresses', () => {
     ['/a/b.sock', 'unix:///a/b.sock'],
     ['tcp://h:1/base/', 'tcp://h:1/base'],
     ['tcp://[::1]:9', 'tcp://[::1]:9'],
+    ['ssh://h/', 'ssh://h'],
+    ['ssh://u@[::1]:22/a.sock', 'ssh://u@[::1]:22/a.sock'],
     ['http://h', 'tcp://h:2375'],
   ])('%s', (text, canonical) => expect(formatAddress(parseAddress(text))).toBe(canonical));
 
-  test.each(['', 'unix://', 'ssh://x', 'tcp://', 'tcp://h:0', 'h:1'])('%j is refused', (text) => {
+  test.each([
+    '',
+    'unix://',
+    'ssh://',
+    'ssh://-v',
+    'ssh://u:p@h',
+    'ssh://h:65536',
+    'ssh://h/a b',
+    'tcp://',
+    'tcp://h:0',
+    'h:1',
+  ])('%j is refused', (text) => {
     expect(() => parseAddress(text)).toThrow('unable to parse host');
   });
 });

@@ -1,6 +1,8 @@
+/** Also what `tscluster/client` exports. */
 export type * from '../model/api-types.ts';
+export type { ServiceSpec } from '../model/spec.ts';
 export { defaultHost, type Endpoint, formatAddress, type TlsFiles } from './address.ts';
 export { Client, createClient } from './client.ts';
-export { DaemonError } from './errors.ts';
+export { ConnectionError, DaemonError } from './errors.ts';
 export type { Filters } from './request.ts';
 export { demultiplex, type LogFrame, lineFrames } from './streams.ts';

@@ -10,7 +10,7 @@ import { defined } from '../lib/defined.ts';
 import { messageOf } from '../lib/errors.ts';
 import { isPackaged } from '../lib/installation.ts';
 import { userHeader, userPattern } from '../model/event.ts';
-import { type Address, formatAddress } from './address.ts';
+import { type Address, formatAddress, type SshAddress } from './address.ts';
 import { ConnectionError, DaemonError } from './errors.ts';
 
 export const apiVersion = '1.50';
@@ -45,10 +45,11 @@ export class Transport {
   readonly #http: Pick<typeof http, 'Agent' | 'request'>;
   readonly #agent: Agent;
   readonly #user: string | undefined;
+  readonly #closed = new AbortController();
 
   constructor(address: Address) {
     this.address = address;
-    this.#user = address.kind === 'unix' ? localUser() : undefined;
+    this.#user = address.kind === 'tcp' ? undefined : localUser();
     const tls = address.kind === 'tcp' ? address.tls : undefined;
     // Loading TLS takes a tenth of the time of a command, and most need none.
     this.#http = tls === undefined ? http : process.getBuiltinModule('node:https');
@@ -109,12 +110,17 @@ export class Transport {
 
   close(): void {
     this.#agent.destroy();
+    this.#closed.abort();
   }
 
-  #open(method: Method, path: string, call: Call, idleMs: number): Promise<IncomingMessage> {
+  async #open(method: Method, path: string, call: Call, idleMs: number): Promise<IncomingMessage> {
+    const { address } = this;
+    const local = address.kind === 'ssh' ? await forwarded(address, this.#closed.signal) : address;
+    const target =
+      local.kind === 'unix' ? { socketPath: local.path, host: 'localhost' } : { host: local.host, port: local.port };
     return new Promise((resolve, reject) => {
       const body = call.body === undefined ? undefined : `${JSON.stringify(call.body)}\n`;
-      const request = this.#http.request(this.#requestOptions(method, path, call, body));
+      const request = this.#http.request({ ...target, ...this.#requestOptions(method, path, call, body) });
       let connected = false;
       request.once('socket', (socket) => {
         connected = !socket.connecting;
@@ -141,7 +147,6 @@ export class Transport {
   }
 
   #requestOptions(method: Method, path: string, call: Call, body: string | undefined): RequestOptions {
-    const target = this.address.kind === 'unix' ? { socketPath: this.address.path, host: 'localhost' } : this.address;
     const base = this.address.kind === 'tcp' ? this.address.base : '';
     const entity =
       body === undefined
@@ -149,7 +154,6 @@ export class Transport {
         : { 'Content-Type': 'application/json', 'Content-Length': Buffer.byteLength(body) };
     const headers = { 'User-Agent': 'tscluster', [userHeader]: this.#user, ...entity, ...call.headers };
     return {
-      ...('socketPath' in target ? target : { host: target.host, port: target.port }),
       agent: this.#agent,
       method,
       path: `${base}${path}${queryString(call.query)}`,
@@ -157,6 +161,11 @@ export class Transport {
       ...defined({ signal: call.signal }),
     };
   }
+}
+
+async function forwarded(address: SshAddress, closed: AbortSignal) {
+  const { forwardedSocket } = await import('./ssh.ts');
+  return { kind: 'unix', path: await forwardedSocket(address, closed) } as const;
 }
 
 function queryString(query: Query | undefined): string {
@@ -218,8 +227,9 @@ function notRunning(address: Address, cause: unknown): ConnectionError {
 }
 
 function brokenConnection(address: Address, cause: unknown): ConnectionError {
+  const advice = address.kind === 'ssh' ? '. Check that the daemon runs, and that sshd allows forwarding.' : '';
   return new ConnectionError(
-    `The connection to the tscluster daemon at ${formatAddress(address)} broke: ${messageOf(cause)}`,
+    `The connection to the tscluster daemon at ${formatAddress(address)} broke: ${messageOf(cause)}${advice}`,
     { sent: true, cause },
   );
 }

@@ -1,6 +1,7 @@
 import type { Mount } from './spec.ts';
 
 export const defaultSocket = '/run/tscluster/tscluster.sock';
+export const defaultDataDir = '/var/lib/tscluster';
 
 /** With a Docker Engine on the node such a mount works, and shows nothing of the cluster. */
 export function socketWarnings(mounts: readonly Mount[] = []): readonly string[] {

@@ -6,7 +6,7 @@
 
 import { hostname as machineName } from 'node:os';
 import { ClusterError } from '../lib/errors.ts';
-import { defaultSocket } from '../model/api-socket.ts';
+import { defaultDataDir, defaultSocket } from '../model/api-socket.ts';
 import { parseAddress, parseBlock } from '../model/ip.ts';
 import { allowPattern } from '../model/rules/host.ts';
 import { runtimePattern } from '../model/rules/host-values.ts';
@@ -62,7 +62,7 @@ export interface DaemonFlag {
 
 /** Every setting once: flag, variable and default are documented where they are defined. */
 export const daemonFlags = {
-  dataDir: flag('--data-dir <dir>', 'TSCLUSTER_DATA_DIR', '/var/lib/tscluster', 'Directory for the data of this node'),
+  dataDir: flag('--data-dir <dir>', 'TSCLUSTER_DATA_DIR', defaultDataDir, 'Directory for the data of this node'),
   socket: flag('--socket <path>', 'TSCLUSTER_SOCKET', defaultSocket, 'Unix socket that the API listens on'),
   listenAddr: flag(
     '--listen-addr <addr>',

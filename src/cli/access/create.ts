@@ -45,6 +45,10 @@ async function createAccess(ctx: Context, name: string, readOnly: boolean): Prom
   const also = others.length === 0 ? '' : `The same certificate opens ${others.join(' and ')}.\n`;
   ctx.stdout.write(`Anyone who has ${file} has access to this cluster${readOnly ? ', read-only' : ''}. On another machine:
 
+    tscluster --context ./${file} service ls
+
+Or with Docker's client:
+
     docker context import ${name} ${file}
     docker --context ${name} service ls
 
