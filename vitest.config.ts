@@ -32,7 +32,7 @@ const more = {
     'test/dashboard.test.ts',
     'src/node/{cluster-node,autolock,recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',
-    'test/package.test.ts',
+    'test/{package,npm}.test.ts',
     'test/{clients,crowd,demo}.test.ts',
   ],
   sim: ['test/sim/{seeds-*,networks,updates,recovery,failover}.test.ts'],

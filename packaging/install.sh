@@ -5,7 +5,8 @@ umask 022
 
 prefix=@PREFIX@
 lib=$prefix/lib/tscluster
-source=$(cd "$(dirname "$0")" && pwd)/files
+archive=$(cd "$(dirname "$0")" && pwd)
+source=$archive/files
 
 fail() {
   echo "install.sh: $*" >&2
@@ -35,7 +36,11 @@ copy_files() {
   new=$source/lib/tscluster/manifest
   trap 'sed "s/$/.new/" "$new" | remove_files' EXIT
   sed 's|/[^/]*$||' "$new" | sort -u | while read -r folder; do mkdir -p "$prefix/$folder"; done
-  while read -r file; do cp -P "$source/$file" "$prefix/$file.new"; done <"$new"
+  while read -r file; do
+    from=$archive/installed/$file
+    [ -e "$from" ] || [ -L "$from" ] || from=$source/$file
+    cp -P "$from" "$prefix/$file.new"
+  done <"$new"
   sync -f "$lib"
   if [ -e "$lib/manifest" ]; then grep -vxFf "$new" "$lib/manifest" | remove_files; fi
   while read -r file; do mv -f "$prefix/$file.new" "$prefix/$file"; done <"$new"

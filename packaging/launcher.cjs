@@ -1,4 +1,3 @@
-#!@PREFIX@/lib/tscluster/node --
 // The packaged `tscluster`: loads the smallest bundle that can run the command.
 const { enableCompileCache, flushCompileCache } = require('node:module');
 
@@ -9,7 +8,8 @@ const bundle = ['names', '__copy'].includes(args[0]) ? 'names' : needsNode ? 'fu
 
 const { HOME, XDG_CACHE_HOME = HOME && `${HOME}/.cache` } = process.env;
 const caches = process.getuid() === 0 ? '/var/cache' : XDG_CACHE_HOME;
-if (caches) enableCompileCache(`${caches}/tscluster`);
+// Node.js 20 has no such cache.
+if (caches) enableCompileCache?.(`${caches}/tscluster`);
 require(`./${bundle}.js`);
 // Node.js writes the cache at exit otherwise, which would delay a daemon's stop.
-if (bundle !== 'client') flushCompileCache();
+if (bundle !== 'client') flushCompileCache?.();

@@ -19,7 +19,7 @@ let env: NodeJS.ProcessEnv;
 let packages: readonly [deb: string, archive: string];
 
 async function build(name: string): Promise<typeof packages> {
-  const runtime = { arch: 'amd64', program: Buffer.from('#!/bin/sh\n'), licence: '' };
+  const runtime = { arch: 'amd64', program: Buffer.from(`#!/bin/sh\nexec "${process.execPath}" "$@"`), licence: '' };
   const content = { bundles: await bundles(), runtime, epochS: 1_700_000_000 };
   const output = { folder: join(dir, name), fast: true };
   mkdirSync(output.folder);
@@ -47,13 +47,11 @@ const lacks = (program: string) => findProgram(program) === undefined;
 describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
   beforeAll(async () => {
     dir = mkdtempSync(join(tmpdir(), 'package-'));
-    env = { PATH: `${dir}/bin:${process.env['PATH']}`, HOME: dir, TMPDIR: dir };
+    env = { PATH: `${dir}/bin:${process.env['PATH']}`, HOME: dir, TMPDIR: dir, NODE_COMPILE_CACHE: `${dir}/cache` };
     packages = await build('first');
     execFileSync('dpkg-deb', ['-x', packages[0], dir]);
     writeFiles(dir, {
-      // Node.js 20 has no compile cache, and a test must not write to /var/cache.
-      'no-cache.cjs': `Object.assign(require('module'), { enableCompileCache() {}, flushCompileCache() {} });`,
-      'bin/tscluster': `#!/bin/sh\nexec "${process.execPath}" -r ${dir}/no-cache.cjs -- ${dir}/usr/bin/tscluster "$@"`,
+      'bin/tscluster': `#!/bin/sh\nexec "${process.execPath}" -- ${dir}/usr/bin/tscluster "$@"`,
     });
   });
   afterAll(() => rmSync(dir, { recursive: true }));
@@ -77,6 +75,18 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     expect(await preinst()).toMatchObject({ code: 0 });
     writeFiles(dir, { 'usr/local/lib/tscluster/manifest': '' });
     expect(await preinst()).toMatchObject({ code: 1, stderr: expect.stringContaining('--uninstall') });
+  });
+
+  test('run from the unpacked archive, which knows of the unit only once it is installed', async () => {
+    await ok('tar', '-xf', packages[1], '-C', dir);
+    const archive = `${dir}/tscluster_${version}_amd64`;
+    const advice = async (program: string, ...args: string[]) =>
+      (await execute(program, [...args, '-H', `${dir}/none.sock`, 'info'], { env })).stderr;
+    expect(await advice(`${archive}/files/bin/tscluster`)).toContain('Start it with: tscluster daemon');
+    // Only the installer's copying, to another prefix.
+    const [functions] = readFileSync(`${archive}/install.sh`, 'utf8').split('install_all()');
+    await ok('sh', '-c', `${functions?.replaceAll('/usr/local', `${dir}/local`)}copy_files`, `${archive}/install.sh`);
+    expect(await advice(process.execPath, `${dir}/local/bin/tscluster`)).toContain('Start it with: systemctl');
   });
 
   test('keep the daemon out of the small bundles, and find their files in one module', async () => {

@@ -6,7 +6,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { version } from '../../src/lib/installation.ts';
 import { hostPrograms, installCommand } from '../../src/worker/programs.ts';
-import { type Content, commandLink, type Files, lib, template, tree, writeFiles, writeTree } from './tree.ts';
+import {
+  type Content,
+  commandLink,
+  type Files,
+  lib,
+  packageJson,
+  template,
+  tree,
+  writeFiles,
+  writeTree,
+} from './tree.ts';
 
 export interface Output {
   readonly folder: string;
@@ -51,7 +61,14 @@ export async function writeArchive(content: Content, { folder, fast }: Output): 
   const manifest = [...Object.keys(files).sort(), commandLink, `${lib}/manifest`, ''].join('\n');
   const fixed = ['--format=gnu', '--sort=name', '--owner=0', '--group=0', '--numeric-owner'];
   pack(content, ['tar', ...fixed, '-I', `gzip -n -${fast ? 1 : 6}`, '-cf', file, name], (stage) => {
-    writeTree(join(stage, name, 'files'), { ...files, [`${lib}/manifest`]: manifest });
+    // `files` runs where it is, without the unit and /etc. The installer prefers `installed`.
+    writeFiles(join(stage, name, 'files'), {
+      ...files,
+      [`${lib}/manifest`]: manifest,
+      [`${lib}/package.json`]: packageJson({ isPackaged: false }),
+      [commandLink]: template('unpacked.sh'),
+    });
+    writeTree(join(stage, name, 'installed'), { [`${lib}/package.json`]: packageJson({ isPackaged: true }) });
     writeFiles(join(stage, name), { 'install.sh': installer });
   });
   return file;

@@ -32,9 +32,10 @@ export async function tree(prefix: string, { bundles, runtime, epochS }: Content
   const zshFolder = prefix === '/usr' ? 'vendor-completions' : 'site-functions';
   const dependencies = licences(bundles.flatMap(({ inputs }) => inputs));
   return {
-    [launcher]: fill('launcher.cjs'),
+    ...Object.fromEntries(Object.entries(programFiles(bundles)).map(([path, data]) => [`${lib}/${path}`, data])),
+    [launcher]: `#!${prefix}/${lib}/node --\n${template('launcher.cjs')}`,
     [`${lib}/node`]: runtime.program,
-    [`${lib}/package.json`]: `${JSON.stringify({ version, type: 'commonjs', isPackaged: true })}\n`,
+    [`${lib}/package.json`]: packageJson({ isPackaged: true }),
     [`${lib}/daemon.env`]: defaultSettings(),
     [`${lib}/configure.sh`]: fill('configure.sh'),
     [`${lib}/removal-note.sh`]: fill('removal-note.sh'),
@@ -45,15 +46,27 @@ export async function tree(prefix: string, { bundles, runtime, epochS }: Content
     'share/fish/vendor_completions.d/tscluster.fish': completionScripts.fish,
     'share/doc/tscluster/copyright': [read('LICENSE'), runtime.licence, dependencies].join('\n'),
     'share/doc/tscluster/changelog.gz': gzipSync(read('CHANGELOG.md')),
-    ...Object.fromEntries([
-      ...bundles.map(({ name, code }) => [`${lib}/dist/cli/${name}.js`, code]),
-      ...assets.flatMap(filesIn).map((path) => [`${lib}/${path}`, read(path)]),
-      ...allCommands(await commandTree()).map((command) => [
+    ...Object.fromEntries(
+      allCommands(await commandTree()).map((command) => [
         `share/man/man1/${command.path.join('-')}.1.gz`,
         gzipSync(manPage(command, date)),
       ]),
-    ]),
+    ),
   };
+}
+
+/** What any Node.js can run, in any folder. */
+export function programFiles(bundles: readonly Bundle[]): Files {
+  return Object.fromEntries([
+    ['package.json', packageJson({ isPackaged: false })],
+    ['dist/cli/main.js', template('launcher.cjs')],
+    ...bundles.map(({ name, code }) => [`dist/cli/${name}.js`, code]),
+    ...assets.flatMap(filesIn).map((path) => [path, read(path)]),
+  ]);
+}
+
+export function packageJson({ isPackaged }: { readonly isPackaged: boolean }): string {
+  return `${JSON.stringify({ version, type: 'commonjs', isPackaged })}\n`;
 }
 
 /** A file of `packaging/`, with each `@NAME@` replaced. */

@@ -112,12 +112,15 @@ describe.skipIf(findProgram('docker') === undefined)('the guides', () => {
   });
   afterAll(() => hosts?.down());
 
-  test.for(['first-cluster', 'from-swarm', 'runbook', 'backup'])('%s works as it is written', async (page, context) => {
-    context.skip(hasFailed, 'it needs the cluster of the page before');
-    context.onTestFailed(() => {
-      hasFailed = true;
-    });
-    const blocks = blocksOf(readFileSync(join(projectDir, 'docs', `${page}.md`), 'utf8'));
-    for (const [at, block] of blocks.entries()) await follow(block, blocks[at + 1]);
-  });
+  test.for(['first-cluster', 'from-swarm', 'remote-access', 'runbook', 'backup'])(
+    '%s works as it is written',
+    async (page, context) => {
+      context.skip(hasFailed, 'it needs the cluster of the page before');
+      context.onTestFailed(() => {
+        hasFailed = true;
+      });
+      const blocks = blocksOf(readFileSync(join(projectDir, 'docs', `${page}.md`), 'utf8'));
+      for (const [at, block] of blocks.entries()) await follow(block, blocks[at + 1]);
+    },
+  );
 });

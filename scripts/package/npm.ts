@@ -1,0 +1,42 @@
+/** Writes `dist/npm`, the content of the npm package. `scripts/prepare` runs it. */
+import { execFileSync } from 'node:child_process';
+import { rmSync } from 'node:fs';
+import { build } from 'esbuild';
+import { installedPath } from '../../src/lib/installation.ts';
+import { bundles, licences } from './bundle.ts';
+import { programFiles, writeFiles } from './tree.ts';
+
+const root = installedPath('');
+const folder = installedPath('dist/npm');
+const client = 'src/client/index.ts';
+
+rmSync(folder, { recursive: true, force: true });
+const all = await bundles();
+writeFiles(`${folder}/program`, {
+  ...programFiles(all),
+  'licenses.txt': licences(all.flatMap(({ inputs }) => inputs)),
+});
+
+await build({
+  absWorkingDir: root,
+  entryPoints: [client],
+  outfile: `${folder}/client.js`,
+  bundle: true,
+  platform: 'node',
+  target: 'node20',
+  format: 'esm',
+  plugins: [
+    {
+      // A library reads no file beside itself: its user may bundle it again.
+      name: 'no-installation',
+      setup: (builder) =>
+        builder.onLoad({ filter: /lib\/installation\.ts$/ }, () => ({ contents: 'export const isPackaged = false' })),
+    },
+  ],
+});
+
+const flags = [
+  ...['--ignoreConfig', '--noCheck', '--declaration', '--emitDeclarationOnly', '--exactOptionalPropertyTypes'],
+  ...['--module', 'nodenext', '--lib', 'es2023', '--types', 'node', '--rootDir', 'src', '--outDir', `${folder}/types`],
+];
+execFileSync(installedPath('node_modules/.bin/tsc'), [...flags, client], { cwd: root, stdio: 'inherit' });
