@@ -99,7 +99,7 @@ module.exports = {
       from: {
         path: '^src/',
         pathNot:
-          '^src/(worker/shell|cli/daemon/start|cli/daemon/systemd|cli/world|cli/container/cp|cli/service/credential-helper)\\.ts$|\\.test\\.ts$',
+          '^src/(worker/shell|cli/daemon/start|cli/daemon/systemd|cli/world|client/ssh|cli/container/cp|cli/service/credential-helper)\\.ts$|\\.test\\.ts$',
       },
       to: { dependencyTypes: ['core'], path: '^(node:)?child_process$' },
     },
