@@ -3,6 +3,14 @@
 import { allCommands, type CommandInfo, commandTree, type FlagInfo } from '../src/cli/command-tree.ts';
 import { exitCodes } from '../src/cli/failure.ts';
 import { assert } from '../src/lib/assert.ts';
+import {
+  defaultClusterSpec,
+  defaultHealthcheck,
+  defaultRestartPolicy,
+  defaultStopGrace,
+  defaultUpdateConfig,
+} from '../src/model/defaults.ts';
+import { formatDuration } from '../src/model/duration.ts';
 import { defaultClusterNetwork, dynamicPorts } from '../src/model/network.ts';
 import { ownLabels } from '../src/model/service-labels.ts';
 import { daemonFlags, parseDaemonOptions } from '../src/node/daemon-options.ts';
@@ -56,25 +64,96 @@ function commands(root: CommandInfo): readonly string[] {
       ['Command', 'Purpose'],
       root.commands.map((command) => [link(command), plain(command.summary)]),
     ),
+    'A duration is written like `1m30s`, with the units ns, us, ms, s, m and h.',
     '## Exit codes',
     table(
       ['Code', 'Meaning'],
       Object.entries(exitCodes).map(([name, value]) => [String(value), meanings.get(name) ?? '']),
     ),
     '`exec` and `attach` exit with the code of the process in the container.',
-    ...allCommands(root).flatMap(commandSection),
+    ...allCommands(root).flatMap((command) => commandSection(command, root)),
   ];
 }
 
-function commandSection({ path, summary, usage, aliases, flags, examples }: CommandInfo): readonly string[] {
+type Defaults = Readonly<Record<string, unknown>>;
+
+/** The field `MaxAttempts` of the group `restart` has the flag `--restart-max-attempts`. */
+function byFlag(group: string, fields: Defaults): Defaults {
+  const flag = (field: string) => `--${group}${field.replace(/[A-Z]/g, '-$&').toLowerCase()}`;
+  return Object.fromEntries(Object.entries(fields).map(([field, value]) => [flag(field), value] as const));
+}
+
+/** Defaults that the daemon applies, so the parser of flags does not know them. */
+const specDefaults: Readonly<Record<string, Defaults>> = {
+  'tscluster service create': {
+    ...byFlag('update', defaultUpdateConfig),
+    ...byFlag('rollback', defaultUpdateConfig),
+    ...byFlag('restart', defaultRestartPolicy),
+    ...byFlag('health', defaultHealthcheck),
+    '--stop-grace-period': defaultStopGrace,
+  },
+  'tscluster init': {
+    '--cert-expiry': defaultClusterSpec.CAConfig.NodeCertExpiry,
+    '--dispatcher-heartbeat': defaultClusterSpec.Dispatcher.HeartbeatPeriod,
+    '--snapshot-interval': defaultClusterSpec.Raft.SnapshotInterval,
+    '--task-history-limit': defaultClusterSpec.Orchestration.TaskHistoryRetentionLimit,
+  },
+};
+
+function flagRow({ syntax, names, description, fallback }: FlagInfo, defaults: Defaults): Row {
+  const meaning = plain(description)
+    .replace(/ \((ns\|us\|)?ms\|s\|m\|h\)/, '')
+    .replace(/^Not supported/, '**Refused**');
+  const value = defaults[names.at(-1) ?? ''] ?? fallback;
+  if ((typeof value !== 'string' && typeof value !== 'number') || value === '' || /\bdefault\b/.test(meaning))
+    return [code(syntax), meaning];
+  const text = typeof value === 'number' && syntax.endsWith('<duration>') ? formatDuration(value) : value;
+  return [code(syntax), `${meaning} (default ${syntax.startsWith('--health-') ? "the image's, or " : ''}${text})`];
+}
+
+/** The flags of a command that no other table has, and where the others are. */
+function ownFlags(
+  { path, flags }: CommandInfo,
+  root: CommandInfo,
+): { readonly flags: readonly FlagInfo[]; readonly notes: readonly string[] } {
+  const settingFlags = Object.values(daemonFlags).map(({ flag }) => flag);
+  const others = flags.filter(({ names }) => !settingFlags.some((flag) => names.includes(flag)));
+  if (flags.length - others.length === settingFlags.length)
+    return { flags: others, notes: ['It also takes the [settings of a node](settings.md#settings-of-a-node).'] };
+  if (path.join(' ') !== 'tscluster service update') return { flags, notes: [] };
+  const create = allCommands(root).find((command) => command.path.join(' ') === 'tscluster service create');
+  const shared = flags.filter(
+    (flag) =>
+      !flag.description.startsWith('Not supported') &&
+      create?.flags.some(({ syntax, description }) => syntax === flag.syntax && description === flag.description),
+  );
+  const list = shared.map(({ names }) => code(names.at(-1) ?? '')).join(', ');
+  return {
+    flags: flags.filter((flag) => !shared.includes(flag)),
+    notes: [
+      `What you leave out stays as it is. These flags are as in [\`service create\`](#tscluster-service-create): ${list}.`,
+    ],
+  };
+}
+
+function commandSection(command: CommandInfo, root: CommandInfo): readonly string[] {
+  const { path, summary, usage, aliases, examples } = command;
   const name = path.join(' ');
-  const row = ({ syntax, description }: FlagInfo) => [code(syntax), plain(description)];
+  const { flags, notes } = ownFlags(command, root);
+  const defaults = specDefaults[name] ?? {};
+  for (const flag of Object.keys(defaults))
+    assert(
+      flags.some(({ names }) => names.includes(flag)),
+      `${name} has no flag ${flag}`,
+    );
+  const row = (flag: FlagInfo) => flagRow(flag, defaults);
   const groups = [...new Set(flags.map(({ group }) => group))];
   return [
     `${path.length > 2 ? '###' : '##'} ${name}`,
     `${plain(summary)}.${aliases.length === 0 ? '' : ` Also: ${aliases.map(code).join(', ')}.`}`,
     ['```text', `${name} ${usage.replace(/\n +/g, '\n')}`.trim(), '```'].join('\n'),
     ...groups.map((group) => table([group, 'Meaning'], flags.filter((flag) => flag.group === group).map(row))),
+    ...notes,
     ...(examples.length === 0 ? [] : [['```sh', ...examples, '```'].join('\n')]),
   ];
 }

@@ -11,6 +11,8 @@ export interface FlagInfo {
   readonly names: readonly string[];
   readonly takesValue: boolean;
   readonly description: string;
+  /** What the parser takes when the flag is absent. */
+  readonly fallback?: unknown;
   /** Its heading in the help, without the colon. */
   readonly group: string;
 }
@@ -67,6 +69,7 @@ function describe(path: readonly string[], command: Command): CommandInfo {
         names: [option.short, option.long].filter((name) => name !== undefined),
         takesValue: option.required || option.optional,
         description: option.description,
+        fallback: option.defaultValue as unknown,
         group: option.helpGroupHeading?.replace(/:$/, '') ?? 'Options',
       })),
     examples: [],

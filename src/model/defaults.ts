@@ -3,11 +3,20 @@
  * given, and defaults are applied where a value is used. The rule book (`rules`) takes them from
  * here.
  */
-import type { ClusterSpec, RestartPolicy, ServiceSpec, TaskSpec, UpdateConfig } from './spec.ts';
+import type { ClusterSpec, Healthcheck, RestartPolicy, ServiceSpec, TaskSpec, UpdateConfig } from './spec.ts';
 
 const second = 1_000_000_000;
 
 export const defaultStopGrace = 10 * second;
+
+/** For what neither the service nor its image sets. */
+export const defaultHealthcheck = {
+  Interval: 30 * second,
+  Timeout: 30 * second,
+  StartPeriod: 0,
+  StartInterval: 5 * second,
+  Retries: 3,
+} satisfies Healthcheck;
 
 /** The first value of each is the default. */
 export const restartConditions = ['any', 'none', 'on-failure'] as const;

@@ -128,7 +128,7 @@ function addPolicyFlags(command: Command): void {
     .option('--replicas-max-per-node <count>', 'Maximum number of tasks per node (0 = unlimited)', uint)
     .option('--restart-condition <condition>', 'Restart when condition is met ("none", "on-failure", "any")')
     .option('--restart-delay <duration>', 'Delay between restart attempts (ns|us|ms|s|m|h)', duration)
-    .option('--restart-max-attempts <count>', 'Maximum number of restarts before giving up', uint)
+    .option('--restart-max-attempts <count>', 'Maximum number of restarts before giving up (0 = no limit)', uint)
     .option('--restart-window <duration>', 'Window used to evaluate the restart policy (ns|us|ms|s|m|h)', duration);
   for (const [flag, what] of [
     ['update', 'updates'],

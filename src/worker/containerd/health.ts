@@ -5,7 +5,7 @@
 import { Backoff } from '../../lib/backoff.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
 import { isKind } from '../../lib/errors.ts';
-import { nanosToMs } from '../../model/defaults.ts';
+import { defaultHealthcheck, nanosToMs } from '../../model/defaults.ts';
 import type { Healthcheck } from '../../model/spec.ts';
 import type { ImageConfig } from './registry/manifest.ts';
 
@@ -18,7 +18,6 @@ export interface HealthPlan {
   readonly retries: number;
 }
 
-const defaults = { intervalMs: 30_000, timeoutMs: 30_000, startPeriodMs: 0, startIntervalMs: 5_000, retries: 3 };
 const firstProbeMs = 200;
 
 /**
@@ -30,17 +29,17 @@ export function healthPlan(own: Healthcheck | undefined, image: ImageConfig): He
   const test = own?.Test !== undefined && own.Test.length > 0 ? own.Test : (base.Test ?? []);
   const args = argumentsOf(test, image.shell);
   if (args === undefined) return undefined;
-  const duration = (key: 'Interval' | 'Timeout' | 'StartPeriod' | 'StartInterval', fallbackMs: number) => {
+  const duration = (key: 'Interval' | 'Timeout' | 'StartPeriod' | 'StartInterval') => {
     const nanos = own?.[key] || base[key] || 0;
-    return nanos > 0 ? nanosToMs(nanos) : fallbackMs;
+    return nanosToMs(nanos > 0 ? nanos : defaultHealthcheck[key]);
   };
   return {
     args,
-    intervalMs: duration('Interval', defaults.intervalMs),
-    timeoutMs: duration('Timeout', defaults.timeoutMs),
-    startPeriodMs: duration('StartPeriod', defaults.startPeriodMs),
-    startIntervalMs: duration('StartInterval', defaults.startIntervalMs),
-    retries: own?.Retries || base.Retries || defaults.retries,
+    intervalMs: duration('Interval'),
+    timeoutMs: duration('Timeout'),
+    startPeriodMs: duration('StartPeriod'),
+    startIntervalMs: duration('StartInterval'),
+    retries: own?.Retries || base.Retries || defaultHealthcheck.Retries,
   };
 }
 
