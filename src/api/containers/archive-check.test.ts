@@ -3,15 +3,17 @@ import { linkSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
+import { tarHeader } from '../../lib/tar.ts';
 import { checkedArchive } from './archive-check.ts';
 
-function entry(name: string, { type = '0', content = '', target = '' } = {}): Buffer {
+function entry(name: string, { type = '0', content = '', target = '', prefix = '' } = {}): Buffer {
   const header = Buffer.alloc(512);
   header.write(name, 0, 100, 'latin1');
   header.write('0000644\0', 100);
   header.write(`${Buffer.byteLength(content).toString(8).padStart(11, '0')}\0`, 124);
   header.write(`        ${type}${target}`, 148);
   header.write('ustar\u000000', 257);
+  header.write(prefix, 345);
   const sum = header.reduce((all, byte) => all + byte, 0);
   header.write(`${sum.toString(8).padStart(6, '0')}\0 `, 148);
   const data = Buffer.alloc(Math.ceil(Buffer.byteLength(content) / 512) * 512);
@@ -32,6 +34,8 @@ async function check(archive: Buffer, base = 'web'): Promise<Buffer> {
 
 const long = (text: string) => entry('././@LongLink', { type: 'L', content: `${text}\0` });
 const pax = (text: string) => entry('PaxHeaders/x', { type: 'x', content: text });
+const cut = 'web/'.padEnd(100, 'a');
+const cutLink = [long(`${cut}b`), entry(cut, { type: '2', target: '/' })];
 
 test.each([
   ['another name', [entry('home/.ssh/authorized_keys')]],
@@ -46,6 +50,8 @@ test.each([
   ['a name for all that follow', [entry('x', { type: 'g', content: '10 path=a\n' }), entry('web')]],
   ['a file behind a link', [entry('web', { type: '5' }), entry('web/l', { type: '2', target: '/' }), entry('web/l/a')]],
   ['a file in place of a link', [entry('web', { type: '2', target: '/a' }), entry('web')]],
+  ['a file behind the cut name of a link', [...cutLink, entry('a', { prefix: cut })]],
+  ['a file in place of the cut name of a link', [...cutLink, entry(cut)]],
   ['a second name of a file elsewhere', [entry('web', { type: '1', target: '/etc/passwd' })]],
   ['what follows the end', [entry('web'), Buffer.alloc(1024), entry('a')]],
 ])('%s is refused', async (_what, parts) => {
@@ -67,5 +73,20 @@ test.each(['gnu', 'posix', 'ustar'])('what tar makes passes as it is: %s', async
     }
   } finally {
     rmSync(folder, { recursive: true });
+  }
+});
+
+test.each(['link', 'hardLink'] as const)('a %s passes wherever the header cuts its name', async (type) => {
+  const numbers = { mode: 0, uid: 0, gid: 0, size: 0, modifiedAt: 0, major: 0, minor: 0 };
+  const file = { ...numbers, type: 'file', target: '' } as const;
+  for (let length = 90; length < 110; length++) {
+    const folder = 'web/'.padEnd(length, 'd');
+    const archive = Buffer.concat([
+      tarHeader({ ...file, name: `${folder}/`, type: 'folder' }),
+      tarHeader({ ...file, name: `${folder}/a` }),
+      tarHeader({ ...file, name: `${folder}/lib.1`, type, target: `${folder}/a` }),
+      tarHeader({ ...file, name: `${folder}/z` }),
+    ]);
+    expect((await check(archive)).equals(archive)).toBe(true);
   }
 });

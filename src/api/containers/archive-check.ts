@@ -35,6 +35,8 @@ class ArchiveCheck {
   readonly #base: readonly string[];
   readonly #isRoot: boolean;
   readonly #links = new Set<string>();
+  /** Where an extractor that knows no long names makes links. For others, these may be folders. */
+  readonly #cutLinks = new Set<string>();
   #linkChars = 0;
   /** Remaining content bytes of the current entry. */
   #skipped = 0;
@@ -110,6 +112,8 @@ class ArchiveCheck {
       if (type !== '5' && name.endsWith('/')) throw broken('a file has the name of a folder');
       if (this.#links.has(this.#checked(name))) throw refused(name, 'was a link before');
     }
+    if (meetsLink(partsOf(short).slice(0, isCut ? -1 : undefined), this.#cutLinks))
+      throw refused(short, 'is behind a link');
     // A hard link may point to a symlink.
     if (type === '1') {
       const target = textAt(block, 157, shortNameChars);
@@ -118,7 +122,7 @@ class ArchiveCheck {
     }
     if (type !== '1' && type !== '2') return;
     for (const name of isCut ? [...names, short] : names) {
-      this.#links.add(partsOf(name).join('/'));
+      (names.includes(name) ? this.#links : this.#cutLinks).add(partsOf(name).join('/'));
       this.#linkChars += name.length;
     }
     if (this.#linkChars > linkCharsMax) throw broken('it has too many links');
@@ -141,13 +145,18 @@ class ArchiveCheck {
     const isAbsolute = name.startsWith('/') && !this.#isRoot;
     if (isAbsolute || parts.includes('..') || name.includes('\0') || name.length > nameCharsMax || !isBelow)
       throw refused(name, `is not in ${JSON.stringify(this.#base.join('/') || '.')}`);
-    let folder = '';
-    for (const part of parts.slice(0, -1)) {
-      folder += folder === '' ? part : `/${part}`;
-      if (this.#links.has(folder)) throw refused(name, 'is behind a link');
-    }
+    if (meetsLink(parts.slice(0, -1), this.#links)) throw refused(name, 'is behind a link');
     return parts.join('/');
   }
+}
+
+function meetsLink(parts: readonly string[], links: ReadonlySet<string>): boolean {
+  let path = '';
+  for (const part of parts) {
+    path += path === '' ? part : `/${part}`;
+    if (links.has(path)) return true;
+  }
+  return false;
 }
 
 function partsOf(name: string): string[] {
