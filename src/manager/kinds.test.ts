@@ -87,6 +87,16 @@ test('a kind that was written once keeps older nodes from becoming managers, sin
   );
 });
 
+test('a joining node that may be of the first release is refused once there are later tables', async () => {
+  const { store, node } = await clusterOf({ m1: 'next' }, { promoted: 'second' });
+  const unheard = newNode('new', 'manager', 'active', 0);
+  assertMayManage(store.view, unheard);
+  await store.transact((tx) => tx.create('volume', volume));
+  expect(() => assertMayManage(store.view, unheard)).toThrow('has not said that it reads "volume"');
+  assertMayManage(store.view, unheard, readableKinds());
+  assertMayManage(store.view, node('promoted'));
+});
+
 test('a snapshot names no empty table, which an older manager would refuse', async () => {
   const { store } = await clusterOf({ m1: 'first' });
   let text = '';

@@ -48,15 +48,19 @@ export function assertWritable(view: ClusterView, kind: string): void {
   );
 }
 
-/** Errors: `failed_precondition` if the cluster has a kind that is not in `reads`. */
-export function assertMayManage(view: ClusterView, node: Node, reads = kindsReadBy(node)): void {
+/** Errors: `failed_precondition` if the cluster has a kind that the node may not read. */
+export function assertMayManage(view: ClusterView, node: Node, reported?: readonly string[]): void {
+  // Both releases look alike at their join, and a voter that stops at an entry may cost the quorum.
+  const isUnknown = reported === undefined && node.description === undefined && node.role === 'manager';
+  const reads = isUnknown ? firstRelease : (reported ?? kindsReadBy(node));
   // The second release filled its tables without noting them in the cluster.
   const filled = tableNames.filter((table) => view.count(table) > 0);
   const missing = [...new Set([...filled, ...(view.cluster()?.kinds ?? [])])].filter((kind) => !reads.includes(kind));
   if (missing.length === 0) return;
+  const kinds = missing.map((kind) => `"${kind}"`).join(', ');
   throw new ClusterError(
     'failed_precondition',
-    `node ${nameOf(node)} cannot be a manager: its version does not read ${missing.map((kind) => `"${kind}"`).join(', ')}, which this cluster stores. Upgrade tscluster on it first`,
+    `node ${nameOf(node)} cannot be a manager: its version ${isUnknown ? 'has not said that it reads' : 'does not read'} ${kinds}, which this cluster stores. Upgrade tscluster on it first`,
   );
 }
 
