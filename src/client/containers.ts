@@ -1,9 +1,10 @@
 import type { Socket } from 'node:net';
 import { posix } from 'node:path';
 import { Readable } from 'node:stream';
-import { ClusterError } from '../lib/errors.ts';
+import { ClusterError, isKind } from '../lib/errors.ts';
 import type { ApiContainer, ApiContainerDetails, ApiStats, CreateExecBody } from '../model/api-types.ts';
 import type { TerminalSize } from '../model/node-stream.ts';
+import { DaemonError } from './errors.ts';
 import { enc, type Filters, list } from './request.ts';
 import { apiVersion, type Transport } from './transport.ts';
 
@@ -88,7 +89,15 @@ export class ContainersClient {
   }
 
   async #pathStat(container: string, path: string): Promise<{ readonly mode: number; readonly linkTarget: string }> {
-    const headers = await this.#http.head(`/containers/${enc(container)}/archive`, { query: { path } });
+    const headers = await this.#http
+      .head(`/containers/${enc(container)}/archive`, { query: { path } })
+      .catch(async (error: unknown) => {
+        // HEAD gives no text. A missing file is usual; for other failures, GET has the reason.
+        if (isKind(error, 'not_found'))
+          throw new DaemonError(404, `Could not find the file ${path} in container ${container}`);
+        if (error instanceof DaemonError) for await (const _ of this.archive(container, path)) break;
+        throw error;
+      });
     const text = Buffer.from(String(headers['x-docker-container-path-stat']), 'base64').toString();
     return JSON.parse(text) as { readonly mode: number; readonly linkTarget: string };
   }

@@ -75,6 +75,10 @@ test('an archive that ends within an entry is refused', async () => {
   await fc.assert(property, runs);
 });
 
+test.each([200, 2000])('%i bytes of another format are refused with the formats that work', async (size) => {
+  await expect(read(Buffer.alloc(size, 'BZh9'))).rejects.toThrow('send a tar archive, plain or compressed with gzip');
+});
+
 test('a header with a changed byte is refused', async () => {
   const places = fc.nat(511).filter((at) => at < 148 || at >= 156);
   const property = fc.asyncProperty(entries, places, fc.integer({ min: 1, max: 255 }), async (entry, at, bits) => {

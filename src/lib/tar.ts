@@ -129,6 +129,7 @@ export function extensionRecords(flag: string, text: string): (readonly [string,
 }
 
 const paxKeys = ['path', 'linkpath', 'size', 'uid', 'gid', 'mtime'];
+const formatAdvice = 'send a tar archive, plain or compressed with gzip';
 const sparseAdvice = 'make the archive without --sparse';
 
 /**
@@ -143,8 +144,7 @@ export async function* readTar(
   while (overrides.size > 0 || (await input.hasMore())) {
     const block = await input.read(blockBytes);
     if (block.every((byte) => byte === 0)) break;
-    if (numberOf(block, 'checksum') !== checksumOf(block))
-      throw damaged('a header is damaged; send a tar archive, plain or compressed with gzip');
+    if (numberOf(block, 'checksum') !== checksumOf(block)) throw damaged(`a header is damaged; ${formatAdvice}`);
     const flag = String.fromCharCode(block[156] || 48);
     if ('LKxg'.includes(flag)) {
       const size = numberOf(block, 'size') ?? Number.POSITIVE_INFINITY;
@@ -227,7 +227,8 @@ class Input {
 
   async *until(end: number): AsyncGenerator<Buffer> {
     while (this.position < end) {
-      if (!(await this.hasMore())) throw damaged('it ends in the middle of an entry');
+      if (!(await this.hasMore()))
+        throw damaged(`it ends in the middle of an entry${this.position < blockBytes ? `; ${formatAdvice}` : ''}`);
       const part = this.#rest.subarray(0, end - this.position);
       this.#rest = this.#rest.subarray(part.length);
       this.position += part.length;

@@ -46,6 +46,7 @@ beforeAll(async () => {
   };
   for (const [name, rest] of Object.entries(services)) await create(name, words(rest));
   for (const name of Object.keys(services)) await untilRunning(name);
+  await host.ok(words('service create -q --name ended --mode replicated-job busybox true'));
 });
 afterAll(() => hosts?.down());
 beforeEach(() => {
@@ -142,6 +143,20 @@ describe.each(clients)('cp with $name', ({ path = '' }) => {
     expect((await attempt(file, 'fixed:/ro')).stderr).toContain('mounted volume is marked read-only');
     await cp(file, `fixed:/rw/${own()}`);
     expect(await sh('fixed', `wc -c < /rw/${own()}`)).toBe('8000000\n');
+  });
+
+  test('copies out a link in a folder whose name fills a tar header', async () => {
+    const folder = `${own()}/`.padEnd(99, 'd');
+    await sh('box', `mkdir -p /tmp/${folder}; cd /tmp/${folder}; ln -s z a; echo last > z`);
+    await cp(`box:/tmp/${own()}`, here);
+    expect(read(`${folder}/a`)).toBe('last\n');
+  });
+
+  test('says that a file is missing, or that its container has ended', async () => {
+    expect((await attempt('-L', 'box:/none', here)).stderr).toMatch(
+      /Could not find the file \/none|No such container:path/,
+    );
+    expect((await attempt(write('file'), 'ended:/tmp')).stderr).toContain('is not running');
   });
 
   test('replaces no folder by a file', async () => {

@@ -1,0 +1,33 @@
+/** A manager that stops at an entry would leave a cluster of one manager without a quorum. */
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { beCalm, formCluster, nodeTable } from './cluster.ts';
+import { Hosts, until } from './hosts.ts';
+import { buildPrevious, hasPreviousCommit, releases } from './previous-version.ts';
+
+test.skipIf(!releases.every(hasPreviousCommit))('a release becomes a manager only if it reads all tables', async () => {
+  const hosts = await Hosts.up({ prefix: 'tsom', network: '10.187.0', count: 3 });
+  onTestFinished(() => hosts.down());
+  const leader = hosts.host(1);
+  await formCluster(hosts, 1, 1);
+  await leader.ok(beCalm);
+  await leader.ok(['volume', 'create', 'shared']);
+  const joinAs = async (role: string) => {
+    const token = (await leader.ok(['join-token', role, '-q'])).trim();
+    return ['join', '--token', token, `${leader.address}:2377`];
+  };
+  const nodes = async () => (await nodeTable(leader)).map((node) => `${node.hostname} ${node.status} ${node.manager}`);
+
+  for (const [at, commit] of releases.slice(0, 2).entries()) {
+    const host = hosts.host(at + 2);
+    const program = await buildPrevious(join(hosts.dir, commit), commit);
+    await host.startEngine(process.execPath, [program, 'daemon', ...host.daemonFlags]);
+    expect((await host.cli(await joinAs('manager'))).stderr).toMatch(/cannot be a manager: .* "volume"/);
+    await host.ok(await joinAs('worker'));
+    await until('the worker is ready', async () => (await nodes()).find((row) => row === `${host.name} Ready `));
+  }
+
+  expect((await leader.cli(['node', 'promote', 'n2'])).stderr).toContain('its version does not read "volume"');
+  await leader.ok(['node', 'promote', 'n3']);
+  await expect.poll(nodes, { interval: 500 }).toEqual(['n1 Ready Leader', 'n2 Ready ', 'n3 Ready Reachable']);
+});
