@@ -6,7 +6,7 @@ import { Hosts, until } from './hosts.ts';
 import { buildPrevious, hasPreviousCommit, releases } from './previous-version.ts';
 
 test.skipIf(!releases.every(hasPreviousCommit))('a release becomes a manager only if it reads all tables', async () => {
-  const hosts = await Hosts.up({ prefix: 'tsom', network: '10.187.0', count: 3 });
+  const hosts = await Hosts.up({ prefix: 'tsom', network: '10.219.0', count: 3 });
   onTestFinished(() => hosts.down());
   const leader = hosts.host(1);
   await formCluster(hosts, 1, 1);
