@@ -29,7 +29,7 @@ export function accessRoutes(app: FastifyInstance, context: ApiContext): void {
     const { Name: name, ReadOnly: readOnly, SigningRequest: csrPem } = decodeBody(request.body, createBody);
     const hosts = apiHosts(freshView(context), context.node.info());
     if (hosts.length === 0) {
-      const advice = 'start the daemon of one with --api-addr, e.g. "tscluster daemon --api-addr 0.0.0.0:2376"';
+      const advice = 'restart the daemon of one with --api-addr 0.0.0.0:2376, or with TSCLUSTER_API_ADDR in daemon.env';
       throw new ClusterError('failed_precondition', `no manager serves the API to other machines: ${advice}`);
     }
     const { id, certPem, caPem } = await control.call('access.create', { name, readOnly, csrPem });
