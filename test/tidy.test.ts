@@ -156,11 +156,11 @@ function textTrouble(list: string): readonly string[] {
 
 test('each row is a test that is named by its id, or is listed with the reason why it does not apply', () => {
   const sources = files.filter((name) => /(?<!tidy)\.test\.ts$/.test(name)).map(read);
-  expect(rowTrouble(sources, read('design/rows.md'))).toEqual([]);
+  expect(rowTrouble(sources, read('test/fixtures/rows.md'))).toEqual([]);
 });
 
 test('each row has its text', () => {
-  expect(textTrouble(read('design/rows.md'))).toEqual([]);
+  expect(textTrouble(read('test/fixtures/rows.md'))).toEqual([]);
 });
 
 test('a row without its text is noticed, one with an empty cell, one that is there twice, and an id of no row', () => {

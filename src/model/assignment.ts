@@ -1,7 +1,4 @@
-/**
- * The messages between dispatcher and agent. The session stream carries them
- * (`src/rpc/session.ts`).
- */
+/** The messages between dispatcher and agent, which the session stream carries. */
 import { defined } from '../lib/defined.ts';
 import type { LeaseGrant, LeaseRequest } from './lease.ts';
 import type { NetworkSet } from './network.ts';

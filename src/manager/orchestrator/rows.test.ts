@@ -1,6 +1,6 @@
 /**
  * Behaviours of Swarm's orchestrators and reaper, row by row, where no other test has them
- * (design/rows.md).
+ * (test/fixtures/rows.md).
  */
 import { describe, expect, test } from 'vitest';
 import { stepsPerTurn } from '../../lib/pace.ts';
