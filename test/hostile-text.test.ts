@@ -1,5 +1,5 @@
 /**
- * What somebody else writes reaches no tool of root's as text. Every string of every message is
+ * Untrusted text reaches no tool that runs as root. Every string of every message is
  * replaced in turn by texts that would be commands, and each record gets them as names of fields;
  * then we look at what `ip`, `bridge`, `nft`, `conntrack`, the OCI runtime and the container's
  * files are given.

@@ -135,7 +135,7 @@ describe('explain', () => {
     );
   });
 
-  test('what is not there is said', async () => {
+  test('a missing object is reported', async () => {
     daemon.on('GET', '/tscluster/services/nope/explain', () => fail(404, 'service nope not found'));
     expect(await daemon.run(['service', 'explain', 'nope'])).toMatchObject({ code: 1, stdout: '' });
   });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { ClusterError } from './errors.ts';
 import { printable, quote } from './text.ts';
 
-test('a terminal obeys nothing of what is printable', () => {
+test('printable text contains no terminal control sequences', () => {
   expect(printable('a\u001b[2Jb\u009b1mc\u007f\u202ed é 漢 🚀')).toBe('a\\u001b[2Jb\\u009b1mc\\u007f\\u202ed é 漢 🚀');
 });
 

@@ -64,7 +64,7 @@ describe('address plan', () => {
     expect(planAddresses({}, eth0('10.248.0.1/14'), all).gatewayPools).toEqual(['172.28.0.0/14']);
   });
 
-  test('what was asked for may lie within a route: whoever asks knows', () => {
+  test('a pool that the user chose may lie within a route', () => {
     const vpn = [{ name: 'wg0', cidr: '10.0.0.0/8' }];
     expect(planAddresses({ addressPools: ['10.77.0.0/16'] }, [], vpn).addressPools).toEqual(['10.77.0.0/16']);
   });

@@ -8,7 +8,7 @@ test('every signal of this system has the number that it has here', () => {
   }
 });
 
-test('what is no signal is refused', () => {
+test('an unknown signal is refused', () => {
   for (const text of ['SIGFOO', '0', '65', 'RTMAX+1', 'constructor', ' ']) {
     expect(() => signalNumber(text)).toThrow(`Invalid signal: ${text}`);
   }

@@ -34,7 +34,7 @@ test('a broken invariant ends the daemon, also in a loop that tries again after 
   expect(logged).toHaveLength(1);
 });
 
-test('what is wrong in the store ends no leader: it is logged once, and the object is left out', () => {
+test('an invalid stored object stops no leader: it is logged once, and the object is left out', () => {
   const { logged, ended } = setUp();
   const left = ['slot 1', 'slot 2', 'slot 1'].filter((slot) => checkStored(false, `${slot} would get 2 tasks`));
   expect(left).toEqual([]);

@@ -143,7 +143,7 @@ describe('a node', () => {
     expect(behind.node.manager()?.members()).toHaveLength(4);
   });
 
-  test('F14: that nobody reaches where it says it is does not join, and its error names the address', async () => {
+  test('F14: that is unreachable at its advertised address does not join, and its error names the address', async () => {
     const [one, two] = [await host(), await host()];
     await one.init();
     const wrong = `127.0.0.1:${await freePort()}`;
@@ -164,7 +164,7 @@ describe('a node', () => {
     await expect(two.join(one, 'manager')).rejects.toMatchObject({ kind: 'failed_precondition' });
     await new Promise((resolve) => squatter.close(resolve));
     expect(one.node.manager()?.members()).toHaveLength(1);
-    expect([...(one.node.manager()?.view.list('node') ?? [])]).toHaveLength(1); // nor an entry that nobody will ever fill
+    expect([...(one.node.manager()?.view.list('node') ?? [])]).toHaveLength(1); // nor an entry without a node behind it
   });
 
   test('that was removed while it was away stops its tasks, says what to do, and may join again', async () => {

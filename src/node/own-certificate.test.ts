@@ -117,7 +117,7 @@ describe('the certificate of a node', () => {
     },
   );
 
-  test('of a manager is its own work when it does not count: nobody may be left who accepts this node', async () => {
+  test('of a manager is signed locally when it is invalid, since no other manager may accept this node', async () => {
     const { clock, certificate, requests, facts } = node({ isManager: true });
     clock.stepWall(400 * dayMs);
     certificate.start();

@@ -1,4 +1,4 @@
-/** Two roots at once, between the real credentials of a manager and of whoever calls it. */
+/** Two roots at once, between the real credentials of a manager and of its caller. */
 import { afterAll, expect, test } from 'vitest';
 import type { ClusterError } from '../lib/errors.ts';
 import { realClock } from '../lib/real.ts';

@@ -340,7 +340,7 @@ describe('an unidentified caller', () => {
     node.close();
   });
 
-  test('that fills the port with idle connections loses its own, and nobody else does', async () => {
+  test('that fills the port with idle connections loses its own, and no other caller does', async () => {
     const worker = dial(identity('w5', 'worker'));
     const joining = dial({ ...identity('w6', 'worker', createAuthority(Date.now())), caPem: authority.certPem });
     await Promise.all([worker.rootCa(), joining.rootCa()]);
@@ -400,7 +400,7 @@ describe('joining', () => {
     await expect(dialWithToken(addr, other, realClock)).rejects.toMatchObject({ kind: 'permission_denied' });
   });
 
-  test('an address nobody answers on fails in bounded time and says so', async () => {
+  test('an address no server answers on fails in bounded time and says so', async () => {
     const token = parseJoinToken(newJoinToken(authority.certPem, realRandom));
     await expect(dialWithToken('127.0.0.1:1', token, realClock)).rejects.toMatchObject({ kind: 'unavailable' });
   });

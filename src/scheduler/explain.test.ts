@@ -108,7 +108,7 @@ describe('explain: a task that waits for a node', () => {
     expect([...world.running('web'), ...world.running('all')].length).toBe(2);
   });
 
-  test('of a global service only its own node speaks', async () => {
+  test('of a global service only its own node is considered', async () => {
     const world = await worldOf({}, {});
     await world.service('big', 1, nginx({ Resources: { Reservations: { NanoCPUs: 3e9 } } }));
     await world.spec('web', {

@@ -318,7 +318,7 @@ describe('task move', () => {
   });
 });
 
-test('a service is told once that it is tied to a node', async () => {
+test('a service gets one warning that it is tied to a node', async () => {
   const world = await worldOf(1);
   const { id, warnings } = await control(world).call('service.create', { spec: specOf() });
   expect(warnings).toEqual([expect.stringContaining('service db is tied to a node')]);
@@ -327,7 +327,7 @@ test('a service is told once that it is tied to a node', async () => {
   expect(await control(world).call('service.update', { id, version, spec })).toEqual({ warnings: [] });
 });
 
-test('a service is told that a second replica gets none of its data, and ends the tie', async () => {
+test('a service gets a warning that a second replica gets none of its data, and ends the tie', async () => {
   const world = await running();
   const request = { id: 'db', version: world.get('db')?.meta.version ?? 0, spec: specOf(replicas(2)) };
   const { warnings } = await control(world).call('service.update', request);

@@ -517,7 +517,7 @@ describe('the loop', () => {
     expect(left === undefined || left.status.state === TaskState.shutdown).toBe(true);
   });
 
-  test('S29: unplaced tasks that nobody wants any more are not placed by a new leader', async () => {
+  test('S29: unplaced tasks that are no longer desired are not placed by a new leader', async () => {
     const world = await worldOf(0);
     await world.service('web', 1);
     await world.stop();
@@ -554,7 +554,7 @@ describe('generic resources with names', () => {
     return world;
   }
 
-  test('each task gets its own, whoever leads, and one that ends gives its own back', async () => {
+  test('each task gets its own, under any leader, and one that ends gives its own back', async () => {
     const world = await worldWith('a', 'b', 'c');
     await world.service('web', 2, nginx(gpu(1)));
     expect(held(world)).toEqual(['a', 'b']);

@@ -55,7 +55,7 @@ describe('what Docker takes', () => {
     expect(container).toMatchObject({ CapabilityAdd: ['ALL'], CapabilityDrop: ['CAP_NET_RAW'] });
   });
 
-  test('numbers where a text is meant are what is written', async () => {
+  test('numbers in string fields keep their spelling', async () => {
     const { container } = await plan(
       'services: { a: { image: busybox, environment: { ID: 123456789012345678, V: 3.10, UMASK: 022, ON: True }, labels: { guild: 987654321098765432 } } }',
     );

@@ -156,7 +156,7 @@ describe('node networks', () => {
 
   test('problems that come or go by themselves are reported with the applied version, and cut short', async () => {
     const { clock, networks, sent, applier } = nodeNetworks();
-    networks.problems([taken]); // nobody has said anything yet
+    networks.problems([taken]); // no records have arrived yet
     applier.add(full());
     await clock.runUntilIdle();
     networks.finish([taken]);

@@ -31,7 +31,7 @@ test('states that a task only passes through are not reported; the one it stays 
   expect(reported).toEqual(['a:320 b:448']);
 });
 
-test('what somebody waits for is reported at once, and alone', async () => {
+test('a state that the leader waits for is reported at once, and alone', async () => {
   const { clock, reported, reporter } = opened();
   reporter.put('a', status(TaskState.preparing));
   reporter.put('b', status(TaskState.starting));

@@ -267,7 +267,7 @@ describe('what cannot be had', () => {
       });
     }));
 
-  test('a registry that nobody answers at is worth another try, and its reason is reported', async () => {
+  test('a registry that no server answers at is worth another try, and its reason is reported', async () => {
     const pull = executor.pullImage('127.0.0.1:1/app:1', undefined, never());
     await expect(pull).rejects.toMatchObject({
       retryable: true,

@@ -289,7 +289,7 @@ describe('running containers', () => {
     expect(await output(makeTask({ Image: 'entry', Command: ['echo', 'own'] }))).toBe('own\n');
   });
 
-  test('what is not built is refused by name, before anything is made', async () => {
+  test('an unsupported option is refused by name, before anything is made', async () => {
     const task = makeTask({ Privileges: { CredentialSpec: { File: 'x' } } });
     const controller = executor.controller(task, nothing);
     await expect(controller.prepare(never())).rejects.toMatchObject({

@@ -23,7 +23,7 @@ function shown(begin: string): string {
 
 const problemsOf = (index: number) => lab.node(index).call<readonly string[]>('problems');
 
-/** Nobody asks the node to look. */
+/** Without triggering a sync. */
 function reports(index: number, ...expected: readonly RegExp[]): Promise<readonly string[]> {
   return until(`the problems of node ${index}`, async () => {
     const problems = await problemsOf(index);

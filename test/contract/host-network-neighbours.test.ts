@@ -194,7 +194,7 @@ describe('a host that is removed from the cluster at once', () => {
   });
 });
 
-describe('a port that changes hands in one state', () => {
+describe('a port that changes its owner in one state', () => {
   test('answers for its new service at once, on every host', async () => {
     const other: ServiceRecord = { ...web, id: 'other', name: 'other' };
     const moved: Cluster = {

@@ -191,7 +191,7 @@ describe('sync', () => {
     await world.sync(cluster, false);
   });
 
-  test('repairs what was flushed, removed or changed, and takes away what nobody wants', async () => {
+  test('repairs what was flushed, removed or changed, and removes what is not desired', async () => {
     const link = linkName('c1');
     for (const harm of [
       'nft flush table ip tsc',

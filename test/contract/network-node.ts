@@ -18,7 +18,7 @@ import type { DriverPart } from '../../src/worker/network/parts.ts';
 import { decodeState } from '../../src/worker/network/records.ts';
 
 const [stateDir = '', prefix = ''] = process.argv.slice(2);
-/** As in the daemon: with names, and with syncs that nobody asked for. */
+/** As in the daemon: with names, and with automatic syncs. */
 const isWhole = process.env['WHOLE'] !== undefined;
 const log = process.env['TRACE'] === undefined ? silentLog : terminalLog(new Set(['all']));
 const kernels = { host: createKernel(), overlay: createKernel() };

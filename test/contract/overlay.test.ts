@@ -94,7 +94,7 @@ describe('an overlay network', () => {
     expect(await lab.get('o1', 'http://10.1.0.21/')).toMatch(/^(no answer|refused)$/);
   });
 
-  test('nobody speaks with an address that is not its own', async () => {
+  test('a container cannot forge its source address', async () => {
     await lab.inside('client', 'ip', 'addr', 'add', '10.1.0.77/24', 'dev', 'eth0');
     expect(await lab.get('client', 'http://10.1.0.22/', '--interface', '10.1.0.77')).toBe('no answer');
     await lab.inside('client', 'ip', 'addr', 'delete', '10.1.0.77/24', 'dev', 'eth0');

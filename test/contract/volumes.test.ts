@@ -89,7 +89,7 @@ describe('a volume with options', () => {
     expect([existsSync(path), await isMounted(path)]).toEqual([false, false]);
   });
 
-  test('that were changed is another mount: nobody gets the old one unasked', async () => {
+  test('that were changed is another mount: a new task does not get the old one', async () => {
     const path = await volumes.use(request('cache', 'old', { fileSystem: memory }), noImage);
     const fileSystem = { ...memory, options: 'size=2m' };
     expect(await volumes.use(request('cache', 'new', { fileSystem }), noImage)).not.toBe(path);
@@ -150,7 +150,7 @@ describe('a volume with options', () => {
     await volumes.release('one');
   });
 
-  test('shows its password to nobody', async () => {
+  test('never shows its password', async () => {
     const fileSystem = { type: 'none', device: '/no/such', options: 'bind,password=s3cret' };
     const error = await volumes.use(request('bad', 'one', { fileSystem }), noImage).catch(String);
     expect(error).toContain('password=********');
@@ -248,7 +248,7 @@ describe('a part of a volume', () => {
   });
 });
 
-test('removing a volume deletes nothing that somebody has mounted in it', async () => {
+test('removing a volume deletes nothing that a user has mounted in it', async () => {
   symlinkSync(mkdtempSync(join(directory, 'other-disk-')), join(directory, `${number}`));
   const server = mkdtempSync(join(directory, 'server-'));
   writeFileSync(join(server, 'precious'), '');
@@ -263,7 +263,7 @@ describe('a file system that never answers', () => {
   let holder: ChildProcess;
   const away = mkdtempSync(join(directory, 'away-'));
 
-  /** Nobody reads what the kernel asks of it. */
+  /** A FUSE mount whose server never answers. */
   async function hang(): Promise<void> {
     const mount = 'mount -i -t fuse -o fd=3,rootmode=40000,user_id=0,group_id=0 away "$1"';
     holder = spawn('sh', ['-c', `exec 3<>/dev/fuse && ${mount} && echo ready && read line`, 'sh', away]);

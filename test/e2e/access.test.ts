@@ -1,5 +1,5 @@
 /**
- * The API from another machine, as somebody with Docker's client and ours meets it. This process is
+ * The API from another machine, as a user with Docker's client and ours meets it. This process is
  * that machine.
  */
 import { spawn } from 'node:child_process';

@@ -173,7 +173,7 @@ describe('what cannot run says why', () => {
   });
 });
 
-test('what is not built is refused by name, and nothing is made', async () => {
+test('an unsupported option is refused by name, and nothing is made', async () => {
   await refused(
     first,
     ['service', 'create', '--name', 'n', '--publish', 'published=8080,target=80,protocol=sctp', 'nginx'],

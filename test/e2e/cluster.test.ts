@@ -192,7 +192,7 @@ describe('a service', () => {
     await remove('sick');
   });
 
-  test('gets its secret and config, with owner and mode, and nobody else does', async () => {
+  test('gets its secret and config, with owner and mode, and no other task does', async () => {
     await first.ok(['secret', 'create', 'key', '-'], 'opensesame');
     await first.ok(['config', 'create', 'conf', '-'], 'colour=green');
     const script = 'stat -c "%u %g %a" /run/secrets/k; cat /run/secrets/k; echo; cat /etc/conf; echo; sleep 1000';
@@ -445,7 +445,7 @@ describe('unmodified Docker clients', () => {
 });
 
 describe('what must not be half done', () => {
-  test('a node removed by force while nobody reached it stops its containers when it comes back, and may join again', async () => {
+  test('a node removed by force while no manager reached it stops its containers when it comes back, and may join again', async () => {
     await first.ok([
       'service',
       'create',

@@ -143,7 +143,7 @@ export async function containerMap(hosts: Hosts): Promise<string> {
   return maps.join('\n');
 }
 
-/** The body of `http://address:port/`, or undefined when nobody answers in 500 ms. */
+/** The body of `http://address:port/`, or undefined when no server answers in 500 ms. */
 export async function page(address: string, port: number): Promise<string | undefined> {
   try {
     const answer = await fetch(`http://${address}:${port}/`, {

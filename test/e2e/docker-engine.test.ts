@@ -82,7 +82,7 @@ describe.skipIf(!isThere)('beside a Docker Engine', () => {
     await hosts?.down();
   });
 
-  test('published ports of both answer, whoever came first and whoever restarts', async () => {
+  test('published ports of both answer, in any order of starts and restarts', async () => {
     await execute('mkdir', ['-p', host.dir]);
     await startEngine();
     const image = `${hosts.outside}:5000/library/nginx:latest`;

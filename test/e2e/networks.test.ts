@@ -200,7 +200,7 @@ describe('names that are not of the cluster come from the world outside', () => 
   });
 });
 
-describe('what is apart stays apart', () => {
+describe('isolation', () => {
   test('tasks of other networks cannot be reached, whatever is tried', async () => {
     const now = await truth(first);
     const [back = ''] = [...now.networks].find(([, name]) => name === 'back') ?? [];

@@ -109,7 +109,7 @@ test('a default update of a service with a host-mode port replaces its task in p
   }
 });
 
-test('published ports come back at once when somebody flushes the firewall', async () => {
+test('published ports come back at once when another program flushes the firewall', async () => {
   await host.ok(['service', 'create', '-d', '--name', 'web', '--publish', '8080:80', 'nginx']);
   await until('page', () => page(host.address, 8080));
   const noticed = () => host.logTail(500).split('firewall rules may have been removed').length;

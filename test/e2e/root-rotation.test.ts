@@ -1,5 +1,5 @@
 /**
- * The root is replaced under load while a node is off and the leader falls, then once more by
+ * The root is replaced under load while a node is off and the leader fails, then once more by
  * Docker's own client.
  */
 import { writeFileSync } from 'node:fs';
@@ -44,12 +44,12 @@ async function progress() {
 
 function reached(wanted: Partial<Awaited<ReturnType<typeof progress>>>) {
   return until(JSON.stringify(wanted), async () => {
-    const now = await progress().catch(() => undefined); // nobody leads for a moment
+    const now = await progress().catch(() => undefined); // no manager leads for a moment
     return Object.entries(wanted).every(([key, value]) => now?.[key as keyof typeof now] === value) ? true : undefined;
   });
 }
 
-test('no request is lost and no container touched while the root rotates, a node is off and the leader falls', async () => {
+test('no request is lost and no container touched while the root rotates, a node is off and the leader fails', async () => {
   const first = hosts.host(1);
   const [managers, worker] = [hosts.hosts.slice(0, 3), hosts.host(4)];
   const publish = ['--publish', `published=8080,target=${httpPort}`, '--constraint', 'node.role==manager'];

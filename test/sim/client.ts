@@ -58,7 +58,7 @@ export class Client {
     return !this.#busy;
   }
 
-  /** Names of configs whose creation was acknowledged. Nobody removes them. */
+  /** Names of configs whose creation was acknowledged. No step removes them. */
   get configs(): readonly string[] {
     return [...this.#configs];
   }

@@ -103,7 +103,7 @@ export class SimNetwork {
 
   /**
    * A stream to a service of another host: `accept` gets the far end and the clock of the process
-   * that serves it, unless nobody listens.
+   * that serves it, unless no process listens.
    */
   open<Out, In>(
     caller: ProcessClock,

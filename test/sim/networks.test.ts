@@ -122,7 +122,7 @@ test('nodes on an encrypted network understand each other while its keys, its no
   await reach(world.agents.length, '2,1');
 });
 
-/** A manager without an agent is reached by nobody: it has a subnet, and no address. */
+/** A manager without an agent gets no traffic: it has a subnet, and no address. */
 function hasNodeNetwork(world: World, name: string): boolean {
   const node = world.leader()?.process?.store.view.get('node', name);
   return node?.network !== undefined && node.status.addr !== '';

@@ -1,5 +1,5 @@
 /**
- * The root is replaced while the leader falls and a node is off: nobody is locked out, and no
+ * The root is replaced while the leader fails and a node is off: no node is locked out, and no
  * container notices.
  */
 import { describe, expect, test } from 'vitest';

@@ -14,7 +14,7 @@ function agentWithTasks(world: World) {
   return agent;
 }
 
-describe('a node that was removed by force while nobody could reach it', () => {
+describe('a node that was removed by force while no manager could reach it', () => {
   test.each(seeds)('stops and removes everything once it hears of it, for good and quietly (seed %i)', async (seed) => {
     const world = new World(seed);
     await world.setUp();

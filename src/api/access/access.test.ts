@@ -201,7 +201,7 @@ describe('rights', () => {
     expect(await kill(admin)).toBe(204);
   });
 
-  test('a route that nobody decided about cannot be made', async () => {
+  test('a route without an entry in the table of rights cannot be created', async () => {
     world = await World.make();
     const other = await TestApi.make();
     expect(() => other.app.get('/tscluster/new', () => 'x')).toThrow('say in src/api/access/rights.ts');

@@ -119,7 +119,7 @@ describe('docker ps', () => {
     });
   });
 
-  test('says of containers on a node that is down that nobody knows', async () => {
+  test('reports the state of containers on a down node as unknown', async () => {
     const { api } = await webApi();
     await api.node.store.transact((tx) => {
       const node = tx.get('node', selfId) ?? expect.fail();

@@ -47,7 +47,7 @@ test('a manager needs a faster disk than a worker', () => {
   ]);
 });
 
-test('a full disk is told once, though the node reports it and cannot write', () => {
+test('a full disk is reported once, though the node reports it and cannot write', () => {
   const networkProblems = [{ message: 'the disk of /var/lib/tscluster is 100% full' }];
   expect(told([examined('a', { diskError: 'ENOSPC' }, { networkProblems })])).toEqual([
     ['disk', 'a', 'tscluster image prune --force'],
@@ -70,7 +70,7 @@ test('each slow manager gets a successor of its own, and no other advice contrad
   ]);
 });
 
-test('a manager that is down is told once, and one that only the managers miss is told too', () => {
+test('a manager that is down is reported once, as is one that only the managers cannot reach', () => {
   const members = [member('a'), member('b', 'unreachable'), member('c', 'unreachable')];
   const nodes = [
     examined('a', {}, { role: 'manager' }),

@@ -106,7 +106,7 @@ describe('registry credentials', () => {
     return { api, id, send, service, update };
   }
 
-  test('are kept for the tasks and shown to nobody', async () => {
+  test('are kept for the tasks and never shown', async () => {
     const { api, id, service, update } = await withCredentials();
     expect(service().registryAuth).toBe(auth('one'));
     await update('r.example/app:2', { header: auth('two') });
@@ -297,7 +297,7 @@ describe('/tscluster/services/{id}', () => {
     return { api, id, service, update, history };
   }
 
-  test('history lists the spec of now and the earlier ones, the newest first; scaling makes none', async () => {
+  test('history lists the current spec and the earlier ones, the newest first; scaling makes none', async () => {
     const { update, history } = await withHistory(3);
     await update({ TaskTemplate: { ContainerSpec: { Image: 'nginx:3' } }, Mode: { Replicated: { Replicas: 7 } } });
     expect((await history()).map(({ Revision, Spec }) => [Revision, Spec.TaskTemplate.ContainerSpec.Image])).toEqual([

@@ -173,7 +173,7 @@ describe('init, join, leave', () => {
     ]);
   });
 
-  test('A1: init hands on autolock, which Docker says beside the spec', async () => {
+  test('A1: init passes on autolock, which Docker sends beside the spec', async () => {
     const api = await TestApi.make();
     api.node.state = 'inactive';
     expect((await api.post('/swarm/init', { ...init, AutoLockManagers: true })).status).toBe(200);
@@ -190,7 +190,7 @@ describe('init, join, leave', () => {
     expect([api.node.inits.length, api.node.recoveries.length]).toEqual([1, 1]);
   });
 
-  test('init hands on the address plan that is asked for', async () => {
+  test('init passes on the requested address plan', async () => {
     const api = await TestApi.make();
     api.node.state = 'inactive';
     const spec = {

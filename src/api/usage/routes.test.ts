@@ -101,7 +101,7 @@ test('a node that is down is named, and no other node can report its tasks', asy
   expect((await api.get('/tscluster/usage?service=nope')).status).toBe(404);
 });
 
-test('requests share a stream to the node, which ends when nobody asks', async () => {
+test('requests share a stream to the node, which ends when no client asks', async () => {
   await usage('task=t1');
   await usage('task=t1');
   expect(streams.map(({ ended }) => ended.aborted)).toEqual([false]);

@@ -126,7 +126,7 @@ test('network inspect asks for details only with -v', async () => {
   expect(verbose.stdout).toBe('{"verbose":"true"}\n');
 });
 
-test('network rm goes on after a failure; --force does not mind what is gone', async () => {
+test('network rm goes on after a failure; --force ignores missing networks', async () => {
   daemon
     .on('DELETE', '/networks/a', () => fail(404, 'network a not found'))
     .on('DELETE', '/networks/b', () => ({ status: 204, body: undefined }));

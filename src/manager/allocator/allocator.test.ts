@@ -180,7 +180,7 @@ describe('addresses of tasks', () => {
     }
   });
 
-  test('of a task that ended are nobody’s for a minute; then who waits for one gets it, without polling', async () => {
+  test('of an ended task are quarantined for a minute; then a waiting task gets one, without polling', async () => {
     const world = await worldOf(1);
     await network(world, 'web', subnet('10.1.0.0/29'));
     await world.service('api', 4, on('web'));
@@ -280,7 +280,7 @@ describe('addresses of tasks', () => {
   });
 });
 
-test('a write without an answer may get through yet: what it gives is given to nobody else meanwhile', async () => {
+test('a write without an answer may get through yet: what it gives is given to no other task meanwhile', async () => {
   const clock = new HandClock();
   const store = createStore({ proposer: null, now: () => clock.time });
   await store.transact((tx) => {
@@ -360,7 +360,7 @@ describe('virtual addresses', () => {
     expect(vips(world, 'api')).toEqual(['10.0.1.2/24', vip]);
   });
 
-  test('that are given up rest in the store for a minute, whoever leads', async () => {
+  test('that are freed are quarantined in the store for a minute, under any leader', async () => {
     const world = await worldOf(1);
     await network(world, 'web', subnet('10.1.0.0/29'));
     const vip = { Mode: 'vip' };
@@ -506,7 +506,7 @@ describe('networks', () => {
     expect(vni('d')).toBe(4097);
   });
 
-  test('one that asks for a VXLAN id which rests gets it, and its subnet, when it has rested, without polling', async () => {
+  test('one that asks for a quarantined VXLAN id gets it, and its subnet, after the quarantine, without polling', async () => {
     const world = await worldOf(1);
     const chosen = { Options: { 'com.docker.network.driver.overlay.vxlanid_list': '5000' } };
     await network(world, 'a', chosen);
@@ -522,7 +522,7 @@ describe('networks', () => {
     expect(world.clock.timers).toBe(0);
   });
 
-  test('a subnet that one shares with another is in use as long as either has it, whoever leads', async () => {
+  test('a subnet that one shares with another is in use as long as either has it, under any leader', async () => {
     const world = await worldOf(1);
     const shared = { Options: { 'tscluster.shared-subnet': 'true' } };
     await network(world, 'a', subnet('10.0.0.0/24'));
@@ -567,7 +567,7 @@ describe('subnets of nodes', () => {
     expect(world.clock.timers).toBe(0);
   });
 
-  test('of a removed node rest in the store: the next leader gives them to nobody sooner', async () => {
+  test('of a removed node are quarantined in the store: the next leader reuses them no sooner', async () => {
     const world = new World();
     await world.cluster(5);
     await pools(world, { gatewayPools: ['172.28.0.0/22'] });

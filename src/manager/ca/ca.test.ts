@@ -79,7 +79,7 @@ describe('while the root rotates, a certificate', () => {
     return { ...all, first, next, change };
   }
 
-  test('K17 K28: is signed by the next root, trusted by whoever knows only the present one, and renewed whatever comes', async () => {
+  test('K17 K28: is signed by the next root, trusted under the present root alone, and renewed in every case', async () => {
     const { clock, root, next, renew, first, change } = await rotating();
     const { certPem, caPem } = await renew(first);
     expect(certificateFacts({ certPem, caPem })).toMatchObject(issuerOfRoot(next.certPem));
@@ -90,7 +90,7 @@ describe('while the root rotates, a certificate', () => {
     expect(certificateFacts(renewed)).toMatchObject({ ...issuerOfRoot(root.certPem), trustRoot: root.certPem });
   });
 
-  test('K18: is given for the tokens of before, and strangers see the present root', async () => {
+  test('K18: is issued for the old tokens, and callers without a certificate see the present root', async () => {
     const { clock, root, ca, ask, tokens } = await rotating();
     expect(await ca.rootCa()).toEqual({ caPem: root.certPem });
     const { certPem } = await ask(tokens.manager);

@@ -154,7 +154,7 @@ async function removeNode(cluster: TestCluster, nodeId: string): Promise<void> {
 }
 
 describe('dispatcher and agent: a removed node', () => {
-  test('stops and removes everything, remembers it first, and asks nobody any more', async () => {
+  test('stops and removes everything, remembers it first, and asks no manager any more', async () => {
     const { cluster, host } = await oneHost();
     await runTask(cluster, 't1', 'n1');
     host.stall(true);
@@ -186,7 +186,7 @@ describe('dispatcher and agent: a removed node', () => {
   test('is not made of refusals, broken streams or unknown nodes', async () => {
     const { cluster, host } = await oneHost();
     await runTask(cluster, 't1', 'n1');
-    await cluster.change((tx) => tx.remove('node', 'n1')); // but nobody said that it was removed for good
+    await cluster.change((tx) => tx.remove('node', 'n1')); // but no manager said that it was removed for good
     host.reset();
     await cluster.clock.advance(30_000);
     expect(host.removed).toBe(false);
@@ -384,7 +384,7 @@ describe('dispatcher and agent: restarts', () => {
     await cluster.clock.until(() => host.executor.isRunning('t1'), 10_000);
   });
 
-  test('what nobody knows is discarded, but only once a manager has spoken', async () => {
+  test('what no known task owns is discarded, but only once a manager has spoken', async () => {
     const { cluster, host } = await oneHost();
     await runTask(cluster, 't1', 'n1');
     await runTask(cluster, 't2', 'n1');

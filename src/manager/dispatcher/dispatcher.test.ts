@@ -637,7 +637,7 @@ describe('dispatcher: status intake', () => {
 });
 
 describe('dispatcher: stop', () => {
-  test('sends every session elsewhere, stops twice without harm, and takes nobody in afterwards', async () => {
+  test('sends every session elsewhere, stops twice without harm, and takes no agent in afterwards', async () => {
     const cluster = await clusterWithNode();
     const session = rawSession(cluster, 'n1');
     await session.hello();

@@ -96,7 +96,7 @@ async function heal(world: World): Promise<void> {
   }
 }
 
-test('all modes: one task per slot, convergence after healing, then no action, whoever leads', async () => {
+test('all modes: one task per slot, convergence after healing, then no action, under any leader', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(event, { minLength: 5, maxLength: 40 }), async (events) => {
       const world = new World();

@@ -217,7 +217,7 @@ describe('replicated job', () => {
     await stays(world);
   });
 
-  test('a slot that used up its attempts holds nobody up', async () => {
+  test('a slot that used up its attempts delays no other slot', async () => {
     const world = await worldOf(1);
     world.agent = (task) => (task.slot === 0 ? TaskState.failed : obedient(task));
     const template = nginx({ RestartPolicy: { Condition: 'on-failure', Delay: 0, MaxAttempts: 2 } });

@@ -210,7 +210,7 @@ describe('restart policy', () => {
     expect(world.running('web')).toHaveLength(0);
   });
 
-  test('a task that is given up stays so, whatever is written about it later and whoever leads', async () => {
+  test('a task that is given up stays so, whatever is written about it later and under any leader', async () => {
     const world = await worldOf(1);
     const Window = 5 * second;
     await world.service('web', 1, nginx({ RestartPolicy: { Delay: 0, MaxAttempts: 1, Window } }));

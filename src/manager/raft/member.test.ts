@@ -608,7 +608,7 @@ describe('membership', () => {
     expect(second.raft.members().length).toBe(2);
   });
 
-  test('refuses to remove the only member and does nothing for a stranger', async () => {
+  test('refuses to remove the only member and does nothing for a non-member', async () => {
     const world = new World(12);
     const first = await world.found();
     await expect(world.wait(first.raft.removeMember('node-1'))).rejects.toMatchObject({ message: quorumLossMessage });

@@ -17,7 +17,7 @@ function scripted(errors: (() => Error)[]): { readonly runtime: Runtime; readonl
   return { runtime: new Runtime({ call } as unknown as Containerd, realClock), calls };
 }
 
-test('a task whose shim ends in this moment, since somebody else deleted it, is gone', async () => {
+test('a task whose shim ends in this moment, since another client deleted it, is gone', async () => {
   const { runtime, calls } = scripted([closed, closed]);
   await runtime.deleteTask('t');
   expect(calls).toEqual(['Delete', 'Delete', 'Delete']);

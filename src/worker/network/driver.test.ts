@@ -101,7 +101,7 @@ describe('a state', () => {
     await driver.close();
   });
 
-  test('is on disk for the next daemon, readable by nobody else', async () => {
+  test('is on disk for the next daemon, readable by no other user', async () => {
     const driver = open();
     await driver.start();
     await driver.apply(version(7));

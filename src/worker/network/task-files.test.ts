@@ -38,7 +38,7 @@ describe('/etc/resolv.conf', () => {
     );
   });
 
-  test('with loopback only nobody answers there', () => {
+  test('with loopback only, it names the resolvers of the host', () => {
     expect(taskFiles(request('t', { mode: 'none' }), host, undefined).resolvConf).toContain('nameserver 9.9.9.9\n');
   });
 

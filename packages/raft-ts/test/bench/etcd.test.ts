@@ -9,7 +9,7 @@ import { jsonLines, median, table } from '../../bench/etcd/report.ts';
 import { leaderOf } from '../../bench/etcd/throughput.ts';
 
 describe('options', () => {
-  test('what is measured when nothing is said', () => {
+  test('the default measurements', () => {
     expect(parseOptions([])).toMatchObject({ mode: 'throughput', rounds: 5, levels: [1, 16, 64, 256], syncDelayMs: 0 });
   });
 
@@ -110,7 +110,7 @@ test('the example server: three processes keep every acknowledged write through 
   expect(existsSync(sandbox.directory)).toBe(false);
 });
 
-/** The first of so many ports in a row that nobody uses now. */
+/** The first of so many ports in a row that no process uses now. */
 async function freeRange(count: number): Promise<number> {
   for (let first = 25_100; first < 32_000; first += count) {
     const free = await checkPorts(Array.from({ length: count }, (_, at) => first + at)).then(

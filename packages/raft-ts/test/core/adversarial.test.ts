@@ -16,7 +16,7 @@ function preVote(from: number, to: number, term: number, last: Vote['last']): Vo
 }
 
 describe('PreVote and CheckQuorum', () => {
-  test('1: a removed node that never learns of its removal disturbs nobody', () => {
+  test('1: a removed node that never learns of its removal disturbs no node', () => {
     const cluster = Cluster.of(three);
     cluster.elect(1);
     cluster.drop = (m) => m.to === 3;
@@ -90,7 +90,7 @@ describe('PreVote and CheckQuorum', () => {
     cluster.elect(1);
   });
 
-  test('5: nobody campaigns before its peers stop refusing, and nobody waits longer than two timeouts', () => {
+  test('5: no node campaigns before its peers stop refusing, and no node waits longer than two timeouts', () => {
     const waits = new Set<number>();
     for (let seed = 1; seed <= 300; seed += 1) {
       const cluster = Cluster.of(three, { seed });
@@ -138,7 +138,7 @@ describe('PreVote and CheckQuorum', () => {
     const five = [1, 2, 3, 4, 5];
     const cluster = Cluster.of(five);
     cluster.elect(1);
-    // 3 still hears the old leader; nobody else does.
+    // 3 still hears the old leader; no other node does.
     cluster.drop = (m) => (m.from === 1 && m.to !== 3) || (m.to === 1 && m.from !== 3);
     cluster.run(80);
     expect(cluster.leader()?.id).not.toBe(1);

@@ -58,7 +58,7 @@ export class Cluster {
   wire: Message[] = [];
   /** Messages for which this says true are lost. */
   drop: (m: Message) => boolean = () => false;
-  /** Nobody here lies, unless a test says so. */
+  /** All peers are correct, unless a test says so. */
   onImpossible = (message: Message, why: string): void => {
     throw new Error(`node ${String(message.to)} was told by node ${String(message.from)}: ${why}`);
   };

@@ -283,7 +283,7 @@ describe('reads', () => {
 });
 
 describe('membership', () => {
-  test('nobody campaigns with a committed but unapplied configuration, however it was asked to', () => {
+  test('no node campaigns with a committed but unapplied configuration, however it was asked to', () => {
     const cluster = Cluster.of(three);
     cluster.elect(1);
     cluster.change(1, { transition: 'auto', ops: [{ op: 'learner', id: 4 }] });

@@ -76,7 +76,7 @@ describe('transcripts', () => {
   });
 });
 
-describe('what is no script of ours', () => {
+describe('an unsupported script', () => {
   const why = (text: string): string | undefined => {
     const result = runScript(text);
     return result === undefined || result.ok ? undefined : result.why;

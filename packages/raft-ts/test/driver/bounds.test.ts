@@ -62,7 +62,7 @@ describe('queues', () => {
 });
 
 describe('applying', () => {
-  test('a long backlog goes on while heartbeats are answered and nobody else is elected', async () => {
+  test('a long backlog goes on while heartbeats are answered and no other node is elected', async () => {
     const cluster = await three({ bounds: { maxApplyEntries: 4, maxApplyMs: 1 } });
     const [leader, follower = 0] = cluster.ids();
     const { machine } = cluster.member(follower);

@@ -10,7 +10,7 @@ import { Cluster, three } from './cluster.ts';
 const word = (text: string) => new TextEncoder().encode(text);
 
 describe('certainly not committed', () => {
-  test('without a known leader: NotLeaderError, naming nobody', async () => {
+  test('without a known leader: NotLeaderError, naming no node', async () => {
     const cluster = new Cluster();
     await cluster.start(1, [1, 2, 3]);
     const error = await cluster.failure(cluster.node(1).propose(word('x')));
@@ -159,7 +159,7 @@ describe('outcome unknown', () => {
 });
 
 describe('a fault', () => {
-  test('of the core in the middle of taking proposals in leaves nobody waiting', async () => {
+  test('of the core in the middle of taking proposals in leaves no caller waiting', async () => {
     let calls = 0;
     const core = {
       propose: () => {
@@ -189,7 +189,7 @@ describe('a fault', () => {
     ['the state machine throws', 'apply'],
     ['the disk fails', 'disk'],
     ['a snapshot cannot be written', 'snapshot'],
-  ])('when %s stops the node for good and answers everybody', async (_name, what) => {
+  ])('when %s stops the node for good and answers every caller', async (_name, what) => {
     const cluster = await three({ snapshotEveryEntries: 3 });
     const [id] = cluster.ids();
     const member = cluster.member(id);

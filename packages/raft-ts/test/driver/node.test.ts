@@ -67,7 +67,7 @@ describe('three nodes', () => {
     for (const { machine } of cluster.members.values()) expect(machine.words).toEqual(['kept']);
   });
 
-  test('a proposal that nobody confirms in time is reported as unknown', async () => {
+  test('a proposal that no quorum confirms in time is reported as unknown', async () => {
     const cluster = new Cluster({ proposalTimeoutMs: 500 });
     await cluster.startAll([1, 2, 3]);
     const leader = await cluster.untilLeader();

@@ -6,7 +6,7 @@ import { Cluster, three } from './cluster.ts';
 const add = (op: 'learner' | 'voter' | 'remove', id: number) => ({ transition: 'auto', ops: [{ op, id }] }) as const;
 
 describe('leadership', () => {
-  test('moves to the voter with the longest log when nobody is named', async () => {
+  test('moves to the voter with the longest log when no node is named', async () => {
     const cluster = await three();
     const [id, behind = 0, ahead = 0] = cluster.ids();
     cluster.lose = ({ to, messages }) => to === behind && messages.some(({ type }) => type === 'append');

@@ -18,7 +18,7 @@ const typed = ['LogCorrupt', 'SealBroken', 'SnapshotMismatch'];
 /** One record, or the window that a log is read through. */
 const readMax = 2 << 20;
 
-/** Notes the largest read that anybody asks for. */
+/** Notes the largest read that is requested. */
 class Watched implements FileSystem {
   readonly under: MemoryFileSystem;
   largest = 0;

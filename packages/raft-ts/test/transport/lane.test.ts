@@ -149,7 +149,7 @@ describe('callers', () => {
     expect(callers.takeAll()).toEqual(['c', 'd']);
   });
 
-  test('of many nodes are bounded: the newest are refused until somebody leaves', () => {
+  test('of many nodes are bounded: the newest are refused until one closes', () => {
     const callers = new Callers<string>(2, 2);
     expect([1, 2, 3].map((from) => callers.enter(from, String(from)))).toEqual([true, true, false]);
     expect(callers.enter(1, 'again')).toBe(true);

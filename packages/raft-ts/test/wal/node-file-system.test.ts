@@ -85,7 +85,7 @@ describe('the lock', () => {
     expect((await readdir(directory)).filter((name) => name.startsWith('lock'))).toEqual([]);
   });
 
-  test('of a process that has ended holds nobody up, though its parent never asks how it ended', async () => {
+  test('of a zombie process is taken over', async () => {
     const path = join(await scratch(), 'lock');
     // The shell becomes a program that knows nothing of the child that it has.
     const parent = spawn('sh', ['-c', 'sleep 600 & echo $!; exec sleep 600'], { stdio: ['ignore', 'pipe', 'ignore'] });

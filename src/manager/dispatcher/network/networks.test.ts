@@ -434,7 +434,7 @@ describe('a task that is to stop', () => {
     await connected(cluster);
     await stop(cluster);
     await cluster.elect('m2:2377', { clean: true });
-    await cluster.clock.advance(3_000); // nobody comes for a while
+    await cluster.clock.advance(3_000); // no agent comes for a while
     const again = rawSession(cluster, 'n1');
     await again.hello();
     acknowledge(again);

@@ -194,7 +194,7 @@ describe('rolling update', () => {
     );
     world.agent = (task) => (task.specVersion === 1 ? undefined : obedient(task));
     await world.spec('web', change('nginx:2'));
-    await world.advance(150_999); // 90 s of its own, one in which nobody is led to it any more, 60 s
+    await world.advance(150_999); // 90 s of grace, 1 s of drain delay, 60 s of margin
     expect(images(world)).toEqual([]);
     await world.advance(1);
     expect(images(world)).toEqual(['nginx:2']);

@@ -269,7 +269,7 @@ describe('insecure registries and mirrors', () => {
     expect(await node({ insecureRegistries: [] }).resolve(host)).toBe(digest);
   });
 
-  test('a mirror is on that list too, gets no credentials, and its failure is told', async () => {
+  test('a mirror is on that list too, gets no credentials, and its failure is reported', async () => {
     const mirror = await serve('m.test', () => found, testCa().issue('m.test'));
     const proxy = await startProxy();
     const warnings: unknown[] = [];

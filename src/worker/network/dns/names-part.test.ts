@@ -91,7 +91,7 @@ test('a container without networks is answered as well, with nothing of the clus
   const alone = sandbox('t1', asker, []);
   const wanted = state('10.0.1.2', { sandboxes: [{ ...alone, nameservers: ['127.0.0.1'] }] });
   await names.wire([alone], wanted);
-  // Nobody is left to be asked for it.
+  // No resolver is left to be asked for it.
   expect((await ask(to, 'web')).code).toBe('SERVFAIL');
 });
 
@@ -220,7 +220,7 @@ test('the address moves with the node’s subnet, and an address that comes late
   await names.sync(state('10.0.1.2', { gatewaySubnet: otherSubnet }));
   expect(await web({ ...to, server: `127.89.${third}.1` })).toBe('10.0.1.2');
   await expect(ask(to, 'web')).rejects.toThrow();
-  // Documentation addresses are nobody's: the host will never have it.
+  // This address is reserved for documentation: the host will never have it.
   const [problem] = await names.sync(state('10.0.1.2', { gatewaySubnet: '192.0.2.0/24' }));
   expect(problem?.message).toMatch(/^cannot answer names on 192\.0\.2\.1:10053: .*EADDRNOTAVAIL/);
   expect(await names.sync(state('10.0.1.2'))).toEqual([]);

@@ -123,7 +123,7 @@ describe('names of the cluster', () => {
     ['web', 'ANY', []],
     ['2.1.0.10.in-addr.arpa', 'PTR', ['web.net-name']],
     ['2.1.0.10.in-addr.arpa', 'A', []],
-  ])('%s %s has these records, and nobody else is asked', async (name, type, data) => {
+  ])('%s %s has these records, and no other resolver is asked', async (name, type, data) => {
     const asked: Buffer[] = [];
     await upstream(first ?? '', (query) => asked.push(query));
     hostResolvers = [first ?? ''];
@@ -132,7 +132,7 @@ describe('names of the cluster', () => {
     expect(asked).toEqual([]);
   });
 
-  test('an address of the network that is nobody’s has no name', async () => {
+  test('an unused address of the network has no name', async () => {
     expect((await ask(from(asker), '99.9.0.10.in-addr.arpa', 'PTR')).code).toBe('NXDOMAIN');
   });
 
@@ -346,7 +346,7 @@ describe('other names', () => {
     expect(new Set([...seen].map((each) => each.split(' ')[1])).size).toBe(20);
   });
 
-  test('an answer with another id, another question, or from somebody else does not count', async () => {
+  test('an answer with another id, another question, or from another sender does not count', async () => {
     const forger = createSocket('udp4');
     forger.bind(upstreamPort, second);
     await once(forger, 'listening');
@@ -415,7 +415,7 @@ describe('other names', () => {
 
   test('without a resolver that answers it is a failure', async () => {
     expect((await ask(from(asker), 'example.com')).code).toBe('SERVFAIL');
-    // Nobody listens there: the kernel says so at once.
+    // No process listens there: the kernel says so at once.
     hostResolvers = [String(fourth)];
     expect((await ask(from(asker), 'example.com')).code).toBe('SERVFAIL');
   });

@@ -75,7 +75,7 @@ describe('names', () => {
     expect(lookUp(zone, onFront, 'web.1.a2')).toEqual(['10.0.1.12', 'fd00:1::12']);
   });
 
-  test('a task that starts sees itself, nobody else sees it, and nobody is asked elsewhere', () => {
+  test('a starting task is visible only to itself, and its name is not forwarded', () => {
     expect(lookUp(zone, onBack, 'starting')).toEqual(['10.0.2.21']);
     expect(lookUp(zone, onBoth, 'starting')).toEqual([]);
     expect(lookUp(zone, onBoth, 'tasks.db')).toEqual([]);
@@ -123,7 +123,7 @@ describe('names', () => {
     expect(reverse(zone, onFront, `${[...nibbles].reverse().join('.')}.ip6.arpa`)).toBe('Web-One.front-name');
   });
 
-  test('an address of its networks that is nobody’s is nobody’s; any other is for others to say', () => {
+  test('an unused address of its networks does not exist; any other address is forwarded', () => {
     expect(reverse(zone, onFront, '77.1.0.10.in-addr.arpa')).toBe('nobody');
     expect(reverse(zone, onFront, '21.2.0.10.in-addr.arpa')).toBeUndefined();
     for (const name of ['8.8.8.8.in-addr.arpa', '1.0.10.in-addr.arpa', 'x.1.0.10.in-addr.arpa', '1.ip6.arpa', 'web']) {
@@ -131,7 +131,7 @@ describe('names', () => {
     }
   });
 
-  test('no answer lives as long as a freed address rests', () => {
+  test('every TTL is shorter than the quarantine of a freed address', () => {
     expect(Math.max(...Object.values(ttl)) * 1000).toBeLessThan(quarantineMs);
   });
 });

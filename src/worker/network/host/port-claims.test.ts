@@ -51,7 +51,7 @@ describe('a reserved port', () => {
     await ports.keep([]);
   });
 
-  test('on an address that this host does not have is nobody else’s either', async () => {
+  test('on an address that this host lacks is no conflict, and fails only if it must be local', async () => {
     expect(await open().take({ protocol: 'tcp', port: 80, hostIp: '192.0.2.1', owner: 'service web' })).toBeUndefined();
     expect(
       await open().take({ protocol: 'tcp', port: 80, hostIp: '192.0.2.1', owner: 'task a', mustBeHere: true }),
@@ -59,7 +59,7 @@ describe('a reserved port', () => {
   });
 });
 
-describe('a published port that changes hands in one state', () => {
+describe('a published port that changes its owner in one state', () => {
   const open = () => new PortClaims(new NotedKernel(), new VirtualClock());
   /** Above what the kernel gives to clients, and another one for every test. */
   let next = 61_000 + (process.pid % 100) * 40;

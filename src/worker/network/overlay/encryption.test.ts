@@ -90,7 +90,7 @@ src 0.0.0.0/0 dst 0.0.0.0/0 proto udp dport 4790
 		proto esp reqid 54500084 mode transport
 `;
 
-test('the kernel is read in the words that it was written in; what is of others is left alone', () => {
+test('kernel state reads back as it was written; entries of other programs are left alone', () => {
   const value =
     'src 192.168.0.1 reqid 54500084 mode transport aead rfc4106(gcm(aes)) 0xabababababababababababababababababababab 128';
   const policy = 'policy src 0.0.0.0/0 dst 0.0.0.0/0 proto 17 dport 4790 dir out';
