@@ -28,7 +28,7 @@ const more = {
     'packages/raft-ts/test/{sim,readme,bench,fuzz}/**/*.test.ts',
     'packages/raft-ts/test/{wal/crash,wal/inspect,core/random,transport/grpc}.test.ts',
     'src/manager/**/*properties.test.ts',
-    'src/manager/log-stream.test.ts',
+    'src/legacy/asking.test.ts',
     'test/dashboard.test.ts',
     'src/node/{cluster-node,autolock,recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',

@@ -204,7 +204,8 @@ function draft({ spec, service, now, encrypted }: Proposal, { slot = 0, nodeId =
     serviceName: spec.Name,
     serviceLabels: spec.Labels,
     endpoint: spec.EndpointSpec ?? {},
-    desired: TaskState.running,
+    // It would start once the task before it has stopped, so that one is no obstacle.
+    desired: TaskState.ready,
     status: { state: TaskState.pending, timestamp: now, message: '', err: '' },
     restarts: [],
     ...defined({ encrypted }),

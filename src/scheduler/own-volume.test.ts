@@ -1,4 +1,5 @@
 /** A task waits for the node with its own volume, until its owner decides otherwise. */
+
 import { describe, expect, test } from 'vitest';
 import { silentLog } from '../lib/log.ts';
 import { seededRandom } from '../lib/random.ts';
@@ -10,6 +11,7 @@ import type { KnownVolume } from '../model/volume.ts';
 import { dataNotes } from '../tasks/home.ts';
 import { ownsVolume } from '../tasks/volumes.ts';
 import { explainService } from './explain.ts';
+import { forecast } from './forecast.ts';
 
 const day = 24 * 3600_000;
 const db = (Source = 'data', more = {}, Image = 'db:1') => ({
@@ -184,6 +186,22 @@ describe('a task with its own volume', () => {
     const world = await running();
     await keeps(world, 'n2', 'db.2');
     expect(notes(world).copies).toEqual([expect.stringContaining('node n2 has another copy')]);
+  });
+
+  test('is not told to delete the copy on a host that has joined again', async () => {
+    const world = await running();
+    await world.store.transact((tx) =>
+      tx.update('node', { ...tx.get('node', 'n2'), description: tx.get('node', 'n1').description }),
+    );
+    await keeps(world, 'n2');
+    expect(notes(world).copies).toEqual([expect.stringMatching(/^(?!.*volume rm).*two nodes named n1/)]);
+  });
+
+  test('is forecast to stay on its node in an update', async () => {
+    const world = await running();
+    const spec = specOf({ TaskTemplate: db('data', {}, 'db:2') });
+    const { Created } = forecast(world.store.view, { spec, service: world.get('db'), now: world.clock.now() });
+    expect(Created).toMatchObject([{ Hostname: 'n1', Err: '' }]);
   });
 
   test('finds its copy after a backup service has mounted the name on every node', async () => {

@@ -170,6 +170,13 @@ export function dataNotes(view: ClusterView, service: Service): DataNotes {
 
 function spareText({ task, volume, home, node }: SpareCopy): string {
   const [slot, host] = [displayName(task, undefined), hostnameOf(node)];
+  // A host that joined again is two nodes, and both copies are then the same folder.
+  if (host === hostnameOf(home)) {
+    return (
+      `${slot} has its volume "${volume}" on two nodes named ${host}, and uses that of ${home.id}; ` +
+      'if they are one host, remove no volume, but the node that is down'
+    );
+  }
   return (
     `${slot} uses its volume "${volume}" on node ${hostnameOf(home)}, and node ${host} has another copy; ` +
     `to return to that copy: tscluster task move --node ${host} ${slot}; ` +

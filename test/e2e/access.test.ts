@@ -2,6 +2,7 @@
  * The API from another machine, as a user with Docker's client and ours meets it. This process is
  * that machine.
  */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdir, stat } from 'node:fs/promises';
@@ -9,7 +10,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
 import { findProgram } from '../../src/worker/programs.ts';
+import { running } from './cluster.ts';
 import { execute, type Host, Hosts, type Result, until } from './hosts.ts';
+import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
 let manager: Host;
@@ -17,6 +20,7 @@ let home: string;
 
 beforeAll(async () => {
   hosts = await Hosts.up({ prefix: 'tsa', network: '10.86.0', count: 2 });
+  await serveLocalImages(hosts);
   manager = hosts.host(1);
   home = join(hosts.dir, 'laptop');
   await mkdir(home);
@@ -77,6 +81,23 @@ withDocker(
     );
   },
 );
+
+withDocker("a signal with read-only access does not end another client's attach", async () => {
+  await give('owner');
+  await give('guest', '--read-only');
+  const ticks = ['busybox', 'sh', '-c', 'while sleep 0.1; do echo tick; done'];
+  await manager.ok(['service', 'create', '-d', '--name', 'ticks', ...ticks]);
+  await until('its task', async () => (await running(manager, 'ticks'))[0]);
+  const attach = spawn('docker', ['--context', 'owner', 'attach', '--no-stdin', 'ticks.1'], { env: env() });
+  const ended = once(attach, 'exit');
+  const next = () => Promise.race([once(attach.stdout, 'data').then(String), ended]);
+  expect(await next()).toContain('tick');
+  expect((await docker('guest', 'kill', '--signal', 'TERM', 'ticks.1')).stderr).toContain('is a task of service ticks');
+  expect(await next()).toContain('tick');
+  expect(await docker('owner', 'kill', '--signal', 'TERM', 'ticks.1')).toMatchObject({ code: 0 });
+  await ended;
+  await manager.ok(['service', 'rm', 'ticks']);
+});
 
 withDocker('while the root rotates, contexts of both roots work; then the old one does not', async () => {
   const answers = async (...contexts: string[]) =>
