@@ -20,7 +20,7 @@ module.exports = {
     only('model', ['lib'], 'the vocabulary everyone may import'),
     only(
       'legacy',
-      ['rpc/port.ts', 'manager/store', 'worker/storage/files.ts', 'pki', 'model', 'lib'],
+      ['rpc/port.ts', 'manager/store', 'worker/system/files.ts', 'pki', 'model', 'lib'],
       'converts at the doors, so that nothing behind them knows an earlier form',
     ),
     only('rpc', ['legacy/messages.ts', 'pki', 'model', 'lib'], 'knows peers, not what they do'),
@@ -47,8 +47,15 @@ module.exports = {
       ['scheduler', 'tasks', 'model', 'lib', 'rpc', 'pki'],
       'sees the cluster through its backends, never the store',
     ),
-    only('metrics', ['worker/agent.ts', 'worker/executor', 'tasks', 'model', 'lib'], 'only reads, through ports'),
+    only('metrics', ['worker/agent/agent.ts', 'worker/executor', 'tasks', 'model', 'lib'], 'only reads, through ports'),
     only('worker', ['legacy/asking.ts', 'pki', 'rpc', 'tasks', 'model', 'lib'], 'shares only words with the manager'),
+    only('worker/system', ['lib'], "the worker's lowest layer"),
+    only(
+      'worker/logs',
+      ['worker/system', 'worker/outbound', 'worker/executor', 'tasks', 'model', 'lib'],
+      'knows no runtime',
+    ),
+    only('worker/registry', ['worker/system', 'worker/outbound', 'model', 'lib'], 'knows no runtime'),
     only(
       'node',
       ['api', 'legacy', 'metrics', 'manager', 'worker', 'rpc', 'pki', 'tasks', 'model', 'lib'],
@@ -74,6 +81,17 @@ module.exports = {
       ['manager/store', 'manager/consensus.ts', 'rpc', 'pki', 'model', 'lib'],
       'serves the store, and knows no loop',
     ),
+    ...Object.entries({
+      'worker/(?!agent/)': 'worker/agent',
+      'node/member': 'node/daemon',
+      'node/recovery': 'node/(daemon|member)',
+    }).map(([from, above]) => ({
+      name: 'lower-layers-stand-alone',
+      comment: 'a folder does not import the one that composes it',
+      severity: 'error',
+      from: { path: `^src/${from}`, pathNot: '\\.test\\.ts$|/testing/|/contract\\.ts$' },
+      to: { path: `^src/${above}/` },
+    })),
     {
       name: 'only-manager-raft-drives-raft',
       comment: 'everyone else proposes through the store',
@@ -93,13 +111,13 @@ module.exports = {
     {
       name: 'one-home-for-programs',
       comment:
-        'a program is started with src/worker/run.ts: starting one stops the event loop for as long as this process is large; ' +
+        'a program is started with src/worker/system/run.ts: starting one stops the event loop for as long as this process is large; ' +
         'the client is no daemon',
       severity: 'error',
       from: {
         path: '^src/',
         pathNot:
-          '^src/(worker/shell|cli/daemon/start|cli/daemon/systemd|cli/world|client/ssh|cli/container/cp|cli/service/credential-helper)\\.ts$|\\.test\\.ts$',
+          '^src/(worker/system/shell|cli/daemon/start|cli/daemon/systemd|cli/world|client/ssh|cli/container/cp|cli/service/credential-helper)\\.ts$|\\.test\\.ts$',
       },
       to: { dependencyTypes: ['core'], path: '^(node:)?child_process$' },
     },

@@ -3,9 +3,9 @@ import { availableParallelism } from 'node:os';
 import { delimiter, dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
-import { missingForContainers } from './test/ability.ts';
-import { debian13Path, debian13Root } from './test/debian13.ts';
-import { SkippedNote } from './test/skipped-note.ts';
+import { missingForContainers } from './test/support/ability.ts';
+import { debian13Path, debian13Root } from './test/support/debian13.ts';
+import { SkippedNote } from './test/support/skipped-note.ts';
 
 // Set-up makes this folder of links to what the project declares: no test passes because of a
 // program that happens to be here.
@@ -29,11 +29,10 @@ const more = {
     'packages/raft-ts/test/{wal/crash,wal/inspect,core/random,transport/grpc}.test.ts',
     'src/manager/**/*properties.test.ts',
     'src/legacy/asking.test.ts',
-    'test/dashboard.test.ts',
-    'src/node/{cluster-node,autolock,recovery}.test.ts',
+    'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',
-    'test/{package,npm}.test.ts',
-    'test/{clients,crowd,demo}.test.ts',
+    'test/releases/{package,npm}.test.ts',
+    'test/integration/{clients,crowd,dashboard,demo}.test.ts',
   ],
   sim: ['test/sim/{seeds-*,networks,updates,recovery,failover}.test.ts'],
   contract: [
@@ -48,7 +47,11 @@ const suites = {
    * running it.
    */
   unit: {
-    include: ['src/**/*.test.ts', 'packages/*/{src,test}/**/*.test.ts', 'test/*.test.ts'],
+    include: [
+      'src/**/*.test.ts',
+      'packages/*/{src,test}/**/*.test.ts',
+      'test/{integration,releases,repository}/*.test.ts',
+    ],
     isolate: false,
   },
   /** The seeded cluster. */
@@ -90,7 +93,7 @@ function project(suite: Suite, isMore: boolean) {
       // Below the test's limit, so that a failure shows the last value.
       expect: { poll: { timeout: 100_000 } },
       sequence: { groupOrder: Object.keys(suites).indexOf(suite) + (isMore ? 4 : 0) },
-      ...(needsHosts && lacking !== undefined ? { runner: './test/skipped.ts' } : {}),
+      ...(needsHosts && lacking !== undefined ? { runner: './test/support/skipped.ts' } : {}),
     },
   };
 }
@@ -104,7 +107,7 @@ function withDebian13() {
     include: ['test/contract/{network,programs,host-network,host-network-state,overlay}.test.ts'],
     env: { PATH: debian13Path() },
     sequence: { groupOrder: 8 },
-    ...(existsSync(debian13Root) ? {} : { runner: './test/skipped.ts' }),
+    ...(existsSync(debian13Root) ? {} : { runner: './test/support/skipped.ts' }),
   };
   return { ...base, test };
 }

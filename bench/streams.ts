@@ -10,7 +10,7 @@ import { Transport } from '../src/client/transport.ts';
 import { formCluster } from '../test/e2e/cluster.ts';
 import { type Host, Hosts } from '../test/e2e/hosts.ts';
 import { serveLocalImages } from '../test/e2e/images.ts';
-import { median } from './report.ts';
+import { median } from './swarm/report.ts';
 
 const mib = 1024 * 1024;
 const heartbeatMs = 1_000;

@@ -1,6 +1,6 @@
 /**
  * The last part of set-up: installs the Debian packages of the programs that are missing
- * (`src/worker/programs.ts`), and makes `.cache/path`, a folder of links to the declared programs
+ * (`src/worker/system/programs.ts`), and makes `.cache/path`, a folder of links to the declared programs
  * and the system's basic tools. Tests have no other `PATH`, so none passes because of a program
  * that happens to be on this machine.
  */
@@ -8,10 +8,10 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { findProgram, isNeeded, programs } from '../src/worker/programs.ts';
-import { missingRight } from '../test/ability.ts';
-import { buildDebian13 } from '../test/debian13.ts';
-import { installDockerClient } from '../test/docker-client.ts';
+import { findProgram, isNeeded, programs } from '../src/worker/system/programs.ts';
+import { missingRight } from '../test/support/ability.ts';
+import { buildDebian13 } from '../test/support/debian13.ts';
+import { installDockerClient } from '../test/support/docker-client.ts';
 
 const links = fileURLToPath(new URL('../.cache/path', import.meta.url));
 const systemFolders = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];

@@ -1,6 +1,6 @@
 /**
  * `version-fixture.ts COMMIT` runs that release on three test hosts. It keeps the files of one host,
- * a sample of each message and the API's answers, for `test/versions.test.ts`. Needs root.
+ * a sample of each message and the API's answers, for `test/releases/versions.test.ts`. Needs root.
  */
 import { isUtf8 } from 'node:buffer';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

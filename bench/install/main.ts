@@ -8,7 +8,7 @@ import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { version } from '../../src/lib/installation.ts';
-import { hostPrograms } from '../../src/worker/programs.ts';
+import { hostPrograms } from '../../src/worker/system/programs.ts';
 import { page } from '../../test/e2e/cluster.ts';
 import { Hosts, projectDir, until } from '../../test/e2e/hosts.ts';
 import { serveLocalImages } from '../../test/e2e/images.ts';

@@ -8,7 +8,7 @@ import { containers, formCluster, running } from '../../test/e2e/cluster.ts';
 import { execute, type Host, Hosts, until } from '../../test/e2e/hosts.ts';
 import { serveLocalImages, serveWhoami } from '../../test/e2e/images.ts';
 import { get, truth } from '../../test/e2e/truth.ts';
-import { median } from '../report.ts';
+import { median } from '../swarm/report.ts';
 import type { Result } from './result.ts';
 
 const load = fileURLToPath(new URL('./load.mjs', import.meta.url));

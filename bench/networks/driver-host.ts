@@ -4,7 +4,7 @@ import { realClock, realRandom } from '../../src/lib/real.ts';
 import type { NetworkState, ServiceRecord, TaskRecord } from '../../src/model/network.ts';
 import { createNetworkDriver } from '../../src/worker/network/driver.ts';
 import { execute } from '../../test/e2e/hosts.ts';
-import { median } from '../report.ts';
+import { median } from '../swarm/report.ts';
 import type { Result } from './result.ts';
 
 const [stateDir = ''] = process.argv.slice(2);

@@ -5,7 +5,7 @@
  */
 
 import { parseArgs } from 'node:util';
-import { markdown, median } from '../report.ts';
+import { markdown, median } from '../swarm/report.ts';
 import { calibrationMs } from './calibration.ts';
 import { type Case, cases, scaled } from './cases.ts';
 import { measure } from './run.ts';

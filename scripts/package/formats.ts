@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { version } from '../../src/lib/installation.ts';
-import { hostPrograms, installCommand } from '../../src/worker/programs.ts';
+import { hostPrograms, installCommand } from '../../src/worker/system/programs.ts';
 import {
   type Content,
   commandLink,

@@ -2,7 +2,7 @@
  * Compiles only while the converters give every field that clients read. Return types would not do:
  * they let a renamed optional field pass, and refuse the fields that only Docker's clients read.
  */
-import type * as api from '../model/api-types.ts';
+import type * as api from '../model/messages/api-types.ts';
 import type { convertConfig } from './configs/convert.ts';
 import type { inspectedContainer, listedContainer } from './containers/convert.ts';
 import type { containerStats } from './containers/stats.ts';

@@ -1,7 +1,7 @@
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
-import type { ManagerBackend, NodeBackend } from '../model/control.ts';
+import type { ManagerBackend, NodeBackend } from '../model/messages/control.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { AnswerCache } from './cache.ts';
 import type { FailedLookups } from './failed-lookups.ts';

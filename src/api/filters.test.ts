@@ -5,8 +5,8 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { ControlApiOptions } from '../manager/controlapi/context.ts';
 import { listImages, pruneImages } from '../manager/controlapi/images.ts';
-import type { ImageDetails } from '../model/image.ts';
-import type { NodeRequest } from '../model/node-request.ts';
+import type { ImageDetails } from '../model/messages/image.ts';
+import type { NodeRequest } from '../model/messages/node-request.ts';
 import { TaskState } from '../model/task-state.ts';
 import { containerId } from '../tasks/container-id.ts';
 import { filters, selfId, TestApi } from './testing/fake-node.ts';

@@ -5,7 +5,7 @@
 
 import { ClusterError, invalid } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
-import { durationMs } from '../model/duration.ts';
+import { durationMs } from '../model/values/duration.ts';
 import { parseTime } from './query.ts';
 
 /** Values of one key are alternatives. All keys must match. */

@@ -10,7 +10,7 @@ import Fastify, { type FastifyInstance } from 'fastify';
 import type { Clock } from '../lib/clock.ts';
 import { type ClusterError, invalid } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
-import type { NodeBackend } from '../model/control.ts';
+import type { NodeBackend } from '../model/messages/control.ts';
 import { assertDecided, authorize } from './access/rights.ts';
 import { accessRoutes } from './access/routes.ts';
 import { AnswerCache } from './cache.ts';

@@ -2,7 +2,7 @@
 import { defined } from '../lib/defined.ts';
 import type { Cluster, Service } from '../model/objects.ts';
 import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
-import { shownOptions } from '../model/volume-options.ts';
+import { shownOptions } from '../model/values/volume-options.ts';
 
 /** Only for clients that cannot update: the others post the spec back as they read it. */
 export function maskService(service: Service): Service {

@@ -1,7 +1,8 @@
 /** The types of Docker's request bodies. */
-import type { InitBody, JoinBody } from '../model/api-types.ts';
+
 import type { ClusterChanges } from '../model/cluster-spec.ts';
-import type { PlannedService, PlanRequest } from '../model/control.ts';
+import type { InitBody, JoinBody } from '../model/messages/api-types.ts';
+import type { PlannedService, PlanRequest } from '../model/messages/control.ts';
 import { attachments, serviceRules } from '../model/rules/service.ts';
 import {
   base64,

@@ -2,7 +2,7 @@
 import type { Client, Endpoint } from '../client/index.ts';
 import type { Cancel, Clock } from '../lib/clock.ts';
 import type { FileKind } from '../lib/user-file.ts';
-import type { TerminalSize } from '../model/node-stream.ts';
+import type { TerminalSize } from '../model/messages/node-stream.ts';
 
 export interface Output {
   write(text: string | Uint8Array): unknown;

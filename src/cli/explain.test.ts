@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { Forecast, ServiceExplanation, TaskExplanation } from '../model/explain.ts';
+import type { Forecast, ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
 import { FakeDaemon, fail } from './testing/fake-daemon.ts';
 
 const now = Date.parse('2026-01-01T00:01:00Z');

@@ -1,13 +1,13 @@
 /** The `tscluster` executable. A package bundles it as CommonJS, which has no top-level `await`. */
 async function main(argv: readonly string[]): Promise<void> {
-  // The names process starts here. It is small and must not load the whole client.
+  // The DNS process starts here. It is small and must not load the whole client.
   if (argv[0] === 'names') {
-    const { runNames } = await import('../node/names-process.ts');
+    const { runNames } = await import('../node/daemon/dns-process.ts');
     return runNames(argv.slice(1));
   }
   // So does the process of each `cp` on a node.
   if (argv[0] === '__copy') return (await import('../node/copy/process.ts')).runCopy(argv.slice(1));
-  if (argv[0] === 'daemon') (await import('../node/v8-flags.ts')).tuneV8();
+  if (argv[0] === 'daemon') (await import('../node/daemon/v8-flags.ts')).tuneV8();
   const [{ run }, { realWorld }] = await Promise.all([import('./run.ts'), import('./world.ts')]);
   if (argv[0] === '__complete') {
     const { complete } = await import('./completion/complete.ts');

@@ -1,5 +1,5 @@
 import { invalid } from '../lib/errors.ts';
-import { parseDuration } from '../model/duration.ts';
+import { parseDuration } from '../model/values/duration.ts';
 
 const forms = 'an age (42m, 3h, 1d), a date (2026-01-02, 2026-01-02T13:23:37Z) or a Unix timestamp';
 

@@ -5,7 +5,7 @@
 import { InvalidArgumentError } from 'commander';
 import type { Filters } from '../client/index.ts';
 import { messageOf } from '../lib/errors.ts';
-import { parseDuration } from '../model/duration.ts';
+import { parseDuration } from '../model/values/duration.ts';
 import { parseBytes, parseCpus, parseUint } from '../stack/values.ts';
 
 type Reader<T> = (text: string) => T;

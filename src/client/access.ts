@@ -1,4 +1,4 @@
-import type { ApiAccess, CreatedAccess, NewAccess } from '../model/api-types.ts';
+import type { ApiAccess, CreatedAccess, NewAccess } from '../model/messages/api-types.ts';
 import { enc } from './request.ts';
 import type { Transport } from './transport.ts';
 

@@ -4,10 +4,10 @@
  * ConnectionError. Ids may be full ids, exact names or unique id prefixes.
  */
 
-import type { ApiEvent, ApiInfo, ApiVersion } from '../model/api-types.ts';
-import type { PlanRequest } from '../model/control.ts';
-import type { DoctorReport } from '../model/doctor.ts';
-import type { ClusterUsage } from '../model/usage.ts';
+import type { ApiEvent, ApiInfo, ApiVersion } from '../model/messages/api-types.ts';
+import type { PlanRequest } from '../model/messages/control.ts';
+import type { DoctorReport } from '../model/messages/doctor.ts';
+import type { ClusterUsage } from '../model/messages/usage.ts';
 import { AccessClient } from './access.ts';
 import { type Address, type Endpoint, parseAddress } from './address.ts';
 import { ConfigsClient } from './configs.ts';

@@ -1,4 +1,4 @@
-import type { ApiConfig } from '../model/api-types.ts';
+import type { ApiConfig } from '../model/messages/api-types.ts';
 import type { ConfigSpec } from '../model/spec.ts';
 import { enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';

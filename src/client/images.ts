@@ -1,5 +1,5 @@
-import type { ApiDistribution, PrunedImages } from '../model/api-types.ts';
-import type { ImageList } from '../model/image.ts';
+import type { ApiDistribution, PrunedImages } from '../model/messages/api-types.ts';
+import type { ImageList } from '../model/messages/image.ts';
 import { authHeader, enc, type Filters, filterText } from './request.ts';
 import type { Transport } from './transport.ts';
 

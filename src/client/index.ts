@@ -1,5 +1,5 @@
 /** Also what `tscluster/client` exports. */
-export type * from '../model/api-types.ts';
+export type * from '../model/messages/api-types.ts';
 export type { ServiceSpec } from '../model/spec.ts';
 export { defaultHost, type Endpoint, formatAddress, type TlsFiles } from './address.ts';
 export { Client, createClient } from './client.ts';

@@ -1,4 +1,4 @@
-import type { ApiNetwork, CreateNetworkBody } from '../model/api-types.ts';
+import type { ApiNetwork, CreateNetworkBody } from '../model/messages/api-types.ts';
 import { enc, type Filters, filterText, list } from './request.ts';
 import type { Transport } from './transport.ts';
 

@@ -1,5 +1,5 @@
-import type { ApiNode } from '../model/api-types.ts';
-import type { NodeForecast } from '../model/explain.ts';
+import type { ApiNode } from '../model/messages/api-types.ts';
+import type { NodeForecast } from '../model/messages/explain.ts';
 import type { NodeSpec } from '../model/spec.ts';
 import { enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';

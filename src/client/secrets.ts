@@ -1,4 +1,4 @@
-import type { ApiSecret, NewSecret } from '../model/api-types.ts';
+import type { ApiSecret, NewSecret } from '../model/messages/api-types.ts';
 import { enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
 

@@ -1,5 +1,5 @@
-import type { ApiRevision, ApiService } from '../model/api-types.ts';
-import type { Forecast, ServiceExplanation } from '../model/explain.ts';
+import type { ApiRevision, ApiService } from '../model/messages/api-types.ts';
+import type { Forecast, ServiceExplanation } from '../model/messages/explain.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { authHeader, enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';

@@ -1,5 +1,5 @@
 import { Readable } from 'node:stream';
-import type { ApiRecovery, ApiSwarm, InitBody, JoinBody } from '../model/api-types.ts';
+import type { ApiRecovery, ApiSwarm, InitBody, JoinBody } from '../model/messages/api-types.ts';
 import type { ClusterSpec } from '../model/spec.ts';
 import { enc } from './request.ts';
 import { apiVersion, type Query, type Transport } from './transport.ts';

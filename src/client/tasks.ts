@@ -1,5 +1,5 @@
-import type { ApiTask } from '../model/api-types.ts';
-import type { TaskExplanation } from '../model/explain.ts';
+import type { ApiTask } from '../model/messages/api-types.ts';
+import type { TaskExplanation } from '../model/messages/explain.ts';
 import { enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
 

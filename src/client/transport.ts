@@ -9,7 +9,7 @@ import type { Readable } from 'node:stream';
 import { defined } from '../lib/defined.ts';
 import { messageOf } from '../lib/errors.ts';
 import { isPackaged } from '../lib/installation.ts';
-import { userHeader, userPattern } from '../model/event.ts';
+import { userHeader, userPattern } from '../model/messages/event.ts';
 import { type Address, formatAddress, type SshAddress } from './address.ts';
 import { ConnectionError, DaemonError } from './errors.ts';
 

@@ -1,4 +1,4 @@
-import type { ApiVolume, ApiVolumes, NewVolume } from '../model/api-types.ts';
+import type { ApiVolume, ApiVolumes, NewVolume } from '../model/messages/api-types.ts';
 import { enc, type Filters, filterText } from './request.ts';
 import type { Transport } from './transport.ts';
 

@@ -2,10 +2,10 @@
 import { listed } from '../lib/listed.ts';
 import { count } from '../live/health.ts';
 import { effectiveUpdateConfig, replicasOf } from '../model/defaults.ts';
-import { formatDuration } from '../model/duration.ts';
 import { sameSpec } from '../model/equal.ts';
-import type { Forecast } from '../model/explain.ts';
+import type { Forecast } from '../model/messages/explain.ts';
 import type { ServiceSpec, UpdateConfig } from '../model/spec.ts';
+import { formatDuration } from '../model/values/duration.ts';
 import type { Plan } from './protocol.ts';
 
 interface Update {

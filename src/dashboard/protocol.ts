@@ -1,9 +1,9 @@
 /** What the page and its server exchange. Both come from one package, so it has no versions. */
 
 import type { Patch } from '../live/state.ts';
-import type { ApiEvent, ApiTask } from '../model/api-types.ts';
-import type { ServiceExplanation, TaskExplanation } from '../model/explain.ts';
-import type { ClusterUsage } from '../model/usage.ts';
+import type { ApiEvent, ApiTask } from '../model/messages/api-types.ts';
+import type { ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
+import type { ClusterUsage } from '../model/messages/usage.ts';
 
 /** The id of at most one object. Empty: the whole cluster. */
 export type Selection = { readonly service?: string; readonly task?: string; readonly node?: string };

@@ -4,7 +4,7 @@ import { addAbortSignal } from 'node:stream';
 import type { WebSocket } from 'ws';
 import type { Client } from '../client/index.ts';
 import { Signal } from '../lib/signal.ts';
-import type { TerminalSize } from '../model/node-stream.ts';
+import type { TerminalSize } from '../model/messages/node-stream.ts';
 import type { Params } from './calls.ts';
 import type { ShellControl } from './protocol.ts';
 

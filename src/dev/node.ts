@@ -12,9 +12,9 @@ import { version } from '../lib/installation.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
 import type { NodeDescription } from '../model/objects.ts';
-import { ClusterNode } from '../node/cluster-node.ts';
+import { ClusterNode } from '../node/member/cluster-node.ts';
 import type { Route } from '../rpc/port.ts';
-import { createFileTaskDb } from '../worker/task-db-file.ts';
+import { createFileTaskDb } from '../worker/agent/task-db-file.ts';
 import type { PublishedPorts } from './ports.ts';
 import { EmbeddedRuntime } from './runtime.ts';
 

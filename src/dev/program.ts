@@ -2,7 +2,7 @@
  * The stand-in for a container's program. It interprets a few known scripts, and otherwise idles.
  */
 import type { Clock } from '../lib/clock.ts';
-import type { AssignedTask } from '../model/assignment.ts';
+import type { AssignedTask } from '../model/messages/assignment.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { MemoryProcess } from '../worker/executor/memory.ts';
 import { pause, play, stepsOf } from '../worker/executor/script.ts';

@@ -5,7 +5,7 @@ import type { Clock } from '../lib/clock.ts';
 import { seededRandom } from '../lib/random.ts';
 import { realClock, realRandom } from '../lib/real.ts';
 import { VirtualClock } from '../lib/testing/virtual-clock.ts';
-import type { AssignedTask } from '../model/assignment.ts';
+import type { AssignedTask } from '../model/messages/assignment.ts';
 import { emptyNetworkState, type NetworkState } from '../model/network.ts';
 import type { NetworkProblem } from '../model/objects.ts';
 import { executorContract } from '../worker/executor/contract.ts';

@@ -5,12 +5,12 @@
  */
 import { type Clock, sleep } from '../lib/clock.ts';
 import type { Random } from '../lib/random.ts';
-import type { AssignedTask, LogLine, LogQuery } from '../model/assignment.ts';
-import type { ProcessInfo, Usage } from '../model/node-stream.ts';
+import type { AssignedTask, LogLine, LogQuery } from '../model/messages/assignment.ts';
+import type { ProcessInfo, Usage } from '../model/messages/node-stream.ts';
 import type { NodeDescription } from '../model/objects.ts';
-import { hostPortsOf } from '../model/ports.ts';
 import type { PortConfig } from '../model/spec.ts';
-import { expandTemplate } from '../model/template.ts';
+import { hostPortsOf } from '../model/values/ports.ts';
+import { expandTemplate } from '../model/values/template.ts';
 import { templateContext } from '../tasks/name.ts';
 import { MemoryExecutor, type MemoryProcess } from '../worker/executor/memory.ts';
 import { MemoryVolumes } from '../worker/executor/memory-volumes.ts';

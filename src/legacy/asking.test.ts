@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { memoryDuplex } from '../lib/testing/memory-duplex.ts';
 import { VirtualClock } from '../lib/testing/virtual-clock.ts';
-import type { LogLine } from '../model/assignment.ts';
+import type { LogLine } from '../model/messages/assignment.ts';
 import type { LogsAsk, LogsMessage } from '../rpc/port.ts';
 import { readLogs, serveLogs } from './asking.ts';
 

@@ -11,7 +11,6 @@ import { Listeners } from '../lib/listeners.ts';
 import type { Random } from '../lib/random.ts';
 import { Signal } from '../lib/signal.ts';
 import type { Duplex } from '../lib/stream.ts';
-import type { AgentMessage, LogLine, ManagerMessage } from '../model/assignment.ts';
 import {
   answerRead,
   type LogChannel,
@@ -20,8 +19,9 @@ import {
   sendInBatches,
   type TaskLogs,
 } from '../model/log-read.ts';
-import type { NodeReply, NodeRequest } from '../model/node-request.ts';
-import { nodeLogStreamsMax } from '../model/node-stream.ts';
+import type { AgentMessage, LogLine, ManagerMessage } from '../model/messages/assignment.ts';
+import type { NodeReply, NodeRequest } from '../model/messages/node-request.ts';
+import { nodeLogStreamsMax } from '../model/messages/node-stream.ts';
 import type { Node } from '../model/objects.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { LogsAsk, LogsMessage, LogsRequest } from '../rpc/port.ts';

@@ -3,8 +3,8 @@
  * and its managers end a session at a message of an unknown kind.
  */
 import type { Duplex } from '../lib/stream.ts';
-import type { AgentMessage, ManagerMessage } from '../model/assignment.ts';
 import { isFirstRelease } from '../model/kinds.ts';
+import type { AgentMessage, ManagerMessage } from '../model/messages/assignment.ts';
 
 const knownKinds = new Set(['hello', 'describe', 'beat', 'leaving', 'status', 'networkAck', 'log', 'logEnd']);
 

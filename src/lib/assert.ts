@@ -3,7 +3,7 @@
  *
  * Much of the code catches errors, to try again or to answer a caller. To keep that from hiding a
  * bug, a process-wide handler runs before the error is thrown: the daemon's is in
- * `src/node/bugs.ts`, the simulator's in `test/sim/world.ts`.
+ * `src/node/daemon/bugs.ts`, the simulator's in `test/sim/world.ts`.
  */
 export class InvariantError extends Error {
   override readonly name = 'InvariantError';

@@ -1,5 +1,5 @@
 /** Says in a few words what an event means. Pure. */
-import type { ApiEvent } from '../model/api-types.ts';
+import type { ApiEvent } from '../model/messages/api-types.ts';
 import { capitalized, type Level, type Status } from './health.ts';
 
 type Attributes = Readonly<Record<string, string>>;

@@ -8,7 +8,8 @@ import { ClusterError, isKind } from '../lib/errors.ts';
 import type { Histogram } from '../lib/histogram.ts';
 import { newId } from '../lib/ids.ts';
 import type { Random } from '../lib/random.ts';
-import type { LogLine, LogQuery } from '../model/assignment.ts';
+import { isManagerProblem } from '../model/manager-problem.ts';
+import type { LogLine, LogQuery } from '../model/messages/assignment.ts';
 import type {
   ControlMethod,
   ControlRequest,
@@ -16,10 +17,9 @@ import type {
   ManagerBackend,
   RaftMemberInfo,
   RecoveryReport,
-} from '../model/control.ts';
-import type { EventSource } from '../model/event.ts';
-import { isManagerProblem } from '../model/manager-problem.ts';
-import type { NodeStream } from '../model/node-stream.ts';
+} from '../model/messages/control.ts';
+import type { EventSource } from '../model/messages/event.ts';
+import type { NodeStream } from '../model/messages/node-stream.ts';
 import type { ChangeEvent, ClusterView } from '../model/view.ts';
 import { sealBackup } from '../pki/backup.ts';
 import type { Dialer, Peer } from '../rpc/port.ts';

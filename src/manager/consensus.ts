@@ -1,5 +1,5 @@
 import type { Histogram } from '../lib/histogram.ts';
-import type { RaftMemberInfo } from '../model/control.ts';
+import type { RaftMemberInfo } from '../model/messages/control.ts';
 
 /**
  * SwarmKit's wording (manager/controlapi and daemon/cluster/errors.go say it to every Docker

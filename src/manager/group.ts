@@ -40,7 +40,7 @@ const workersPerRound = 10;
 const recentMs = 24 * 3600_000;
 const slowRounds = 30;
 
-export interface RecallOptions extends GroupOptions {
+export interface GroupDiscoveryOptions extends GroupOptions {
   readonly dialer: Dialer;
   readonly clock: Clock;
   readonly hasSession: (nodeId: string) => boolean;
@@ -53,15 +53,15 @@ export interface RecallOptions extends GroupOptions {
  * belong to a later one. After a recovery, managers that are no members may belong to an earlier
  * one, and workers without a session may know no manager any more.
  */
-export class Recall implements LeaderLoop {
-  readonly name = 'recall';
-  readonly #options: RecallOptions;
+export class GroupDiscovery implements LeaderLoop {
+  readonly name = 'group discovery';
+  readonly #options: GroupDiscoveryOptions;
   #cancel: Cancel = () => {};
   /** The round-robin position in the list of workers without a session. */
   #turns = 0;
   #rounds = 0;
 
-  constructor(options: RecallOptions) {
+  constructor(options: GroupDiscoveryOptions) {
     this.#options = options;
   }
 
@@ -114,7 +114,7 @@ export class Recall implements LeaderLoop {
   }
 
   /**
-   * The next few workers to call. They use the manager port (`node/rediscovery.ts`). The call must
+   * The next few workers to call. They use the manager port (`node/member/rediscovery.ts`). The call must
    * come before a worker counts as down, or its running tasks would be replaced.
    */
   #workers(): readonly string[] {

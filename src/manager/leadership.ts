@@ -1,4 +1,4 @@
-import type { Control } from '../model/control.ts';
+import type { Control } from '../model/messages/control.ts';
 import type { CertificateAuthority } from './ca/ca.ts';
 import type { Dispatcher } from './dispatcher/index.ts';
 

@@ -13,8 +13,8 @@ import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
-import type { ManagerPeer } from '../model/assignment.ts';
-import type { EventSource } from '../model/event.ts';
+import type { ManagerPeer } from '../model/messages/assignment.ts';
+import type { EventSource } from '../model/messages/event.ts';
 import { newUnlockKey } from '../pki/autolock.ts';
 import { newJoinToken } from '../pki/join-token.ts';
 import type { Dialer, Group } from '../rpc/port.ts';
@@ -28,7 +28,7 @@ import { type Consensus, noLeaderMessage } from './consensus.ts';
 import { createControlApi } from './controlapi/index.ts';
 import { createDispatcher } from './dispatcher/index.ts';
 import { Leases } from './dispatcher/leases.ts';
-import { Recall } from './group.ts';
+import { GroupDiscovery } from './group.ts';
 import type { Leadership } from './leadership.ts';
 import { LogBroker } from './logs/index.ts';
 import { NodeStreams } from './node-streams.ts';
@@ -236,7 +236,7 @@ export class Manager {
     const newToken = (caPem: string) => newJoinToken(caPem, random);
     const hasSession = (id: string) => dispatcher.hasSession(id);
     this.#loops = [
-      new Recall({ view: store.view, consensus, dialer, clock, recoveredAt, onLaterGroup, hasSession }),
+      new GroupDiscovery({ view: store.view, consensus, dialer, clock, recoveredAt, onLaterGroup, hasSession }),
       leases,
       dispatcher,
       createAllocator({ store: attributed(store, 'allocator'), clock, log: log.part('allocator') }),

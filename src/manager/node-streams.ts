@@ -1,5 +1,5 @@
 /**
- * Streams between this manager and nodes, see `model/node-stream.ts`. Any manager can open them,
+ * Streams between this manager and nodes, see `model/messages/node-stream.ts`. Any manager can open them,
  * and they survive leader changes.
  */
 
@@ -13,8 +13,8 @@ import type { Random } from '../lib/random.ts';
 import { Semaphore } from '../lib/semaphore.ts';
 import type { Duplex } from '../lib/stream.ts';
 import type { LogChannel } from '../model/log-read.ts';
-import { type NodeReply, type NodeRequest, replyLimitMs } from '../model/node-request.ts';
-import type { FromNode, NodeStream, ToNode } from '../model/node-stream.ts';
+import { type NodeReply, type NodeRequest, replyLimitMs } from '../model/messages/node-request.ts';
+import type { FromNode, NodeStream, ToNode } from '../model/messages/node-stream.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Identity } from '../rpc/port.ts';
 import { hostnameOf } from '../tasks/name.ts';

@@ -8,10 +8,10 @@ import type { Frame } from '../lib/byte-stream.ts';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
 import type { Duplex } from '../lib/stream.ts';
-import type { AgentMessage, ManagerMessage } from '../model/assignment.ts';
-import type { ControlMethod, ControlRequest } from '../model/control.ts';
 import { assertMayManage } from '../model/kinds.ts';
-import type { FromNode, ToNode } from '../model/node-stream.ts';
+import type { AgentMessage, ManagerMessage } from '../model/messages/assignment.ts';
+import type { ControlMethod, ControlRequest } from '../model/messages/control.ts';
+import type { FromNode, ToNode } from '../model/messages/node-stream.ts';
 import type {
   Dialer,
   Group,

@@ -1,7 +1,7 @@
 /** What a manager knows from its store and its Raft member. Healthy tasks have no series. */
 import type { Clock } from '../lib/clock.ts';
 import { Pace } from '../lib/pace.ts';
-import type { ManagerBackend } from '../model/control.ts';
+import type { ManagerBackend } from '../model/messages/control.ts';
 import type { Node, Task } from '../model/objects.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import { TaskState } from '../model/task-state.ts';

@@ -4,7 +4,7 @@ import { Pace } from '../lib/pace.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import { TaskState } from '../model/task-state.ts';
 import { taskName } from '../tasks/name.ts';
-import type { Agent } from '../worker/agent.ts';
+import type { Agent } from '../worker/agent/agent.ts';
 import type { Meter } from '../worker/executor/port.ts';
 import { counter, gauge, type Sample } from './text.ts';
 

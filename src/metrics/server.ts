@@ -7,8 +7,8 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import type { AddressInfo } from 'node:net';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
-import type { ManagerBackend, NodeBackend } from '../model/control.ts';
-import type { AgentActivity } from '../worker/agent.ts';
+import type { ManagerBackend, NodeBackend } from '../model/messages/control.ts';
+import type { AgentActivity } from '../worker/agent/agent.ts';
 import type { Meter } from '../worker/executor/port.ts';
 import { nodeMetrics, raftMetrics, serviceMetrics, taskMetrics } from './cluster.ts';
 import { containerMetrics } from './containers.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { checkAddressPlan, planAddresses } from './address-plan.ts';
-import { overlaps, parseBlock } from './ip.ts';
 import { defaultClusterNetwork } from './network.ts';
+import { overlaps, parseBlock } from './values/ip.ts';
 
 const block = (text: string) => parseBlock(text) ?? { family: 4 as const, base: 0n, prefix: 0, size: 0n };
 const eth0 = (cidr: string) => [{ name: 'eth0', cidr }];

@@ -4,9 +4,9 @@
  * host has routes to, as far as possible. Pure.
  */
 import { invalid } from '../lib/errors.ts';
-import { type Block, formatBlock, overlaps, parseBlock } from './ip.ts';
 import { defaultClusterNetwork } from './network.ts';
 import type { ClusterNetwork } from './objects.ts';
+import { type Block, formatBlock, overlaps, parseBlock } from './values/ip.ts';
 
 /** A network that this host is on, e.g. `{ name: 'eth0', cidr: '192.168.1.5/24' }`. */
 export interface HostNetwork {

@@ -4,8 +4,8 @@
  * written and by its object. It is free when no reservation is left.
  */
 import { assert } from '../lib/assert.ts';
-import { type Block, formatAddress, parseAddress, parseBlock, withoutPrefix } from './ip.ts';
 import type { NetworkSubnet } from './objects.ts';
+import { type Block, formatAddress, parseAddress, parseBlock, withoutPrefix } from './values/ip.ts';
 
 /**
  * At most this many addresses of a subnet are used: hardware addresses contain the last four bytes.

@@ -1,8 +1,9 @@
 /** Cluster labels for settings that Docker's spec has no field for. */
-import { duration, label, list } from './label.ts';
+
 import { defaultClusterNetwork } from './network.ts';
 import type { ClusterNetwork } from './objects.ts';
 import type { Labels } from './spec.ts';
+import { duration, label, list } from './values/label.ts';
 
 /** How long a node may be silent before it counts as down. Absent: three heartbeats. */
 export const nodeGraceLabel = label('tscluster.node-grace', duration('10m'), undefined);

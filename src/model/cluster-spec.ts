@@ -3,8 +3,8 @@
 import { invalid, unsupported } from '../lib/errors.ts';
 import { certGraceLabel, failoverBrakeLabel, nodeGraceLabel } from './cluster-labels.ts';
 import { defaultClusterSpec, nanosToMs } from './defaults.ts';
-import { logLimits } from './log-options.ts';
 import type { ClusterSpec } from './spec.ts';
+import { logLimits } from './values/log-options.ts';
 
 const hour = 3_600_000_000_000;
 

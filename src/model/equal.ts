@@ -4,9 +4,9 @@
  */
 import { isRecord } from '../lib/record.ts';
 import { jobSizeOf, replicasOf } from './defaults.ts';
-import { publishMode } from './ports.ts';
 import { portRules, serviceRules, taskRules } from './rules/service.ts';
 import type { EndpointSpec, ServiceSpec, TaskSpec } from './spec.ts';
+import { publishMode } from './values/ports.ts';
 
 export function sameSpec(a: unknown, b: unknown): boolean {
   return same(a, b, isEmpty);

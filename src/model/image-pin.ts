@@ -1,6 +1,7 @@
 /** What becomes of a service's digest when its registry cannot be asked. Pure. */
-import { canonicalName, parseImageReference } from './image-reference.ts';
+
 import type { Platform, ServiceSpec } from './spec.ts';
+import { canonicalName, parseImageReference } from './values/image-reference.ts';
 
 /** The same for all spellings of a tag, with or without a digest. Invalid names stay. */
 export function tagOf(image: string): string {

@@ -1,7 +1,7 @@
 /** How a manager reads the logs of tasks from their node. */
 import type { Clock } from '../lib/clock.ts';
 import { isKind, messageOf } from '../lib/errors.ts';
-import type { LogLine, LogQuery } from './assignment.ts';
+import type { LogLine, LogQuery } from './messages/assignment.ts';
 
 export type LogSelector = { readonly serviceId: string } | { readonly taskId: string };
 

@@ -3,11 +3,12 @@
  * (`manager/dispatcher/network`). It sends all of them when a session begins, and then the changes.
  * The node applies them to its kernel and its DNS, and acknowledges the version.
  */
-import { addressAt, parseBlock } from './ip.ts';
-import { isEncrypted } from './network-options.ts';
+
 import type { ClusterNetwork, NetworkAddresses, NetworkKey, NetworkSubnet, NodeNetwork, Task } from './objects.ts';
-import { type IngressPort, publishMode } from './ports.ts';
 import type { EndpointSpec, Labels, TaskSpec } from './spec.ts';
+import { addressAt, parseBlock } from './values/ip.ts';
+import { isEncrypted } from './values/network-options.ts';
+import { type IngressPort, publishMode } from './values/ports.ts';
 import type { ClusterView } from './view.ts';
 
 /** This node's own addresses, and the settings that all nodes share. */

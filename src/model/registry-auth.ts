@@ -4,8 +4,8 @@
  * replace no task. Pure.
  */
 import { type ClusterError, invalid } from '../lib/errors.ts';
-import { parseImageReference } from './image-reference.ts';
 import type { Service } from './objects.ts';
+import { parseImageReference } from './values/image-reference.ts';
 
 export interface RegistryCredentials {
   readonly username?: string;

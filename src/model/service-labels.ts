@@ -3,9 +3,9 @@
  * `update`, the keys of stack files and the reference all come from this table.
  */
 import { invalid } from '../lib/errors.ts';
-import { choice, duration, type Label, type LabelValue, label, list, orEmpty, trueOrFalse } from './label.ts';
 import { cdiName, deviceRule, deviceUse, runtimeName, securityOption } from './rules/host-values.ts';
 import type { Labels } from './spec.ts';
+import { choice, duration, type Label, type LabelValue, label, list, orEmpty, trueOrFalse } from './values/label.ts';
 
 /** The stack that an object belongs to. */
 export const stackLabel = 'com.docker.stack.namespace';

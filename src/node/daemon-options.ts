@@ -1,16 +1,16 @@
 /**
  * The daemon's settings, from flags and TSCLUSTER_* variables, checked before anything starts.
- * `src/node/daemon.ts` exports `runDaemon(options: DaemonOptions): Promise<void>`, which resolves
+ * `src/node/daemon/daemon.ts` exports `runDaemon(options: DaemonOptions): Promise<void>`, which resolves
  * once the daemon has stopped in good order and rejects when it cannot start.
  */
 
 import { hostname as machineName } from 'node:os';
 import { ClusterError } from '../lib/errors.ts';
 import { defaultDataDir, defaultSocket } from '../model/api-socket.ts';
-import { parseAddress, parseBlock } from '../model/ip.ts';
 import { allowPattern } from '../model/rules/host.ts';
 import { runtimePattern } from '../model/rules/host-values.ts';
 import type { GenericResource } from '../model/spec.ts';
+import { parseAddress, parseBlock } from '../model/values/ip.ts';
 import { isNodeName } from '../pki/node-names.ts';
 
 export interface DaemonOptions {

@@ -16,8 +16,8 @@ import {
   X509Certificate,
 } from 'node:crypto';
 import { ClusterError } from '../lib/errors.ts';
-import { parseAddress } from '../model/ip.ts';
 import type { NodeRole } from '../model/spec.ts';
+import { parseAddress } from '../model/values/ip.ts';
 import {
   type Asn1,
   asn1,

@@ -2,13 +2,13 @@
  * Authorisation and resource limits for each kind of caller on the manager port. The server
  * consults only this table, when a connection opens and before it reads a call's body.
  */
-import { nodeLogStreamsMax, nodeStreamsMax } from '../model/node-stream.ts';
+import { nodeLogStreamsMax, nodeStreamsMax } from '../model/messages/node-stream.ts';
 import type { NodeRole } from '../model/spec.ts';
 import { type ManagerMethod, messageBytesMax } from './services.ts';
 
 /** The current role of a certificate's holder, according to the store. */
-export type Standing = NodeRole | 'former manager' | 'removed node';
-export type CallerKind = Standing | 'unidentified';
+export type CallerRole = NodeRole | 'former manager' | 'removed node';
+export type CallerKind = CallerRole | 'unidentified';
 
 export interface Rights {
   /** `raft`: all calls between the members of the Raft group. */

@@ -7,13 +7,13 @@
 import { channels, type Frame } from '../lib/byte-stream.ts';
 import { ClusterError, errorKinds } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
-import { type AgentMessage, type ManagerMessage, networkProblemsMax } from '../model/assignment.ts';
-import { groupNodesMax, probedPortsMax } from '../model/doctor.ts';
-import { imageDetailsCharsMax, imagesMax } from '../model/image.ts';
-import { parseAddress } from '../model/ip.ts';
 import type { LogPart } from '../model/log-read.ts';
-import { type FromNode, healthResultsMax, processesMax, type ToNode } from '../model/node-stream.ts';
-import { usageStepsMax } from '../model/usage.ts';
+import { type AgentMessage, type ManagerMessage, networkProblemsMax } from '../model/messages/assignment.ts';
+import { groupNodesMax, probedPortsMax } from '../model/messages/doctor.ts';
+import { imageDetailsCharsMax, imagesMax } from '../model/messages/image.ts';
+import { type FromNode, healthResultsMax, processesMax, type ToNode } from '../model/messages/node-stream.ts';
+import { usageStepsMax } from '../model/messages/usage.ts';
+import { parseAddress } from '../model/values/ip.ts';
 import { anonymousVolumesMax, earlierUsesMax, knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
 import type { Group, IssueRequest, LogsAsk, LogsMessage, RaftJoinRequest } from './port.ts';
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { detailsToSend, type ImageDetails, imageDetailsCharsMax } from '../model/image.ts';
+import { detailsToSend, type ImageDetails, imageDetailsCharsMax } from '../model/messages/image.ts';
 import { decodeAgentMessage } from './codec.ts';
 
 const details = (digest: string, more: object = {}): ImageDetails => ({

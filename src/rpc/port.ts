@@ -5,9 +5,9 @@
  */
 import type { Frame } from '../lib/byte-stream.ts';
 import type { Duplex } from '../lib/stream.ts';
-import type { AgentMessage, LogLine, LogQuery, ManagerMessage, ManagerPeer } from '../model/assignment.ts';
-import type { ControlMethod, ControlRequest, ControlResponse } from '../model/control.ts';
-import type { FromNode, ToNode } from '../model/node-stream.ts';
+import type { AgentMessage, LogLine, LogQuery, ManagerMessage, ManagerPeer } from '../model/messages/assignment.ts';
+import type { ControlMethod, ControlRequest, ControlResponse } from '../model/messages/control.ts';
+import type { FromNode, ToNode } from '../model/messages/node-stream.ts';
 import type { NodeRole } from '../model/spec.ts';
 import type { Proof } from '../pki/proof.ts';
 
@@ -98,7 +98,7 @@ export interface Peer {
    * Logs through the leader, see `legacy/asking.ts`. The stream's first message is the request.
    */
   openLogs(): Duplex<LogsAsk, LogsMessage>;
-  /** For a manager that asked for it, see `model/node-stream.ts`. */
+  /** For a manager that asked for it, see `model/messages/node-stream.ts`. */
   openStream(): Duplex<Frame<FromNode>, Frame<ToNode>>;
   close(): void;
 }

@@ -6,7 +6,7 @@ import { realClock } from '../lib/real.ts';
 import type { NodeRole } from '../model/spec.ts';
 import { createRequest, generateKey, issueNodeCertificate } from '../pki/certificate.ts';
 import { createAuthority } from '../pki/root.ts';
-import type { Standing } from './callers.ts';
+import type { CallerRole } from './callers.ts';
 import { contextOf, type TlsIdentity } from './credentials.ts';
 import type { ManagerService } from './port.ts';
 import { protocols, raftDialer } from './raft-socket.ts';
@@ -24,7 +24,7 @@ function identity(nodeId: string, role: NodeRole, signer = authority, cluster = 
 
 /** Tells each caller that it admits who that is. */
 async function manager(self = identity('m1', 'manager')) {
-  const standings = new Map<string, Standing>([
+  const roles = new Map<string, CallerRole>([
     ['removed', 'removed node'],
     ['demoted', 'former manager'],
   ]);
@@ -32,14 +32,14 @@ async function manager(self = identity('m1', 'manager')) {
     service: {} as ManagerService,
     identity: self,
     clusterId,
-    standingOf: ({ nodeId, role }) => standings.get(nodeId) ?? role,
+    callerRoleOf: ({ nodeId, role }) => roles.get(nodeId) ?? role,
     onRaftSocket: (socket, nodeId) => socket.write(nodeId),
     clock: realClock,
   });
   onTestFinished(() => server.close());
   const port = await server.listen('127.0.0.1:0');
   const dial = (who: TlsIdentity) => raftDialer(who)(`127.0.0.1:${port}`, signal);
-  return { server, standings, port, dial };
+  return { server, roles, port, dial };
 }
 
 /** What the socket says first, or that it has closed. */
@@ -68,12 +68,12 @@ test('a caller without a certificate does not reach Raft', async () => {
 });
 
 test('a manager reaches Raft until it is demoted, or a root is dropped', async () => {
-  const { server, standings, dial } = await manager();
+  const { server, roles, dial } = await manager();
   const demoted = await dial(identity('m2', 'manager'));
   expect(await next(demoted)).toBe('m2');
   const other = await dial(identity('m3', 'manager'));
   expect(await next(other)).toBe('m3');
-  standings.set('m2', 'former manager');
+  roles.set('m2', 'former manager');
   server.recheck('m2');
   expect(await next(demoted)).toBe('closed');
   server.dropConnections();

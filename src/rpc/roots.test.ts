@@ -54,7 +54,7 @@ async function serving(self: TlsIdentity): Promise<{ addr: string; server: RpcSe
     service,
     identity: self,
     clusterId,
-    standingOf: ({ role }) => role,
+    callerRoleOf: ({ role }) => role,
     clock: realClock,
   });
   closing.push(() => server.close());

@@ -10,15 +10,15 @@ import { deferred } from '../lib/deferred.ts';
 import { defined } from '../lib/defined.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { realClock, realRandom } from '../lib/real.ts';
-import type { AgentMessage } from '../model/assignment.ts';
-import { networkProblemsMax } from '../model/assignment.ts';
-import { replyLimitMs } from '../model/node-request.ts';
-import type { ManagerStream, NodeStream } from '../model/node-stream.ts';
+import type { AgentMessage } from '../model/messages/assignment.ts';
+import { networkProblemsMax } from '../model/messages/assignment.ts';
+import { replyLimitMs } from '../model/messages/node-request.ts';
+import type { ManagerStream, NodeStream } from '../model/messages/node-stream.ts';
 import { issueAccessCertificate } from '../pki/api-certificate.ts';
 import { createRequest, generateKey, issueNodeCertificate } from '../pki/certificate.ts';
 import { newJoinToken, parseJoinToken } from '../pki/join-token.ts';
 import { createAuthority } from '../pki/root.ts';
-import { rights, type Standing } from './callers.ts';
+import { type CallerRole, rights } from './callers.ts';
 import { dialWithToken, GrpcDialer } from './client.ts';
 import { decodeAgentMessage, decodeManagerMessage, decodeNodeFrame } from './codec.ts';
 import { managerServerName, type TlsIdentity } from './credentials.ts';
@@ -85,7 +85,7 @@ const service: ManagerService = {
 };
 
 /** What the store says of nodes. */
-const standings = new Map<string, Standing>([['removed', 'removed node']]);
+const roles = new Map<string, CallerRole>([['removed', 'removed node']]);
 let now = () => Date.now();
 /** Time passes for unidentified callers, and for certificates, when a test says so. */
 const unidentifiedLimits = new Set<() => void>();
@@ -105,7 +105,7 @@ beforeAll(async () => {
     service,
     identity: identity('m1', 'manager'),
     clusterId,
-    standingOf: ({ nodeId, role }) => standings.get(nodeId) ?? role,
+    callerRoleOf: ({ nodeId, role }) => roles.get(nodeId) ?? role,
     clock: { ...realClock, now: () => now(), timer },
   });
   addr = `127.0.0.1:${await server.listen('127.0.0.1:0')}`;
@@ -230,7 +230,7 @@ describe('calls between nodes', () => {
     await new Promise<unknown>((resolve) => stream.onMessage(resolve));
     server.recheck('m7');
     await peer.joinRaft({ addr: '10.0.0.2:2377' });
-    standings.set('m7', 'former manager');
+    roles.set('m7', 'former manager');
     server.recheck('m7');
     expect(await ended).toBeInstanceOf(ClusterError);
     await expect(peer.joinRaft({ addr: '10.0.0.2:2377' })).rejects.toMatchObject({ kind: 'permission_denied' });

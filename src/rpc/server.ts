@@ -23,12 +23,12 @@ import { withAnyAgent } from '../legacy/messages.ts';
 import type { Frame } from '../lib/byte-stream.ts';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
-import type { AgentMessage, ManagerMessage } from '../model/assignment.ts';
-import type { ControlMethod } from '../model/control.ts';
-import type { FromNode, ToNode } from '../model/node-stream.ts';
+import type { AgentMessage, ManagerMessage } from '../model/messages/assignment.ts';
+import type { ControlMethod } from '../model/messages/control.ts';
+import type { FromNode, ToNode } from '../model/messages/node-stream.ts';
 import { type Subject, subjectOf } from '../pki/certificate.ts';
 import { splitAddress } from './address.ts';
-import { type CallerKind, type Rights, rights, type Standing } from './callers.ts';
+import { type CallerKind, type CallerRole, type Rights, rights } from './callers.ts';
 import {
   decodeAgentMessage,
   decodeGroup,
@@ -40,11 +40,11 @@ import {
 } from './codec.ts';
 import type { TlsIdentity } from './credentials.ts';
 import { serverDuplex } from './duplex.ts';
-import { Entrance, type Visitor } from './entrance.ts';
 import type { Identity, LogsAsk, LogsMessage, ManagerService } from './port.ts';
 import { isRaftSocket } from './raft-socket.ts';
 import { type ManagerMethod, managerMethods, messageBytesMax } from './services.ts';
 import { toStatus } from './status.ts';
+import { type TlsClient, TlsListener } from './tls-listener.ts';
 
 const methodNames = new Map(
   Object.entries(managerMethods).map(([name, { path }]) => [path, name as ManagerMethod] as const),
@@ -62,8 +62,8 @@ export interface RpcServerOptions {
   readonly service: ManagerService;
   readonly identity: TlsIdentity;
   readonly clusterId: string;
-  /** Looks up the standing of a certificate's holder. Call `recheck` when it changes. */
-  readonly standingOf: (subject: Subject) => Standing;
+  /** Looks up the role of a certificate's holder. Call `recheck` when it changes. */
+  readonly callerRoleOf: (subject: Subject) => CallerRole;
   /** Further services on the same port, e.g. Raft's own. */
   readonly extra?: readonly {
     readonly definition: ServiceDefinition;
@@ -76,7 +76,7 @@ export interface RpcServerOptions {
 
 export class RpcServer {
   readonly #options: RpcServerOptions;
-  readonly #entrance: Entrance;
+  readonly #listener: TlsListener;
   readonly #servers: ReadonlyMap<CallerKind, GrpcServer>;
   readonly #injectors = new Map<CallerKind, ConnectionInjector>();
   readonly #raftSockets = new Set<TLSSocket>();
@@ -88,33 +88,33 @@ export class RpcServer {
     const kinds = Object.keys(rights) as CallerKind[];
     this.#servers = new Map(kinds.map((kind) => [kind, this.#serve(rights[kind])]));
     for (const kind of kinds) this.#createInjector(kind);
-    this.#entrance = new Entrance({
+    this.#listener = new TlsListener({
       identity: options.identity,
       clock: options.clock,
       recognize: (socket) => {
         const { kind, identity } = this.#recognize(certificateOf(socket));
         return { kind, nodeId: identity?.nodeId };
       },
-      enter: (socket, visitor) => this.#enter(socket, visitor),
+      enter: (socket, caller) => this.#enter(socket, caller),
     });
   }
 
   /** Errors: `failed_precondition` when the address is taken. Returns the port. */
   listen(addr: string): Promise<number> {
-    return this.#entrance.listen(addr);
+    return this.#listener.listen(addr);
   }
 
   /** Callers that connect from now on see the new certificate. */
   renew(identity: TlsIdentity): void {
-    this.#entrance.renew(identity);
+    this.#listener.renew(identity);
   }
 
   /**
-   * Call this when the standing of a node may have changed: it ends the calls that the node may not
+   * Call this when the role of a node may have changed: it ends the calls that the node may not
    * have any more.
    */
   recheck(nodeId: string): void {
-    this.#entrance.recheck(nodeId);
+    this.#listener.recheck(nodeId);
   }
 
   /** Closes all connections after a short drain, which forces callers to authenticate again. */
@@ -128,11 +128,11 @@ export class RpcServer {
 
   /** Ends every connection at once: peers notice and go elsewhere. */
   close(): void {
-    this.#entrance.close();
+    this.#listener.close();
     for (const server of this.#servers.values()) server.forceShutdown();
   }
 
-  #enter(socket: TLSSocket, { kind, nodeId }: Visitor): void {
+  #enter(socket: TLSSocket, { kind, nodeId }: TlsClient): void {
     if (!isRaftSocket(socket)) return this.#injectors.get(kind)?.injectConnection(socket);
     const { onRaftSocket } = this.#options;
     const isAllowed = nodeId !== undefined && rights[kind].methods.includes('raft');
@@ -268,13 +268,13 @@ export class RpcServer {
    * throws.
    */
   #recognize(certificate: { readonly raw: Buffer } | undefined): Caller {
-    const { clock, clusterId, standingOf } = this.#options;
+    const { clock, clusterId, callerRoleOf } = this.#options;
     try {
       const parsed = new X509Certificate(certificate?.raw ?? '');
       const subject = subjectOf(parsed);
       const isValid = subject.clusterId === clusterId && clock.now() < Date.parse(parsed.validTo);
       if (!isValid) return { kind: 'unidentified' };
-      return { kind: standingOf(subject), identity: { ...subject, validFrom: Date.parse(parsed.validFrom) } };
+      return { kind: callerRoleOf(subject), identity: { ...subject, validFrom: Date.parse(parsed.validFrom) } };
     } catch {
       return { kind: 'unidentified' }; // it has none, or one that names no node
     }

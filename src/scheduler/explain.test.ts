@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { defined } from '../lib/defined.ts';
 import { nginx, World } from '../manager/orchestrator/testing/world.ts';
-import type { NodeFit, PlannedTask, TaskExplanation } from '../model/explain.ts';
+import type { NodeFit, PlannedTask, TaskExplanation } from '../model/messages/explain.ts';
 import type { Service, Task } from '../model/objects.ts';
 import type { NodeSpec, ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';

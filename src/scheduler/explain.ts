@@ -4,13 +4,13 @@
  */
 
 import { defined } from '../lib/defined.ts';
-import { constraintsMatch } from '../model/constraint.ts';
 import { effectiveRestartPolicy } from '../model/defaults.ts';
-import type { NodeFit, ServiceExplanation, TaskExplanation } from '../model/explain.ts';
+import type { NodeFit, ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
 import { encryptionOf, needsAllocation, networksOf } from '../model/network.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import { isTerminal, stateName, TaskState } from '../model/task-state.ts';
+import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { countTasks } from '../tasks/count.ts';
 import { dataNotes, homeOf } from '../tasks/home.ts';

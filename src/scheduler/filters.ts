@@ -3,11 +3,11 @@
  * reason.
  */
 
-import { matcherOf } from '../model/constraint.ts';
-import { encryptionPlugin } from '../model/network-options.ts';
 import type { Node, Task } from '../model/objects.ts';
-import { platformMatches } from '../model/platform.ts';
 import { type HostAccess, hostAccess, hostLabelNames, missingGrants } from '../model/rules/host.ts';
+import { matcherOf } from '../model/values/constraint.ts';
+import { encryptionPlugin } from '../model/values/network-options.ts';
+import { platformMatches } from '../model/values/platform.ts';
 import { ownDrivers } from '../tasks/volumes.ts';
 import type { NodeInfo } from './node-info.ts';
 import { genericCounts, hostPortNames } from './node-info.ts';

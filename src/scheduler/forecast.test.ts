@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { defined } from '../lib/defined.ts';
 import { nginx, obedient, World } from '../manager/orchestrator/testing/world.ts';
-import type { Forecast } from '../model/explain.ts';
+import type { Forecast } from '../model/messages/explain.ts';
 import type { NodeSpec, ServiceSpec, TaskSpec, UpdateConfig } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import { forecast } from './forecast.ts';

@@ -5,13 +5,13 @@
  */
 
 import { defined } from '../lib/defined.ts';
-import { constraintsMatch } from '../model/constraint.ts';
 import { effectiveUpdateConfig, jobSizeOf, replicasOf } from '../model/defaults.ts';
-import type { Forecast, PlannedTask } from '../model/explain.ts';
+import type { Forecast, PlannedTask } from '../model/messages/explain.ts';
 import { encryptionOf } from '../model/network.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
+import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { rank } from '../tasks/rank.ts';

@@ -4,10 +4,10 @@
  */
 
 import { unreachable } from '../lib/assert.ts';
-import { nodeMatches, nodeValue, readConstraints } from '../model/constraint.ts';
-import type { NodeFit } from '../model/explain.ts';
+import type { NodeFit } from '../model/messages/explain.ts';
 import type { Node, Task } from '../model/objects.ts';
 import { hostAccess } from '../model/rules/host.ts';
+import { nodeMatches, nodeValue, readConstraints } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { isOnNode } from '../tasks/task.ts';

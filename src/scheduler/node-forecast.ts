@@ -1,11 +1,11 @@
 /** Says what changing or removing a node would do to its tasks and their data. Pure. */
 import { listed } from '../lib/listed.ts';
-import { constraintsMatch } from '../model/constraint.ts';
 import { effectiveRestartPolicy } from '../model/defaults.ts';
-import { humanDuration } from '../model/duration.ts';
-import type { NodeForecast } from '../model/explain.ts';
+import type { NodeForecast } from '../model/messages/explain.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
 import type { NodeSpec } from '../model/spec.ts';
+import { constraintsMatch } from '../model/values/constraint.ts';
+import { humanDuration } from '../model/values/duration.ts';
 import type { ClusterView } from '../model/view.ts';
 import { dataOf, homesOf, startEmptyText } from '../tasks/home.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';

@@ -6,8 +6,8 @@
 import { assert } from '../lib/assert.ts';
 import { BoundedCache } from '../lib/bounded-cache.ts';
 import type { Node, Task } from '../model/objects.ts';
-import { fixedHostPortsOf } from '../model/ports.ts';
 import type { GenericResource, Resources } from '../model/spec.ts';
+import { fixedHostPortsOf } from '../model/values/ports.ts';
 import { isWanted } from '../tasks/task.ts';
 import { hashOf } from './hash.ts';
 

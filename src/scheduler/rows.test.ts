@@ -3,10 +3,10 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { nginx, World } from '../manager/orchestrator/testing/world.ts';
-import { constraintsMatch } from '../model/constraint.ts';
 import type { Node, Task } from '../model/objects.ts';
 import type { EndpointSpec, Labels, TaskSpec } from '../model/spec.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
+import { constraintsMatch } from '../model/values/constraint.ts';
 import { isOnNode } from '../tasks/task.ts';
 import { ClusterIndex } from './cluster-index.ts';
 import { filtersFor, firstRefusal } from './filters.ts';

@@ -4,9 +4,9 @@
  * Ties break by a hash of node and service, never at random.
  */
 
-import { spreadLevels, spreadValue } from '../model/constraint.ts';
 import type { Task } from '../model/objects.ts';
 import type { GenericResource } from '../model/spec.ts';
+import { spreadLevels, spreadValue } from '../model/values/constraint.ts';
 import type { ClusterIndex } from './cluster-index.ts';
 import type { Filter, FilterName } from './filters.ts';
 import { filtersFor, firstRefusal } from './filters.ts';

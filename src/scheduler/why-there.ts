@@ -1,7 +1,7 @@
 /** Why a task is on its node, judged by the current state: the state at that time is not kept. */
 
-import { spreadLevels, spreadValue } from '../model/constraint.ts';
 import type { Task } from '../model/objects.ts';
+import { spreadLevels, spreadValue } from '../model/values/constraint.ts';
 import { filtersFor, firstRefusal } from './filters.ts';
 import type { FitContext } from './node-fit.ts';
 import { refusalWords } from './node-fit.ts';

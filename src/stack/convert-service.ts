@@ -1,7 +1,6 @@
 import { compareStrings } from '../lib/compare.ts';
 import { defined, nonEmpty } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
-import { parseDuration } from '../model/duration.ts';
 import { securityOption } from '../model/rules/host-values.ts';
 import { serviceRules } from '../model/rules/service.ts';
 import { ownLabels } from '../model/service-labels.ts';
@@ -24,6 +23,7 @@ import type {
   Ulimit,
   UpdateConfig,
 } from '../model/spec.ts';
+import { parseDuration } from '../model/values/duration.ts';
 import { attachments, publishedPorts } from './attachments.ts';
 import { convertMount, convertTmpfs } from './convert-mount.ts';
 import type { Deploy, FileEntry, FileUse, ServiceEntry, StackFile, UpdateEntry } from './document.ts';

@@ -1,8 +1,8 @@
 import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
-import { parseAddress } from '../model/ip.ts';
 import { portSources } from '../model/rules/service.ts';
 import type { PortConfig } from '../model/spec.ts';
+import { parseAddress } from '../model/values/ip.ts';
 import { splitCsv } from './values.ts';
 
 const protocols = ['tcp', 'udp', 'sctp'];

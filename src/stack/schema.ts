@@ -1,7 +1,7 @@
 /** The schema of stack files, for `check.ts`. Key names are Compose's. */
 
-import { parseDuration } from '../model/duration.ts';
 import { ownLabels } from '../model/service-labels.ts';
+import { parseDuration } from '../model/values/duration.ts';
 import { parseBytes, parseCpus } from './values.ts';
 
 export type Shape =

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { formatDuration, parseDuration } from '../model/duration.ts';
+import { formatDuration, parseDuration } from '../model/values/duration.ts';
 import { parseShortPort } from './ports.ts';
 import { effectiveCapabilities, parseBytes, parseCpus, splitCsv, splitWords } from './values.ts';
 

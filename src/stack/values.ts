@@ -1,6 +1,6 @@
 /** Parsers for values in Docker's flags and Compose files: sizes, CPU counts, shell words. */
 import { invalid } from '../lib/errors.ts';
-import { capability } from '../model/capabilities.ts';
+import { capability } from '../model/values/capabilities.ts';
 
 const sizeUnits = 'bkmgtp';
 

@@ -3,11 +3,11 @@
  * need none. Pure.
  */
 
-import { constraintsMatch } from '../model/constraint.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
+import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { type KnownVolume, usesOf } from '../model/volume.ts';
 import { displayName, hostnameOf } from './name.ts';

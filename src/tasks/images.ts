@@ -1,6 +1,7 @@
 /** Which images the cluster needs. Pure. */
-import { canonicalName, parseImageReference } from '../model/image-reference.ts';
+
 import type { TaskSpec } from '../model/spec.ts';
+import { canonicalName, parseImageReference } from '../model/values/image-reference.ts';
 import type { ClusterView } from '../model/view.ts';
 
 /** The name under which nodes store the image of this spec. */

@@ -1,7 +1,7 @@
 /** Names, labels and template variables of a task. Pure. */
 import type { Node, NodeDescription, Task } from '../model/objects.ts';
 import type { Labels, TaskSpec } from '../model/spec.ts';
-import type { TemplateContext } from '../model/template.ts';
+import type { TemplateContext } from '../model/values/template.ts';
 import { slotOf } from './slot.ts';
 
 type Named = Pick<Task, 'id' | 'serviceId' | 'serviceName' | 'serviceLabels' | 'slot' | 'pinned' | 'nodeId'>;

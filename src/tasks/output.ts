@@ -1,6 +1,6 @@
 /** How much of a failed task's output is kept. Pure. */
 import { defined } from '../lib/defined.ts';
-import type { ApiTaskOutput } from '../model/explain.ts';
+import type { ApiTaskOutput } from '../model/messages/explain.ts';
 import type { TaskOutput } from '../model/task.ts';
 
 export const outputLinesMax = 50;

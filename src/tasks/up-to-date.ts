@@ -1,10 +1,11 @@
 /** Whether a task is what its service asks for now, or an update has to replace it. Pure. */
-import { constraintsMatch } from '../model/constraint.ts';
+
 import { sameEndpoint, sameTaskSpec } from '../model/equal.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
 import { sameHostAccess } from '../model/rules/host.ts';
 import type { ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { isUpdated } from '../model/update.ts';
+import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isLive } from './task.ts';
 

@@ -4,9 +4,9 @@ import { jobSizeOf, replicasOf } from '../model/defaults.ts';
 import type { Node, Task } from '../model/objects.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
-import { expandTemplate } from '../model/template.ts';
+import { expandTemplate } from '../model/values/template.ts';
+import { volumePlugin } from '../model/values/volume-options.ts';
 import type { ClusterView } from '../model/view.ts';
-import { volumePlugin } from '../model/volume-options.ts';
 import { templateContext } from './name.ts';
 import { isGlobal } from './slot.ts';
 

@@ -3,8 +3,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect, test } from 'vitest';
-import { findProgram } from '../../src/worker/programs.ts';
-import { lacks } from '../ability.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
+import { lacks } from '../support/ability.ts';
 import { runOnUml } from './user-mode-linux.ts';
 
 /** Loads the built code, because compiling the sources takes minutes on that kernel. */

@@ -13,7 +13,7 @@ import { newId } from '../../src/lib/ids.ts';
 import { silentLog } from '../../src/lib/log.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
 import { freePort } from '../../src/lib/testing/free-port.ts';
-import type { AssignedTask } from '../../src/model/assignment.ts';
+import type { AssignedTask } from '../../src/model/messages/assignment.ts';
 import type { NetworkState } from '../../src/model/network.ts';
 import type { NetworkProblem } from '../../src/model/objects.ts';
 import type { ContainerSpec, PortConfig, TaskSpec } from '../../src/model/spec.ts';

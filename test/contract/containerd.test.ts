@@ -6,7 +6,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import type { AssignedTask, LogLine, LogQuery } from '../../src/model/assignment.ts';
+import type { AssignedTask, LogLine, LogQuery } from '../../src/model/messages/assignment.ts';
 import type { ContainerSpec, TaskSpec } from '../../src/model/spec.ts';
 import type { ContainerdExecutor } from '../../src/worker/containerd/executor.ts';
 import { executorContract } from '../../src/worker/executor/contract.ts';

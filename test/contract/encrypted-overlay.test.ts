@@ -17,7 +17,7 @@ import { canEncrypt } from '../../src/worker/network/kernel/xfrm.ts';
 import { Encryption } from '../../src/worker/network/overlay/encryption.ts';
 import { planNetwork, remoteEntries } from '../../src/worker/network/overlay/plan.ts';
 import { applyPlan } from '../../src/worker/network/overlay/sync.ts';
-import { findProgram, notInstalled } from '../../src/worker/programs.ts';
+import { findProgram, notInstalled } from '../../src/worker/system/programs.ts';
 import { execute } from '../e2e/hosts.ts';
 import { runOnUml } from './user-mode-linux.ts';
 

@@ -1,9 +1,9 @@
 /** Node 1 has Debian 13's ufw, node 2 its firewalld, and node 3 rules that are written by hand. */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { type Debian13Host, lacksDebian13, startDebian13, startFirewalld } from '../debian13.ts';
 import { must, until } from '../e2e/hosts.ts';
-import { blocksOf } from '../markdown.ts';
+import { type Debian13Host, lacksDebian13, startDebian13, startFirewalld } from '../support/debian13.ts';
+import { blocksOf } from '../support/markdown.ts';
 import { Lab, outside } from './network-lab.ts';
 
 const lab = new Lab('tscfw', 3);
@@ -125,7 +125,7 @@ describe.skipIf(lacksDebian13())('a host with a firewall', () => {
   });
 
   afterAll(async () => {
-    // This ends the names processes.
+    // This ends the DNS processes.
     for (const node of lab.nodes) await node.call('destroy').catch(() => {});
     await lab.down();
     for (const host of hosts) await host.stop();

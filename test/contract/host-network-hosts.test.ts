@@ -9,8 +9,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { debian13Path, lacksDebian13 } from '../debian13.ts';
 import { must, until } from '../e2e/hosts.ts';
+import { debian13Path, lacksDebian13 } from '../support/debian13.ts';
 import { Lab, outside } from './network-lab.ts';
 
 const lab = new Lab('tschs', 3);

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ServiceRecord } from '../../src/model/network.ts';
-import type { IngressPort } from '../../src/model/ports.ts';
+import type { IngressPort } from '../../src/model/values/ports.ts';
 import { type Cluster, get, getTwice, outside, send, type TaskSpec, World } from './host-network-world.ts';
 
 const world = new World();

@@ -3,10 +3,10 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { run } from '../../src/worker/run.ts';
 import { withRootfs } from '../../src/worker/storage/rootfs.ts';
-import { debian13Path, lacksDebian13 } from '../debian13.ts';
+import { run } from '../../src/worker/system/run.ts';
 import { buildImage, busyboxFiles, pushImage } from '../fixtures/images.ts';
+import { debian13Path, lacksDebian13 } from '../support/debian13.ts';
 import { makeTask, startContainerdHost } from './containerd-host.ts';
 
 describe.skipIf(lacksDebian13())("with Debian 13's mount", async () => {

@@ -10,7 +10,7 @@ import { realClock } from '../../src/lib/real.ts';
 import { emptyNetworkState } from '../../src/model/network.ts';
 import { createHostPart } from '../../src/worker/network/host/index.ts';
 import { anything, firewallRules, Watch, type Watched } from '../../src/worker/network/host/watch.ts';
-import { run } from '../../src/worker/run.ts';
+import { run } from '../../src/worker/system/run.ts';
 import { until } from '../e2e/hosts.ts';
 
 const nft = (lines: readonly string[]) => run('nft', ['-f', '-'], { input: `${lines.join('\n')}\n` });

@@ -7,8 +7,8 @@ import { afterAll, expect, test } from 'vitest';
 import { silentLog } from '../../src/lib/log.ts';
 import { AppArmor } from '../../src/worker/containerd/apparmor.ts';
 import { Runc } from '../../src/worker/containerd/host.ts';
-import { lacks } from '../ability.ts';
-import { debian13Root, lacksDebian13 } from '../debian13.ts';
+import { lacks } from '../support/ability.ts';
+import { debian13Root, lacksDebian13 } from '../support/debian13.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tsc-protections-'));
 process.env['PATH'] = [folder, process.env['PATH']].join(delimiter);

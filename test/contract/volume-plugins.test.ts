@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { realClock } from '../../src/lib/real.ts';
-import type { VolumePlugin } from '../../src/model/volume-options.ts';
+import type { VolumePlugin } from '../../src/model/values/volume-options.ts';
 import { mountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
 import { Plugins } from '../../src/worker/storage/plugins.ts';
 import { Volumes } from '../../src/worker/storage/volumes.ts';
-import { lacks } from '../ability.ts';
+import { lacks } from '../support/ability.ts';
 import { startRclone } from './rclone.ts';
 
 describe.skipIf(lacks('rclone', 'fusermount'))('a volume of a plugin', () => {

@@ -9,7 +9,7 @@ import { mkdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
-import { findProgram } from '../../src/worker/programs.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
 import { running } from './cluster.ts';
 import { execute, type Host, Hosts, type Result, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { unlockIdentity } from '../../src/pki/autolock.ts';
 import type { StoredIdentity } from '../../src/pki/stored-identity.ts';
-import { findProgram } from '../../src/worker/programs.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
 import { containerMap, running } from './cluster.ts';
 import { execute, type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';

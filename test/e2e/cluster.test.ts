@@ -6,7 +6,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import Docker from 'dockerode';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { findProgram } from '../../src/worker/programs.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
 import {
   beCalm,
   beQuick,

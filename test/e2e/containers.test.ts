@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { dockerClients } from '../docker-client.ts';
+import { dockerClients } from '../support/docker-client.ts';
 import { beCalm, formCluster, page, running } from './cluster.ts';
 import { execute, type Host, Hosts, projectDir, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';

@@ -9,7 +9,7 @@ import { expect, test } from 'vitest';
 import { execute, projectDir } from './hosts.ts';
 
 test('the demo does the main job and leaves nothing behind', async () => {
-  const script = join(projectDir, 'scripts/demo.ts');
+  const script = join(projectDir, 'scripts/demo/main.ts');
   const result = await execute(process.execPath, ['-C', 'source', '--import', 'tsx', script], { timeoutMs: 170_000 });
   expect(result.code, result.stderr).toBe(0);
   const report = JSON.parse(result.stdout.trim().split('\n').at(-1) ?? '') as Record<string, unknown>;

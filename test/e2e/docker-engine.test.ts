@@ -6,7 +6,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { openSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { findProgram } from '../../src/worker/programs.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
 import { formCluster, page, running } from './cluster.ts';
 import { execute, type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';

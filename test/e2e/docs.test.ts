@@ -6,8 +6,8 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, test } from 'vitest';
-import { findProgram } from '../../src/worker/programs.ts';
-import { type Block, blocksOf, commandsOf, missingLines, type ShownCommand } from '../markdown.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
+import { type Block, blocksOf, commandsOf, missingLines, type ShownCommand } from '../support/markdown.ts';
 import { nodeTable } from './cluster.ts';
 import { execute, type Host, Hosts, projectDir, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';

@@ -1,7 +1,7 @@
 /** `tscluster doctor` on real hosts: each fault is made, found with its remedy, and mended. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import type { DoctorReport, Finding } from '../../src/model/doctor.ts';
+import type { DoctorReport, Finding } from '../../src/model/messages/doctor.ts';
 import { beCalm, formCluster, nodeTable, page } from './cluster.ts';
 import { type Host, Hosts, must, projectDir, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';

@@ -3,7 +3,7 @@
  * and of ours meets them.
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { findProgram } from '../../src/worker/programs.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
 import { beCalm, beQuick, containers, formCluster, leaderOf, nodeTable, running, taskTable } from './cluster.ts';
 import { execute, type Host, Hosts, type Result, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';

@@ -6,7 +6,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createClient } from '../../src/client/index.ts';
-import { findProgram } from '../../src/worker/programs.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
 import { beCalm, formCluster, running } from './cluster.ts';
 import { type Host, Hosts, projectDir, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';

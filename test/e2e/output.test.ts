@@ -138,7 +138,7 @@ test('the log of a service is complete after it was scaled down', async () => {
   expect(await host.cli(['service', 'logs', '--raw', 'two'])).toEqual({ code: 0, stdout: 'hello\n', stderr: '' });
 });
 
-test("an address gives its task's full name, also after the names process has hung", async () => {
+test("an address gives its task's full name, also after the DNS process has hung", async () => {
   const script = 'while :; do nslookup $(hostname -i) 2>&1 | grep name; sleep 0.5; done';
   const task = await started('web', ['--network', 'app', '--hostname', 'web-{{.Task.Slot}}'], script);
   const answers = async () => (await logs('web', '--raw')).split(`name = web.1.${task}.app`).length - 1;
@@ -147,7 +147,7 @@ test("an address gives its task's full name, also after the names process has hu
   const hanging = pid();
   process.kill(hanging, 'SIGSTOP');
   await until('a new process', async () => pid() !== hanging || undefined);
-  expect(host.logTail(200)).toContain('the names process does not answer: it is killed');
+  expect(host.logTail(200)).toContain('the DNS process does not answer: it is killed');
   const before = await answers();
   await until('answers again', async () => (await answers()) > before || undefined);
 });

@@ -1,6 +1,6 @@
 /** The loss of managers, with real daemons. The tests share one cluster, in this order. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { findProgram } from '../../src/worker/programs.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
 import { containerMap, containers, leaderOf, nodeTable } from './cluster.ts';
 import { backupUnderLoad, configNames, prepare, recoveryReport, untilFollowing, untilManagers } from './disasters.ts';
 import { execute, Hosts, until } from './hosts.ts';

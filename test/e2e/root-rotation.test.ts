@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type { ApiNode, ApiSwarm } from '../../src/client/index.ts';
 import { createAuthority } from '../../src/pki/root.ts';
-import { findProgram } from '../../src/worker/programs.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
 import { beCalm, containerMap, formCluster, leaderOf, running } from './cluster.ts';
 import { execute, Hosts, until } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';

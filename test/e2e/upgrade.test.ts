@@ -84,7 +84,7 @@ async function restart(host: Host): Promise<number> {
 async function upgrade(host: Host): Promise<void> {
   const names = namesFile(host, 'names.pid');
   await restart(host);
-  await until('a new names process', async () => namesFile(host, 'names.pid') !== names || undefined);
+  await until('a new DNS process', async () => namesFile(host, 'names.pid') !== names || undefined);
 }
 
 /** Every manager accepts a write, every node runs a new task, and `asked` hear from them all. */

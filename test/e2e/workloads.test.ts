@@ -7,10 +7,10 @@ import { mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import { findProgram } from '../../src/worker/programs.ts';
-import { lacks } from '../ability.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
 import { startRclone } from '../contract/rclone.ts';
 import { buildImage, busyboxFiles, pushImage } from '../fixtures/images.ts';
+import { lacks } from '../support/ability.ts';
 import { beCalm, formCluster, running, taskTable } from './cluster.ts';
 import { type Host, Hosts, hangMs, until } from './hosts.ts';
 

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { projectDir } from '../e2e/hosts.ts';
-import { blocksOf, commandsOf, missingLines } from '../markdown.ts';
+import { blocksOf, commandsOf, missingLines } from '../support/markdown.ts';
 import type { Deb } from './files.ts';
 import { eventually, type Firewall, type Guest } from './guest.ts';
 

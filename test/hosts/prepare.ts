@@ -6,7 +6,7 @@ import { bundles } from '../../scripts/package/bundle.ts';
 import { writeDeb } from '../../scripts/package/formats.ts';
 import { fetchRuntime } from '../../scripts/package/runtime.ts';
 import { messageOf } from '../../src/lib/errors.ts';
-import { hostPrograms } from '../../src/worker/programs.ts';
+import { hostPrograms } from '../../src/worker/system/programs.ts';
 import { projectDir } from '../e2e/hosts.ts';
 import { buildPrevious, hasPreviousCommit } from '../e2e/previous-version.ts';
 import { cached, debs, empty, rootDir, runDir } from './files.ts';

@@ -1,12 +1,12 @@
 /** A simulated worker: the real agent; its disk and its containers outlive it. */
 import type { Clock } from '../../src/lib/clock.ts';
 import { between, type Random } from '../../src/lib/random.ts';
-import type { AssignedTask, ManagerPeer } from '../../src/model/assignment.ts';
-import { type Agent, createAgent } from '../../src/worker/agent.ts';
+import type { AssignedTask, ManagerPeer } from '../../src/model/messages/assignment.ts';
+import { type Agent, createAgent } from '../../src/worker/agent/agent.ts';
+import { applyTaskDbChange, type StoredTask, type TaskDb, type TaskDbChange } from '../../src/worker/agent/task-db.ts';
 import { MemoryExecutor, memoryDescription } from '../../src/worker/executor/memory.ts';
 import type { Controller, Dependencies, Executor } from '../../src/worker/executor/port.ts';
 import type { NetworkStateDriver } from '../../src/worker/network/network-driver.ts';
-import { applyTaskDbChange, type StoredTask, type TaskDb, type TaskDbChange } from '../../src/worker/task-db.ts';
 import { NodeIdentity } from './certificates.ts';
 import { HostVolumes } from './data.ts';
 import { createDialer } from './dialer.ts';
@@ -116,7 +116,7 @@ export class AgentHost {
       },
       onRemoved: () => clock.outside(async () => void (this.removed = true)),
       ...this.identity?.open(clock, { agent: () => agent, managers: () => this.#managers.map(({ addr }) => addr) }),
-      standing: this.removed ? 'removed' : 'member',
+      membership: this.removed ? 'removed' : 'member',
     });
     this.#process = { clock, agent };
     agent.start().catch((error: unknown) => this.#world.fail(`${this.name} cannot start: ${String(error)}`));

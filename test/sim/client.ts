@@ -6,7 +6,12 @@
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError, messageOf } from '../../src/lib/errors.ts';
 import { between, type Random, seededRandom } from '../../src/lib/random.ts';
-import type { ControlMethod, ControlRequest, ControlResponse, ManagerBackend } from '../../src/model/control.ts';
+import type {
+  ControlMethod,
+  ControlRequest,
+  ControlResponse,
+  ManagerBackend,
+} from '../../src/model/messages/control.ts';
 import type { Service } from '../../src/model/objects.ts';
 import type { NodeRole, ServiceMode, ServiceSpec, TaskSpec } from '../../src/model/spec.ts';
 import { isSingle, withData } from './data.ts';

@@ -4,8 +4,8 @@
  */
 import type { Frame } from '../../src/lib/byte-stream.ts';
 import type { Duplex } from '../../src/lib/stream.ts';
-import type { AgentMessage, ManagerMessage } from '../../src/model/assignment.ts';
-import type { FromNode, ToNode } from '../../src/model/node-stream.ts';
+import type { AgentMessage, ManagerMessage } from '../../src/model/messages/assignment.ts';
+import type { FromNode, ToNode } from '../../src/model/messages/node-stream.ts';
 import type { Dialer, Identity, LogsAsk, LogsMessage, ManagerService, Peer } from '../../src/rpc/port.ts';
 import { copy } from './network.ts';
 import type { ProcessClock } from './process-clock.ts';

@@ -14,7 +14,7 @@ import { seedGroup } from '../../src/manager/raft/seed.ts';
 import type { Store } from '../../src/manager/store/port.ts';
 import { MemoryStore } from '../../src/manager/store/store.ts';
 import { defaultClusterSpec } from '../../src/model/defaults.ts';
-import { recordRecovery } from '../../src/node/recovery.ts';
+import { recordRecovery } from '../../src/node/recovery/recovery.ts';
 import { openBackup } from '../../src/pki/backup.ts';
 import { clusterId, createDialer } from './dialer.ts';
 import type { ManagerAgent } from './manager-agent.ts';

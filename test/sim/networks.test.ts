@@ -4,7 +4,7 @@
  */
 import { expect, test } from 'vitest';
 import { keyNoticeMs, keyUseMs } from '../../src/manager/ca/network-keys.ts';
-import type { ControlMethod, ControlRequest, ControlResponse } from '../../src/model/control.ts';
+import type { ControlMethod, ControlRequest, ControlResponse } from '../../src/model/messages/control.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import { World } from './world.ts';

@@ -4,7 +4,7 @@
  * network state.
  */
 import type { Duplex } from '../../src/lib/stream.ts';
-import type { AgentMessage, AssignedTask, ManagerMessage } from '../../src/model/assignment.ts';
+import type { AgentMessage, AssignedTask, ManagerMessage } from '../../src/model/messages/assignment.ts';
 import type { Node, Service } from '../../src/model/objects.ts';
 import { isTerminal, TaskState } from '../../src/model/task-state.ts';
 import type { ChangeEvent } from '../../src/model/view.ts';

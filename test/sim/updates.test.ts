@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { ManagerBackend } from '../../src/model/control.ts';
+import type { ManagerBackend } from '../../src/model/messages/control.ts';
 import type { Service } from '../../src/model/objects.ts';
 import type { NodeSpec, ServiceSpec, TaskSpec } from '../../src/model/spec.ts';
 import { TaskState } from '../../src/model/task-state.ts';

@@ -7,7 +7,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { changedRoot, rotationEnded } from '../../manager/ca/rotation.ts';
 import type { RootCa } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { apiIdentity } from '../../node/api-identity.ts';
+import { apiIdentity } from '../../node/daemon/api-identity.ts';
 import { createRequest, generateKey, issueNodeCertificate } from '../../pki/certificate.ts';
 import { createAuthority } from '../../pki/root.ts';
 import type { TlsIdentity } from '../../rpc/credentials.ts';

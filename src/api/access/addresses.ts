@@ -1,4 +1,4 @@
-import type { NodeInfo } from '../../model/control.ts';
+import type { NodeInfo } from '../../model/messages/control.ts';
 import type { ClusterView } from '../../model/view.ts';
 
 /**

@@ -9,7 +9,7 @@ import { createServer as createTlsServer, type TLSSocket, type Server as TlsServ
 import type { FastifyInstance } from 'fastify';
 import { type Clock, timerAt } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import type { ManagerBackend, NodeBackend } from '../../model/control.ts';
+import type { ManagerBackend, NodeBackend } from '../../model/messages/control.ts';
 import type { Access } from '../../model/objects.ts';
 import type { TlsIdentity } from '../../rpc/credentials.ts';
 import { introduce, stateOf } from './rights.ts';

@@ -8,8 +8,8 @@ import { TLSSocket } from 'node:tls';
 import type { FastifyRequest } from 'fastify';
 import { assert } from '../../lib/assert.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import type { Control } from '../../model/control.ts';
-import { userHeader, userPattern } from '../../model/event.ts';
+import type { Control } from '../../model/messages/control.ts';
+import { userHeader, userPattern } from '../../model/messages/event.ts';
 import type { Access, Cluster } from '../../model/objects.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 

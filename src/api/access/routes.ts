@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify';
 import { ClusterError } from '../../lib/errors.ts';
-import type { ApiAccess, CreatedAccess, NewAccess } from '../../model/api-types.ts';
+import type { ApiAccess, CreatedAccess, NewAccess } from '../../model/messages/api-types.ts';
 import type { Access } from '../../model/objects.ts';
 import { boolean, object, string } from '../../model/rules/types.ts';
 import { decodeBody } from '../body.ts';

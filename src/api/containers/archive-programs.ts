@@ -6,7 +6,7 @@ import { posix } from 'node:path';
 import type { Readable } from 'node:stream';
 import { channels } from '../../lib/byte-stream.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
-import type { CopyRequest, ExecRequest, NodeStream, PathStat } from '../../model/node-stream.ts';
+import type { CopyRequest, ExecRequest, NodeStream, PathStat } from '../../model/messages/node-stream.ts';
 import { pass } from '../upgrade.ts';
 
 const errorCharsMax = 500;

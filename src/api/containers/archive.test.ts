@@ -6,7 +6,7 @@ import { ClusterError } from '../../lib/errors.ts';
 import { realClock } from '../../lib/real.ts';
 import { tarHeader } from '../../lib/tar.ts';
 import { memoryDuplex } from '../../lib/testing/memory-duplex.ts';
-import type { FromNode, ManagerStream, ToNode } from '../../model/node-stream.ts';
+import type { FromNode, ManagerStream, ToNode } from '../../model/messages/node-stream.ts';
 import { runContainer } from '../testing/container.ts';
 import { TestApi } from '../testing/fake-node.ts';
 

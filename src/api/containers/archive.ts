@@ -4,7 +4,7 @@ import type { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { channels } from '../../lib/byte-stream.ts';
 import { ClusterError, invalid, isKind, messageOf } from '../../lib/errors.ts';
-import type { CopyRequest, NodeStream, PathStat } from '../../model/node-stream.ts';
+import type { CopyRequest, NodeStream, PathStat } from '../../model/messages/node-stream.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { flag, param, pathId } from '../query.ts';
 import { streamReply } from '../stream.ts';

@@ -6,7 +6,7 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { ClusterError, invalid, messageOf } from '../../lib/errors.ts';
 import { writeTo } from '../../lib/write-to.ts';
-import type { ManagerBackend } from '../../model/control.ts';
+import type { ManagerBackend } from '../../model/messages/control.ts';
 import type { Task } from '../../model/objects.ts';
 import { isTerminal } from '../../model/task-state.ts';
 import { isRemnant } from '../../tasks/task.ts';

@@ -1,12 +1,12 @@
 /** Converts tasks to Docker's container documents, using only the store. Pure. */
 import { defined } from '../../lib/defined.ts';
-import { humanDuration } from '../../model/duration.ts';
-import { macOf, withoutPrefix } from '../../model/ip.ts';
-import type { HealthLog } from '../../model/node-stream.ts';
+import type { HealthLog } from '../../model/messages/node-stream.ts';
 import type { NetworkAddresses, Task } from '../../model/objects.ts';
 import type { Mount, PortConfig } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
-import { expandTemplate } from '../../model/template.ts';
+import { humanDuration } from '../../model/values/duration.ts';
+import { macOf, withoutPrefix } from '../../model/values/ip.ts';
+import { expandTemplate } from '../../model/values/template.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { mountsOf } from '../../tasks/anonymous-volumes.ts';
 import { containerId } from '../../tasks/container-id.ts';

@@ -1,6 +1,6 @@
 /** Results of health checks stay on the node: in the store, each would be a write of Raft. */
 import { deadline } from '../../lib/clock.ts';
-import type { HealthLog } from '../../model/node-stream.ts';
+import type { HealthLog } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import { type ApiContext, manager } from '../context.ts';
 import { answer } from './node.ts';

@@ -11,7 +11,7 @@ import { deferred } from '../../lib/deferred.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { realClock } from '../../lib/real.ts';
 import { memoryDuplex } from '../../lib/testing/memory-duplex.ts';
-import type { FromNode, NodeStream, ToNode } from '../../model/node-stream.ts';
+import type { FromNode, NodeStream, ToNode } from '../../model/messages/node-stream.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { listen } from '../index.ts';
 import { runContainer, taskId } from '../testing/container.ts';

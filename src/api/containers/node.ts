@@ -1,6 +1,6 @@
 /** Requests to a container's node. */
 import { ClusterError, isKind } from '../../lib/errors.ts';
-import type { FromNode, NodeStream } from '../../model/node-stream.ts';
+import type { FromNode, NodeStream } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import { stateName } from '../../model/task-state.ts';
 import { containerId } from '../../tasks/container-id.ts';

@@ -1,6 +1,6 @@
 /** The processes of a container as `ps` shows them: `docker top`. Pure. */
 import { unsupported } from '../../lib/errors.ts';
-import type { ProcessInfo } from '../../model/node-stream.ts';
+import type { ProcessInfo } from '../../model/messages/node-stream.ts';
 
 type Column = (process: ProcessInfo, now: number) => string;
 

@@ -1,11 +1,11 @@
 /** Which containers `docker ps` lists. */
 import type { Clock } from '../../lib/clock.ts';
 import { invalid } from '../../lib/errors.ts';
-import type { StoredImage } from '../../model/image.ts';
-import { shownImageName } from '../../model/image-reference.ts';
 import { lookup } from '../../model/lookup.ts';
+import type { StoredImage } from '../../model/messages/image.ts';
 import { hasIngressPorts } from '../../model/network.ts';
 import type { Task } from '../../model/objects.ts';
+import { shownImageName } from '../../model/values/image-reference.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { imageNameOf } from '../../tasks/images.ts';

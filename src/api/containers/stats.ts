@@ -1,5 +1,5 @@
 /** Converts container usage to the `docker stats` format. Pure. */
-import type { Usage } from '../../model/node-stream.ts';
+import type { Usage } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { taskName } from '../../tasks/name.ts';

@@ -1,7 +1,7 @@
 /** Fans usage samples out to clients, over one stream per node. */
 import { ClusterError } from '../../lib/errors.ts';
 import { Signal } from '../../lib/signal.ts';
-import type { NodeStream, Usage } from '../../model/node-stream.ts';
+import type { NodeStream, Usage } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ApiContext } from '../context.ts';
 import { openStream } from './node.ts';

@@ -1,6 +1,6 @@
 /** Everything that the findings of `tscluster doctor` are made of. */
-import type { RaftMemberInfo } from '../../model/control.ts';
-import type { Finding, NodeFacts, ProbeResult, Traffic } from '../../model/doctor.ts';
+import type { RaftMemberInfo } from '../../model/messages/control.ts';
+import type { Finding, NodeFacts, ProbeResult, Traffic } from '../../model/messages/doctor.ts';
 import type { Node } from '../../model/objects.ts';
 
 export interface ClusterFacts {

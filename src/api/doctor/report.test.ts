@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { RaftMemberInfo } from '../../model/control.ts';
+import type { RaftMemberInfo } from '../../model/messages/control.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterFacts, Examined } from './facts.ts';
 import { reportOf } from './report.ts';

@@ -1,7 +1,7 @@
 /** Makes findings of facts. Each cause is told once, and what follows from it is left out. Pure. */
 
-import { type DoctorReport, type Finding, groupNodesMax } from '../../model/doctor.ts';
 import { isManagerProblem } from '../../model/manager-problem.ts';
+import { type DoctorReport, type Finding, groupNodesMax } from '../../model/messages/doctor.ts';
 import { type ClusterFacts, commandsIn, type Examined, namesOf, on, restart } from './facts.ts';
 import { isProbed, packetFindings, pairsOf } from './packets.ts';
 

@@ -6,12 +6,12 @@ import { silentLog } from '../../lib/log.ts';
 import { realClock, realRandom } from '../../lib/real.ts';
 import { memoryDuplex } from '../../lib/testing/memory-duplex.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
-import type { DoctorReport } from '../../model/doctor.ts';
-import type { FromNode, NodeStream, ToNode } from '../../model/node-stream.ts';
+import type { DoctorReport } from '../../model/messages/doctor.ts';
+import type { FromNode, NodeStream, ToNode } from '../../model/messages/node-stream.ts';
 import type { Peer } from '../../rpc/port.ts';
-import type { Examiner } from '../../worker/examiner.ts';
+import { ManagerStreams } from '../../worker/agent/manager-streams.ts';
+import type { Examiner } from '../../worker/executor/examiner.ts';
 import { MemoryExecutor } from '../../worker/executor/memory.ts';
-import { ManagerStreams } from '../../worker/manager-streams.ts';
 import { TestApi } from '../testing/fake-node.ts';
 
 let api: TestApi;

@@ -1,6 +1,6 @@
 /** `GET /tscluster/doctor`, answered with a `DoctorReport`. */
 import type { FastifyInstance } from 'fastify';
-import type { DoctorReport } from '../../model/doctor.ts';
+import type { DoctorReport } from '../../model/messages/doctor.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { type ApiContext, manager } from '../context.ts';
 import { certificateWarnings } from '../system/warnings.ts';

@@ -1,7 +1,7 @@
 /** Which events a client gets, and in which form. Pure. */
 import { defined } from '../../lib/defined.ts';
-import { type ClusterEvent, dockerEventTypes, type EventType, eventTypes } from '../../model/event.ts';
-import { shownImageName } from '../../model/image-reference.ts';
+import { type ClusterEvent, dockerEventTypes, type EventType, eventTypes } from '../../model/messages/event.ts';
+import { shownImageName } from '../../model/values/image-reference.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { containerLabels } from '../../tasks/name.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { channels } from '../../lib/byte-stream.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import type { ExecRequest, NodeStream } from '../../model/node-stream.ts';
+import type { ExecRequest, NodeStream } from '../../model/messages/node-stream.ts';
 import { Exec } from './exec.ts';
 
 test.each([

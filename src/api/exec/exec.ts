@@ -2,7 +2,7 @@
 import { type Channel, channels } from '../../lib/byte-stream.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
-import type { ExecRequest, NodeStream, TerminalSize } from '../../model/node-stream.ts';
+import type { ExecRequest, NodeStream, TerminalSize } from '../../model/messages/node-stream.ts';
 
 /** Docker's code for a command that could not start. */
 const notStarted = 126;
@@ -77,7 +77,7 @@ export class Exec {
   }
 
   /** Starts the command detached. Rejects if it cannot start. */
-  async runAlone(): Promise<void> {
+  async runDetached(): Promise<void> {
     const { size: _, ...request } = this.request;
     const started = deferred<void>();
     this.#start({ ...request, input: false, output: false }, started.resolve);

@@ -9,8 +9,8 @@ import { defined } from '../../lib/defined.ts';
 import { parseDetachKeys, untilDetached } from '../../lib/detach-keys.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { writeTo } from '../../lib/write-to.ts';
-import type { CreateExecBody } from '../../model/api-types.ts';
-import type { ExecRequest, TerminalSize } from '../../model/node-stream.ts';
+import type { CreateExecBody } from '../../model/messages/api-types.ts';
+import type { ExecRequest, TerminalSize } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import { boolean, list, object, string, unsigned } from '../../model/rules/types.ts';
 import { containerId } from '../../tasks/container-id.ts';
@@ -112,7 +112,7 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
       forgetLater(exec);
     });
     if (!Detach) return attach(exec, { reply, request, keys, size: sizeOf(ConsoleSize) });
-    await exec.runAlone();
+    await exec.runDetached();
     return respond.empty(reply);
   });
 

@@ -1,7 +1,7 @@
 /** Docker's clients see each image once, however many nodes have it. */
-import type { ImageDetails, ImageList, StoredImage } from '../../model/image.ts';
-import { shownImageName } from '../../model/image-reference.ts';
+import type { ImageDetails, ImageList, StoredImage } from '../../model/messages/image.ts';
 import { TaskState } from '../../model/task-state.ts';
+import { shownImageName } from '../../model/values/image-reference.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { imageNameOf } from '../../tasks/images.ts';
 import { time } from '../common.ts';

@@ -2,8 +2,8 @@
 
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { ClusterError, invalid } from '../../lib/errors.ts';
-import type { PrunedImages } from '../../model/api-types.ts';
-import type { ImageDetails, ImageList } from '../../model/image.ts';
+import type { PrunedImages } from '../../model/messages/api-types.ts';
+import type { ImageDetails, ImageList } from '../../model/messages/image.ts';
 import { object, string } from '../../model/rules/types.ts';
 import { controlOf, isReadOnly } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';

@@ -1,7 +1,7 @@
 /** Which images a name or the filters of `docker images` stand for. */
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import { canonicalName, parseImageReference, shownImageName } from '../../model/image-reference.ts';
+import { canonicalName, parseImageReference, shownImageName } from '../../model/values/image-reference.ts';
 import { type Filters, untilFilter } from '../filters.ts';
 import { patternMatcher, wildcardPattern } from '../patterns.ts';
 import type { ImageDocument } from './convert.ts';

@@ -1,8 +1,8 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
 import { invalid } from '../../lib/errors.ts';
-import type { LogLine, LogQuery } from '../../model/assignment.ts';
 import { lookup } from '../../model/lookup.ts';
+import type { LogLine, LogQuery } from '../../model/messages/assignment.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { findContainer } from '../containers/find.ts';

@@ -1,11 +1,11 @@
 /** Networks as Docker shows them: the spec, completed with the allocated addresses. */
 import { defined } from '../../lib/defined.ts';
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
-import { formatBlock, parseBlock } from '../../model/ip.ts';
 import { ingressVni } from '../../model/network.ts';
-import { vxlanIdOption } from '../../model/network-options.ts';
 import type { Cluster, Network, NetworkSubnet } from '../../model/objects.ts';
 import type { IpamConfig, NetworkSpec } from '../../model/spec.ts';
+import { formatBlock, parseBlock } from '../../model/values/ip.ts';
+import { vxlanIdOption } from '../../model/values/network-options.ts';
 import { head, time } from '../common.ts';
 
 export function convertNetwork(network: Network) {

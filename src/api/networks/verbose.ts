@@ -1,7 +1,8 @@
 /** The tasks and services on a network, for `network inspect`. */
-import { macOf, withoutPrefix } from '../../model/ip.ts';
+
 import type { Network, NetworkAddresses, Service, Task } from '../../model/objects.ts';
 import { isTerminal } from '../../model/task-state.ts';
+import { macOf, withoutPrefix } from '../../model/values/ip.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { hostnameOf, taskName } from '../../tasks/name.ts';

@@ -1,5 +1,5 @@
 import { defined } from '../../lib/defined.ts';
-import type { RaftMemberInfo } from '../../model/control.ts';
+import type { RaftMemberInfo } from '../../model/messages/control.ts';
 import type { Node, NodeCertificate, Readmission } from '../../model/objects.ts';
 import { head, time } from '../common.ts';
 

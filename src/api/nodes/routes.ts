@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify';
-import type { RaftMemberInfo } from '../../model/control.ts';
 import { lookup } from '../../model/lookup.ts';
+import type { RaftMemberInfo } from '../../model/messages/control.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { controlOf } from '../access/rights.ts';

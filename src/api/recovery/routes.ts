@@ -5,7 +5,7 @@
 import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
-import type { RecoveryReport } from '../../model/control.ts';
+import type { RecoveryReport } from '../../model/messages/control.ts';
 import { time } from '../common.ts';
 import { type ApiContext, manager } from '../context.ts';
 import { param } from '../query.ts';

@@ -9,8 +9,8 @@ import {
 } from '../../model/defaults.ts';
 import { publishedAddress } from '../../model/network.ts';
 import type { JobStatus, Service, UpdateStatus } from '../../model/objects.ts';
-import { publishMode } from '../../model/ports.ts';
 import type { PortConfig, ServiceMode, ServiceSpec, TaskSpec } from '../../model/spec.ts';
+import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { countTasks } from '../../tasks/count.ts';
 import { dataNotes } from '../../tasks/home.ts';

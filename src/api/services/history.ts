@@ -2,8 +2,8 @@
 
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
-import type { ApiRevision } from '../../model/api-types.ts';
 import { lookup } from '../../model/lookup.ts';
+import type { ApiRevision } from '../../model/messages/api-types.ts';
 import type { Service } from '../../model/objects.ts';
 import { revisionsOf } from '../../model/revisions.ts';
 import type { ServiceSpec } from '../../model/spec.ts';

@@ -1,5 +1,5 @@
-import type { ApiTlsInfo } from '../../model/api-types.ts';
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
+import type { ApiTlsInfo } from '../../model/messages/api-types.ts';
 import type { Cluster, RootCa } from '../../model/objects.ts';
 import { issuerOfRoot } from '../../pki/facts.ts';
 import { head, time } from '../common.ts';

@@ -1,9 +1,9 @@
 import type { FastifyInstance } from 'fastify';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { checkAddressPlan } from '../../model/address-plan.ts';
-import type { JoinBody } from '../../model/api-types.ts';
 import { type ClusterChanges, mergeClusterSpec } from '../../model/cluster-spec.ts';
-import type { AddressRequest, RaftMemberInfo } from '../../model/control.ts';
+import type { JoinBody } from '../../model/messages/api-types.ts';
+import type { AddressRequest, RaftMemberInfo } from '../../model/messages/control.ts';
 import type { Cluster, ClusterNetwork } from '../../model/objects.ts';
 import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';

@@ -1,5 +1,5 @@
-import type { ManagerBackend, NodeInfo } from '../../model/control.ts';
-import { logDrivers } from '../../model/log-targets.ts';
+import type { ManagerBackend, NodeInfo } from '../../model/messages/control.ts';
+import { logDrivers } from '../../model/values/log-targets.ts';
 import { time } from '../common.ts';
 import type { ApiContext } from '../context.ts';
 import { maskCluster } from '../passwords.ts';

@@ -1,7 +1,7 @@
 /** Warnings about expiring certificates, unreachable addresses and problems of whole nodes. */
-import type { NodeInfo } from '../../model/control.ts';
-import { scopeOf } from '../../model/ip.ts';
+import type { NodeInfo } from '../../model/messages/control.ts';
 import type { NetworkProblem, Node } from '../../model/objects.ts';
+import { scopeOf } from '../../model/values/ip.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { validityOf } from '../../pki/renewal.ts';
 import { hostnameOf } from '../../tasks/name.ts';

@@ -3,10 +3,10 @@ import { ByteStream, type Frame } from '../../lib/byte-stream.ts';
 import { silentLog } from '../../lib/log.ts';
 import { realClock, realRandom } from '../../lib/real.ts';
 import { memoryDuplex } from '../../lib/testing/memory-duplex.ts';
-import type { FromNode, NodeStream, ToNode } from '../../model/node-stream.ts';
+import type { FromNode, NodeStream, ToNode } from '../../model/messages/node-stream.ts';
 import type { Peer } from '../../rpc/port.ts';
+import { ManagerStreams } from '../../worker/agent/manager-streams.ts';
 import { MemoryExecutor } from '../../worker/executor/memory.ts';
-import { ManagerStreams } from '../../worker/manager-streams.ts';
 import { assignedTask } from '../../worker/testing/tasks.ts';
 import type { TestApi } from './fake-node.ts';
 

@@ -13,7 +13,9 @@ import { createControlApi } from '../../manager/controlapi/index.ts';
 import { EventLog } from '../../manager/events/log.ts';
 import { MemoryFiles } from '../../manager/events/testing/memory-files.ts';
 import { MemoryStore } from '../../manager/store/store.ts';
-import type { LogLine, LogQuery } from '../../model/assignment.ts';
+import { defaultClusterSpec } from '../../model/defaults.ts';
+import { readableKinds } from '../../model/kinds.ts';
+import type { LogLine, LogQuery } from '../../model/messages/assignment.ts';
 import type {
   AddressRequest,
   ControlMethod,
@@ -25,15 +27,13 @@ import type {
   NodeInfo,
   RaftMemberInfo,
   RecoveryReport,
-} from '../../model/control.ts';
-import { defaultClusterSpec } from '../../model/defaults.ts';
-import { readableKinds } from '../../model/kinds.ts';
+} from '../../model/messages/control.ts';
 import type { Network, Node, Task } from '../../model/objects.ts';
 import { parseRegistryAuth } from '../../model/registry-auth.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { createAuthority } from '../../pki/root.ts';
+import { replyTo } from '../../worker/agent/node-requests.ts';
 import { MemoryVolumes } from '../../worker/executor/memory-volumes.ts';
-import { replyTo } from '../../worker/node-requests.ts';
 import { createApi } from '../index.ts';
 
 export const selfId = 'n1aaaaaaaaaaaaaaaaaaaaaaa';

@@ -5,9 +5,9 @@
 import { type Cancel, deadline } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
-import type { NodeStream } from '../../model/node-stream.ts';
+import type { NodeStream } from '../../model/messages/node-stream.ts';
+import type { NodeUsage, UsageQuery } from '../../model/messages/usage.ts';
 import type { Node } from '../../model/objects.ts';
-import type { NodeUsage, UsageQuery } from '../../model/usage.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { answer } from '../containers/node.ts';
 import { type ApiContext, manager } from '../context.ts';

@@ -5,12 +5,12 @@ import { silentLog } from '../../lib/log.ts';
 import { realClock, realRandom } from '../../lib/real.ts';
 import { memoryDuplex } from '../../lib/testing/memory-duplex.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
-import type { FromNode, NodeStream, ToNode } from '../../model/node-stream.ts';
-import type { ClusterUsage } from '../../model/usage.ts';
+import type { FromNode, NodeStream, ToNode } from '../../model/messages/node-stream.ts';
+import type { ClusterUsage } from '../../model/messages/usage.ts';
 import type { Peer } from '../../rpc/port.ts';
+import { ManagerStreams } from '../../worker/agent/manager-streams.ts';
+import { UsageHistory } from '../../worker/agent/usage-history.ts';
 import { MemoryExecutor } from '../../worker/executor/memory.ts';
-import { ManagerStreams } from '../../worker/manager-streams.ts';
-import { UsageHistory } from '../../worker/usage-history.ts';
 import { TestApi, web } from '../testing/fake-node.ts';
 
 let api: TestApi;

@@ -3,7 +3,6 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
-import type { Node } from '../../model/objects.ts';
 import {
   addHistories,
   addUsage,
@@ -13,7 +12,8 @@ import {
   type UsageQuery,
   type UsageRates,
   usageStepMs,
-} from '../../model/usage.ts';
+} from '../../model/messages/usage.ts';
+import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { flag, param } from '../query.ts';

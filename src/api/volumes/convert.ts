@@ -1,8 +1,8 @@
 /** Volume documents: one per name, although each node has its own data. */
 import type { Labels } from '../../model/spec.ts';
+import { shownOptions } from '../../model/values/volume-options.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { VolumeList, VolumeOnNode } from '../../model/volume.ts';
-import { shownOptions } from '../../model/volume-options.ts';
 
 /** Docker's value for sizes and counts that were not calculated. */
 export const unknown = -1;

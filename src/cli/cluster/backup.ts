@@ -68,7 +68,7 @@ export async function readBackup(ctx: Context, file: string): Promise<Buffer> {
 
 async function verify(ctx: Context, file: string): Promise<void> {
   const bytes = await readBackup(ctx, file);
-  const { verifyBackup } = await import('../../node/verify-backup.ts');
+  const { verifyBackup } = await import('../../node/recovery/verify-backup.ts');
   const { clusterId, madeAt, count } = await withSecret(ctx, (secret) => verifyBackup(bytes, secret));
   const counts = (['service', 'task', 'network', 'secret', 'config', 'node'] as const)
     .map((table) => `${count(table)} ${table}${count(table) === 1 ? '' : 's'}`)

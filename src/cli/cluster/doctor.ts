@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
 import { printable } from '../../lib/text.ts';
-import { type DoctorReport, type Finding, groupNodesMax } from '../../model/doctor.ts';
+import { type DoctorReport, type Finding, groupNodesMax } from '../../model/messages/doctor.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 

@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
-import { parseAddress } from '../../model/ip.ts';
-import { hostOf } from '../../node/system.ts';
+import { parseAddress } from '../../model/values/ip.ts';
+import { hostOf } from '../../node/member/system.ts';
 import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
 import { CliError } from '../failure.ts';

@@ -7,8 +7,8 @@ import {
   failoverBrakeLabel,
   nodeGraceLabel,
 } from '../../model/cluster-labels.ts';
-import { formatDuration } from '../../model/duration.ts';
 import type { ClusterSpec, Labels } from '../../model/spec.ts';
+import { formatDuration } from '../../model/values/duration.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collect, collectList, duration, uint } from '../options.ts';

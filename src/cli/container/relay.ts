@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { demultiplex } from '../../client/index.ts';
 import { untilDetached } from '../../lib/detach-keys.ts';
 import { writeTo } from '../../lib/write-to.ts';
-import type { TerminalSize } from '../../model/node-stream.ts';
+import type { TerminalSize } from '../../model/messages/node-stream.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 

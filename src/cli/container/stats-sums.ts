@@ -3,7 +3,7 @@ import type { Client } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
 import { printable } from '../../lib/text.ts';
 import { sortedByName } from '../../live/select.ts';
-import { type UsageRates, usageStepMs } from '../../model/usage.ts';
+import { type UsageRates, usageStepMs } from '../../model/messages/usage.ts';
 import type { Context } from '../context.ts';
 import { refresher } from '../output/refresh.ts';
 import { type Column, type ListOptions, printList } from '../output/table.ts';

@@ -24,7 +24,7 @@ export function define(command: Command, ctx: Context): void {
     const halts = options['halt'] === true;
     if (halts) assertRoot('stopping the containers needs root');
     if (halts && (await haltByDaemon(settings))) return;
-    const { runDaemon } = await import('../../node/daemon.ts');
+    const { runDaemon } = await import('../../node/daemon/daemon.ts');
     await runDaemon(settings, { halts });
   });
 }

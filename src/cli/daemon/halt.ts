@@ -5,8 +5,8 @@ import { createClient } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
 import { isKind } from '../../lib/errors.ts';
 import { realClock } from '../../lib/real.ts';
+import { lockDataDir } from '../../node/daemon/data-dir.ts';
 import type { DaemonOptions } from '../../node/daemon-options.ts';
-import { lockDataDir } from '../../node/data-dir.ts';
 
 /** A daemon that starts or stops has the data directory, and does not answer. */
 const attemptsMax = 60;

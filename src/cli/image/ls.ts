@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
 import type { Filters } from '../../client/index.ts';
-import { humanDuration } from '../../model/duration.ts';
-import type { ImageOnNode } from '../../model/image.ts';
-import { shownImageName } from '../../model/image-reference.ts';
+import type { ImageOnNode } from '../../model/messages/image.ts';
+import { humanDuration } from '../../model/values/duration.ts';
+import { shownImageName } from '../../model/values/image-reference.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { type Column, printList } from '../output/table.ts';

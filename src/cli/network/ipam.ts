@@ -3,8 +3,8 @@
  */
 import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
-import { type Block, contains, overlaps, parseBlock } from '../../model/ip.ts';
 import type { IpamConfig } from '../../model/spec.ts';
+import { type Block, contains, overlaps, parseBlock } from '../../model/values/ip.ts';
 
 export interface IpamFlags {
   readonly auxAddress?: readonly string[];

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { invalid } from '../../lib/errors.ts';
 import { printable } from '../../lib/text.ts';
-import type { NodeForecast } from '../../model/explain.ts';
+import type { NodeForecast } from '../../model/messages/explain.ts';
 import type { Availability, NodeRole, NodeSpec } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
 import { collect, collectLabel, labelMap } from '../options.ts';

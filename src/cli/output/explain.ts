@@ -1,7 +1,13 @@
 /** Explanations and forecasts as text. */
 import { asSentence } from '../../lib/text.ts';
-import { humanDuration } from '../../model/duration.ts';
-import type { ApiTaskOutput, Forecast, NodeFit, ServiceExplanation, TaskExplanation } from '../../model/explain.ts';
+import type {
+  ApiTaskOutput,
+  Forecast,
+  NodeFit,
+  ServiceExplanation,
+  TaskExplanation,
+} from '../../model/messages/explain.ts';
+import { humanDuration } from '../../model/values/duration.ts';
 import { renderTable } from './table.ts';
 import { naturally, shortId } from './text.ts';
 

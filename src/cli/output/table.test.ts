@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { humanDuration } from '../../model/duration.ts';
+import { humanDuration } from '../../model/values/duration.ts';
 import { portsText } from './services.ts';
 import { renderTable } from './table.ts';
 import { ellipsis, imageWithoutDigest, naturally } from './text.ts';

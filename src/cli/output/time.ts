@@ -1,4 +1,4 @@
-import { humanDuration } from '../../model/duration.ts';
+import { humanDuration } from '../../model/values/duration.ts';
 
 export function ago(timestamp: string | undefined, nowMs: number): string {
   const at = Date.parse(timestamp ?? '');

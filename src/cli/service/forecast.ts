@@ -1,4 +1,4 @@
-import type { Forecast } from '../../model/explain.ts';
+import type { Forecast } from '../../model/messages/explain.ts';
 import type { Context } from '../context.ts';
 import { forecastText } from '../output/explain.ts';
 

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiService } from '../../client/index.ts';
-import { formatDuration } from '../../model/duration.ts';
 import type { ContainerSpec, PortConfig, TaskSpec, UpdateConfig } from '../../model/spec.ts';
+import { formatDuration } from '../../model/values/duration.ts';
 import type { Context } from '../context.ts';
 import { defineInspect } from '../inspect.ts';
 import { heading, labelLines, line } from '../output/pretty.ts';

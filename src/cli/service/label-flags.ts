@@ -1,8 +1,8 @@
 /** The flags that become labels, because Docker's spec has no field for them. */
 import { type Command, Option } from 'commander';
-import { formatDuration } from '../../model/duration.ts';
 import { ownLabels } from '../../model/service-labels.ts';
 import type { Labels } from '../../model/spec.ts';
+import { formatDuration } from '../../model/values/duration.ts';
 import { collect, duration } from '../options.ts';
 
 export function addLabelFlags(command: Command): void {

@@ -8,7 +8,7 @@ import type { ApiService, Client } from '../../client/index.ts';
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { isKind } from '../../lib/errors.ts';
 import { Signal } from '../../lib/signal.ts';
-import { formatDuration } from '../../model/duration.ts';
+import { formatDuration } from '../../model/values/duration.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';

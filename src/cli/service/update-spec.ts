@@ -7,7 +7,6 @@ import { withDefaultTag } from '../../client/image.ts';
 import { compareStrings } from '../../lib/compare.ts';
 import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
-import { publishMode } from '../../model/ports.ts';
 import type {
   ContainerSpec,
   EndpointSpec,
@@ -23,6 +22,7 @@ import type {
   TaskSpec,
   Ulimit,
 } from '../../model/spec.ts';
+import { publishMode } from '../../model/values/ports.ts';
 import { parsePublish, splitOnce } from '../../stack/ports.ts';
 import { normalizeCapabilities, splitWords } from '../../stack/values.ts';
 import { labelMap } from '../options.ts';

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiEvent, Filters } from '../../client/index.ts';
 import { printable } from '../../lib/text.ts';
-import { eventTypes } from '../../model/event.ts';
+import { eventTypes } from '../../model/messages/event.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { secondsOf } from '../moment.ts';

@@ -5,7 +5,7 @@ import { type Cancel, sleep } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { emptyState } from '../../live/state.ts';
 import { watchCluster } from '../../live/watch.ts';
-import { type ClusterUsage, usageStepMs } from '../../model/usage.ts';
+import { type ClusterUsage, usageStepMs } from '../../model/messages/usage.ts';
 import { Detached } from '../container/relay.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';

@@ -2,7 +2,7 @@
 import { type Level, nodeStatus, replicasText, serviceStatus, taskStatus } from '../../live/health.ts';
 import { allocated, groupBy, hasEnded, sortedByName, taskName } from '../../live/select.ts';
 import type { ClusterState } from '../../live/state.ts';
-import type { ClusterUsage, UsageRates } from '../../model/usage.ts';
+import type { ClusterUsage, UsageRates } from '../../model/messages/usage.ts';
 import { ago } from '../output/time.ts';
 import { binarySize, percent } from '../output/usage.ts';
 import type { Subject, View } from './view.ts';

@@ -4,7 +4,7 @@ import { type Cancel, sleep } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { Loop } from '../../lib/loop.ts';
 import { applyPatch, type ClusterState, emptyState } from '../../live/state.ts';
-import { usageStepMs } from '../../model/usage.ts';
+import { usageStepMs } from '../../model/messages/usage.ts';
 import type { Calls, Selection, Streams } from '../protocol.ts';
 import { call, follow } from './api.ts';
 import { clock } from './clock.ts';

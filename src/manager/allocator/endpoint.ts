@@ -2,8 +2,8 @@
 import { sameSpec } from '../../model/equal.ts';
 import { dynamicPorts, hasIngressPorts, networksOf } from '../../model/network.ts';
 import type { Network, NetworkAddresses, Service, ServiceEndpoint } from '../../model/objects.ts';
-import { portInUse, portKey, publishMode } from '../../model/ports.ts';
 import type { PortConfig, ServiceSpec } from '../../model/spec.ts';
+import { portInUse, portKey, publishMode } from '../../model/values/ports.ts';
 import type { AddressPool } from './address-pool.ts';
 import type { PortPool } from './port-pool.ts';
 

@@ -3,10 +3,10 @@
  * nodes may still have its link.
  */
 import { DueQueue } from '../../lib/due.ts';
-import { parseBlock } from '../../model/ip.ts';
 import { ingressVni, quarantineMs } from '../../model/network.ts';
-import { vxlanIdMax } from '../../model/network-options.ts';
 import type { NetworkAllocation } from '../../model/objects.ts';
+import { parseBlock } from '../../model/values/ip.ts';
+import { vxlanIdMax } from '../../model/values/network-options.ts';
 import { Numbers } from './numbers.ts';
 import { SubnetPool } from './subnet-pool.ts';
 

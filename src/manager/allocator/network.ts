@@ -1,8 +1,9 @@
 /** Chooses a network's subnets and VXLAN id. It reads the pools but reserves nothing. */
-import { addressAt, type Block, formatBlock, parseBlock } from '../../model/ip.ts';
-import { sharedSubnetOption, vxlanIdOption } from '../../model/network-options.ts';
+
 import type { ClusterNetwork, Network, NetworkAllocation, NetworkSubnet } from '../../model/objects.ts';
 import type { IpamConfig, NetworkSpec } from '../../model/spec.ts';
+import { addressAt, type Block, formatBlock, parseBlock } from '../../model/values/ip.ts';
+import { sharedSubnetOption, vxlanIdOption } from '../../model/values/network-options.ts';
 import type { NetworkPool } from './network-pool.ts';
 
 export interface NetworkPools {

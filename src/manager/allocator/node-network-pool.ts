@@ -4,8 +4,8 @@
  * managers, with containers that use them.
  */
 import { DueQueue } from '../../lib/due.ts';
-import { addressAt, type Block, formatBlock, parseAddress, parseBlock } from '../../model/ip.ts';
 import type { ClusterNetwork, NodeNetwork } from '../../model/objects.ts';
+import { addressAt, type Block, formatBlock, parseAddress, parseBlock } from '../../model/values/ip.ts';
 import { Numbers } from './numbers.ts';
 
 /** Prefix length of a node's gateway subnet. */

@@ -4,11 +4,11 @@
  * resources.
  */
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
-import { withoutPrefix } from '../../model/ip.ts';
 import { quarantineMs } from '../../model/network.ts';
 import type { Cluster, Network, NetworkAddresses, Node, NodeNetwork, Service, Task } from '../../model/objects.ts';
-import { publishMode } from '../../model/ports.ts';
 import { isTerminal } from '../../model/task-state.ts';
+import { withoutPrefix } from '../../model/values/ip.ts';
+import { publishMode } from '../../model/values/ports.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { AddressPool } from './address-pool.ts';
 import { type Backlog, causes, type Kind } from './backlog.ts';

@@ -4,8 +4,8 @@
  */
 import { sameSpec } from '../../model/equal.ts';
 import { dynamicPorts } from '../../model/network.ts';
-import { collide, portKey } from '../../model/ports.ts';
 import type { PortConfig } from '../../model/spec.ts';
+import { collide, portKey } from '../../model/values/ports.ts';
 
 export interface Claim {
   readonly serviceId: string;

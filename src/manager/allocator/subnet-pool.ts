@@ -1,5 +1,5 @@
 /** The blocks of addresses that networks use. */
-import { type Block, overlaps } from '../../model/ip.ts';
+import { type Block, overlaps } from '../../model/values/ip.ts';
 
 interface Owned {
   readonly owner: string;

@@ -6,8 +6,8 @@
 import type { Clock } from '../../lib/clock.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
-import { isEncrypted } from '../../model/network-options.ts';
 import type { NetworkKey, NetworkKeys } from '../../model/objects.ts';
+import { isEncrypted } from '../../model/values/network-options.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import type { LeaderLoop, Store } from '../store/port.ts';
 

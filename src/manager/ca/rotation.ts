@@ -5,8 +5,8 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { ClusterError } from '../../lib/errors.ts';
-import type { DesiredCertificate } from '../../model/assignment.ts';
-import type { GivenRoot } from '../../model/control.ts';
+import type { DesiredCertificate } from '../../model/messages/assignment.ts';
+import type { GivenRoot } from '../../model/messages/control.ts';
 import type { Node, RootCa } from '../../model/objects.ts';
 import { issuerOfRoot } from '../../pki/facts.ts';
 import type { Authority } from '../../pki/issue.ts';

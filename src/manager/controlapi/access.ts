@@ -1,7 +1,7 @@
 /** Grants and revokes access to the API from other machines. */
 import { ClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
-import { checkFileName } from '../../model/names.ts';
+import { checkFileName } from '../../model/values/names.ts';
 import type { Handler } from './context.ts';
 import { nameTaken } from './names.ts';
 

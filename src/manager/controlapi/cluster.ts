@@ -1,11 +1,11 @@
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { addedAddressPools, addressPoolsLabel, addressPoolsMax } from '../../model/cluster-labels.ts';
 import { checkClusterSpec } from '../../model/cluster-spec.ts';
-import type { ControlRequest } from '../../model/control.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
-import { type Block, formatBlock, overlaps, parseBlock } from '../../model/ip.ts';
+import type { ControlRequest } from '../../model/messages/control.ts';
 import { defaultClusterNetwork } from '../../model/network.ts';
 import type { Cluster } from '../../model/objects.ts';
+import { type Block, formatBlock, overlaps, parseBlock } from '../../model/values/ip.ts';
 import { type ControlApiOptions, checkVersion, type Handler } from './context.ts';
 
 export const updateCluster: Handler<'cluster.update'> = async (options, request) => {

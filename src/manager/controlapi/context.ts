@@ -1,9 +1,15 @@
 import { ClusterError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
-import type { ManagerMessage } from '../../model/assignment.ts';
-import type { ControlMethod, ControlRequest, ControlResponse, GivenRoot, RaftMemberInfo } from '../../model/control.ts';
-import type { NodeReply, NodeRequest } from '../../model/node-request.ts';
+import type { ManagerMessage } from '../../model/messages/assignment.ts';
+import type {
+  ControlMethod,
+  ControlRequest,
+  ControlResponse,
+  GivenRoot,
+  RaftMemberInfo,
+} from '../../model/messages/control.ts';
+import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
 import type { Access, Cluster, Meta, RootCa } from '../../model/objects.ts';
 import type { Store } from '../store/port.ts';
 

@@ -1,6 +1,6 @@
 /** The images of all nodes. The store does not have them, so each call asks the nodes. */
-import { detailsToSend, type ImageList } from '../../model/image.ts';
-import type { NodeReply } from '../../model/node-request.ts';
+import { detailsToSend, type ImageList } from '../../model/messages/image.ts';
+import type { NodeReply } from '../../model/messages/node-request.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { imageNameOf, neededImages } from '../../tasks/images.ts';

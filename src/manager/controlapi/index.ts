@@ -7,7 +7,7 @@
  */
 
 import { ClusterError } from '../../lib/errors.ts';
-import type { Control, ControlMethod, ControlRequest, ControlResponse } from '../../model/control.ts';
+import type { Control, ControlMethod, ControlRequest, ControlResponse } from '../../model/messages/control.ts';
 import type { TableName } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { attributed } from '../store/attributed.ts';

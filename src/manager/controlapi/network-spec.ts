@@ -3,9 +3,10 @@
  * some.
  */
 import { invalid, unsupported } from '../../lib/errors.ts';
-import { type Block, contains, formatBlock, overlaps, parseBlock } from '../../model/ip.ts';
-import { checkName } from '../../model/names.ts';
 import { ingressVni } from '../../model/network.ts';
+import type { IpamConfig, NetworkSpec } from '../../model/spec.ts';
+import { type Block, contains, formatBlock, overlaps, parseBlock } from '../../model/values/ip.ts';
+import { checkName } from '../../model/values/names.ts';
 import {
   encryptedOption,
   ipvlanModeOption,
@@ -20,8 +21,7 @@ import {
   sharedSubnetOption,
   vxlanIdMax,
   vxlanIdOption,
-} from '../../model/network-options.ts';
-import type { IpamConfig, NetworkSpec } from '../../model/spec.ts';
+} from '../../model/values/network-options.ts';
 
 const ipamConfigsMax = 16;
 /** Prefix lengths of subnets. */

@@ -2,12 +2,12 @@
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
-import { type Block, formatBlock, overlaps, parseBlock } from '../../model/ip.ts';
 import { lookup } from '../../model/lookup.ts';
 import { isPseudoNetwork } from '../../model/network.ts';
-import { sharedSubnetOption, vxlanIdOption } from '../../model/network-options.ts';
 import type { Network } from '../../model/objects.ts';
 import type { NetworkSpec } from '../../model/spec.ts';
+import { type Block, formatBlock, overlaps, parseBlock } from '../../model/values/ip.ts';
+import { sharedSubnetOption, vxlanIdOption } from '../../model/values/network-options.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isLive } from '../../tasks/task.ts';
 import type { Handler } from './context.ts';

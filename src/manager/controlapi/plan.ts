@@ -3,7 +3,7 @@
  * client knows that the cluster accepts the second service before it creates the first.
  */
 import { ClusterError, toClusterError } from '../../lib/errors.ts';
-import type { PlannedService, PlanRequest } from '../../model/control.ts';
+import type { PlannedService, PlanRequest } from '../../model/messages/control.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';

@@ -6,10 +6,10 @@ import { ClusterError, invalid, unsupported } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { sameSpec } from '../../model/equal.ts';
 import { lookup } from '../../model/lookup.ts';
-import { checkFileName } from '../../model/names.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ConfigSpec, SecretSpec } from '../../model/spec.ts';
-import { checkTemplate } from '../../model/template.ts';
+import { checkFileName } from '../../model/values/names.ts';
+import { checkTemplate } from '../../model/values/template.ts';
 import { checkVersion, type Handler } from './context.ts';
 import { nameTaken } from './names.ts';
 

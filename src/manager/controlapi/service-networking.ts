@@ -1,10 +1,10 @@
 /** Checks the networks and published ports of a service against the rest of the cluster. */
 import { ClusterError, invalid, unsupported } from '../../lib/errors.ts';
-import { overlaps } from '../../model/ip.ts';
 import { find } from '../../model/lookup.ts';
 import { hasIngressPorts, isPseudoNetwork } from '../../model/network.ts';
-import { collide, portInUse, portKey, publishMode } from '../../model/ports.ts';
 import type { NetworkAttachmentConfig, PortConfig, ServiceSpec } from '../../model/spec.ts';
+import { overlaps } from '../../model/values/ip.ts';
+import { collide, portInUse, portKey, publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { subnetsOf } from './network.ts';
 

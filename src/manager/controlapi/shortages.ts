@@ -4,14 +4,14 @@
  */
 import { Ring } from '../../model/address-ring.ts';
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
-import { constraintsMatch } from '../../model/constraint.ts';
 import { replicasOf } from '../../model/defaults.ts';
-import { addressAt, parseBlock } from '../../model/ip.ts';
 import { isJobSpec } from '../../model/job.ts';
 import { dynamicPorts, networksOf } from '../../model/network.ts';
 import type { Network, NetworkSubnet, Service } from '../../model/objects.ts';
-import { publishMode } from '../../model/ports.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
+import { constraintsMatch } from '../../model/values/constraint.ts';
+import { addressAt, parseBlock } from '../../model/values/ip.ts';
+import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 
 /** Warnings, not errors: tasks wait for addresses, and start when some are free. */

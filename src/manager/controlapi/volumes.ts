@@ -4,19 +4,19 @@
  */
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
-import type { NodeReply, NodeRequest } from '../../model/node-request.ts';
+import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
 import type { Node, Service } from '../../model/objects.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
-import type { ClusterView } from '../../model/view.ts';
-import type { VolumeFacts, VolumeOnNode } from '../../model/volume.ts';
 import {
   checkVolumeName,
   describeFileSystem,
   describePlugin,
   volumeFileSystem,
   volumePlugin,
-} from '../../model/volume-options.ts';
+} from '../../model/values/volume-options.ts';
+import type { ClusterView } from '../../model/view.ts';
+import type { VolumeFacts, VolumeOnNode } from '../../model/volume.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isOnNode } from '../../tasks/task.ts';
 import {

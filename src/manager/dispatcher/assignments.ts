@@ -11,7 +11,7 @@ import type {
   AssignedSecret,
   AssignedTask,
   AssignmentSet,
-} from '../../model/assignment.ts';
+} from '../../model/messages/assignment.ts';
 import type { Task } from '../../model/objects.ts';
 import { registryAuthFor } from '../../model/registry-auth.ts';
 import type { TaskSpec } from '../../model/spec.ts';

@@ -1,5 +1,5 @@
 import type { Cancel, Clock } from '../../lib/clock.ts';
-import type { DesiredCertificate } from '../../model/assignment.ts';
+import type { DesiredCertificate } from '../../model/messages/assignment.ts';
 import type { NodeCertificate } from '../../model/objects.ts';
 
 export interface CertificatesOptions {

@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import type { ManagerMessage } from '../../model/assignment.ts';
+import type { ManagerMessage } from '../../model/messages/assignment.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { MemoryExecutor } from '../../worker/executor/memory.ts';
 import { nodeDraft, rawSession, TestCluster, taskDraft } from './testing/cluster.ts';

@@ -15,16 +15,16 @@ import { newId } from '../../lib/ids.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
+import { nodeGraceLabel } from '../../model/cluster-labels.ts';
 import type {
   AgentMessage,
   DesiredCertificate,
   ManagerMessage,
   ManagerPeer,
   TaskReport,
-} from '../../model/assignment.ts';
-import { nodeGraceLabel } from '../../model/cluster-labels.ts';
+} from '../../model/messages/assignment.ts';
 import type { Cluster, NodeDescription } from '../../model/objects.ts';
-import { address, within } from '../../model/parse.ts';
+import { address, within } from '../../model/values/parse.ts';
 import type { KnownVolume } from '../../model/volume.ts';
 import type { Identity } from '../../rpc/port.ts';
 import { neededImages } from '../../tasks/images.ts';

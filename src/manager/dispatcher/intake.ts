@@ -4,7 +4,7 @@ import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
 import { Pace } from '../../lib/pace.ts';
-import type { TaskReport } from '../../model/assignment.ts';
+import type { TaskReport } from '../../model/messages/assignment.ts';
 import type { ContainerStatus, Task, TaskStatus } from '../../model/objects.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
-import type { ManagerMessage } from '../../model/assignment.ts';
 import { leaseWaitMs } from '../../model/lease.ts';
+import type { ManagerMessage } from '../../model/messages/assignment.ts';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';

@@ -1,4 +1,4 @@
-import type { ManagerMessage } from '../../model/assignment.ts';
+import type { ManagerMessage } from '../../model/messages/assignment.ts';
 import type { ClusterView } from '../../model/view.ts';
 
 /** Node ids are never used twice: a removed node stays removed. */

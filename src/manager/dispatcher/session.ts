@@ -1,13 +1,13 @@
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { Duplex } from '../../lib/stream.ts';
+import type { LeaseRequest } from '../../model/lease.ts';
 import {
   type AgentMessage,
   type ManagerMessage,
   reportsPerMessageMax,
   type TaskReport,
-} from '../../model/assignment.ts';
-import type { LeaseRequest } from '../../model/lease.ts';
+} from '../../model/messages/assignment.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import type { KnownVolume } from '../../model/volume.ts';
 import type { Identity } from '../../rpc/port.ts';

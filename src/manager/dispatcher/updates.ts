@@ -3,7 +3,7 @@ import { toClusterError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
 import { Pace } from '../../lib/pace.ts';
-import type { ManagerPeer } from '../../model/assignment.ts';
+import type { ManagerPeer } from '../../model/messages/assignment.ts';
 import type { Cluster } from '../../model/objects.ts';
 import type { ChangeEvent } from '../../model/view.ts';
 import type { CommitEvent, Store } from '../store/port.ts';

@@ -2,7 +2,7 @@
 
 import { unreachable } from '../../lib/assert.ts';
 import { replicasOf } from '../../model/defaults.ts';
-import type { ClusterEvent } from '../../model/event.ts';
+import type { ClusterEvent } from '../../model/messages/event.ts';
 import type { Network, Node, Service, Task } from '../../model/objects.ts';
 import { isTerminal, stateName } from '../../model/task-state.ts';
 import type { ChangeEvent, ClusterView, TableEvent } from '../../model/view.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { silentLog } from '../../lib/log.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
-import type { ClusterEvent } from '../../model/event.ts';
+import type { ClusterEvent } from '../../model/messages/event.ts';
 import { MemoryStore } from '../store/store.ts';
 import { EventLog } from './log.ts';
 import { keptBytesMax, keptMs, Segments } from './segments.ts';

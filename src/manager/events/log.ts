@@ -7,7 +7,7 @@ import type { Cancel, Clock } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
-import type { ClusterEvent, EventQuery, EventSource } from '../../model/event.ts';
+import type { ClusterEvent, EventQuery, EventSource } from '../../model/messages/event.ts';
 import type { CommitEvent, Store } from '../store/port.ts';
 import { eventsOf } from './attributes.ts';
 import { type EventBatch, type SegmentFiles, Segments } from './segments.ts';

@@ -3,7 +3,7 @@
  * which the replay of the Raft log then writes again. Nothing is synced for the same reason.
  */
 import type { Clock } from '../../lib/clock.ts';
-import type { ClusterEvent, EventQuery } from '../../model/event.ts';
+import type { ClusterEvent, EventQuery } from '../../model/messages/event.ts';
 
 /** A folder of files. The name of each is the time of its first write, ms since the epoch. */
 export interface SegmentFiles {

@@ -1,6 +1,6 @@
 import { ClusterError } from '../../lib/errors.ts';
 import type { LogChannel } from '../../model/log-read.ts';
-import type { NodeStream } from '../../model/node-stream.ts';
+import type { NodeStream } from '../../model/messages/node-stream.ts';
 import { decodeLogPart } from '../../rpc/codec.ts';
 
 /** Holds the longest line, of 256 KiB, when JSON escapes each of its bytes. */

@@ -4,8 +4,8 @@
  * names it; the other nodes' lines are still delivered.
  */
 import { ClusterError } from '../../lib/errors.ts';
-import type { LogLine, LogQuery } from '../../model/assignment.ts';
 import type { LogSelector } from '../../model/log-read.ts';
+import type { LogLine, LogQuery } from '../../model/messages/assignment.ts';
 import { LogRequest, type LogRequestOptions } from './request.ts';
 
 /** The most concurrent log requests. */

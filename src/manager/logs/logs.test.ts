@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { ClusterError } from '../../lib/errors.ts';
-import type { LogLine, LogQuery } from '../../model/assignment.ts';
-import { nodeLogStreamsMax, nodeStreamsMax } from '../../model/node-stream.ts';
+import type { LogLine, LogQuery } from '../../model/messages/assignment.ts';
+import { nodeLogStreamsMax, nodeStreamsMax } from '../../model/messages/node-stream.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { TestCluster, type TestHost, taskDraft } from '../dispatcher/testing/cluster.ts';
 

@@ -4,9 +4,9 @@
  * first, and are replaced as in a drain.
  */
 
-import { constraintsMatch } from '../../model/constraint.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { isTerminal } from '../../model/task-state.ts';
+import { constraintsMatch } from '../../model/values/constraint.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { hasRoom, NodeInfo } from '../../scheduler/index.ts';
 import { isOnNode, isWanted } from '../../tasks/task.ts';

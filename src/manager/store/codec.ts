@@ -7,8 +7,8 @@
  */
 
 import { ClusterError } from '../../lib/errors.ts';
-import type { Origin } from '../../model/event.ts';
 import { readableKinds } from '../../model/kinds.ts';
+import type { Origin } from '../../model/messages/event.ts';
 import type { TableName } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
 import type { Change } from '../../model/view.ts';

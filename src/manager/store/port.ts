@@ -2,7 +2,7 @@
  * Contract between the store and everything that writes: typed transactions over the ClusterView,
  * proposed to Raft. Loops, dispatcher and control API depend on these types only.
  */
-import type { Origin } from '../../model/event.ts';
+import type { Origin } from '../../model/messages/event.ts';
 import type { TableName, Tables } from '../../model/objects.ts';
 import type { Change, ChangeEvent, ClusterView } from '../../model/view.ts';
 

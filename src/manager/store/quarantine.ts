@@ -2,9 +2,10 @@
  * Quarantines released virtual IPs and node subnets before they are reused. The releasing
  * transaction stores the expiry (`resting`, `restingPlaces`), so later leaders honour it.
  */
-import { withoutPrefix } from '../../model/ip.ts';
+
 import { quarantineMs } from '../../model/network.ts';
 import type { NetworkAddresses } from '../../model/objects.ts';
+import { withoutPrefix } from '../../model/values/ip.ts';
 import type { Transaction } from './port.ts';
 
 /** The most quarantined node subnets. */

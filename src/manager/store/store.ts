@@ -14,7 +14,7 @@ import { assert } from '../../lib/assert.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { Listeners } from '../../lib/listeners.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
-import type { Origin } from '../../model/event.ts';
+import type { Origin } from '../../model/messages/event.ts';
 import type { TableName, Tables } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
 import type { Change, ChangeEvent, ClusterView } from '../../model/view.ts';

@@ -4,11 +4,7 @@
  */
 import { invalid, isKind, unsupported } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
-import { capability } from '../capabilities.ts';
 import { defaultStopGrace } from '../defaults.ts';
-import { parseImageReference } from '../image-reference.ts';
-import { address, hostname, hostsLine, within, withoutNull, word } from '../parse.ts';
-import { signalNumber } from '../signal.ts';
 import type {
   ConfigReference,
   ContainerSpec,
@@ -19,7 +15,11 @@ import type {
   SecretReference,
   Ulimit,
 } from '../spec.ts';
-import { checkTemplate } from '../template.ts';
+import { capability } from '../values/capabilities.ts';
+import { parseImageReference } from '../values/image-reference.ts';
+import { address, hostname, hostsLine, within, withoutNull, word } from '../values/parse.ts';
+import { signalNumber } from '../values/signal.ts';
+import { checkTemplate } from '../values/template.ts';
 import { checkTargets, mount } from './mount.ts';
 import {
   boolean,

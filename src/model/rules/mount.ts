@@ -1,8 +1,8 @@
 /** The options of a mount. */
 import { type ClusterError, invalid, unsupported } from '../../lib/errors.ts';
 import type { Mount } from '../spec.ts';
-import { checkTemplate } from '../template.ts';
-import { checkVolumeName, hasLocalDriver, volumeFileSystem } from '../volume-options.ts';
+import { checkTemplate } from '../values/template.ts';
+import { checkVolumeName, hasLocalDriver, volumeFileSystem } from '../values/volume-options.ts';
 import { boolean, choice, integer, labels, list, object, option, string, unsigned } from './types.ts';
 
 export const propagations = ['rprivate', 'private', 'rshared', 'shared', 'rslave', 'slave'] as const;

@@ -6,7 +6,6 @@
  */
 
 import { invalid, unsupported } from '../../lib/errors.ts';
-import { parseConstraint } from '../constraint.ts';
 import {
   defaultRestartPolicy,
   defaultUpdateConfig,
@@ -14,12 +13,8 @@ import {
   restartConditions,
   updateOrders,
 } from '../defaults.ts';
-import { parseAddress } from '../ip.ts';
 import { isJobSpec } from '../job.ts';
 import { isExclusive } from '../lease.ts';
-import { logLimits } from '../log-options.ts';
-import { checkName } from '../names.ts';
-import { hostIpOf, publishMode } from '../ports.ts';
 import { checkServiceLabels, ownLabels } from '../service-labels.ts';
 import type {
   EndpointSpec,
@@ -36,6 +31,11 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from '../spec.ts';
+import { parseConstraint } from '../values/constraint.ts';
+import { parseAddress } from '../values/ip.ts';
+import { logLimits } from '../values/log-options.ts';
+import { checkName } from '../values/names.ts';
+import { hostIpOf, publishMode } from '../values/ports.ts';
 import { containerRules, notNegative } from './container.ts';
 import { choice, float, integer, labels, list, object, option, string, type Type, unsigned } from './types.ts';
 

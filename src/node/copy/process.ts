@@ -12,7 +12,7 @@ import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
 import { ClusterError, invalid, messageOf, toClusterError } from '../../lib/errors.ts';
 import { toByteString, toBytes } from '../../lib/tar.ts';
-import type { PathStat } from '../../model/node-stream.ts';
+import type { PathStat } from '../../model/messages/node-stream.ts';
 import type { CopyJob } from '../../worker/containerd/copy-root.ts';
 import { cannot, hasCode } from './failure.ts';
 import { pack } from './pack.ts';

@@ -8,9 +8,9 @@ import { ClusterError } from '../../lib/errors.ts';
 import { silentLog } from '../../lib/log.ts';
 import { realClock, realRandom } from '../../lib/real.ts';
 import { freePort } from '../../lib/testing/free-port.ts';
+import { MemoryTaskDisk } from '../../worker/agent/task-db.ts';
 import { MemoryExecutor } from '../../worker/executor/memory.ts';
-import { MemoryTaskDisk } from '../../worker/task-db.ts';
-import { ClusterNode } from '../cluster-node.ts';
+import { ClusterNode } from '../member/cluster-node.ts';
 
 /**
  * A node with its own directory and port on the loopback interface; `restart` is the daemon started

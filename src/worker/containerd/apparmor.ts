@@ -3,8 +3,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import { ClusterError, messageOf, toClusterError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
-import { findProgram, notInstalled } from '../programs.ts';
-import { run } from '../run.ts';
+import { findProgram, notInstalled } from '../system/programs.ts';
+import { run } from '../system/run.ts';
 
 const profileName = 'tscluster-default';
 

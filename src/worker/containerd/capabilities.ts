@@ -1,5 +1,5 @@
 /** The capabilities of a container by Docker's rules. Pure. */
-import { allCapabilities, capability } from '../../model/capabilities.ts';
+import { allCapabilities, capability } from '../../model/values/capabilities.ts';
 
 export const defaultCapabilities: readonly string[] = [
   'CAP_CHOWN',

@@ -9,7 +9,7 @@ import { decodeText, garbledAdvice, isGarbled } from '../../lib/decode.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { readUserFile } from '../../lib/user-file.ts';
 import type { GenericResource } from '../../model/spec.ts';
-import { isMissing } from '../storage/files.ts';
+import { isMissing } from '../system/files.ts';
 import { deviceAt, ruleOf } from './device-node.ts';
 import type { Hook, HostMount, HostParts, OciDevice } from './host-parts.ts';
 

@@ -9,7 +9,7 @@ import { makeFolder } from '../../lib/atomic-file.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { Connection } from '../executor/port.ts';
-import { start } from '../run.ts';
+import { start } from '../system/run.ts';
 
 /** The helper sends one byte once connected. It exits after an idle minute, or with the daemon. */
 export const program = `

@@ -1,8 +1,8 @@
 /** The health of one container. An unhealthy one is stopped: the managers replace its task. */
 import { join } from 'node:path';
 import { isKind, messageOf } from '../../lib/errors.ts';
-import { formatDuration } from '../../model/duration.ts';
-import { type HealthResult, healthResultsMax } from '../../model/node-stream.ts';
+import { type HealthResult, healthResultsMax } from '../../model/messages/node-stream.ts';
+import { formatDuration } from '../../model/values/duration.ts';
 import type { ExecutorContext } from './context.ts';
 import { type HealthPlan, watchHealth } from './health.ts';
 import { captureOutput } from './probe-output.ts';

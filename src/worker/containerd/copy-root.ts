@@ -13,7 +13,7 @@
  *    Node.js. The other changes that root when Node.js asks, and later calls `mknod` for it.
  */
 import { installedPath, mainArgs } from '../../lib/installation.ts';
-import type { CopyRequest } from '../../model/node-stream.ts';
+import type { CopyRequest } from '../../model/messages/node-stream.ts';
 
 export interface CopyJob extends CopyRequest {
   /** Where the daemon listens for the archive. */

@@ -7,7 +7,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makeFolder } from '../../lib/atomic-file.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import { run } from '../run.ts';
+import { run } from '../system/run.ts';
 import { defaultSeccomp, isAtLeast } from './seccomp.ts';
 import type { HostFacts } from './spec.ts';
 

@@ -3,10 +3,10 @@
 import { readdir, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { ClusterError } from '../../lib/errors.ts';
-import type { AssignedTask } from '../../model/assignment.ts';
+import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { type HostAccess, missingGrants } from '../../model/rules/host.ts';
 import type { DeviceUse } from '../../model/rules/host-values.ts';
-import { isMissing } from '../storage/files.ts';
+import { isMissing } from '../system/files.ts';
 import { assignedDevices, cdiDevices, partsOf } from './cdi.ts';
 import { deviceAt, type Found, ruleOf } from './device-node.ts';
 import { type HostParts, joined, noParts } from './host-parts.ts';

@@ -14,15 +14,14 @@ import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
-import type { AssignedTask, LogLine, LogQuery } from '../../model/assignment.ts';
-import type { NodeInfo } from '../../model/control.ts';
-import { type LogLimits, logLimits } from '../../model/log-options.ts';
-import { logTarget } from '../../model/log-targets.ts';
-import type { HealthLog, ProcessInfo, Usage } from '../../model/node-stream.ts';
+import type { AssignedTask, LogLine, LogQuery } from '../../model/messages/assignment.ts';
+import type { NodeInfo } from '../../model/messages/control.ts';
+import type { HealthLog, ProcessInfo, Usage } from '../../model/messages/node-stream.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import type { GenericResource, Labels } from '../../model/spec.ts';
 import { isTerminal } from '../../model/task-state.ts';
-import type { ApiRelay } from '../api-relay.ts';
+import { type LogLimits, logLimits } from '../../model/values/log-options.ts';
+import { logTarget } from '../../model/values/log-targets.ts';
 import type {
   Connection,
   Controller,
@@ -32,10 +31,17 @@ import type {
   Executor,
   Meter,
 } from '../executor/port.ts';
+import { readLog } from '../logs/reader.ts';
+import { LogForwarding } from '../logs/send/index.ts';
+import { hasLog, TaskLog } from '../logs/task-log.ts';
 import type { NetworkDriver } from '../network/network-driver.ts';
-import { readOrUndefined } from '../storage/files.ts';
+import type { RegistryAuth } from '../registry/auth.ts';
+import { hostPlatform } from '../registry/manifest.ts';
+import { Registry } from '../registry/registry.ts';
 import { TaskFiles } from '../storage/task-files.ts';
 import { Volumes } from '../storage/volumes.ts';
+import { readOrUndefined } from '../system/files.ts';
+import type { ApiRelay } from './api-relay.ts';
 import { AppArmor } from './apparmor.ts';
 import { processIn, removeEmptyCgroup } from './cgroups.ts';
 import { Containerd } from './client.ts';
@@ -48,13 +54,7 @@ import { tryCrun } from './crun.ts';
 import { describeNode, watchNode } from './description.ts';
 import { describeHost, hostFacts, initProgram, limitWarnings, Runc } from './host.ts';
 import { ImageStore, type ResolvedImage } from './image-store.ts';
-import { readLog } from './logs/reader.ts';
-import { LogForwarding } from './logs/send/index.ts';
-import { hasLog, TaskLog } from './logs/task-log.ts';
 import { taskLabel } from './preparation.ts';
-import type { RegistryAuth } from './registry/auth.ts';
-import { hostPlatform } from './registry/manifest.ts';
-import { Registry } from './registry/registry.ts';
 import { Runtime } from './runtime.ts';
 import { OciRuntimes } from './runtimes.ts';
 import { chooseSnapshotter } from './snapshotter.ts';
@@ -63,8 +63,8 @@ import { TaskStates } from './task-state.ts';
 import { cgroupMeter, processesOf, usageOf } from './usage.ts';
 import { ShellWatchdog } from './watchdog.ts';
 
+export type { RegistryAuth } from '../registry/auth.ts';
 export type { ResolvedImage } from './image-store.ts';
-export type { RegistryAuth } from './registry/auth.ts';
 
 export interface ContainerdExecutorOptions {
   /** containerd's socket. */

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { ClusterError } from '../../lib/errors.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
+import type { ImageConfig } from '../registry/manifest.ts';
 import { type HealthPlan, healthPlan, watchHealth } from './health.ts';
-import type { ImageConfig } from './registry/manifest.ts';
 
 const image = { shell: [], healthcheck: undefined } as unknown as ImageConfig;
 const second = 1e9;

@@ -7,7 +7,7 @@ import { type Clock, sleep } from '../../lib/clock.ts';
 import { isKind } from '../../lib/errors.ts';
 import { defaultHealthcheck, nanosToMs } from '../../model/defaults.ts';
 import type { Healthcheck } from '../../model/spec.ts';
-import type { ImageConfig } from './registry/manifest.ts';
+import type { ImageConfig } from '../registry/manifest.ts';
 
 export interface HealthPlan {
   readonly args: readonly string[];

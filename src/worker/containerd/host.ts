@@ -3,12 +3,12 @@
 import { readFileSync, readlinkSync } from 'node:fs';
 import { arch, availableParallelism, machine, release, totalmem } from 'node:os';
 import { toClusterError } from '../../lib/errors.ts';
-import { allCapabilities } from '../../model/capabilities.ts';
-import { logDrivers } from '../../model/log-targets.ts';
-import { encryptionPlugin } from '../../model/network-options.ts';
 import type { NodeDescription } from '../../model/objects.ts';
-import { findProgram, initPrograms } from '../programs.ts';
-import { run } from '../run.ts';
+import { allCapabilities } from '../../model/values/capabilities.ts';
+import { logDrivers } from '../../model/values/log-targets.ts';
+import { encryptionPlugin } from '../../model/values/network-options.ts';
+import { findProgram, initPrograms } from '../system/programs.ts';
+import { run } from '../system/run.ts';
 import { canLimitSwap, isCgroupV2 } from './cgroups.ts';
 import { isAtLeast } from './seccomp.ts';
 import type { HostFacts } from './spec.ts';

@@ -6,13 +6,8 @@
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
-import { canonicalName, type ImageReference } from '../../model/image-reference.ts';
-import type { Containerd } from './client.ts';
-import type { ContentStore } from './content.ts';
-import { ImagesService } from './gen/containerd/images.ts';
-import type { Layers } from './layers.ts';
-import { addToLease } from './lease.ts';
-import type { RegistryAuth } from './registry/auth.ts';
+import { canonicalName, type ImageReference } from '../../model/values/image-reference.ts';
+import type { RegistryAuth } from '../registry/auth.ts';
 import {
   chainIds,
   choosePlatform,
@@ -22,8 +17,13 @@ import {
   type Manifest,
   parseImageConfig,
   parseManifest,
-} from './registry/manifest.ts';
-import type { Registry } from './registry/registry.ts';
+} from '../registry/manifest.ts';
+import type { Registry } from '../registry/registry.ts';
+import type { Containerd } from './client.ts';
+import type { ContentStore } from './content.ts';
+import { ImagesService } from './gen/containerd/images.ts';
+import type { Layers } from './layers.ts';
+import { addToLease } from './lease.ts';
 
 export interface ImagePullOptions {
   readonly containerd: Containerd;

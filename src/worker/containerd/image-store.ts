@@ -11,15 +11,13 @@ import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
-import { canonicalName, familiarName, type ImageReference, parseImageReference } from '../../model/image-reference.ts';
-import type { Containerd } from './client.ts';
-import { ContentStore } from './content.ts';
-import { ImagesService } from './gen/containerd/images.ts';
-import type { Mount } from './gen/containerd/types.ts';
-import { ImagePull, type UnpackedImage } from './image-pull.ts';
-import { Layers } from './layers.ts';
-import { withLease } from './lease.ts';
-import { credentialsKey, type RegistryAuth } from './registry/auth.ts';
+import {
+  canonicalName,
+  familiarName,
+  type ImageReference,
+  parseImageReference,
+} from '../../model/values/image-reference.ts';
+import { credentialsKey, type RegistryAuth } from '../registry/auth.ts';
 import {
   chainIds,
   choosePlatform,
@@ -28,8 +26,15 @@ import {
   type Manifest,
   parseImageConfig,
   parseManifest,
-} from './registry/manifest.ts';
-import type { Registry } from './registry/registry.ts';
+} from '../registry/manifest.ts';
+import type { Registry } from '../registry/registry.ts';
+import type { Containerd } from './client.ts';
+import { ContentStore } from './content.ts';
+import { ImagesService } from './gen/containerd/images.ts';
+import type { Mount } from './gen/containerd/types.ts';
+import { ImagePull, type UnpackedImage } from './image-pull.ts';
+import { Layers } from './layers.ts';
+import { withLease } from './lease.ts';
 
 export interface LocalImage extends UnpackedImage {
   readonly name: string;

@@ -2,12 +2,12 @@
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
+import type { Descriptor } from '../registry/manifest.ts';
 import type { ContentStore } from './content.ts';
 import { DiffService } from './gen/containerd/diff.ts';
 import { SnapshotsService } from './gen/containerd/snapshots.ts';
 import type { Mount } from './gen/containerd/types.ts';
 import { addToLease, type LeaseOptions, withLease } from './lease.ts';
-import type { Descriptor } from './registry/manifest.ts';
 
 export interface LayersOptions extends LeaseOptions {
   readonly content: ContentStore;

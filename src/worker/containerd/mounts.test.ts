@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { AssignedTask } from '../../model/assignment.ts';
+import type { AssignedTask } from '../../model/messages/assignment.ts';
 import type { ConfigSpec } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { templateContext } from '../../tasks/name.ts';

@@ -4,20 +4,20 @@
  */
 import { posix } from 'node:path';
 import { ClusterError, invalid } from '../../lib/errors.ts';
-import type { AssignedTask } from '../../model/assignment.ts';
+import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { mountError } from '../../model/rules/mount.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { ConfigSpec, FileTarget, Mount, SecretSpec } from '../../model/spec.ts';
-import { expandMount, expandTemplate, type TemplateContext } from '../../model/template.ts';
+import { expandMount, expandTemplate, type TemplateContext } from '../../model/values/template.ts';
+import { volumeFileSystem, volumePlugin } from '../../model/values/volume-options.ts';
 import type { AnonymousVolume } from '../../model/volume.ts';
-import { volumeFileSystem, volumePlugin } from '../../model/volume-options.ts';
 import { displayName } from '../../tasks/name.ts';
-import type { ApiRelay } from '../api-relay.ts';
 import type { Dependencies } from '../executor/port.ts';
 import type { Sandbox } from '../network/network-driver.ts';
+import type { ImageConfig } from '../registry/manifest.ts';
 import type { TaskFile, TaskFiles } from '../storage/task-files.ts';
 import type { Volumes } from '../storage/volumes.ts';
-import type { ImageConfig } from './registry/manifest.ts';
+import type { ApiRelay } from './api-relay.ts';
 import type { OciMount } from './spec.ts';
 
 export interface MountContext {

@@ -3,7 +3,7 @@ import { Socket } from 'node:net';
 import { type Clock, deadline } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { healthCheckBytesMax } from '../../tasks/output.ts';
-import { run } from '../run.ts';
+import { run } from '../system/run.ts';
 
 /** A child of the probe may keep the pipe open. */
 const drainLimitMs = 1_000;

@@ -1,7 +1,7 @@
 /** The OCI runtimes of this node by name, and how containerd starts each of them. */
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
-import { findProgram } from '../programs.ts';
+import { findProgram } from '../system/programs.ts';
 import { Options } from './gen/containerd/runc.ts';
 
 export interface OciRuntime {

@@ -1,11 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import type { AssignedTask } from '../../model/assignment.ts';
+import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { hostAccess } from '../../model/rules/host.ts';
-import { signalNumber } from '../../model/signal.ts';
 import type { ContainerSpec, TaskSpec } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
+import { signalNumber } from '../../model/values/signal.ts';
+import type { ImageConfig } from '../registry/manifest.ts';
 import { defaultCapabilities } from './capabilities.ts';
-import type { ImageConfig } from './registry/manifest.ts';
 import { containerSpec, encodeSpec, type SpecInput } from './spec.ts';
 
 const image: ImageConfig = {

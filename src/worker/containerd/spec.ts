@@ -5,14 +5,14 @@
 import { posix } from 'node:path';
 import { defined, nonEmpty } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
-import type { AssignedTask } from '../../model/assignment.ts';
-import { withoutNull } from '../../model/parse.ts';
+import type { AssignedTask } from '../../model/messages/assignment.ts';
 import type { HostAccess } from '../../model/rules/host.ts';
 import type { ContainerSpec, GenericResource, Ulimit } from '../../model/spec.ts';
-import { expandTemplate, type TemplateContext } from '../../model/template.ts';
+import { withoutNull } from '../../model/values/parse.ts';
+import { expandTemplate, type TemplateContext } from '../../model/values/template.ts';
+import type { ImageConfig } from '../registry/manifest.ts';
 import { resolveCapabilities } from './capabilities.ts';
 import { type HostParts, noParts, type OciDeviceRule } from './host-parts.ts';
-import type { ImageConfig } from './registry/manifest.ts';
 import { defaultSeccomp } from './seccomp.ts';
 import type { ProcessUser } from './user.ts';
 

@@ -9,16 +9,16 @@ import {
   type ImageInventory,
   imagesMax,
   type StoredImage,
-} from '../../model/image.ts';
+} from '../../model/messages/image.ts';
 import type { DiskSpace, NodeImages } from '../executor/port.ts';
-import { isMissing } from '../storage/files.ts';
+import { chainIds, choosePlatform, hostPlatform, parseImageConfig, parseManifest } from '../registry/manifest.ts';
+import { isMissing } from '../system/files.ts';
 import { ContentStore } from './content.ts';
 import type { ExecutorContext } from './context.ts';
 import { ImagesService } from './gen/containerd/images.ts';
 import { IntrospectionService } from './gen/containerd/introspection.ts';
 import { SnapshotsService } from './gen/containerd/snapshots.ts';
 import { usedAtLabel } from './image-pull.ts';
-import { chainIds, choosePlatform, hostPlatform, parseImageConfig, parseManifest } from './registry/manifest.ts';
 
 /** Bytes by blob and by snapshot. */
 type Parts = ReadonlyMap<string, number>;

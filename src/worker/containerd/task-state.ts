@@ -9,8 +9,8 @@ import { makeFolder, writeAtomically } from '../../lib/atomic-file.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { AnonymousVolume } from '../../model/volume.ts';
 import type { Exit } from '../executor/port.ts';
-import { run } from '../run.ts';
-import { isMissing, readOrUndefined, removeTree, writeSmallFile } from '../storage/files.ts';
+import { isMissing, readOrUndefined, removeTree, writeSmallFile } from '../system/files.ts';
+import { run } from '../system/run.ts';
 import type { HealthPlan } from './health.ts';
 
 export interface ContainerRecord {

@@ -4,7 +4,7 @@
  */
 import { readFileSync, statSync } from 'node:fs';
 import { availableParallelism, freemem, totalmem } from 'node:os';
-import { type ProcessInfo, processesMax, type Usage } from '../../model/node-stream.ts';
+import { type ProcessInfo, processesMax, type Usage } from '../../model/messages/node-stream.ts';
 import type { Meter } from '../executor/port.ts';
 import { processesIn, processIn, readCgroup } from './cgroups.ts';
 

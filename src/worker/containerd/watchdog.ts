@@ -15,8 +15,8 @@ import {
 import { join } from 'node:path';
 import type { Clock } from '../../lib/clock.ts';
 import type { Watchdog } from '../executor/port.ts';
-import { run } from '../run.ts';
 import { memoryFolderName } from '../storage/task-files.ts';
+import { run } from '../system/run.ts';
 import { cgroupFolder } from './cgroups.ts';
 
 /** $1: the deadline's file. $2: the cgroup. Pid 0 is a process of another pid namespace. */

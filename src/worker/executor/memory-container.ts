@@ -1,7 +1,7 @@
 /** One container in memory: the state of its process, and its log. */
 import { setMaxListeners } from 'node:events';
 import { Signal } from '../../lib/signal.ts';
-import type { AssignedTask, LogLine, LogQuery } from '../../model/assignment.ts';
+import type { AssignedTask, LogLine, LogQuery } from '../../model/messages/assignment.ts';
 import type { Exit } from './port.ts';
 
 /** A log retains between this many lines and twice as many. */

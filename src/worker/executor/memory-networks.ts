@@ -5,10 +5,10 @@ import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { between, type Random } from '../../lib/random.ts';
 import { Signal } from '../../lib/signal.ts';
-import type { AssignedTask } from '../../model/assignment.ts';
-import { addressAt, contains, parseBlock, withoutPrefix } from '../../model/ip.ts';
+import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { emptyNetworkState, hasIngressPorts, type NetworkState } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
+import { addressAt, contains, parseBlock, withoutPrefix } from '../../model/values/ip.ts';
 import type { NetworkStateDriver } from '../network/network-driver.ts';
 
 export interface MemoryNetworksOptions {

@@ -1,10 +1,10 @@
 /** Volumes in memory: names without files. They outlive agents and containers. */
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import type { AssignedTask } from '../../model/assignment.ts';
+import type { AssignedTask } from '../../model/messages/assignment.ts';
 import type { NodeDescription } from '../../model/objects.ts';
+import { withoutPasswords } from '../../model/values/volume-options.ts';
 import { usesAfter, type VolumeFacts } from '../../model/volume.ts';
-import { withoutPasswords } from '../../model/volume-options.ts';
 import { displayName } from '../../tasks/name.ts';
 import { volumesOf } from '../../tasks/volumes.ts';
 import type { NodeVolumes } from './port.ts';

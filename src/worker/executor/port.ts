@@ -5,8 +5,14 @@
  * so in memory, `executor/contract.ts` is the suite both pass.
  */
 
-import type { AssignedConfig, AssignedSecret, AssignedTask, LogLine, LogQuery } from '../../model/assignment.ts';
-import type { ImageInventory, StoredImage } from '../../model/image.ts';
+import type {
+  AssignedConfig,
+  AssignedSecret,
+  AssignedTask,
+  LogLine,
+  LogQuery,
+} from '../../model/messages/assignment.ts';
+import type { ImageInventory, StoredImage } from '../../model/messages/image.ts';
 import type {
   CopyRequest,
   ExecRequest,
@@ -15,7 +21,7 @@ import type {
   ProcessInfo,
   TerminalSize,
   Usage,
-} from '../../model/node-stream.ts';
+} from '../../model/messages/node-stream.ts';
 import type { ContainerStatus, NetworkProblem, NodeDescription } from '../../model/objects.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { VolumeFacts } from '../../model/volume.ts';

@@ -1,6 +1,6 @@
 /** Simulates a few shell commands for in-memory containers. */
 import { type Clock, sleep } from '../../lib/clock.ts';
-import type { LogLine } from '../../model/assignment.ts';
+import type { LogLine } from '../../model/messages/assignment.ts';
 
 export interface ScriptProcess {
   /** Aborted when the process has ended, by itself or not. */

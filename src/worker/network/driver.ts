@@ -14,10 +14,10 @@ import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import { SerialQueue, SerialQueues } from '../../lib/serial-queue.ts';
-import { contains, parseBlock } from '../../model/ip.ts';
 import { emptyNetworkState, type NetworkState, type SelfRecord } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
 import type { PortConfig } from '../../model/spec.ts';
+import { contains, parseBlock } from '../../model/values/ip.ts';
 import { AllParts, type DriverParts } from './all-parts.ts';
 import { Batches, type Call } from './batches.ts';
 import { createNamesPart } from './dns/index.ts';
@@ -49,7 +49,7 @@ export interface NetworkDriverOptions {
   readonly log: Log;
   /** A process of the task's container, if it runs. */
   readonly processOf?: (taskId: string) => number | undefined;
-  /** Starts the names process; default: this installation's. */
+  /** Starts the DNS process; default: this installation's. */
   readonly namesCommand?: readonly string[];
 }
 

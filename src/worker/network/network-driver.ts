@@ -6,8 +6,8 @@
 
 import type { NetworkState } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
-import type { HostPort } from '../../model/ports.ts';
 import type { PortConfig } from '../../model/spec.ts';
+import type { HostPort } from '../../model/values/ports.ts';
 
 export interface SandboxRequest {
   readonly taskId: string;

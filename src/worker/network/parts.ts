@@ -9,7 +9,7 @@
  */
 import type { NetworkState } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
-import type { HostPort } from '../../model/ports.ts';
+import type { HostPort } from '../../model/values/ports.ts';
 
 /** A task's sandbox. The record is on disk before the kernel is touched. */
 export interface SandboxRecord {

@@ -2,7 +2,7 @@
  * The commands that let each kind of traffic through the whole firewall of this host. They are the
  * remedy where packets are lost and the driver cannot tell which rule drops them.
  */
-import type { NetworkFacts } from '../../model/doctor.ts';
+import type { NetworkFacts } from '../../model/messages/doctor.ts';
 import { commandsFor, type Need, ownerOf } from './host/firewalls/needs.ts';
 import type { Ruleset } from './host/firewalls/rules.ts';
 import type { Kernel } from './kernel/kernel.ts';

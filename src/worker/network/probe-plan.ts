@@ -3,9 +3,9 @@
  * they stand for.
  */
 
-import { type Path, probedPortsMax } from '../../model/doctor.ts';
-import { addressAt, canonicalAddress, macOf, parseBlock } from '../../model/ip.ts';
+import { type Path, probedPortsMax } from '../../model/messages/doctor.ts';
 import { encryptedPort, ingressVni, type NetworkState, type PeerRecord, type SelfRecord } from '../../model/network.ts';
+import { addressAt, canonicalAddress, macOf, parseBlock } from '../../model/values/ip.ts';
 import { containerLink, gatewayAddress, probeLink } from './host/names.ts';
 import { fed, settingLines } from './kernel/kernel.ts';
 import { sourceOf, type Underlay } from './kernel/read.ts';

@@ -1,5 +1,5 @@
 /** The two programs of a probe. Node.js cannot switch namespaces, so they are processes. */
-import { run } from '../run.ts';
+import { run } from '../system/run.ts';
 
 export const echoPort = 7;
 

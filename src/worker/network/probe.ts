@@ -9,12 +9,12 @@ import { type Clock, sleep } from '../../lib/clock.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import type { Echo, NetworkFacts, Path, ProbeResult } from '../../model/doctor.ts';
-import { canonicalAddress } from '../../model/ip.ts';
+import type { Echo, NetworkFacts, Path, ProbeResult } from '../../model/messages/doctor.ts';
 import type { NetworkState, PeerRecord } from '../../model/network.ts';
-import { isEncrypted } from '../../model/network-options.ts';
-import type { ProbeTargets } from '../examiner.ts';
-import { type Running, start } from '../run.ts';
+import { canonicalAddress } from '../../model/values/ip.ts';
+import { isEncrypted } from '../../model/values/network-options.ts';
+import type { ProbeTargets } from '../executor/examiner.ts';
+import { type Running, start } from '../system/run.ts';
 import { rcode } from './dns/message.ts';
 import { needsOf } from './host/firewalls/needs.ts';
 import { dnsPort, gatewayAddress, probeLink } from './host/names.ts';
@@ -94,7 +94,7 @@ export class Probe {
     const ports = [...(state === undefined ? [] : portQuestions(self, state))];
     const names = nameQuestion('doctor.invalid');
     const questions = [...ways.flatMap(({ sizes }) => sizes.map(([, one]) => one)), ...ports.flatMap(([, all]) => all)];
-    // The names process starts with the first network or container.
+    // The DNS process starts with the first network or container.
     const endStandIn = state?.networks.size === 0 ? await standIn(plan) : undefined;
     const [isNameKnown] = await Promise.all([this.#askOwnName(), this.#ask([names, ...questions])]).finally(endStandIn);
     const hasPassed = (question: Question) => this.#passed.has(JSON.stringify(question));
@@ -196,7 +196,7 @@ function nameQuestion(name: string): Question {
 }
 
 /**
- * Answers the probe once in place of the names process, unless that runs. The result ends it.
+ * Answers the probe once in place of the DNS process, unless that runs. The result ends it.
  */
 function standIn({ self }: ProbePlan): Promise<() => void> {
   const stop = new AbortController();

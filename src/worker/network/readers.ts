@@ -10,8 +10,8 @@ import type {
   ServiceRecord,
   TaskRecord,
 } from '../../model/network.ts';
-import { vxlanIdMax } from '../../model/network-options.ts';
 import type { NetworkAddresses, NetworkKey, NetworkSubnet } from '../../model/objects.ts';
+import { vxlanIdMax } from '../../model/values/network-options.ts';
 import {
   address,
   block,
@@ -32,8 +32,8 @@ import {
   text,
   wholeNumber,
   word,
-} from '../../model/parse.ts';
-import type { HostPort, IngressPort } from '../../model/ports.ts';
+} from '../../model/values/parse.ts';
+import type { HostPort, IngressPort } from '../../model/values/ports.ts';
 import type { SandboxRequest } from './network-driver.ts';
 import type { SandboxRecord } from './parts.ts';
 

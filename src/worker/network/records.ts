@@ -21,8 +21,8 @@ import {
   type ServiceRecord,
   type TaskRecord,
 } from '../../model/network.ts';
-import type { Reader } from '../../model/parse.ts';
-import { readOrUndefined, removeTree, writeSmallFile } from '../storage/files.ts';
+import type { Reader } from '../../model/values/parse.ts';
+import { readOrUndefined, removeTree, writeSmallFile } from '../system/files.ts';
 import type { SandboxRecord } from './parts.ts';
 import { readSandbox, recordReaders } from './readers.ts';
 import type { TaskFileTexts } from './task-files.ts';

@@ -4,9 +4,9 @@
  */
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import { addressAt, contains, parseAddress, parseBlock } from '../../model/ip.ts';
 import type { SelfRecord } from '../../model/network.ts';
-import type { HostPort } from '../../model/ports.ts';
+import { addressAt, contains, parseAddress, parseBlock } from '../../model/values/ip.ts';
+import type { HostPort } from '../../model/values/ports.ts';
 import type { SandboxRequest } from './network-driver.ts';
 import type { SandboxRecord } from './parts.ts';
 import { SandboxRecords, type StoredSandbox, type TaskFilePaths } from './records.ts';

@@ -1,6 +1,6 @@
 /** Files of a task: /etc/hosts, /etc/resolv.conf and /etc/hostname. Pure. */
-import { withoutPrefix } from '../../model/ip.ts';
-import { hostGateway } from '../../model/parse.ts';
+import { withoutPrefix } from '../../model/values/ip.ts';
+import { hostGateway } from '../../model/values/parse.ts';
 import { resolversOf } from './dns/resolvers.ts';
 import type { SandboxRequest } from './network-driver.ts';
 

@@ -6,8 +6,8 @@
 import { mkdir, stat } from 'node:fs/promises';
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
-import { runApart } from '../run.ts';
-import { isMissing } from './files.ts';
+import { isMissing } from '../system/files.ts';
+import { runUnqueued } from '../system/run.ts';
 import { isRemote, mountTable } from './mount-table.ts';
 
 export class FilePrograms {
@@ -17,9 +17,9 @@ export class FilePrograms {
     this.#clock = clock;
   }
 
-  /** As `runApart`. */
+  /** As `runUnqueued`. */
   run(program: string, args: readonly string[], limitMs?: number): Promise<string> {
-    return runApart(program, args, { clock: this.#clock, ...defined({ limitMs }) });
+    return runUnqueued(program, args, { clock: this.#clock, ...defined({ limitMs }) });
   }
 
   /** Whether the host path exists. With `create`, a missing one is created as a directory. */

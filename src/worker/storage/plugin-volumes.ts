@@ -6,8 +6,8 @@
 import { writeAtomically } from '../../lib/atomic-file.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
-import type { VolumePlugin } from '../../model/volume-options.ts';
-import { readJson } from './files.ts';
+import type { VolumePlugin } from '../../model/values/volume-options.ts';
+import { readJson } from '../system/files.ts';
 import type { Plugins } from './plugins.ts';
 
 interface PluginMount {

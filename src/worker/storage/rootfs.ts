@@ -4,8 +4,8 @@ import { join, posix } from 'node:path';
 import { makeFolder } from '../../lib/atomic-file.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { ClusterError, toClusterError } from '../../lib/errors.ts';
-import { start } from '../run.ts';
-import { isMissing } from './files.ts';
+import { isMissing } from '../system/files.ts';
+import { start } from '../system/run.ts';
 
 /** As containerd's snapshotters describe it. */
 export interface RootfsMount {

@@ -10,8 +10,8 @@ import { chmod, chown, lstat, mkdir, readdir, rmdir, statfs, writeFile } from 'n
 import { join, posix } from 'node:path';
 import { ClusterError } from '../../lib/errors.ts';
 import type { FileTarget } from '../../model/spec.ts';
-import { run } from '../run.ts';
-import { isMissing, removeTree } from './files.ts';
+import { isMissing, removeTree } from '../system/files.ts';
+import { run } from '../system/run.ts';
 
 export interface TaskFile {
   readonly kind: 'secret' | 'config';

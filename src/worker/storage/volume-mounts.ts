@@ -18,9 +18,9 @@ import {
   type VolumeFileSystem,
   withAddress,
   withoutPasswords,
-} from '../../model/volume-options.ts';
+} from '../../model/values/volume-options.ts';
+import { isMissing, namesIn } from '../system/files.ts';
 import type { FilePrograms } from './file-programs.ts';
-import { isMissing, namesIn } from './files.ts';
 import { mountsIn, mountTable } from './mount-table.ts';
 
 /** Limits how long an unreachable server delays the node's other tasks. */

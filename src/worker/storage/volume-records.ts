@@ -7,15 +7,15 @@ import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Labels } from '../../model/spec.ts';
-import { anonymousLabel, usesAfter, type VolumeFacts, type VolumeUse, type VolumeUses } from '../../model/volume.ts';
 import {
   describeFileSystem,
   describePlugin,
   shownOptions,
   type VolumeFileSystem,
   type VolumePlugin,
-} from '../../model/volume-options.ts';
-import { namesIn, readJson } from './files.ts';
+} from '../../model/values/volume-options.ts';
+import { anonymousLabel, usesAfter, type VolumeFacts, type VolumeUse, type VolumeUses } from '../../model/volume.ts';
+import { namesIn, readJson } from '../system/files.ts';
 
 /** At most one of the two. Neither: a plain folder. */
 export interface VolumeKind {

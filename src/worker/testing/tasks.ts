@@ -1,5 +1,5 @@
 /** Tasks for tests. */
-import type { AssignedTask } from '../../model/assignment.ts';
+import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { TaskState } from '../../model/task-state.ts';
 
 export function assignedTask(id: string, over: Partial<AssignedTask> = {}): AssignedTask {

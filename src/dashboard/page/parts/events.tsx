@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks';
 import { describeEvent } from '../../../live/event-text.ts';
 import { groupBy } from '../../../live/select.ts';
 import type { ClusterState } from '../../../live/state.ts';
-import type { ApiEvent } from '../../../model/api-types.ts';
+import type { ApiEvent } from '../../../model/messages/api-types.ts';
 import type { Selection } from '../../protocol.ts';
 import { linkTo, timeText } from '../format.ts';
 import { useFeed } from '../hooks.ts';

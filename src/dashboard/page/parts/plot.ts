@@ -1,7 +1,7 @@
 /** Draws one line with uPlot. Its colours suit both the light and the dark theme. */
 import uPlot from 'uplot';
 import type { Cancel } from '../../../lib/clock.ts';
-import { usageStepMs, usageStepsMax } from '../../../model/usage.ts';
+import { usageStepMs, usageStepsMax } from '../../../model/messages/usage.ts';
 import { timeText } from '../format.ts';
 
 interface Line {

@@ -2,8 +2,8 @@
 import { taskStatus } from '../../../live/health.ts';
 import { groupBy, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, TaskRow } from '../../../live/state.ts';
-import type { TaskExplanation } from '../../../model/explain.ts';
-import type { ClusterUsage, UsageRates } from '../../../model/usage.ts';
+import type { TaskExplanation } from '../../../model/messages/explain.ts';
+import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts';
 import type { TaskDetails } from '../../protocol.ts';
 import { bytesText, cpuText, linkTo, timeText } from '../format.ts';
 import { Ago, Badge, Link, Table } from './basics.tsx';

@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { count } from '../../../live/health.ts';
-import type { ClusterUsage, UsageRates } from '../../../model/usage.ts';
+import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts';
 import { bytesText, cpuText, timeText } from '../format.ts';
 import type { Answer } from '../hooks.ts';
 import { Empty, Section } from './basics.tsx';

@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks';
 import { count, nodeStatus } from '../../../live/health.ts';
 import { allocated, drainBlocker, groupBy, hasEnded, sortedByName } from '../../../live/select.ts';
 import type { ClusterState, NodeRow, TaskRow } from '../../../live/state.ts';
-import type { ClusterUsage } from '../../../model/usage.ts';
+import type { ClusterUsage } from '../../../model/messages/usage.ts';
 import { bytesText, coresText, linkTo } from '../format.ts';
 import { useCall, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';

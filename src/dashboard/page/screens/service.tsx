@@ -2,7 +2,7 @@ import { asSentence } from '../../../lib/text.ts';
 import { capitalized, replicasText, serviceStatus } from '../../../live/health.ts';
 import { groupBy, hasEnded, hasFailed } from '../../../live/select.ts';
 import type { ClusterState, ServiceRow, TaskRow } from '../../../live/state.ts';
-import type { ServiceExplanation } from '../../../model/explain.ts';
+import type { ServiceExplanation } from '../../../model/messages/explain.ts';
 import type { ServiceDetails } from '../../protocol.ts';
 import { linkTo } from '../format.ts';
 import { useCall, useUsage } from '../hooks.ts';

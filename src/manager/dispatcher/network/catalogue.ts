@@ -5,8 +5,8 @@
  */
 import { assert } from '../../../lib/assert.ts';
 import type { NetworkRecord, PeerRecord, SelfRecord, ServiceRecord, TaskRecord } from '../../../model/network.ts';
-import { isEncrypted } from '../../../model/network-options.ts';
 import type { Node, Task } from '../../../model/objects.ts';
+import { isEncrypted } from '../../../model/values/network-options.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import { isOnNode } from '../../../tasks/task.ts';
 import { isActive, isLastResort, networkRecord, peerRecord, selfRecord, serviceRecord, taskRecord } from './records.ts';

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { between, fraction, type Random, seededRandom } from '../../../lib/random.ts';
 import type { NetworkSet, NetworkState } from '../../../model/network.ts';
 import { TaskState } from '../../../model/task-state.ts';
-import { NetworkInbox } from '../../../worker/network-inbox.ts';
+import { NetworkInbox } from '../../../worker/agent/network-inbox.ts';
 import type { Transaction } from '../../store/port.ts';
 import { createStore, type MemoryStore } from '../../store/store.ts';
 import { nodeDraft, taskDraft } from '../testing/cluster.ts';

@@ -6,7 +6,7 @@
  */
 
 import type { Cancel, Clock } from '../../../lib/clock.ts';
-import { boundedProblems } from '../../../model/assignment.ts';
+import { boundedProblems } from '../../../model/messages/assignment.ts';
 import type { NetworkSet } from '../../../model/network.ts';
 import type { NetworkProblem, Node, Task } from '../../../model/objects.ts';
 import { ownLabels } from '../../../model/service-labels.ts';

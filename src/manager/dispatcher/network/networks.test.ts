@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { ManagerMessage } from '../../../model/assignment.ts';
+import type { ManagerMessage } from '../../../model/messages/assignment.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { Draft } from '../../store/port.ts';

@@ -1,7 +1,6 @@
 /** Converts store objects into the records sent to nodes. Unallocated objects have none. Pure. */
 import { defined } from '../../../lib/defined.ts';
 import { clusterNetworkOf } from '../../../model/cluster-labels.ts';
-import { contains, parseAddress, parseBlock } from '../../../model/ip.ts';
 import {
   type NetworkRecord,
   networksOf,
@@ -11,12 +10,13 @@ import {
   type ServiceRecord,
   type TaskRecord,
 } from '../../../model/network.ts';
-import { isEncrypted } from '../../../model/network-options.ts';
 import type { Cluster, Network, Node, Service, Task } from '../../../model/objects.ts';
-import { type IngressPort, publishMode } from '../../../model/ports.ts';
 import type { PortConfig } from '../../../model/spec.ts';
 import { TaskState } from '../../../model/task-state.ts';
-import { expandTemplate } from '../../../model/template.ts';
+import { contains, parseAddress, parseBlock } from '../../../model/values/ip.ts';
+import { isEncrypted } from '../../../model/values/network-options.ts';
+import { type IngressPort, publishMode } from '../../../model/values/ports.ts';
+import { expandTemplate } from '../../../model/values/template.ts';
 import { taskName, templateContext } from '../../../tasks/name.ts';
 import { isRunningOn, isWanted } from '../../../tasks/task.ts';
 

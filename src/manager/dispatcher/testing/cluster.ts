@@ -10,14 +10,19 @@ import { silentLog } from '../../../lib/log.ts';
 import { seededRandom } from '../../../lib/random.ts';
 import { type MemoryDuplexPair, memoryDuplex } from '../../../lib/testing/memory-duplex.ts';
 import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
-import type { AgentMessage, DesiredCertificate, ManagerMessage, ManagerPeer } from '../../../model/assignment.ts';
 import { defaultClusterSpec } from '../../../model/defaults.ts';
-import type { FromNode, ToNode } from '../../../model/node-stream.ts';
+import type {
+  AgentMessage,
+  DesiredCertificate,
+  ManagerMessage,
+  ManagerPeer,
+} from '../../../model/messages/assignment.ts';
+import type { FromNode, ToNode } from '../../../model/messages/node-stream.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import type { Dialer, Peer } from '../../../rpc/port.ts';
-import { type Agent, createAgent } from '../../../worker/agent.ts';
+import { type Agent, createAgent } from '../../../worker/agent/agent.ts';
+import { MemoryTaskDisk } from '../../../worker/agent/task-db.ts';
 import { MemoryExecutor } from '../../../worker/executor/memory.ts';
-import { MemoryTaskDisk } from '../../../worker/task-db.ts';
 import { LogBroker } from '../../logs/index.ts';
 import { NodeStreams } from '../../node-streams.ts';
 import type { Draft } from '../../store/port.ts';
@@ -206,7 +211,7 @@ export class TestHost {
       onRemoved: async () => {
         this.removed = true;
       },
-      standing: this.removed ? 'removed' : 'member',
+      membership: this.removed ? 'removed' : 'member',
     });
   }
 

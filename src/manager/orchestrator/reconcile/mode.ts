@@ -1,9 +1,10 @@
 /**
  * Derives each slot's intent from the service's mode; for replicated jobs see `JobProgress`. Pure.
  */
-import { constraintsMatch } from '../../../model/constraint.ts';
+
 import { replicasOf } from '../../../model/defaults.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
+import { constraintsMatch } from '../../../model/values/constraint.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { rank } from '../../../tasks/rank.ts';
 import type { Slot } from '../../../tasks/slot.ts';

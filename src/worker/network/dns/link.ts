@@ -1,4 +1,4 @@
-/** The daemon's end of the connection to the names process. */
+/** The daemon's end of the connection to the DNS process. */
 import { connect, type Socket } from 'node:net';
 import { type Cancel, type Clock, deadline } from '../../../lib/clock.ts';
 import { type Deferred, deferred } from '../../../lib/deferred.ts';
@@ -130,5 +130,5 @@ export class Link {
 }
 
 function unavailable(why: string): ClusterError {
-  return new ClusterError('unavailable', `the names process: ${why}`);
+  return new ClusterError('unavailable', `the DNS process: ${why}`);
 }

@@ -4,7 +4,7 @@
  * question byte by byte and point to its name, so 60 addresses fit into one packet.
  */
 import { decode } from 'dns-packet';
-import { parseAddress } from '../../../model/ip.ts';
+import { parseAddress } from '../../../model/values/ip.ts';
 
 export const rcode = {
   ok: 0,

@@ -1,5 +1,5 @@
 /**
- * Keeps the names process running. It starts one for the node's first network or container, takes
+ * Keeps the DNS process running. It starts one for the node's first network or container, takes
  * over the one that an earlier daemon left, and replaces one that crashed, hangs or has another
  * version. It sends changes to the process. Nothing here answers a query.
  */
@@ -183,7 +183,7 @@ class NamesPart implements DriverPart {
 
   /** Drops the connection after an error. Returns the delay before the next attempt. */
   #failed(error: unknown): number {
-    this.#options.log.warn('the names process', { error: messageOf(error) });
+    this.#options.log.warn('the DNS process', { error: messageOf(error) });
     this.#link?.close();
     this.#link = undefined;
     return this.#backoff.nextMs();
@@ -194,7 +194,7 @@ class NamesPart implements DriverPart {
     this.#link = undefined;
     const { clock, log } = this.#options;
     if (this.#closed || this.#wanted === undefined) return;
-    log.warn('the names process ended: it is started again', { pid: link.hello.pid });
+    log.warn('the DNS process ended: it is started again', { pid: link.hello.pid });
     if (clock.monotonic() - this.#linkedAt > steadyMs) this.#backoff.reset();
     const isFirst = this.#backoff.failures === 0;
     const waitMs = this.#backoff.nextMs();
@@ -224,7 +224,7 @@ class NamesPart implements DriverPart {
     link.watch({
       onLost: () => this.#onLost(link),
       onHung: () => {
-        this.#options.log.warn('the names process does not answer: it is killed', { pid: link.hello.pid });
+        this.#options.log.warn('the DNS process does not answer: it is killed', { pid: link.hello.pid });
         killStale(this.#paths);
       },
       onListening: () => this.#options.again?.(),
@@ -242,7 +242,7 @@ class NamesPart implements DriverPart {
       log.info('names are answered by the process of an earlier daemon', { pid });
       return link;
     }
-    log.info('replacing the names process of another version', { pid, version });
+    log.info('replacing the DNS process of another version', { pid, version });
     link.close(); // it keeps answering until its successor has loaded and ends it
     return undefined;
   }

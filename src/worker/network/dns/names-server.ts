@@ -1,5 +1,5 @@
 /**
- * The names process. It serves DNS on the node's gateway address, and takes commands from the
+ * The DNS process. It serves DNS on the node's gateway address, and takes commands from the
  * daemon on a Unix socket. Without a daemon it keeps serving the last records. A new daemon's
  * connection replaces the old one.
  */

@@ -1,5 +1,5 @@
 /**
- * The protocol between the daemon and the names process: JSON lines over a Unix socket. The process
+ * The protocol between the daemon and the DNS process: JSON lines over a Unix socket. The process
  * sends `hello`. The daemon sends all records, then only changes. Each `commit` is acknowledged
  * once it is applied.
  */

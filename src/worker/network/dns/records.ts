@@ -1,9 +1,10 @@
 /**
- * What the names process must know, as flat records, and what changed between two sets of them.
+ * What the DNS process must know, as flat records, and what changed between two sets of them.
  * This is far less than the node knows: no peers, no ports, no endpoints without networks. Pure.
  */
-import { parseAddress, withoutPrefix } from '../../../model/ip.ts';
+
 import type { NetworkRecord, ServiceRecord, TaskRecord } from '../../../model/network.ts';
+import { parseAddress, withoutPrefix } from '../../../model/values/ip.ts';
 import type { Desired, SandboxRecord } from '../parts.ts';
 
 /** A container that may send queries. */
@@ -178,7 +179,7 @@ function askersOf(
   return askers;
 }
 
-/** A loopback address is the container's own, which the names process cannot reach. */
+/** A loopback address is the container's own, which the DNS process cannot reach. */
 function isReachable(nameserver: string): boolean {
   return parseAddress(nameserver) !== undefined && !/^127\.|^::1$/.test(nameserver);
 }

@@ -1,4 +1,4 @@
-/** Starts the names process, and ends one that no longer answers on its socket. */
+/** Starts the DNS process, and ends one that no longer answers on its socket. */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { makeFolder } from '../../../lib/atomic-file.ts';
@@ -6,8 +6,8 @@ import { type Clock, deadline } from '../../../lib/clock.ts';
 import { deferred } from '../../../lib/deferred.ts';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
 import { installedPath, mainArgs } from '../../../lib/installation.ts';
-import { start } from '../../run.ts';
-import { touch } from '../../storage/files.ts';
+import { touch } from '../../system/files.ts';
+import { start } from '../../system/run.ts';
 
 /** Long, since a busy machine is slow, and would be for the next attempt, too. */
 const startLimitMs = 60_000;
@@ -65,7 +65,7 @@ export async function startProcess(command: readonly string[], paths: NamesPaths
   );
   const fail = (why: string) =>
     ready.reject(
-      new ClusterError('unavailable', `the names process does not start: it ended with ${why}; its log: ${paths.log}`),
+      new ClusterError('unavailable', `the DNS process does not start: it ended with ${why}; its log: ${paths.log}`),
     );
   running.ended.then(
     () => fail('exit code 0'),
@@ -73,11 +73,11 @@ export async function startProcess(command: readonly string[], paths: NamesPaths
   );
   await deadline(clock, startLimitMs, ready.promise, () => {
     running.kill();
-    return new ClusterError('unavailable', `the names process does not start within ${startLimitMs / 1000} s`);
+    return new ClusterError('unavailable', `the DNS process does not start within ${startLimitMs / 1000} s`);
   });
 }
 
-/** Kills the process of the pid file, if it is still a names process of this socket. */
+/** Kills the process of the pid file, if it is still a DNS process of this socket. */
 export function killStale(paths: Pick<NamesPaths, 'pid' | 'socket'>): boolean {
   try {
     const pid = Number(readFileSync(paths.pid, 'utf8'));

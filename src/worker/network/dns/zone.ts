@@ -5,7 +5,7 @@
  * A container resolves the names on its own networks. If several define a name, the first network
  * wins, as in Docker. Services and their aliases come before tasks of the same name.
  */
-import { type Block, contains, formatAddress, parseAddress, parseBlock } from '../../../model/ip.ts';
+import { type Block, contains, formatAddress, parseAddress, parseBlock } from '../../../model/values/ip.ts';
 import type { AskerRecord, Changes, NamedEndpoint, NamedNetwork, NamedService } from './records.ts';
 
 /**

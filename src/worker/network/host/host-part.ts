@@ -5,7 +5,7 @@ import { ClusterError } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/log.ts';
 import type { SelfRecord } from '../../../model/network.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
-import { notInstalled } from '../../programs.ts';
+import { notInstalled } from '../../system/programs.ts';
 import { Connections } from '../kernel/connections.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { Underlay } from '../kernel/read.ts';

@@ -3,9 +3,9 @@
  * neighbours, settings. Pure.
  */
 import { defined } from '../../../lib/defined.ts';
-import { formatBlock, macOf, overlaps, parseBlock } from '../../../model/ip.ts';
 import { ingressVni, type PeerRecord, publishedAddress, type SelfRecord } from '../../../model/network.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
+import { formatBlock, macOf, overlaps, parseBlock } from '../../../model/values/ip.ts';
 import { loopbackLabel } from '../kernel/names.ts';
 import { type RouteJson, sourceOf, type Underlay } from '../kernel/read.ts';
 import {

@@ -2,10 +2,10 @@
  * Names of our kernel objects in the host namespace. They are derived from ids, so a restarted
  * daemon recognises them.
  */
-import { addressAt, parseAddress, parseBlock } from '../../../model/ip.ts';
+import { addressAt, parseAddress, parseBlock } from '../../../model/values/ip.ts';
 import { hash8 } from '../kernel/names.ts';
 
-/** The port of the names process, UDP and TCP, on the node's gateway address. */
+/** The port of the DNS process, UDP and TCP, on the node's gateway address. */
 export const dnsPort = 10_053;
 /** The host's end of a gateway link is this and 8 hex digits. */
 export const linkPrefix = 'tscg';

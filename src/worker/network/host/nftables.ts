@@ -1,5 +1,5 @@
 /** The host's nftables rules: published ports, egress, and isolation. Pure. */
-import { canonicalAddress, contains, parseBlock } from '../../../model/ip.ts';
+
 import {
   encryptedPort,
   type NetworkState,
@@ -8,8 +8,9 @@ import {
   type SelfRecord,
   type TaskRecord,
 } from '../../../model/network.ts';
-import { isEncrypted } from '../../../model/network-options.ts';
-import type { IngressPort } from '../../../model/ports.ts';
+import { canonicalAddress, contains, parseBlock } from '../../../model/values/ip.ts';
+import { isEncrypted } from '../../../model/values/network-options.ts';
+import type { IngressPort } from '../../../model/values/ports.ts';
 import { branchName, type TablePlan, type TableView } from '../kernel/table.ts';
 import type { Desired } from '../parts.ts';
 import type { GatewayLink } from './gateway-link.ts';
@@ -161,7 +162,7 @@ function chainsOf(self: SelfRecord): TablePlan['chains'] {
     [
       'dns_gap',
       [
-        // While the names process is replaced, "port unreachable" would fail a lookup at once.
+        // While the DNS process is replaced, "port unreachable" would fail a lookup at once.
         // Without any answer, the resolver repeats its query.
         'type filter hook output priority filter;',
         `icmp type destination-unreachable ct original ip daddr 127.0.0.11 oifname ${links} drop`,

@@ -1,5 +1,5 @@
 import { defined } from '../../../lib/defined.ts';
-import { hostIpOf, type IngressPort } from '../../../model/ports.ts';
+import { hostIpOf, type IngressPort } from '../../../model/values/ports.ts';
 
 /** A published port of this host. Every `HostPort` is one. */
 export interface PortBinding {

@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { freePort } from '../../../lib/testing/free-port.ts';
 import { VirtualClock } from '../../../lib/testing/virtual-clock.ts';
 import type { ServiceRecord } from '../../../model/network.ts';
-import type { HostPort, IngressPort } from '../../../model/ports.ts';
+import type { HostPort, IngressPort } from '../../../model/values/ports.ts';
 import { desired, sandbox } from '../dns/testing/state.ts';
 import { NotedKernel } from '../kernel/testing/noted-kernel.ts';
 import { PortClaims, parseListener } from './port-claims.ts';

@@ -2,7 +2,7 @@
 import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
 import { ClusterError } from '../../../lib/errors.ts';
-import type { HostPort } from '../../../model/ports.ts';
+import type { HostPort } from '../../../model/values/ports.ts';
 
 export type Release = () => Promise<void>;
 

@@ -4,7 +4,7 @@
  */
 import { Backoff } from '../../../lib/backoff.ts';
 import type { Cancel, Clock } from '../../../lib/clock.ts';
-import { type Running, start } from '../../run.ts';
+import { type Running, start } from '../../system/run.ts';
 import { tableName } from '../kernel/names.ts';
 import { branchPrefix } from '../kernel/table.ts';
 

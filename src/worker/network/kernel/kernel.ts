@@ -4,7 +4,7 @@
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import { messageOf } from '../../../lib/errors.ts';
-import { run } from '../../run.ts';
+import { run } from '../../system/run.ts';
 import { netnsPath } from './netns.ts';
 
 export interface Kernel {

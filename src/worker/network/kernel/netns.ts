@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { readdir, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { run } from '../../run.ts';
+import { run } from '../../system/run.ts';
 
 const directory = '/run/netns';
 

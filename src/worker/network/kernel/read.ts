@@ -3,7 +3,7 @@
  * names for protocols, tables and scopes come from files that differ between hosts.
  */
 import { defined } from '../../../lib/defined.ts';
-import { canonicalAddress } from '../../../model/ip.ts';
+import { canonicalAddress } from '../../../model/values/ip.ts';
 import { type Kernel, type Netns, type Settings, within } from './kernel.ts';
 import { loopbackLabel, routeProtocols } from './names.ts';
 import {

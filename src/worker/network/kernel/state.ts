@@ -3,7 +3,7 @@
  * is the work to do. Pure: `read.ts` reads a state from the kernel, `write.ts` applies a
  * difference.
  */
-import { canonicalAddress } from '../../../model/ip.ts';
+import { canonicalAddress } from '../../../model/values/ip.ts';
 import type { Settings } from './kernel.ts';
 import { routeProtocol } from './names.ts';
 

@@ -1,6 +1,7 @@
 /** Links of containers to an overlay network. Pure. */
-import { contains, macOf, parseBlock, withoutPrefix } from '../../../model/ip.ts';
+
 import type { NetworkRecord } from '../../../model/network.ts';
+import { contains, macOf, parseBlock, withoutPrefix } from '../../../model/values/ip.ts';
 import { hash8 } from '../kernel/names.ts';
 import type { SandboxRecord } from '../parts.ts';
 import { portName } from './names.ts';

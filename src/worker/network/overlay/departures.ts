@@ -1,15 +1,16 @@
 /** Deletes the conntrack entries of endpoints that leave an overlay network. */
-import { withoutPrefix } from '../../../model/ip.ts';
+
 import type { NetworkState } from '../../../model/network.ts';
+import { withoutPrefix } from '../../../model/values/ip.ts';
 import type { Connections } from '../kernel/connections.ts';
 
 /** `leaving`: it finishes the connections that it has. `lost`: its node is down or was removed. */
-type Standing = 'active' | 'leaving' | 'lost';
+type Phase = 'active' | 'leaving' | 'lost';
 
 export class Departures {
   readonly #connections: Connections;
   /** By network and address, as of the last change that succeeded. */
-  readonly #standings = new Map<string, ReadonlyMap<string, Standing>>();
+  readonly #phases = new Map<string, ReadonlyMap<string, Phase>>();
 
   constructor(connections: Connections) {
     this.#connections = connections;
@@ -19,30 +20,30 @@ export class Departures {
    * Call after `state` was applied. Diffs against the last success, so failed syncs lose nothing.
    */
   changed(networkId: string, netns: string, state: NetworkState): void {
-    const now = standingsOf(networkId, state);
-    for (const [address, standing] of now) if (standing === 'active') this.#connections.returns(address, netns);
-    for (const [address, before] of this.#standings.get(networkId) ?? []) {
-      const standing = now.get(address);
-      if (standing === before || standing === 'active') continue;
-      if (standing !== 'leaving') this.#connections.isGone(address, netns);
+    const now = phasesOf(networkId, state);
+    for (const [address, phase] of now) if (phase === 'active') this.#connections.returns(address, netns);
+    for (const [address, before] of this.#phases.get(networkId) ?? []) {
+      const phase = now.get(address);
+      if (phase === before || phase === 'active') continue;
+      if (phase !== 'leaving') this.#connections.isGone(address, netns);
       else if (before === 'active') this.#connections.leaves(address, netns);
     }
-    this.#standings.set(networkId, now);
+    this.#phases.set(networkId, now);
   }
 
   forget(networkId: string): void {
-    this.#standings.delete(networkId);
+    this.#phases.delete(networkId);
   }
 }
 
-function standingsOf(networkId: string, state: NetworkState): ReadonlyMap<string, Standing> {
-  const standings = new Map<string, Standing>();
+function phasesOf(networkId: string, state: NetworkState): ReadonlyMap<string, Phase> {
+  const phases = new Map<string, Phase>();
   for (const { attachments, active, nodeId } of state.tasks.values()) {
-    const standing = active ? 'active' : isLost(nodeId, state) ? 'lost' : 'leaving';
+    const phase = active ? 'active' : isLost(nodeId, state) ? 'lost' : 'leaving';
     const own = attachments.find((attachment) => attachment.networkId === networkId)?.addresses ?? [];
-    for (const address of own) standings.set(withoutPrefix(address), standing);
+    for (const address of own) phases.set(withoutPrefix(address), phase);
   }
-  return standings;
+  return phases;
 }
 
 /** A node that was removed has no record. */

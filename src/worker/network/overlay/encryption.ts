@@ -5,9 +5,9 @@
  */
 import { createHmac } from 'node:crypto';
 import { ClusterError } from '../../../lib/errors.ts';
-import { canonicalAddress, parseAddress } from '../../../model/ip.ts';
 import { encryptedPort, type NetworkState, type PeerRecord, type SelfRecord } from '../../../model/network.ts';
 import type { NetworkKey } from '../../../model/objects.ts';
+import { canonicalAddress, parseAddress } from '../../../model/values/ip.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { Entries, Entry } from '../kernel/state.ts';
 import { aead, canEncrypt, ours, policyEntry, Xfrm } from '../kernel/xfrm.ts';

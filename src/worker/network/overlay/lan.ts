@@ -6,8 +6,9 @@
 import { defined } from '../../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
 import { quote } from '../../../lib/text.ts';
-import { contains, macOf, parseBlock, withoutPrefix } from '../../../model/ip.ts';
 import type { NetworkRecord } from '../../../model/network.ts';
+import type { NetworkProblem } from '../../../model/objects.ts';
+import { contains, macOf, parseBlock, withoutPrefix } from '../../../model/values/ip.ts';
 import {
   chosenMtu,
   ipvlanModeOption,
@@ -16,8 +17,7 @@ import {
   macvlanModeOption,
   macvlanModes,
   parentOption,
-} from '../../../model/network-options.ts';
-import type { NetworkProblem } from '../../../model/objects.ts';
+} from '../../../model/values/network-options.ts';
 import { deleteAll, type Kernel, setUp } from '../kernel/kernel.ts';
 import { hash8 } from '../kernel/names.ts';
 import { readLinks } from '../kernel/read.ts';

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { optionsOf } from '../../../manager/controlapi/network-spec.ts';
 import { emptyNetworkState, type NetworkRecord } from '../../../model/network.ts';
+import type { Labels } from '../../../model/spec.ts';
 import {
   ipvlanModeOption,
   macvlanModeOption,
@@ -9,8 +10,7 @@ import {
   parentOption,
   sharedSubnetOption,
   vxlanIdOption,
-} from '../../../model/network-options.ts';
-import type { Labels } from '../../../model/spec.ts';
+} from '../../../model/values/network-options.ts';
 import { NotedKernel } from '../kernel/testing/noted-kernel.ts';
 import { linkOf, wireLink } from './lan.ts';
 import { planNetwork } from './plan.ts';

@@ -2,9 +2,10 @@
  * What an overlay network should be on this node: a namespace with a bridge, a VXLAN device, and a
  * link for each container. Pure.
  */
-import { macOf, parseAddress, withoutPrefix } from '../../../model/ip.ts';
+
 import { encryptedPort, type NetworkRecord, type NetworkState, type SelfRecord } from '../../../model/network.ts';
-import { chosenMtu, isEncrypted } from '../../../model/network-options.ts';
+import { macOf, parseAddress, withoutPrefix } from '../../../model/values/ip.ts';
+import { chosenMtu, isEncrypted } from '../../../model/values/network-options.ts';
 import type { Settings } from '../kernel/kernel.ts';
 import { sourceOf, type Underlay } from '../kernel/read.ts';
 import {

@@ -2,7 +2,7 @@
  * Anti-spoofing: a table in the bridge family accepts a frame by its port, hardware address and IP
  * address together. It accepts all frames of other nodes and of the bridge. Pure.
  */
-import { canonicalAddress, parseAddress, withoutPrefix } from '../../../model/ip.ts';
+import { canonicalAddress, parseAddress, withoutPrefix } from '../../../model/values/ip.ts';
 import { branchName, type TablePlan } from '../kernel/table.ts';
 import type { PortPlan } from './bridge-ports.ts';
 import { bridge } from './names.ts';

@@ -3,8 +3,9 @@
  * (br_netfilter), so backends see the client's own address. New connections go to each active
  * backend in turn; without one they are refused at once. Pure.
  */
-import { canonicalAddress, withoutPrefix } from '../../../model/ip.ts';
+
 import type { NetworkRecord, NetworkState, SelfRecord } from '../../../model/network.ts';
+import { canonicalAddress, withoutPrefix } from '../../../model/values/ip.ts';
 import { hash8 } from '../kernel/names.ts';
 import { branchName, type TablePlan } from '../kernel/table.ts';
 import type { PortPlan } from './bridge-ports.ts';

@@ -6,7 +6,7 @@ import { messageOf } from '../../../../lib/errors.ts';
 import type { Log } from '../../../../lib/log.ts';
 import { SerialQueue } from '../../../../lib/serial-queue.ts';
 import type { NetworkProblem } from '../../../../model/objects.ts';
-import { findProgram } from '../../../programs.ts';
+import { findProgram } from '../../../system/programs.ts';
 import type { Kernel } from '../../kernel/kernel.ts';
 import { tableName } from '../../kernel/names.ts';
 import { entries, field, text } from '../../kernel/table.ts';

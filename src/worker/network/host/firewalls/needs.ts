@@ -1,6 +1,7 @@
 /** What a node needs of the host's firewall, and the commands that grant it. Pure. */
-import { canonicalAddress } from '../../../../model/ip.ts';
+
 import { encryptedPort, type NetworkState, type SelfRecord } from '../../../../model/network.ts';
+import { canonicalAddress } from '../../../../model/values/ip.ts';
 import type { Underlay } from '../../kernel/read.ts';
 import { dnsPort, gatewayAddress, ingressLink, linkPrefix } from '../names.ts';
 import { familyOf, hasEncrypted } from '../nftables.ts';

@@ -2,7 +2,7 @@
  * What another program's firewall does with the first packet of a connection. A condition that we
  * cannot judge may go either way, so "dropped" is certain and "may pass" is not. Pure.
  */
-import { contains, parseBlock } from '../../../../model/ip.ts';
+import { contains, parseBlock } from '../../../../model/values/ip.ts';
 
 export type Hook = 'input' | 'forward';
 

@@ -1,0 +1,29 @@
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { bundles } from '../../scripts/package/bundle.ts';
+import { fetchRuntime } from '../../scripts/package/runtime.ts';
+import { commandLink, lib, template, tree, writeTree } from '../../scripts/package/tree.ts';
+
+/**
+ * Lays this checkout out as the packages do, with their Node.js, until this process exits. Returns
+ * the command, with the environment of the systemd unit.
+ */
+export async function packagedCommand(): Promise<readonly string[]> {
+  const runtime = fetchRuntime(process.arch === 'x64' ? 'amd64' : process.arch);
+  const prefix = mkdtempSync(join(tmpdir(), 'tscluster-package-'));
+  process.once('exit', () => rmSync(prefix, { recursive: true, force: true }));
+  writeTree(prefix, await tree(prefix, { bundles: await bundles(), runtime, epochS: 0 }));
+  // Linux caches a file that was written in one call in huge pieces, and maps them whole: Node.js
+  // would count 33 MB more than after dpkg has unpacked it, or after a boot. This empties the cache.
+  execFileSync('dd', [
+    `of=${join(prefix, lib, 'node')}`,
+    'oflag=nocache',
+    'conv=notrunc,fdatasync',
+    'count=0',
+    'status=none',
+  ]);
+  const unitVariables = template('tscluster.service').match(/(?<=^Environment=).*/gm) ?? [];
+  return ['env', ...unitVariables, `NODE_COMPILE_CACHE=${join(prefix, 'cache')}`, join(prefix, commandLink)];
+}

@@ -1,0 +1,106 @@
+/** From figures to verdicts: a table for people, a JSON line per result for programs. */
+import { defined } from '../../src/lib/defined.ts';
+import { type Bound, type Case, cases } from './targets.ts';
+
+/** Case → one figure per round. */
+export type Figures = ReadonlyMap<string, readonly number[]>;
+
+export interface Side {
+  readonly name: string;
+  readonly figures: Figures;
+}
+
+export interface Row {
+  readonly name: string;
+  readonly case: Case;
+  readonly value?: number;
+  readonly peerValue?: number;
+  readonly ratio?: number;
+  /** What the machine allows at best. */
+  readonly limit?: number;
+  readonly verdict: 'should' | 'must' | 'MISSED' | '';
+}
+
+export function median(values: readonly number[]): number | undefined {
+  const sorted = values.toSorted((a, b) => a - b);
+  const high = sorted[sorted.length >> 1];
+  const low = sorted[(sorted.length - 1) >> 1];
+  return high === undefined || low === undefined ? undefined : (low + high) / 2;
+}
+
+export function compare(ours: Figures, peer: Figures): readonly Row[] {
+  return Object.entries(cases).flatMap(([name, one]) => {
+    const value = median(ours.get(name) ?? []);
+    const peerValue = median(peer.get(one.peerCase ?? name) ?? []);
+    const limit = median(ours.get(`${name} limit`) ?? []);
+    if (value === undefined && !peer.has(name)) return [];
+    const ratio = value === undefined || peerValue === undefined ? undefined : value / peerValue;
+    const row = { name, case: one, ...defined({ value, peerValue, ratio, limit }) };
+    return [{ ...row, verdict: verdict(one, value, ratio) }];
+  });
+}
+
+function verdict(one: Case, value: number | undefined, ratio: number | undefined): Row['verdict'] {
+  if (one.must === undefined || value === undefined) return '';
+  if (one.must.against === 'peer' && ratio === undefined) return '';
+  const met = (bound: Bound) => {
+    const figure = bound.against === 'unit' ? value : ratio;
+    if (figure === undefined) return false;
+    return one.better === 'less' ? figure <= bound.value : figure >= bound.value;
+  };
+  if (!met(one.must)) return 'MISSED';
+  return one.should !== undefined && met(one.should) ? 'should' : 'must';
+}
+
+export function table(rows: readonly Row[], names: { readonly ours: string; readonly peer: string }): string {
+  const head = ['work', names.peer, names.ours, 'limit', 'ratio', 'must', 'verdict'];
+  const body = rows.map((row) => [
+    row.case.work,
+    amount(row.peerValue, row.case),
+    amount(row.value, row.case),
+    row.limit === undefined ? '' : amount(row.limit, row.case),
+    row.ratio === undefined ? '' : figure(row.ratio),
+    bound(row.case),
+    row.verdict === '' || row.verdict === 'MISSED' ? row.verdict : `ok (${row.verdict})`,
+  ]);
+  return markdown(head, body);
+}
+
+export function markdown(head: readonly string[], body: readonly (readonly string[])[]): string {
+  const widths = head.map((_, at) => Math.max(...[head, ...body].map((cells) => (cells[at] ?? '').length)));
+  const line = (cells: readonly string[]) => `| ${cells.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join(' | ')} |`;
+  return [head, widths.map((width) => '-'.repeat(width)), ...body].map(line).join('\n');
+}
+
+export function jsonLine(row: Row, peerName: string): string {
+  const { value, peerValue, ratio } = row;
+  return JSON.stringify({
+    bench: 'orchestrator',
+    case: row.name,
+    ...(value === undefined ? {} : { value: rounded(value) }),
+    unit: row.case.unit,
+    ...(row.limit === undefined ? {} : { limit: rounded(row.limit) }),
+    ...(peerValue === undefined ? {} : { peer: peerName, peerValue: rounded(peerValue) }),
+    ...(ratio === undefined ? {} : { ratio: rounded(ratio) }),
+  });
+}
+
+function amount(value: number | undefined, one: Case): string {
+  if (value === undefined) return '-';
+  return one.unit === '1/s' ? `${figure(value)}/s` : `${figure(value)} ${one.unit}`;
+}
+
+function bound({ must, better, unit }: Case): string {
+  if (must === undefined) return '';
+  const sign = better === 'less' ? '≤' : '≥';
+  return must.against === 'peer' ? `${sign} ${figure(must.value)}×` : `${sign} ${must.value} ${unit}`;
+}
+
+export function figure(value: number): string {
+  return String(rounded(value));
+}
+
+/** Three digits carry meaning at most. */
+function rounded(value: number): number {
+  return value >= 100 ? Math.round(value) : Number(value.toPrecision(3));
+}

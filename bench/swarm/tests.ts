@@ -1,0 +1,297 @@
+/**
+ * The tests: what is asked of a cluster through the Docker Engine API, and how long it takes. The
+ * same for both sides.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import type { ApiConfig, ApiNode, ApiService, ApiTask } from '../../src/client/index.ts';
+import { execute, type Host, until } from '../../test/e2e/hosts.ts';
+import { call, get } from '../../test/e2e/truth.ts';
+import { hostMemoryMb, sum, totalMs } from '../processes.ts';
+import { containerdAlone, syncRate } from './limits.ts';
+import { median } from './report.ts';
+import { addressOf, type Ground } from './subject.ts';
+
+/** Case of the targets → figure. */
+type Figures = Readonly<Record<string, number>>;
+export type Test = (ground: Ground) => Promise<Figures>;
+
+/** In this order: what cuts cables comes after what does not depend on it. */
+export const tests: Readonly<Record<string, Test>> = {
+  memory,
+  'create 3': (ground) => create(ground, 3),
+  'create 30': (ground) => create(ground, 30),
+  'create 100': (ground) => create(ground, 100),
+  crun: createWithCrun,
+  'update 6': (ground) => update(ground, 6),
+  exec,
+  failover: (ground) => failover(ground, 6),
+  leader: loseLeader,
+  'writes 1': (ground) => writes(ground, 1),
+  'writes 32': (ground) => writes(ground, 32),
+  'reads 16': (ground) => reads(ground, 16),
+  rest,
+  'create limits': createLimits,
+};
+
+/** Of a new cluster. The pauses let it collect what the start threw away. */
+async function memory(ground: Ground): Promise<Figures> {
+  await pause(5_000);
+  const empty = memoryMb(ground);
+  await createService(ground, serviceSpec(ground, 'resting', 10));
+  await pause(5_000);
+  const withTasks = memoryMb(ground);
+  await removeService(ground, 'resting', 10);
+  return { memory: empty, 'memory 10': withTasks };
+}
+
+function memoryMb({ hosts }: Ground): number {
+  return Math.max(...hosts.hosts.map(({ dir }) => hostMemoryMb(`${dir}/data`)));
+}
+
+async function create(ground: Ground, replicas: number): Promise<Figures> {
+  const { ms, cpuMs } = await timeCreation(ground, replicas, 'runc');
+  return { [`create ${replicas}`]: ms, [`create ${replicas} cpu`]: cpuMs / replicas };
+}
+
+/** Only where the daemon has chosen crun by itself. */
+async function createWithCrun(ground: Ground): Promise<Figures> {
+  if (!(await hasCrun(ground))) return {};
+  const ms = async (replicas: number) => (await timeCreation(ground, replicas, 'crun')).ms;
+  return { 'crun 3': await ms(3), 'crun 30': await ms(30) };
+}
+
+async function hasCrun({ leader }: Ground): Promise<boolean> {
+  return (await get<{ DefaultRuntime: string }>(leader, '/info')).DefaultRuntime === 'crun';
+}
+
+/** From the request to all replicas running, and what all daemons used meanwhile. */
+async function timeCreation(ground: Ground, replicas: number, runtime: string) {
+  const usedMs = () => sum(ground.hosts.hosts.map(({ pid }) => totalMs(pid)));
+  const times: number[] = [];
+  const cpuTimes: number[] = [];
+  for (let round = 0; round < repeats(replicas); round++) {
+    const name = `create${round}`;
+    const usedBefore = usedMs();
+    const start = performance.now();
+    await createService(ground, serviceSpec(ground, name, replicas, runtime));
+    times.push(performance.now() - start);
+    cpuTimes.push(usedMs() - usedBefore);
+    await removeService(ground, name, replicas);
+  }
+  return { ms: median(times) ?? 0, cpuMs: median(cpuTimes) ?? 0 };
+}
+
+function repeats(replicas: number): number {
+  if (replicas > 50) return 1;
+  return replicas > 5 ? 3 : 5;
+}
+
+async function createLimits(ground: Ground): Promise<Figures> {
+  if (ground.orchestrator === 'swarm') return {};
+  await createService(ground, serviceSpec(ground, 'original', 3));
+  const figures: Record<string, number> = {};
+  const measure = async (name: string, replicas: number, oci: string) => {
+    const times: number[] = [];
+    while (times.length < repeats(replicas)) times.push(await containerdAlone(ground, replicas, oci));
+    figures[`${name} ${replicas} limit`] = median(times) ?? 0;
+  };
+  for (const replicas of [3, 30, 100]) await measure('create', replicas, 'runc');
+  if (await hasCrun(ground)) for (const replicas of [3, 30]) await measure('crun', replicas, 'crun');
+  await removeService(ground, 'original', 3);
+  return figures;
+}
+
+/** The minute after the load. */
+async function rest(ground: Ground): Promise<Figures> {
+  await pause(60_000 - restMs);
+  return { ...(await sharesOfCore(ground, 'rest')), 'memory after': memoryMb(ground) };
+}
+
+const restMs = 20_000;
+
+/** In per cent, with the daemon's programs. A follower's is the mean of both. */
+async function sharesOfCore({ leader, hosts }: Ground, name: string): Promise<Figures> {
+  const share = async ({ pid }: Host) => {
+    const before = totalMs(pid);
+    await pause(restMs);
+    return ((totalMs(pid) - before) / restMs) * 100;
+  };
+  const followers = hosts.hosts.filter((host) => host !== leader);
+  const [first, ...others] = await Promise.all([share(leader), ...followers.map(share)]);
+  return { [`${name} leader`]: first, [`${name} follower`]: sum(others) / others.length };
+}
+
+/** From the request to "completed", one replica after the other, each watched for 100 ms. */
+async function update(ground: Ground, replicas: number): Promise<Figures> {
+  const { leader } = ground;
+  const config = { Parallelism: 1, Delay: 0, Monitor: 100_000_000, FailureAction: 'pause', Order: 'stop-first' };
+  const before = { ...serviceSpec(ground, 'updated', replicas), UpdateConfig: config };
+  await createService(ground, before);
+  await pause(1_000);
+  const { ID, Version } = await get<ApiService>(leader, '/services/updated');
+  const { TaskTemplate: task } = before;
+  const after = { ...before, TaskTemplate: { ...task, ContainerSpec: { ...task.ContainerSpec, Env: ['V=2'] } } };
+  const start = performance.now();
+  await call(leader, 'POST', `/services/${ID}/update?version=${Version.Index}`, after);
+  await until('update completed', async () => {
+    const { UpdateStatus } = await get<ApiService>(leader, `/services/${ID}`);
+    return UpdateStatus?.State === 'completed' ? true : undefined;
+  });
+  const ms = performance.now() - start;
+  await call(leader, 'DELETE', `/services/${ID}`);
+  await pause(3_000);
+  return { [`update ${replicas}`]: ms };
+}
+
+/**
+ * Docker's client, from its start to its exit. The container is on the leader's host, because an
+ * engine reaches no other.
+ */
+async function exec(ground: Ground): Promise<Figures> {
+  const { leader } = ground;
+  const node = (await get<ApiNode[]>(leader, '/nodes')).find((one) => addressOf(one) === leader.address);
+  const spec = serviceSpec(ground, 'web', 1);
+  const TaskTemplate = { ...spec.TaskTemplate, Placement: { Constraints: [`node.id==${node?.ID}`] } };
+  await createService(ground, { ...spec, TaskTemplate });
+  const [task] = await get<ApiTask[]>(leader, '/tasks');
+  const times: number[] = [];
+  for (let round = 0; round < 21; round++) {
+    const start = performance.now();
+    const run = await execute('docker', ['-H', `unix://${leader.socket}`, 'exec', `web.1.${task?.ID}`, 'true']);
+    if (run.code !== 0) throw new Error(`docker exec: ${run.stdout}${run.stderr}`);
+    times.push(performance.now() - start);
+  }
+  await call(leader, 'DELETE', '/services/web');
+  return { exec: median(times) ?? 0 };
+}
+
+/** From the pulled cable of a host to as many replicas running on the others. */
+async function failover(ground: Ground, replicas: number): Promise<Figures> {
+  const { leader, follower } = ground;
+  await createService(ground, serviceSpec(ground, 'failover', replicas));
+  await pause(2_000);
+  const lost = (await get<ApiNode[]>(leader, '/nodes')).find((node) => addressOf(node) === follower.address);
+  try {
+    await follower.cut();
+    const start = performance.now();
+    await allRun(leader, 'failover', replicas, (task) => task.NodeID !== lost?.ID);
+    return { failover: performance.now() - start };
+  } finally {
+    await follower.heal();
+    await pause(8_000);
+    await call(leader, 'DELETE', '/services/failover');
+    await pause(3_000);
+  }
+}
+
+/** From the pulled cable of the leader's host to a write that another manager takes. */
+async function loseLeader({ leader, follower }: Ground): Promise<Figures> {
+  const start = performance.now();
+  try {
+    await leader.cut();
+    // A write that went to the old leader hangs, so the next one does not wait for it.
+    let takenAt: number | undefined;
+    const write = () => call(follower, 'POST', '/configs/create', { Name: `leader${Date.now()}`, Data: 'eA==' }, 1_000);
+    const end = await until('a write taken', async () => {
+      write().then(
+        () => (takenAt ??= performance.now()),
+        () => {},
+      );
+      await pause(50);
+      return takenAt;
+    });
+    return { leader: end - start };
+  } finally {
+    await leader.heal();
+  }
+}
+
+/** Each call creates a config of 100 bytes, whose name begins with `tag`. */
+function configWriter({ leader }: Ground, tag: string): () => Promise<unknown> {
+  const Data = Buffer.alloc(100, 'x').toString('base64');
+  let count = 0;
+  return () => call(leader, 'POST', '/configs/create', { Name: `${tag}${count++}`, Data });
+}
+
+async function writes(ground: Ground, clients: number): Promise<Figures> {
+  const { leader } = ground;
+  const seconds = 5;
+  const tag = `writes${clients}-${Date.now()}-`;
+  const write = configWriter(ground, tag);
+  await load(1, seconds, write); // the rate is that of a warm daemon
+  const times = await load(clients, seconds, write);
+  const written = (await get<ApiConfig[]>(leader, '/configs')).filter(({ Spec }) => Spec.Name.startsWith(tag));
+  while (written.length > 0)
+    await Promise.all(written.splice(-32).map(({ ID }) => call(leader, 'DELETE', `/configs/${ID}`)));
+  const within = (share: number) => times[Math.floor(times.length * share)] ?? 0;
+  const name = `writes ${clients}`;
+  return {
+    [`${name} limit`]: clients * syncRate(leader),
+    [name]: times.length / seconds,
+    [`${name} p50`]: within(0.5),
+    [`${name} p99`]: within(0.99),
+  };
+}
+
+async function reads({ leader }: Ground, clients: number): Promise<Figures> {
+  const seconds = 3;
+  const figures: Record<string, number> = {};
+  for (const path of ['/services', '/tasks', '/nodes'])
+    figures[`reads ${path}`] = (await load(clients, seconds, () => get(leader, path))).length / seconds;
+  return figures;
+}
+
+/**
+ * Each client makes one request after the other. Gives what each request took, in ms, the shortest
+ * first.
+ */
+async function load(clients: number, seconds: number, ask: () => Promise<unknown>): Promise<readonly number[]> {
+  const times: number[] = [];
+  const end = performance.now() + seconds * 1_000;
+  const client = async () => {
+    for (let start = performance.now(); start < end; start = performance.now()) {
+      await ask();
+      times.push(performance.now() - start);
+    }
+  };
+  await Promise.all(Array.from({ length: clients }, client));
+  return times.sort((a, b) => a - b);
+}
+
+export function serviceSpec({ image }: Ground, name: string, replicas: number, runtime = 'runc') {
+  return {
+    Name: name,
+    Labels: { 'tscluster.runtime': runtime },
+    TaskTemplate: {
+      ContainerSpec: { Image: image, Command: ['sleep', '1000000'], StopGracePeriod: 100_000_000 },
+      RestartPolicy: { Condition: 'any', Delay: 0 },
+    },
+    Mode: { Replicated: { Replicas: replicas } },
+  };
+}
+
+/** Returns once all replicas run. */
+export async function createService({ leader }: Ground, spec: ReturnType<typeof serviceSpec>): Promise<void> {
+  await call(leader, 'POST', '/services/create', spec);
+  await allRun(leader, spec.Name, spec.Mode.Replicated.Replicas);
+}
+
+/** Also waits for the nodes, which remove containers after the API has forgotten their tasks. */
+export async function removeService({ leader }: Ground, name: string, replicas: number): Promise<void> {
+  await call(leader, 'DELETE', `/services/${name}`);
+  await pause(replicas * 60 + 1_500);
+}
+
+function allRun(
+  ask: Host,
+  service: string,
+  replicas: number,
+  counts: (task: ApiTask) => boolean = () => true,
+): Promise<true> {
+  const filters = encodeURIComponent(JSON.stringify({ service: [service] }));
+  return until(`${replicas} replicas running`, async () => {
+    const tasks = await get<ApiTask[]>(ask, `/tasks?filters=${filters}`);
+    const running = tasks.filter((task) => task.Status.State === 'running' && task.DesiredState === 'running');
+    return running.filter(counts).length >= replicas ? true : undefined;
+  });
+}

@@ -1,0 +1,397 @@
+/**
+ * The Docker Engine API's request bodies, and the fields of its answers that our clients read.
+ * `src/api/conformance.ts` holds the converters to them.
+ */
+
+import type {
+  ClusterSpec,
+  ConfigSpec,
+  EndpointSpec,
+  Labels,
+  NodeSpec,
+  PortConfig,
+  Resources,
+  ServiceSpec,
+  TaskSpec,
+} from '../spec.ts';
+import type { ApiTaskOutput } from './explain.ts';
+
+export interface ApiObject {
+  readonly ID: string;
+  readonly Version: { readonly Index: number };
+  readonly CreatedAt: string;
+  readonly UpdatedAt: string;
+}
+
+export interface ApiService extends ApiObject {
+  readonly Spec: ServiceSpec;
+  readonly PreviousSpec?: ServiceSpec;
+  readonly Endpoint?: {
+    readonly Spec?: EndpointSpec;
+    readonly Ports?: readonly PortConfig[] | null;
+    readonly VirtualIPs?: readonly { readonly NetworkID: string; readonly Addr: string }[] | null;
+  };
+  readonly UpdateStatus?: ApiUpdateStatus | null;
+  readonly ServiceStatus?: {
+    readonly RunningTasks: number;
+    readonly DesiredTasks: number;
+    readonly CompletedTasks: number;
+    /** Sentences about tasks that wait for their data, and about second copies of a volume. */
+    readonly TsCluster?: { readonly DataWaits: readonly string[]; readonly DataCopies: readonly string[] };
+  };
+  readonly JobStatus?: { readonly JobIteration?: { readonly Index?: number }; readonly LastExecution?: string };
+  /** A tscluster extension. */
+  readonly TsCluster?: { readonly EndpointError?: string };
+}
+
+/** `/tscluster/services/{id}/history`: the current spec first. */
+export interface ApiRevision {
+  readonly Revision: number;
+  readonly Since: string;
+  readonly Spec: ServiceSpec;
+}
+
+export interface ApiUpdateStatus {
+  readonly State?: string;
+  readonly StartedAt?: string;
+  readonly CompletedAt?: string;
+  readonly Message?: string;
+}
+
+export interface ApiTask extends ApiObject {
+  readonly Labels?: Labels | null;
+  readonly Spec: TaskSpec;
+  readonly ServiceID: string;
+  readonly Slot?: number;
+  readonly NodeID?: string;
+  readonly Status: {
+    readonly Timestamp: string;
+    readonly State: string;
+    readonly Message?: string;
+    readonly Err?: string;
+    readonly Output?: ApiTaskOutput;
+    readonly ContainerStatus?: {
+      readonly ContainerID?: string;
+      readonly PID?: number;
+      readonly ExitCode?: number;
+    } | null;
+    readonly PortStatus?: { readonly Ports?: readonly PortConfig[] | null } | null;
+  };
+  readonly DesiredState: string;
+  readonly JobIteration?: { readonly Index?: number };
+}
+
+/** An item of `/containers/json`. */
+export interface ApiContainer {
+  readonly Id: string;
+  readonly Names: readonly string[];
+  readonly Image: string;
+  readonly Command: string;
+  /** Seconds since the epoch. */
+  readonly Created: number;
+  readonly Ports: readonly ApiContainerPort[];
+  readonly Labels: Labels;
+  readonly State: string;
+  readonly Status: string;
+  readonly NetworkSettings: { readonly Networks: Readonly<Record<string, unknown>> };
+  readonly Mounts: readonly { readonly Name?: string | undefined; readonly Source?: string | undefined }[];
+}
+
+export interface ApiContainerPort {
+  readonly IP: string;
+  readonly PrivatePort: number;
+  readonly PublicPort?: number | undefined;
+  readonly Type: string;
+}
+
+export interface ApiContainerDetails {
+  readonly Id: string;
+  readonly Config: { readonly Tty: boolean };
+  readonly State: { readonly Running: boolean; readonly ExitCode: number };
+  readonly NetworkSettings: {
+    readonly Ports: Readonly<Record<string, readonly { readonly HostIp: string; readonly HostPort: string }[] | null>>;
+  };
+}
+
+export interface ApiStats {
+  readonly id: string;
+  readonly name: string;
+  readonly cpu_stats: ApiCpuStats;
+  readonly precpu_stats: ApiCpuStats;
+  readonly memory_stats: {
+    readonly usage?: number;
+    readonly limit?: number;
+    readonly stats?: { readonly inactive_file?: number };
+  };
+  readonly pids_stats: { readonly current?: number };
+  readonly blkio_stats: {
+    readonly io_service_bytes_recursive?: readonly { readonly op: string; readonly value: number }[];
+  };
+  readonly networks?: Readonly<Record<string, { readonly rx_bytes: number; readonly tx_bytes: number }>>;
+}
+
+export interface ApiCpuStats {
+  readonly cpu_usage: { readonly total_usage: number };
+  readonly system_cpu_usage?: number;
+  readonly online_cpus?: number;
+}
+
+/** The trusted roots, and the issuer of new certificates. */
+export interface ApiTlsInfo {
+  readonly TrustRoot?: string;
+  readonly CertIssuerSubject?: string;
+  readonly CertIssuerPublicKey?: string;
+}
+
+export interface ApiNode extends ApiObject {
+  readonly Spec: NodeSpec;
+  readonly Description: {
+    readonly Hostname?: string;
+    readonly Platform?: { readonly Architecture?: string; readonly OS?: string };
+    readonly Resources?: Resources;
+    readonly Engine?: {
+      readonly EngineVersion?: string;
+      readonly Labels?: Labels | null;
+      readonly Plugins?: readonly { readonly Type: string; readonly Name: string }[] | null;
+    };
+    readonly TLSInfo?: ApiTlsInfo;
+  };
+  readonly Status: { readonly State?: string; readonly Message?: string; readonly Addr?: string };
+  readonly ManagerStatus?: { readonly Leader?: boolean; readonly Reachability?: string; readonly Addr?: string } | null;
+  /** A tscluster extension. */
+  readonly TsCluster?: {
+    readonly GatewaySubnet?: string;
+    readonly IngressAddress?: string;
+    readonly DataPathAddr?: string;
+    readonly Certificate?: { readonly ValidFrom: string; readonly ValidTo: string };
+    readonly Allows?: readonly string[];
+    readonly Runtimes?: readonly string[];
+    readonly CDIDevices?: readonly string[];
+    readonly NetworkProblems?: readonly ApiNetworkProblem[];
+    readonly Readmission?: { readonly AskedAt?: string; readonly AllowedUntil?: string };
+    readonly FailoverBraked?: boolean;
+  };
+}
+
+export interface ApiNetworkProblem {
+  readonly ServiceID?: string;
+  readonly NetworkID?: string;
+  readonly Message: string;
+}
+
+export interface ApiSecret extends ApiObject {
+  readonly Spec: {
+    readonly Name: string;
+    readonly Labels?: Labels | null;
+    readonly Driver?: { readonly Name: string } | null;
+  };
+}
+
+export interface ApiConfig extends ApiObject {
+  readonly Spec: ConfigSpec;
+}
+
+export interface ApiNetwork {
+  readonly Id: string;
+  readonly Name: string;
+  readonly Driver?: string;
+  readonly Scope?: string;
+  readonly Created?: string;
+  readonly EnableIPv4?: boolean;
+  readonly EnableIPv6?: boolean;
+  readonly Internal?: boolean;
+  readonly Labels?: Labels | null;
+}
+
+export interface PrunedImages {
+  readonly ImagesDeleted: readonly { readonly Deleted: string; readonly Node: string }[];
+  readonly SpaceReclaimed: number;
+  readonly Warnings: readonly string[];
+}
+
+export interface ApiVolumes {
+  readonly Volumes?: readonly ApiVolume[] | null;
+  readonly Warnings?: readonly string[] | null;
+}
+
+export interface ApiVolume {
+  readonly Name: string;
+  readonly Driver?: string;
+  readonly CreatedAt?: string;
+  readonly Scope?: string;
+  readonly Labels?: Labels | null;
+  readonly Options?: Labels | null;
+  /** Extension: the nodes that have the volume. */
+  readonly Status?: { readonly Nodes?: readonly ApiVolumeOnNode[] };
+}
+
+export interface ApiVolumeOnNode {
+  readonly Node: string;
+  readonly CreatedAt: string;
+  /** Tasks that currently use the volume. */
+  readonly UsedBy: readonly string[];
+  /** Bytes; −1: unknown. */
+  readonly Size: number;
+}
+
+export interface NewVolume {
+  readonly Name: string;
+  readonly Driver: string;
+  readonly DriverOpts: Labels;
+  readonly Labels: Labels;
+}
+
+export interface ApiSwarm extends ApiObject {
+  readonly Spec: ClusterSpec;
+  readonly JoinTokens?: { readonly Worker: string; readonly Manager: string };
+  readonly TLSInfo?: ApiTlsInfo;
+  readonly RootRotationInProgress?: boolean;
+  readonly TsCluster?: { readonly UnlockKeyMade?: string };
+}
+
+/** The cluster, without its join tokens. */
+export interface ApiCluster {
+  readonly ID?: string;
+  readonly TLSInfo?: ApiTlsInfo;
+  readonly RootRotationInProgress?: boolean;
+  readonly DefaultAddrPool?: readonly string[] | null;
+  readonly SubnetSize?: number;
+  readonly DataPathPort?: number;
+  /** A tscluster extension. */
+  readonly TsCluster?: { readonly GatewayPools?: readonly string[]; readonly IngressPool?: string };
+}
+
+export interface ApiInfo {
+  readonly ID?: string;
+  readonly Name?: string;
+  readonly ServerVersion?: string;
+  readonly Swarm: {
+    readonly NodeID: string;
+    readonly NodeAddr?: string;
+    readonly LocalNodeState: string;
+    readonly ControlAvailable: boolean;
+    readonly Error?: string;
+    readonly RemoteManagers?: readonly { readonly NodeID: string; readonly Addr: string }[] | null;
+    readonly Nodes?: number;
+    readonly Managers?: number;
+    readonly Cluster?: ApiCluster | null;
+    /** A tscluster extension. */
+    readonly TsCluster?: { readonly DataPathAddr?: string | undefined; readonly AddressNotes?: readonly string[] };
+  };
+  readonly Warnings?: readonly string[] | null;
+  readonly [key: string]: unknown;
+}
+
+export interface ApiVersion {
+  readonly Version?: string;
+  readonly ApiVersion?: string;
+  readonly MinAPIVersion?: string;
+  readonly Os?: string;
+  readonly Arch?: string;
+  readonly [key: string]: unknown;
+}
+
+export interface ApiEvent {
+  readonly Type?: string;
+  readonly Action?: string;
+  readonly Actor?: { readonly ID?: string; readonly Attributes?: Labels };
+  /** Since the epoch, to the millisecond. */
+  readonly timeNano?: number;
+  /** The last item: why the stream ended. */
+  readonly message?: string;
+}
+
+export interface ApiDistribution {
+  readonly Descriptor?: { readonly digest?: string };
+  readonly Platforms?: readonly { readonly architecture?: string; readonly os?: string }[] | null;
+}
+
+export interface CreateExecBody {
+  readonly Cmd: readonly string[];
+  readonly Env: readonly string[];
+  readonly User: string;
+  readonly WorkingDir: string;
+  readonly Privileged: boolean;
+  readonly Tty: boolean;
+  readonly AttachStdin: boolean;
+  readonly AttachStdout: boolean;
+  readonly AttachStderr: boolean;
+}
+
+export interface CreateNetworkBody {
+  readonly Name: string;
+  readonly [key: string]: unknown;
+}
+
+/** A secret as it is posted; `Data` is absent when a driver supplies it. */
+export interface NewSecret {
+  readonly Name: string;
+  readonly Labels: Labels;
+  readonly Data?: string;
+  readonly Driver?: { readonly Name: string; readonly Options?: Labels };
+  readonly Templating?: { readonly Name: string };
+}
+
+/** Access to the API from other machines. */
+export interface ApiAccess {
+  readonly ID: string;
+  readonly Name: string;
+  readonly ReadOnly: boolean;
+  readonly State: string;
+  readonly CreatedAt: string;
+  readonly ExpiresAt: string;
+}
+
+export interface NewAccess {
+  readonly Name: string;
+  readonly ReadOnly: boolean;
+  /** PEM; the key stays here. */
+  readonly SigningRequest: string;
+}
+
+export interface CreatedAccess {
+  readonly ID: string;
+  readonly Certificate: string;
+  readonly CA: string;
+  /** `tcp://` of each manager that serves the API, the one that was asked first. */
+  readonly Hosts: readonly string[];
+}
+
+export interface ApiRecovery {
+  /** Why recovery from this manager is refused. Empty: it is allowed. */
+  readonly Refusal: string;
+  readonly Managers: readonly {
+    readonly Hostname: string;
+    readonly Addr: string;
+    readonly Self: boolean;
+    /** The time of its newest data. Absent if it does not answer. */
+    readonly ChangedAt?: string;
+  }[];
+  readonly LedUntil?: string;
+  readonly OtherNodes: number;
+  readonly SearchingNodes: number;
+}
+
+export interface InitBody {
+  readonly ListenAddr: string;
+  readonly AdvertiseAddr: string;
+  readonly DataPathAddr: string;
+  readonly DataPathPort: number;
+  readonly ForceNewCluster: boolean;
+  readonly Spec: unknown;
+  readonly AutoLockManagers: boolean;
+  readonly Availability: string;
+  readonly DefaultAddrPool: readonly string[];
+  readonly SubnetSize: number;
+  /** A tscluster extension. */
+  readonly TsCluster?: { readonly GatewayPools?: readonly string[]; readonly IngressPool?: string };
+}
+
+export interface JoinBody {
+  readonly ListenAddr: string;
+  readonly AdvertiseAddr: string;
+  readonly DataPathAddr: string;
+  readonly RemoteAddrs: readonly string[];
+  readonly JoinToken: string;
+  readonly Availability: string;
+}

@@ -1,0 +1,204 @@
+/** The messages between dispatcher and agent, which the session stream carries. */
+import { defined } from '../../lib/defined.ts';
+import type { LeaseGrant, LeaseRequest } from '../lease.ts';
+import type { NetworkSet } from '../network.ts';
+import type { NetworkProblem, NodeCertificate, NodeDescription, Task, TaskStatus } from '../objects.ts';
+import type { ConfigSpec, NodeRole, SecretSpec } from '../spec.ts';
+import type { KnownVolume } from '../volume.ts';
+import type { NodeReply, NodeRequest } from './node-request.ts';
+
+/**
+ * A task as the agent gets it. It has all that the agent needs to run it, except secrets and
+ * configs.
+ */
+export type AssignedTask = Pick<
+  Task,
+  | 'id'
+  | 'serviceId'
+  | 'serviceName'
+  | 'serviceLabels'
+  | 'slot'
+  | 'pinned'
+  | 'nodeId'
+  | 'spec'
+  | 'specVersion'
+  | 'endpoint'
+  | 'desired'
+  | 'status'
+  | 'genericResources'
+  | 'attachments'
+> & {
+  /**
+   * Credentials for its registry follow (`AssignedCredentials`). Until they arrive, a refused pull
+   * does not fail the task.
+   */
+  readonly hasCredentials?: true;
+};
+
+/**
+ * Credentials for the registry of one task's image, see `registry-auth.ts`. An empty `auth` removes
+ * them. Agents keep them in memory only.
+ */
+export interface AssignedCredentials {
+  readonly taskId: string;
+  readonly auth: string;
+}
+
+export interface AssignedSecret {
+  readonly id: string;
+  readonly spec: SecretSpec;
+}
+
+export interface AssignedConfig {
+  readonly id: string;
+  readonly spec: ConfigSpec;
+}
+
+/** A full set replaces everything the agent has. An incremental one changes version `appliesTo`. */
+export interface AssignmentSet {
+  readonly kind: 'full' | 'incremental';
+  readonly appliesTo: number;
+  readonly resultsIn: number;
+  readonly tasks: readonly AssignedTask[];
+  readonly removedTasks: readonly string[];
+  readonly secrets: readonly AssignedSecret[];
+  readonly removedSecrets: readonly string[];
+  readonly configs: readonly AssignedConfig[];
+  readonly removedConfigs: readonly string[];
+  /** Removing a task removes its credentials. */
+  readonly credentials?: readonly AssignedCredentials[];
+  /**
+   * More parts of this set follow, with the same kind and versions. The agent applies them
+   * together. Parts keep messages small: the full set of a busy node can have many megabytes.
+   */
+  readonly more?: boolean;
+}
+
+/** The root that should sign a node's certificate, and the roots that the node should trust. */
+export type DesiredCertificate = Pick<NodeCertificate, 'issuerKey' | 'trustRoot'>;
+
+export interface ManagerPeer {
+  readonly nodeId: string;
+  readonly addr: string;
+}
+
+/** A reported status. If a task has two, the greater state wins. */
+export interface TaskReport {
+  readonly taskId: string;
+  readonly status: TaskStatus;
+}
+
+export interface LogQuery {
+  readonly stdout: boolean;
+  readonly stderr: boolean;
+  readonly follow: boolean;
+  /** Lines from the end per task; −1 = all. */
+  readonly tail: number;
+  /** Only lines at or after this time, ms since the epoch; 0 = all. */
+  readonly since: number;
+  /** Only lines before this time, ms since the epoch; 0 = no limit. */
+  readonly until: number;
+}
+
+export interface LogLine {
+  readonly taskId: string;
+  readonly stream: 'stdout' | 'stderr';
+  /** RFC 3339 with nanoseconds, UTC. */
+  readonly time: string;
+  /** With its newline, if it had one. */
+  readonly text: string;
+}
+
+/** Agent → manager. The first message of a session is `hello`. */
+export type AgentMessage =
+  | { readonly kind: 'hello'; readonly description: NodeDescription; readonly addr: string }
+  | { readonly kind: 'describe'; readonly description: NodeDescription }
+  | { readonly kind: 'beat' }
+  /** For exclusive tasks. The answer is `leased`, or none. */
+  | ({ readonly kind: 'lease' } & LeaseRequest)
+  /** The daemon is shutting down cleanly. Its containers keep running, and it will reconnect. */
+  | { readonly kind: 'leaving' }
+  | { readonly kind: 'status'; readonly reports: readonly TaskReport[] }
+  /**
+   * The node has applied this version, except for the problems. Sent again when the problems
+   * change.
+   */
+  | { readonly kind: 'networkAck'; readonly version: number; readonly problems: readonly NetworkProblem[] }
+  /** Sent after `welcome`, and whenever the node's volumes change. */
+  | { readonly kind: 'volumes'; readonly volumes: readonly KnownVolume[] }
+  /** Canonical names of images that the node would remove. The answer is `unneededImages`. */
+  | { readonly kind: 'unusedImages'; readonly names: readonly string[] }
+  /** This and the next two are for released nodes only: `legacy/asking.ts`. */
+  | { readonly kind: 'reply'; readonly id: string; readonly reply: NodeReply }
+  | { readonly kind: 'log'; readonly subscription: string; readonly lines: readonly LogLine[] }
+  | { readonly kind: 'logEnd'; readonly subscription: string; readonly error: string };
+
+/** Manager → agent. */
+export type ManagerMessage =
+  /**
+   * The session is accepted. The agent sends heartbeats at this interval. `recoveredAt`: as in
+   * `Cluster`.
+   */
+  | {
+      readonly kind: 'welcome';
+      readonly session: string;
+      readonly heartbeatMs: number;
+      readonly recoveredAt?: number;
+    }
+  /**
+   * Answers a heartbeat, so that the agent notices a dead connection. The interval may have
+   * changed.
+   */
+  | { readonly kind: 'beatAck'; readonly heartbeatMs: number }
+  /**
+   * This manager is not the leader. The agent connects to `addr`, or to another manager when it is
+   * empty.
+   */
+  | { readonly kind: 'redirect'; readonly leader: ManagerPeer | null }
+  /**
+   * The node was removed from the cluster. It stops and removes all tasks. The last message of a
+   * session.
+   */
+  | { readonly kind: 'removed' }
+  /** Answers a description with `halting`, once no node routes to the tasks of this one. */
+  | { readonly kind: 'withdrawn' }
+  | ({ readonly kind: 'leased' } & LeaseGrant)
+  | { readonly kind: 'assignments'; readonly set: AssignmentSet }
+  /** Sent before the assignments that need it. */
+  | { readonly kind: 'network'; readonly set: NetworkSet }
+  /** These reports are committed, so the agent can drop them. */
+  | { readonly kind: 'statusAck'; readonly reports: readonly { readonly taskId: string; readonly state: number }[] }
+  | { readonly kind: 'managers'; readonly peers: readonly ManagerPeer[] }
+  /** The role that this node should have. When it changes, the agent renews its certificate. */
+  | { readonly kind: 'role'; readonly role: NodeRole }
+  /** The agent renews its certificate or updates its trusted roots to match. */
+  | ({ readonly kind: 'certificate' } & DesiredCertificate)
+  /** Those of `unusedImages` that no service needs, in the same order. */
+  | { readonly kind: 'unneededImages'; readonly names: readonly string[] }
+  /** This and the next three are for released nodes only: `legacy/asking.ts`. */
+  | { readonly kind: 'request'; readonly id: string; readonly request: NodeRequest }
+  | {
+      readonly kind: 'logOpen';
+      readonly subscription: string;
+      readonly taskIds: readonly string[];
+      readonly query: LogQuery;
+    }
+  | { readonly kind: 'logAck'; readonly subscription: string; readonly messages: number }
+  | { readonly kind: 'logClose'; readonly subscription: string }
+  /** A manager at `addr` waits for a stream from this node, see `node-stream.ts`. */
+  | { readonly kind: 'streamOpen'; readonly id: string; readonly addr: string };
+
+/** Maximum network problems per message. The rest are dropped. */
+export const networkProblemsMax = 100;
+const problemCharsMax = 500;
+
+/** Truncates a node's problem report, because every manager stores it. */
+export function boundedProblems(problems: readonly NetworkProblem[]): readonly NetworkProblem[] {
+  return problems.slice(0, networkProblemsMax).map(({ serviceId, networkId, message }) => ({
+    ...defined({ serviceId, networkId }),
+    message: message.slice(0, problemCharsMax),
+  }));
+}
+
+/** Reports in one `status` message; a longer one ends the session. */
+export const reportsPerMessageMax = 1000;

@@ -1,0 +1,363 @@
+/**
+ * The control API: a method for every change that a user can make. Only the leader executes them
+ * (`manager/controlapi`). Other managers forward them with `Control.Call`. Errors are ClusterErrors
+ * with Docker's wording.
+ */
+
+import type { Histogram } from '../../lib/histogram.ts';
+import type { ClusterChanges } from '../cluster-spec.ts';
+import type { NetworkState } from '../network.ts';
+import type { ClusterNetwork, NetworkProblem } from '../objects.ts';
+import type {
+  ClusterSpec,
+  ConfigSpec,
+  NetworkSpec,
+  NodeRole,
+  NodeSpec,
+  SecretSpec,
+  ServiceSpec,
+  VolumeSpec,
+} from '../spec.ts';
+import type { ChangeEvent, ClusterView } from '../view.ts';
+import type { VolumeList } from '../volume.ts';
+import type { LogLine, LogQuery } from './assignment.ts';
+import type { AuditRecord, EventSource } from './event.ts';
+import type { Forecast, NodeForecast } from './explain.ts';
+import type { ImageList } from './image.ts';
+import type { NodeStream } from './node-stream.ts';
+
+/**
+ * The manager that received the request chooses the new object's id, so that retries are
+ * idempotent.
+ */
+interface Creating {
+  readonly id?: string;
+}
+
+export interface ControlMethods {
+  /** `registryAuth`: see `registry-auth.ts`. */
+  'service.create': {
+    request: Creating & { spec: ServiceSpec; registryAuth?: string };
+    response: { id: string; warnings: string[] };
+  };
+  'service.update': {
+    request: { id: string; version: number; spec: ServiceSpec; rollback?: boolean } & RegistryAuthUpdate;
+    response: { warnings: string[] };
+  };
+  /**
+   * Returns to an earlier spec by its number, see `service history`. The number of replicas stays.
+   */
+  'service.rollback': { request: { id: string; version: number; to: number }; response: { warnings: string[] } };
+  /** Checks a create (without `id`) or an update and forecasts its placement. Writes nothing. */
+  'service.dryRun': {
+    request: { id?: string; spec: ServiceSpec };
+    response: { warnings: string[]; forecast: Forecast };
+  };
+  'service.remove': { request: { id: string }; response: Record<string, never> };
+  /** Sends a slot to another copy of its volume, or to an empty one. `task`: `db.1`, or an id. */
+  'task.move': { request: { task: string; node?: string; withoutData: boolean }; response: { hostname: string } };
+  'secret.create': { request: Creating & { spec: SecretSpec }; response: { id: string } };
+  'secret.update': { request: { id: string; version: number; spec: SecretSpec }; response: Record<string, never> };
+  'secret.remove': { request: { id: string }; response: Record<string, never> };
+  'config.create': { request: Creating & { spec: ConfigSpec }; response: { id: string } };
+  'config.update': { request: { id: string; version: number; spec: ConfigSpec }; response: Record<string, never> };
+  'config.remove': { request: { id: string }; response: Record<string, never> };
+  'network.create': { request: Creating & { spec: NetworkSpec }; response: { id: string; warnings: string[] } };
+  'network.remove': { request: { id: string }; response: Record<string, never> };
+  /** Idempotent for an equal spec. Generates a name if it is empty. */
+  'volume.create': { request: { spec: VolumeSpec }; response: { name: string } };
+  /** Asks the nodes. */
+  'volume.list': { request: { withSizes: boolean }; response: VolumeList };
+  'image.list': { request: Record<string, never>; response: ImageList };
+  /**
+   * `all`: imported images too. `until`: only those last used before, ms since the epoch.
+   * `digests`: only these.
+   */
+  'image.prune': { request: { all: boolean; until?: number; digests?: readonly string[] }; response: ImageList };
+  /**
+   * Deletes the volume and its data on one node or all. `force` tolerates unreachable nodes and a
+   * missing volume.
+   */
+  'volume.remove': { request: { name: string; node?: string; force: boolean }; response: Record<string, never> };
+  /** Checks each step in this order as if the ones before it were done. Writes nothing. */
+  'plan.check': { request: PlanRequest; response: Record<string, never> };
+  'node.update': { request: { id: string; version: number; spec: NodeSpec }; response: Record<string, never> };
+  /** Checks an update, or without `spec` a removal, and says what it would do. Writes nothing. */
+  'node.dryRun': { request: { id: string; spec?: NodeSpec }; response: NodeForecast };
+  /** Lets a node with an expired certificate renew it: once, within a day. */
+  'node.readmit': { request: { id: string }; response: Record<string, never> };
+  'node.remove': { request: { id: string; force: boolean }; response: Record<string, never> };
+  'cluster.update': {
+    request: {
+      version: number;
+      spec: ClusterSpec;
+      rotateWorkerToken: boolean;
+      rotateManagerToken: boolean;
+      rotateUnlockKey: boolean;
+      /**
+       * The user's own root for a root rotation. It is not in the spec, because every client can
+       * read that.
+       */
+      root?: GivenRoot;
+    };
+    response: Record<string, never>;
+  };
+  /** Empty without autolock. The leader answers, because a follower may have an old key. */
+  'cluster.unlockKey': { request: object; response: { unlockKey: string } };
+  /** Issues a client certificate for `csrPem` that grants remote API access. */
+  'access.create': {
+    request: { name: string; readOnly: boolean; csrPem: string };
+    response: { id: string; certPem: string; caPem: string };
+  };
+  /** By name or id. */
+  'access.remove': { request: { id: string }; response: Record<string, never> };
+  /**
+   * Asks the node for a stream to the manager at `addr`, which knows it by `streamId`. `isAsked` is
+   * false when the node has no session.
+   */
+  'node.openStream': { request: { id: string; streamId: string; addr: string }; response: { isAsked: boolean } };
+  /** Emits an event on every manager. Changes no object. */
+  'container.record': { request: { by: string; record: AuditRecord }; response: Record<string, never> };
+}
+
+export interface GivenRoot {
+  readonly certPem: string;
+  readonly keyPem: string;
+}
+
+export interface RegistryAuthUpdate {
+  /**
+   * New credentials. Without them the service keeps its credentials, or returns to those of its
+   * previous spec.
+   */
+  readonly registryAuth?: string;
+  readonly registryAuthFrom?: 'spec' | 'previous-spec';
+}
+
+/**
+ * The objects of a stack file. Services refer to secrets, configs and networks by name, because
+ * these may not exist yet.
+ */
+export interface PlanRequest {
+  readonly networks?: readonly NetworkSpec[];
+  readonly secrets?: readonly SecretSpec[];
+  readonly configs?: readonly ConfigSpec[];
+  readonly services?: readonly PlannedService[];
+}
+
+export interface PlannedService {
+  /** The service to update. Absent: the plan creates it. */
+  readonly id?: string;
+  readonly spec: ServiceSpec;
+}
+
+export type ControlMethod = keyof ControlMethods;
+/** `by`: the caller, see `Origin`. */
+export type ControlRequest<M extends ControlMethod> = ControlMethods[M]['request'] & { readonly by?: string };
+export type ControlResponse<M extends ControlMethod> = ControlMethods[M]['response'];
+
+export interface Control {
+  /**
+   * Accepts ids, exact names (hostnames for nodes) and unique id prefixes. Resolves once the local
+   * view shows the change.
+   */
+  call<M extends ControlMethod>(method: M, request: ControlRequest<M>): Promise<ControlResponse<M>>;
+}
+
+export interface RaftMemberInfo {
+  readonly nodeId: string;
+  readonly raftId: number;
+  readonly addr: string;
+  readonly leader: boolean;
+  readonly reachability: 'reachable' | 'unreachable' | 'unknown';
+}
+
+/** The checks made before a cluster that lost its quorum is recovered from this manager. */
+export interface RecoveryReport {
+  /** Why recovery is refused. Empty: it is allowed. */
+  readonly refusal: string;
+  readonly managers: readonly SurveyedManager[];
+  /**
+   * When this manager last knew a leader, ms since the epoch. Absent: not since its daemon started.
+   */
+  readonly ledUntil?: number;
+  /** The number of other nodes, and how many of them recently asked this manager for a leader. */
+  readonly otherNodes: number;
+  readonly searchingNodes: number;
+}
+
+export interface SurveyedManager {
+  readonly nodeId: string;
+  readonly hostname: string;
+  readonly addr: string;
+  readonly isSelf: boolean;
+  /** When its newest change was made, ms since the epoch. Absent: it does not answer. */
+  readonly changedAt?: number;
+}
+
+/** The manager, as its HTTP API sees it. */
+export interface ManagerBackend extends Control {
+  /** This manager's copy of the state. */
+  readonly view: ClusterView;
+  /**
+   * Throws `unavailable` ("The swarm does not have a leader…") when this manager knows no leader,
+   * because its copy may be old.
+   */
+  assertFresh(): void;
+  /** What is wrong with this manager's disk or log, and what to do. Empty: nothing. */
+  problem(): string;
+  /** Calls `handle` when `problem` changes. Returns the function that unsubscribes. */
+  onProblem(handle: () => void): () => void;
+  /**
+   * Calls `handle` after each commit with its changes. `handle` must only record them. Returns the
+   * function that unsubscribes.
+   */
+  onCommit(handle: (events: readonly ChangeEvent[]) => void): () => void;
+  readonly events: EventSource;
+  members(): readonly RaftMemberInfo[];
+  /** Commit latency of the changes that this manager proposed as leader. */
+  readonly commitSeconds: Histogram;
+  /**
+   * An encrypted copy of the whole state, with everything that was acknowledged before the call
+   * (`pki/backup.ts`). Errors: `unavailable` without a majority.
+   */
+  backup(): Promise<AsyncIterable<Uint8Array>>;
+  /** Works without a leader. */
+  surveyRecovery(): Promise<RecoveryReport>;
+  /** Aborts when this node stops being a manager. The view does not change after that. */
+  readonly ended: AbortSignal;
+  /**
+   * Streams the log lines of tasks. With `follow` it also waits for new lines and new tasks, until
+   * `signal` aborts.
+   */
+  logs(
+    selector: { serviceId: string } | { taskId: string },
+    query: LogQuery,
+    signal: AbortSignal,
+  ): AsyncIterable<LogLine>;
+  /**
+   * A stream to a node, for one request. The caller closes it. Errors: `deadline` when the node
+   * does not answer; `exhausted`.
+   */
+  openStream(nodeId: string): Promise<NodeStream>;
+}
+
+/** This process, as the API sees it. It also exists outside a cluster. */
+export interface NodeBackend {
+  /** Present while this node is a manager. */
+  manager(): ManagerBackend | undefined;
+  info(): NodeInfo;
+  init(request: InitRequest): Promise<{ nodeId: string }>;
+  join(request: JoinRequest): Promise<{ nodeId: string }>;
+  /** A manager whose copy of the state may be the last one backs it up first. */
+  leave(force: boolean): Promise<FinalBackup | undefined>;
+  /**
+   * Continues with this manager alone, when the majority is lost for good. Containers keep running.
+   * Errors: `failed_precondition`, with the refusal of `surveyRecovery`.
+   */
+  recover(request: AddressRequest): Promise<{ nodeId: string }>;
+  /**
+   * Starts the cluster of a backup on this node, which is in none. Errors: `invalid` for a damaged
+   * file, `unauthenticated` for a wrong secret.
+   */
+  restore(
+    request: AddressRequest & { readonly file: Uint8Array; readonly secret: string },
+  ): Promise<{ nodeId: string }>;
+  /** Errors: `unauthenticated` for a wrong key, `conflict` if the node is not locked. */
+  unlock(key: string): Promise<void>;
+  /** Stops the containers, because the host shuts down. They start again with the next daemon. */
+  halt(): Promise<void>;
+  /** Resolves an image on its registry, or undefined quickly when it cannot be reached. */
+  resolveImage(reference: string, auth: string | undefined): Promise<ResolvedImage>;
+  /**
+   * Resolves when the registry accepts the credentials. `host` as in image names; `auth` as in
+   * `registry-auth.ts`.
+   */
+  login(host: string, auth: string): Promise<void>;
+}
+
+export interface ResolvedImage {
+  readonly mediaType: string;
+  readonly digest: string;
+  readonly size: number;
+  readonly platforms: readonly { readonly architecture: string; readonly os: string; readonly variant?: string }[];
+}
+
+/** Empty: the daemon's own settings. */
+export interface AddressRequest {
+  readonly listenAddr: string;
+  readonly advertiseAddr: string;
+  /** For traffic between containers. Empty or absent: as before, else the advertised address. */
+  readonly dataPathAddr?: string;
+}
+
+export interface InitRequest extends AddressRequest {
+  readonly availability: string;
+  readonly spec?: ClusterChanges;
+  /** The blocks that the user chose. The others get defaults that suit this host. */
+  readonly network?: Partial<ClusterNetwork>;
+}
+
+export interface JoinRequest extends AddressRequest {
+  readonly remoteAddrs: readonly string[];
+  readonly joinToken: string;
+  readonly availability: string;
+}
+
+export interface NodeInfo {
+  readonly nodeId: string;
+  readonly nodeAddr: string;
+  /** Absent: traffic between containers uses `nodeAddr`. */
+  readonly dataPathAddr?: string;
+  /** What is unusual about this node's addresses, but may be intended. */
+  readonly addressNotes?: readonly string[];
+  /** As this node last applied them. Absent: it has not yet. */
+  readonly networks?: { readonly state: NetworkState; readonly problems: readonly NetworkProblem[] };
+  /** Where this node serves the API to other machines: `HOST:PORT`, or `:PORT` at `nodeAddr`. */
+  readonly apiAddr?: string | undefined;
+  readonly state: 'inactive' | 'pending' | 'active' | 'error' | 'locked';
+  readonly role: NodeRole | undefined;
+  readonly error: string;
+  /** Limitations of this node that do not prevent membership. */
+  readonly warnings: readonly string[];
+  readonly managers: readonly { readonly nodeId: string; readonly addr: string }[];
+  readonly clusterId: string;
+  readonly hostname: string;
+  readonly version: string;
+  readonly os: string;
+  readonly architecture: string;
+  readonly kernel: string;
+  /** `1` or `2`. */
+  readonly cgroupVersion?: string;
+  readonly cpus: number;
+  readonly memoryBytes: number;
+  readonly dataDir: string;
+  readonly runtime: {
+    readonly name: string;
+    readonly version: string;
+    readonly snapshotter: string;
+    /** The programs or shims of `daemon --runtime`, by name. */
+    readonly named?: Readonly<Record<string, string>>;
+    /** The OCI runtime of services that name none. Absent: runc. */
+    readonly defaultRuntime?: string;
+    /** Version of runc. Absent: unknown. */
+    readonly runc?: string;
+    /** AppArmor confines the containers. */
+    readonly appArmor?: boolean;
+    /** A memory limit also limits swap. */
+    readonly swapLimit?: boolean;
+    /** The protections that could not be set up when the daemon started. */
+    readonly warnings?: readonly string[];
+  };
+  readonly containers: { readonly running: number; readonly stopped: number };
+  readonly registryMirrors: readonly string[];
+  readonly insecureRegistries: readonly string[];
+}
+
+/** The backup that a manager wrote before leaving its cluster. */
+export interface FinalBackup {
+  /** A path on that node. */
+  readonly file: string;
+  /** Decrypts the file. Returned here because no cluster remains to ask for it. */
+  readonly token: string;
+}

@@ -1,0 +1,27 @@
+/** What managers ask of a node, besides its tasks. */
+
+import type { VolumeFacts } from '../volume.ts';
+import type { ImageInventory } from './image.ts';
+
+export type VolumeQuestion =
+  | { readonly kind: 'listVolumes'; readonly withSizes: boolean }
+  | { readonly kind: 'removeVolume'; readonly name: string };
+
+export type ImageQuestion =
+  | { readonly kind: 'listImages' }
+  | { readonly kind: 'removeImages'; readonly names: readonly string[] };
+
+export type NodeRequest = VolumeQuestion | ImageQuestion;
+
+export interface NodeReply {
+  readonly volumes?: readonly VolumeFacts[];
+  /** False: it had no such volume. */
+  readonly removed?: boolean;
+  /** The images that it has, or has removed. */
+  readonly inventory?: ImageInventory;
+  /** Why it was not done. */
+  readonly error?: string;
+}
+
+/** How long the leader waits for a reply. A node needs this time to measure its volumes. */
+export const replyLimitMs = 20_000;

@@ -1,0 +1,175 @@
+/**
+ * Control messages on a stream between a manager and a node. Streams are separate from the session,
+ * so back-pressure never delays a heartbeat.
+ *
+ * Nodes have no server. The leader asks the node to dial the manager, and the node identifies the
+ * stream in `hello`. The manager then sends its request.
+ */
+import type { ByteStream } from '../../lib/byte-stream.ts';
+import type { LogRead } from '../log-read.ts';
+import type { NodeFacts, ProbeResult } from './doctor.ts';
+import type { NodeReply, NodeRequest } from './node-request.ts';
+import type { NodeUsage, UsageQuery } from './usage.ts';
+
+export interface TerminalSize {
+  readonly width: number;
+  readonly height: number;
+}
+
+/** A command in the container of a task. */
+export interface ExecRequest {
+  readonly kind: 'exec';
+  readonly taskId: string;
+  readonly args: readonly string[];
+  /** `K=V`, added to the container's own. */
+  readonly env: readonly string[];
+  /** Empty: the container's user. */
+  readonly user: string;
+  /** Empty: the container's working directory. */
+  readonly directory: string;
+  readonly privileged: boolean;
+  /** Allocates a TTY, which merges stdout and stderr. */
+  readonly terminal: boolean;
+  readonly size?: TerminalSize;
+  /** Attaches the client to stdin. Otherwise stdin is empty. */
+  readonly input: boolean;
+  /** False: the command's output is discarded. */
+  readonly output: boolean;
+}
+
+/** `cp`. The node answers with `pathStat`. A tar archive follows, and `exit` if all went well. */
+export interface CopyRequest {
+  readonly kind: 'copy';
+  readonly taskId: string;
+  /** `pack`: the node sends the archive of `path`. `unpack`: it receives one for that folder. */
+  readonly action: 'stat' | 'pack' | 'unpack';
+  /** Absolute. With `/` or `/.` at its end, a link stands for its folder. */
+  readonly path: string;
+  /** Unpacked files belong to the container's user, unless that is root. */
+  readonly givesToUser?: boolean;
+  /** Unpacking replaces no folder by something else, nor the reverse. */
+  readonly keepsTypes?: boolean;
+}
+
+export interface PathStat {
+  /** The raw `st_mode`. */
+  readonly mode: number;
+  readonly size: number;
+  /** Ms since the epoch. */
+  readonly changedAt: number;
+  /** Empty unless it is a link. */
+  readonly linkTarget: string;
+}
+
+/** One run of a health check. Times are ms since the epoch. */
+export interface HealthResult {
+  readonly startedAt: number;
+  readonly endedAt: number;
+  /** -1: it did not start, or took too long. */
+  readonly exitCode: number;
+  readonly output: string;
+}
+
+export interface HealthLog {
+  /** Failures in a row that count towards the retries. */
+  readonly failingStreak: number;
+  /** Oldest first. */
+  readonly results: readonly HealthResult[];
+}
+
+/** A process of a container, as its host sees it. */
+export interface ProcessInfo {
+  readonly pid: number;
+  readonly parentPid: number;
+  readonly uid: number;
+  /** Ms since the epoch. */
+  readonly startedAt: number;
+  readonly cpuMs: number;
+  readonly residentBytes: number;
+  readonly virtualBytes: number;
+  /** As `ps` shows it: `S`, `R` … */
+  readonly state: string;
+  readonly command: string;
+}
+
+/** A container's cumulative and current resource usage. */
+export interface Usage {
+  /** Ms since the epoch. */
+  readonly at: number;
+  readonly cpuNs: number;
+  /** The time of all the host's processors together, busy or idle. */
+  readonly hostCpuNs: number;
+  readonly hostCpus: number;
+  readonly memoryBytes: number;
+  /** Inactive page cache, which the kernel reclaims first. */
+  readonly inactiveFileBytes: number;
+  /** The host's memory where the container has no limit. */
+  readonly memoryLimitBytes: number;
+  readonly processes: number;
+  readonly readBytes: number;
+  readonly writtenBytes: number;
+  readonly receivedBytes: number;
+  readonly sentBytes: number;
+}
+
+/** Manager → node: a request first. */
+export type ToNode =
+  | ExecRequest
+  | CopyRequest
+  /** Answered with bytes: each `LogPart` is a line of JSON. Another one adds its reads. */
+  | { readonly kind: 'readLogs'; readonly reads: readonly LogRead[] }
+  /** Answered with `reply`. */
+  | { readonly kind: 'request'; readonly request: NodeRequest }
+  /** Answered with `health`. */
+  | { readonly kind: 'queryHealth'; readonly taskId: string }
+  /** Answered with `processes`. */
+  | { readonly kind: 'top'; readonly taskId: string }
+  /** Answered with `usage` each second. Another one replaces the list. */
+  | { readonly kind: 'stats'; readonly taskIds: readonly string[] }
+  /** Answered with `rates`. More of them may follow on the same stream. */
+  | { readonly kind: 'queryRates'; readonly query: UsageQuery }
+  /** Forwards bytes to a container port, even one bound to the container's loopback. */
+  | { readonly kind: 'forward'; readonly taskId: string; readonly port: number }
+  /** Answered with `facts`. The node then answers packets of these nodes until the stream ends. */
+  | { readonly kind: 'examine'; readonly nodeIds: readonly string[] }
+  /** After `examine`. Answered with `time`. */
+  | { readonly kind: 'queryTime' }
+  /** After `examine`. Answered with `probed`. Another one repeats only what has failed. */
+  | { readonly kind: 'probe'; readonly nodeIds: readonly string[]; readonly encryptedIds: readonly string[] }
+  | ({ readonly kind: 'resize' } & TerminalSize)
+  /** The client has left. The command keeps running, and nobody reads its output any more. */
+  | { readonly kind: 'detach' };
+
+/** Node → manager: `hello` first. */
+export type FromNode =
+  /** `refusal`: the node has reached its stream limit. It still serves logs and `request`. */
+  | { readonly kind: 'hello'; readonly id: string; readonly refusal?: string }
+  | { readonly kind: 'reply'; readonly reply: NodeReply }
+  | { readonly kind: 'started'; readonly pid: number }
+  | { readonly kind: 'exit'; readonly exitCode: number }
+  | { readonly kind: 'pathStat'; readonly stat: PathStat }
+  /** Without `log`: the node runs no health check in this container. */
+  | { readonly kind: 'health'; readonly log?: HealthLog }
+  | { readonly kind: 'processes'; readonly processes: readonly ProcessInfo[] }
+  /** By task. Null: its container does not run. */
+  | { readonly kind: 'usage'; readonly usages: Readonly<Record<string, Usage | null>> }
+  | { readonly kind: 'rates'; readonly usage: NodeUsage }
+  | { readonly kind: 'facts'; readonly facts: NodeFacts }
+  /** Ms since the epoch. */
+  | { readonly kind: 'time'; readonly now: number }
+  | { readonly kind: 'probed'; readonly result: ProbeResult }
+  /** The port of the container has accepted the connection. */
+  | { readonly kind: 'connected' };
+
+/** The manager's end. */
+export type NodeStream = ByteStream<ToNode, FromNode>;
+/** The node's end. */
+export type ManagerStream = ByteStream<FromNode, ToNode>;
+
+/** Streams that a node serves at a time, besides those for logs. */
+export const nodeStreamsMax = 64;
+export const nodeLogStreamsMax = 200;
+/** Processes of one container in one answer. */
+export const processesMax = 1_000;
+/** Results of a health check that a node keeps, as Docker does. */
+export const healthResultsMax = 5;

@@ -1,0 +1,21 @@
+/** Validates object names with Docker's rules and messages. */
+import { invalid } from '../../lib/errors.ts';
+
+const dnsName = /^[a-zA-Z0-9](?:[-_]*[A-Za-z0-9])*$/;
+const fileName = /^[a-zA-Z0-9](?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/;
+
+/** Services and networks. */
+export function checkName(name: string): void {
+  if (name === '') throw invalid('meta: name must be provided');
+  if (name.length > 63) throw invalid('name must be 63 characters or fewer');
+  if (!dnsName.test(name)) throw invalid('name must be valid as a DNS name component');
+}
+
+/** Secrets and configs. */
+export function checkFileName(name: string): void {
+  if (name.length === 0 || name.length > 64 || !fileName.test(name)) {
+    throw invalid(
+      'invalid name, only 64 [a-zA-Z0-9-_.] characters allowed, and the start and end character must be [a-zA-Z0-9]',
+    );
+  }
+}

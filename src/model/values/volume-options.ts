@@ -1,0 +1,125 @@
+/**
+ * Volumes of the driver `local`: their names, and `driver_opts`, with which the node mounts a file
+ * system instead of using a folder. Pure.
+ */
+import { invalid, unsupported } from '../../lib/errors.ts';
+import type { Labels, Mount } from '../spec.ts';
+
+export interface VolumeFileSystem {
+  readonly type: string;
+  readonly device: string;
+  /** Comma-separated, as `mount -o` accepts them. */
+  readonly options: string;
+}
+
+export function hasLocalDriver(volume: Mount['VolumeOptions']): boolean {
+  return ['', 'local'].includes(volume?.DriverConfig?.Name ?? '');
+}
+
+/** A volume that a plugin provides. Only the plugin knows what its options mean. */
+export interface VolumePlugin {
+  readonly driver: string;
+  readonly options: Labels;
+}
+
+/**
+ * Undefined for the driver `local`. Docker's `:latest` after the name of a driver means nothing.
+ */
+export function volumePlugin(volume: Mount['VolumeOptions']): VolumePlugin | undefined {
+  const { Name: name = '', Options: options = {} } = volume?.DriverConfig ?? {};
+  return hasLocalDriver(volume) ? undefined : { driver: name.replace(/:latest$/, ''), options };
+}
+
+/** Uses Docker's rule and message. */
+export function checkVolumeName(name: string): void {
+  if (name.length === 1) {
+    throw invalid('volume name is too short, names should be at least two alphanumeric characters');
+  }
+  if (/^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/.test(name)) return;
+  throw invalid(
+    `"${name}" includes invalid characters for a local volume name, only "[a-zA-Z0-9][a-zA-Z0-9_.-]" are allowed. If you intended to pass a host directory, use absolute path`,
+  );
+}
+
+/** Undefined for a plain folder, and for a plugin. Errors: `invalid`, `unimplemented`. */
+export function volumeFileSystem(volume: Mount['VolumeOptions']): VolumeFileSystem | undefined {
+  const { Options: given = {} } = volume?.DriverConfig ?? {};
+  if (!hasLocalDriver(volume) || Object.keys(given).length === 0) return undefined;
+  const { type = '', device = '', o: options = '', ...others } = given;
+  const [other] = Object.keys(others);
+  if (other === 'size') throw unsupported('a size limit of volumes is');
+  if (other !== undefined) throw invalid(`invalid option: "${other}"`);
+  if (type === '') throw invalid('missing required option: "type"');
+  if (device === '') throw invalid('missing required option: "device"');
+  const fileSystem = { type, device, options };
+  checkServer(fileSystem);
+  return fileSystem;
+}
+
+const isNfs = (type: string) => /^nfs4?$/.test(type);
+const isSmb = (type: string) => /^(cifs|smb3)$/.test(type);
+
+/** Checked here because the kernel would only report "invalid argument". */
+function checkServer(fileSystem: VolumeFileSystem): void {
+  const { type, device } = fileSystem;
+  if (isSmb(type) && /^\/\/[^/]*:\d+(\/|$)/.test(device)) {
+    throw invalid("port not allowed in CIFS device URL, include 'port' in 'o='");
+  }
+  if (serverPort(fileSystem) > 65_535) throw invalid('invalid port in o: use a number up to 65535');
+  if (!isNfs(type) || device.includes('{{')) return;
+  if (!device.includes(':/')) throw invalid(`the device of a volume of type ${type} is SERVER:/PATH, not "${device}"`);
+  if (serverOf(fileSystem) === undefined) {
+    throw invalid(`a volume of type ${type} needs its server: use the device SERVER${device}, or addr=SERVER in o`);
+  }
+}
+
+/** The file server's name or address. Undefined: a local file system, or no server given. */
+export function serverOf({ type, device, options }: VolumeFileSystem): string | undefined {
+  if (!isNfs(type) && !isSmb(type)) return undefined;
+  const [, given] = addressOption.exec(options) ?? [];
+  const [, host] = (isNfs(type) ? /^\[?([^\]]+?)\]?:\// : /^\/\/([^/]+)/).exec(device) ?? [];
+  return given || host;
+}
+
+const addressOption = /(?<=^|,)(?:addr|ip)=([^,]*)/;
+
+/** Adds the server's resolved address, because the kernel cannot resolve hostnames. */
+export function withAddress(fileSystem: VolumeFileSystem, address: string): VolumeFileSystem {
+  const { options } = fileSystem;
+  const own = `addr=${address}`;
+  if (addressOption.test(options)) return { ...fileSystem, options: options.replace(addressOption, own) };
+  return { ...fileSystem, options: options === '' ? own : `${options},${own}` };
+}
+
+/** The server's port, according to the type and mount options. */
+export function serverPort({ type, options }: VolumeFileSystem): number {
+  const given = /(?:^|,)port=(\d+)/.exec(options)?.[1];
+  return Number(given ?? (isNfs(type) ? 2049 : 445));
+}
+
+/**
+ * Redacts passwords and keys for display. A value may be quoted or contain spaces, and CIFS writes
+ * a comma in it as two.
+ */
+export function withoutPasswords(options: string): string {
+  return options.replace(/((?:pass|secret|token|key)\w{0,32})=(?:"[^"]*"|'[^']*')?(?:,,|[^,])*/gi, '$1=********');
+}
+
+/** Formats the file system in terms of `driver_opts`. */
+export function describeFileSystem({ type, device, options }: VolumeFileSystem): string {
+  return `type=${type}, device=${device}${options === '' ? '' : `, o=${withoutPasswords(options)}`}`;
+}
+
+/** `driver_opts` of any driver, for messages and lists. */
+export function shownOptions(options: Labels): Labels {
+  const shown = (key: string, text: string) =>
+    /pass|secret|token|key|credential/i.test(key)
+      ? '********'
+      : withoutPasswords(text).replace(/(:\/\/[^:/@]*):[^/@]*@/g, '$1:********@');
+  return Object.fromEntries(Object.entries(options).map(([key, text]) => [key, shown(key, text)]));
+}
+
+export function describePlugin({ driver, options }: VolumePlugin): string {
+  const pairs = Object.entries(shownOptions(options)).map(([key, text]) => `${key}=${text}`);
+  return [`driver=${driver}`, ...pairs.sort()].join(', ');
+}

@@ -1,0 +1,27 @@
+import { fstatSync, ftruncateSync } from 'node:fs';
+import type { Log } from '../../lib/log.ts';
+
+const linesPerCheck = 100;
+
+/** Truncates stderr above `bytesMax` if it is a file, because nothing rotates it. */
+export function boundedLog(log: Log, bytesMax: number): Log {
+  let lines = 0;
+  const truncateIfFull = () => {
+    if (++lines % linesPerCheck !== 1) return;
+    const stderr = fstatSync(2);
+    if (stderr.isFile() && stderr.size > bytesMax) ftruncateSync(2, 0);
+  };
+  const looking =
+    (write: Log['info']): Log['info'] =>
+    (message, fields) => {
+      truncateIfFull();
+      write(message, fields);
+    };
+  return {
+    debug: looking(log.debug),
+    info: looking(log.info),
+    warn: looking(log.warn),
+    error: looking(log.error),
+    part: (name) => boundedLog(log.part(name), bytesMax),
+  };
+}

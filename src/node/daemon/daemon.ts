@@ -1,0 +1,209 @@
+/**
+ * The daemon: real ports, one node, the HTTP API on a unix socket. Stops cleanly on SIGTERM and
+ * SIGINT. Stops at once, with the reason, when its in-memory state may be corrupt (`bugs.ts`).
+ */
+
+import { existsSync } from 'node:fs';
+import { chmod } from 'node:fs/promises';
+import { arch, cpus, release, totalmem } from 'node:os';
+import { dirname, join } from 'node:path';
+import { apiLabel, assertUnused, createApi, listen, RemoteListener } from '../../api/index.ts';
+import { makeFolder } from '../../lib/atomic-file.ts';
+import { deferred } from '../../lib/deferred.ts';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import { version } from '../../lib/installation.ts';
+import type { Log } from '../../lib/log.ts';
+import { realClock, realRandom, terminalLog } from '../../lib/real.ts';
+import { MetricsServer } from '../../metrics/server.ts';
+import type { NodeInfo } from '../../model/messages/control.ts';
+import { parseRegistryAuth } from '../../model/registry-auth.ts';
+import { createExaminer } from '../../worker/agent/host-examiner.ts';
+import { createFileTaskDb } from '../../worker/agent/task-db-file.ts';
+import { ApiRelay } from '../../worker/containerd/api-relay.ts';
+import { type ContainerdExecutor, createContainerdExecutor } from '../../worker/containerd/executor.ts';
+import { createNetworkDriver } from '../../worker/network/driver.ts';
+import type { NetworkDriver } from '../../worker/network/network-driver.ts';
+import { checkPrograms } from '../../worker/system/programs.ts';
+import { type DaemonOptions, optionWarnings } from '../daemon-options.ts';
+import { ClusterNode } from '../member/cluster-node.ts';
+import { explainDisk } from '../recovery/disk-errors.ts';
+import { apiIdentity, apiNames, shownApiAddr } from './api-identity.ts';
+import { boundedLog } from './bounded-log.ts';
+import { handleBugs } from './bugs.ts';
+import { openDataDir } from './data-dir.ts';
+import { haltAlone } from './halt.ts';
+import { listenOptionally } from './optional-listener.ts';
+import { type Parts, runParts } from './parts.ts';
+import { notifyReady, warnOfPrivateMounts } from './systemd.ts';
+
+/**
+ * Limits the log file of a daemon started by `init` or `join`. Otherwise the init system manages
+ * the log.
+ */
+const logBytesMax = 64 * 1024 * 1024;
+
+/**
+ * Resolves when the daemon has stopped. Errors: `permission_denied` (not root),
+ * `failed_precondition` (containerd, address, socket, data directory in use), and whatever else
+ * keeps it from starting; everything already started is then stopped. `halts`: see `halt.ts`.
+ */
+export async function runDaemon(options: DaemonOptions, { halts = false } = {}): Promise<void> {
+  const log = boundedLog(terminalLog(new Set(options.trace)), logBytesMax);
+  if (process.getuid?.() !== 0) {
+    throw new ClusterError(
+      'permission_denied',
+      'the daemon has to run as root: it makes containers and networks (try sudo)',
+    );
+  }
+  const ended = deferred<Error | undefined>();
+  watchProcess(ended.resolve, log);
+  await runParts((parts) => startParts(options, { parts, log, halts, end: ended.resolve }), {
+    ended: ended.promise,
+    clock: realClock,
+    log,
+  }).catch((error: unknown) => Promise.reject(explainDisk(error, options.dataDir)));
+}
+
+interface Start {
+  readonly parts: Parts;
+  readonly log: Log;
+  readonly halts: boolean;
+  readonly end: (failure: Error | undefined) => void;
+}
+
+async function startParts(options: DaemonOptions, { parts, log, halts, end }: Start): Promise<void> {
+  await assertUnused(options.socket); // before anything is touched that the other one uses
+  await makeFolder(options.dataDir, 0o711);
+  parts.add(await openDataDir(options.dataDir));
+  for (const line of checkPrograms({ hasContainerd: existsSync(options.containerd) })) log.warn(line);
+  for (const line of optionWarnings(options)) log.warn(line);
+  await warnOfPrivateMounts(log);
+  await makeFolder(dirname(options.socket));
+  const workerDir = join(options.dataDir, 'worker');
+  await makeFolder(workerDir);
+  await chmod(workerDir, 0o700); // below are setuid files of containers
+
+  const network = createNetworkDriver({
+    stateDir: join(options.dataDir, 'network'),
+    prefix: options.containerdNamespace,
+    clock: realClock,
+    random: realRandom,
+    log: log.part('network'),
+    processOf: (taskId) => runtime.processOf(taskId),
+  });
+  parts.add(() => network.close());
+  const apiRelay = new ApiRelay(join(workerDir, 'api'), options.socket);
+  await apiRelay.adopt();
+  const runtime = openRuntime(options, { network, apiRelay }, log);
+  parts.add(() => runtime.close());
+  const isolation = await runtime.isolation();
+  log.info('containers are isolated by', isolation);
+  const facts = { version: await runtime.probe(), snapshotter: await runtime.snapshotter(), ...isolation };
+  await network.start();
+  if (halts) return haltAlone(runtime, options.dataDir, log).then(() => end(undefined));
+  const node = new ClusterNode({
+    dataDir: options.dataDir,
+    listenAddr: options.listenAddr,
+    advertiseAddr: options.advertiseAddr,
+    clock: realClock,
+    random: realRandom,
+    log,
+    worker: {
+      executor: runtime,
+      network,
+      examiner: createExaminer({
+        dataDir: options.dataDir,
+        prefix: options.containerdNamespace,
+        network,
+        clock: realClock,
+      }),
+      openTaskDb: () => createFileTaskDb({ path: join(options.dataDir, 'tasks') }),
+    },
+    machine: machineFacts(options, facts),
+    resolveImage: (reference, auth) => runtime.resolveImage(reference, parseRegistryAuth(auth ?? '')),
+    login: (host, auth) => runtime.login(host, parseRegistryAuth(auth) ?? {}),
+    onFatal: end,
+  });
+  const api = createApi({ node, clock: realClock, log: log.part('api'), version });
+  parts.add(() => api.close());
+  parts.add(() => node.stop());
+  await node.start();
+  await serve(options, { node, api, meter: runtime.meter, parts, log });
+}
+
+interface Served extends Pick<Start, 'parts' | 'log'> {
+  readonly node: ClusterNode;
+  readonly api: ReturnType<typeof createApi>;
+  readonly meter: ContainerdExecutor['meter'];
+}
+
+/** The socket comes last: whoever finds it may use everything. */
+async function serve(options: DaemonOptions, { node, api, meter, parts, log }: Served): Promise<void> {
+  const optional = { isMember: node.info().state !== 'inactive', clock: realClock, log };
+  if (options.apiAddr !== undefined) {
+    const identity = apiIdentity({ node, clock: realClock, names: () => apiNames(options) });
+    const remote = () => new RemoteListener({ app: api, node, clock: realClock, identity });
+    parts.add(await listenOptionally(options.apiAddr, remote, optional));
+  }
+  if (options.metricsAddr !== undefined) {
+    const metrics = () => new MetricsServer({ node, meter, clock: realClock });
+    parts.add(await listenOptionally(options.metricsAddr, metrics, optional));
+  }
+  await listen(api, options.socket);
+  log.info('ready', { socket: options.socket, state: node.info().state });
+  await notifyReady(log);
+}
+
+function openRuntime(
+  options: DaemonOptions,
+  parts: { readonly network: NetworkDriver; readonly apiRelay: ApiRelay },
+  log: Log,
+): ContainerdExecutor {
+  const apiAddr = shownApiAddr(options);
+  return createContainerdExecutor({
+    address: options.containerd,
+    namespace: options.containerdNamespace,
+    stateDir: join(options.dataDir, 'worker'),
+    ...parts,
+    clock: realClock,
+    random: realRandom,
+    log: log.part('containerd'),
+    hostname: options.hostname,
+    mirrors: options.registryMirrors,
+    insecureRegistries: options.insecureRegistries,
+    engineLabels: { ...options.labels, ...defined({ [apiLabel]: apiAddr }) },
+    genericResources: options.genericResources,
+    allows: options.allows,
+    runtimes: options.runtimes,
+    version,
+    ...defined({ snapshotter: options.snapshotter, bootId: options.bootId, cgroupParent: options.cgroupParent }),
+  });
+}
+
+function machineFacts(options: DaemonOptions, runtime: Omit<NodeInfo['runtime'], 'name'>) {
+  return {
+    hostname: options.hostname,
+    apiAddr: shownApiAddr(options),
+    version,
+    os: 'linux',
+    architecture: { x64: 'x86_64', arm64: 'aarch64' }[arch() as string] ?? arch(),
+    kernel: release(),
+    cgroupVersion: existsSync('/sys/fs/cgroup/cgroup.controllers') ? '2' : '1',
+    cpus: cpus().length,
+    memoryBytes: totalmem(),
+    dataDir: options.dataDir,
+    runtime: { name: 'containerd', named: options.runtimes, ...runtime },
+    registryMirrors: options.registryMirrors,
+    insecureRegistries: options.insecureRegistries,
+  };
+}
+
+/** Signals end the daemon cleanly; a bug ends it with the reason. */
+function watchProcess(end: (failure: Error | undefined) => void, log: Log): void {
+  process.on('SIGTERM', () => end(undefined));
+  process.on('SIGINT', () => end(undefined));
+  const stop = handleBugs(log, end);
+  process.on('uncaughtException', stop);
+  process.on('unhandledRejection', stop);
+}

@@ -1,0 +1,16 @@
+/** `tscluster daemon --halt` when no daemon runs: this process stops the containers. */
+import { join } from 'node:path';
+import type { Log } from '../../lib/log.ts';
+import { realClock, realRandom } from '../../lib/real.ts';
+import { NodeTasks } from '../../worker/agent/node-tasks.ts';
+import { createFileTaskDb } from '../../worker/agent/task-db-file.ts';
+import type { Executor } from '../../worker/executor/port.ts';
+
+/** Tells no manager: they already count from the daemon's end. */
+export async function haltAlone(executor: Executor, dataDir: string, log: Log): Promise<void> {
+  const db = createFileTaskDb({ path: join(dataDir, 'tasks') });
+  const reporter = { has: () => false, put: () => {}, forget: () => {} };
+  const tasks = new NodeTasks({ executor, db, reporter, clock: realClock, random: realRandom, log });
+  await tasks.resume({ halts: true });
+  await tasks.halt().finally(() => tasks.close());
+}

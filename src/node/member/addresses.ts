@@ -1,0 +1,162 @@
+/**
+ * The addresses of a node: which ones the flags of `init`, `join` and `restore` mean, which ones
+ * can never work, and which ones the user should look at again. Pure.
+ */
+import { invalid } from '../../lib/errors.ts';
+import { quote } from '../../lib/text.ts';
+import type { AddressRequest } from '../../model/messages/control.ts';
+import { addressAt, canonicalAddress, contains, parseAddress, parseBlock, rangeOf } from '../../model/values/ip.ts';
+import { type HostAddress, hostOf, isReachable, joinAddress, listenAddress, portOf } from './system.ts';
+
+type Kind = 'advertise' | 'data path';
+
+const flags = { advertise: '--advertise-addr', 'data path': '--data-path-addr' } as const;
+/** A host with many interfaces would fill the screen. */
+const listedMax = 8;
+
+/**
+ * The addresses to store: `ip:port` twice, and the data path's IP if there is one. Errors:
+ * `invalid`.
+ */
+export function nodeAddresses(
+  request: AddressRequest,
+  settings: AddressRequest,
+  host: readonly HostAddress[],
+): AddressRequest {
+  // Docker's client always sends its default listen address, so prefer the daemon's setting to
+  // that.
+  const listen = ['', '0.0.0.0:2377'].includes(request.listenAddr) ? settings.listenAddr : request.listenAddr;
+  const advertiseAddr = advertiseAddress(request.advertiseAddr || settings.advertiseAddr, listen, host);
+  const bound = listenAddress(listen);
+  // 0.0.0.0 takes no IPv6 connections; :: takes both kinds.
+  const listenAddr = advertiseAddr.startsWith('[') ? bound.replace(/^0\.0\.0\.0:/, '[::]:') : bound;
+  return { listenAddr, advertiseAddr, ...dataPathOf(request, host) };
+}
+
+/** Empty if the request names no data path. Errors: `invalid`. */
+export function dataPathOf(
+  { dataPathAddr = '' }: AddressRequest,
+  host: readonly HostAddress[],
+): { readonly dataPathAddr?: string } {
+  if (dataPathAddr === '') return {};
+  if (portOf(dataPathAddr) !== undefined && !host.some(({ name }) => name === dataPathAddr))
+    throw invalid(
+      `data path address ${quote(dataPathAddr)} must not have a port: all nodes use the one of "init --data-path-port"`,
+    );
+  return { dataPathAddr: resolve('data path', dataPathAddr.replace(/^\[(.*)\]$/, '$1'), host) };
+}
+
+function advertiseAddress(advertise: string, listen: string, host: readonly HostAddress[]): string {
+  const port = portOf(advertise) ?? portOf(listen) ?? 2377;
+  if (port < 1 || port > 65_535) throw invalid(`the port to advertise must be between 1 and 65535: ${port}`);
+  const named = hostOf(advertise) || (isWildcard(hostOf(listen)) ? '' : hostOf(listen));
+  return joinAddress(named === '' ? onlyAddress(host) : resolve('advertise', named, host), port);
+}
+
+/** Errors: `invalid`, with Docker's messages. */
+function onlyAddress(host: readonly HostAddress[]): string {
+  const candidates = host.filter((one) => isReachable(one) && isIpv4(one));
+  const [only, ...others] = candidates;
+  if (only === undefined) throw invalid('could not choose an IP address to advertise since this system has none');
+  if (others.length === 0) return only.address;
+  const list = candidates.map(({ address, name }) => `${address} on interface ${name}`).join(' and ');
+  throw invalid(`could not choose an IP address to advertise since this system has multiple addresses (${list})`);
+}
+
+/** An interface stands for its first IPv4 address, else for its first IPv6 address. */
+function resolve(kind: Kind, named: string, host: readonly HostAddress[]): string {
+  const ofInterface = host.filter(({ name }) => name === named);
+  const address = (ofInterface.find(isIpv4) ?? ofInterface[0])?.address ?? named;
+  const fault = faultOf(address, host);
+  if (fault === undefined) return canonicalAddress(address);
+  throw invalid(
+    `${kind} address must be a non-zero IP address or network interface: ${quote(named)} is ${fault}. ${listed(host)}`,
+  );
+}
+
+/** Why no other node can ever reach this one at `address`. */
+function faultOf(address: string, host: readonly HostAddress[]): string | undefined {
+  const parsed = parseAddress(address);
+  if (parsed === undefined) return 'neither an IP address nor an interface that is up and has one';
+  if (host.some((own) => own.address === address)) return undefined;
+  const range = rangeOf(address);
+  if (range === 'unspecified') return 'the address of no host';
+  if (range === 'multicast' || range === 'broadcast') return `a ${range} address`;
+  if (range === 'ipv4Mapped') return 'an IPv4 address written as an IPv6 one';
+  if (range === 'linkLocal' && parsed.family === 6) return 'a link-local address';
+  const network = host.find(({ cidr }) => broadcastOf(cidr) === address);
+  return network && `the broadcast address of interface ${network.name}`;
+}
+
+function broadcastOf(cidr: string): string | undefined {
+  const block = parseBlock(cidr);
+  return block?.family === 4 && block.prefix < 31 ? addressAt(block, block.size - 1n) : undefined;
+}
+
+/** Where a manager reaches itself. Many routers do not pass its advertised address back to it. */
+export function localAddress(listenAddr: string): string {
+  return isWildcard(hostOf(listenAddr)) ? `127.0.0.1:${portOf(listenAddr)}` : listenAddr;
+}
+
+export interface Doubt {
+  readonly message: string;
+  /** False: a set-up that works may look like this, one with NAT for instance. */
+  readonly isLikelyWrong: boolean;
+}
+
+/** What may be wrong with the addresses of a node on a host that has the addresses `host`. */
+export function addressDoubts(addresses: AddressRequest, host: readonly HostAddress[]): readonly Doubt[] {
+  const { listenAddr, advertiseAddr, dataPathAddr } = addresses;
+  const advertised = doubtOf('advertise', hostOf(advertiseAddr), host) ?? listenDoubt(listenAddr, advertiseAddr);
+  const dataPath = dataPathAddr === undefined ? undefined : doubtOf('data path', dataPathAddr, host);
+  return [advertised, dataPath].filter((doubt) => doubt !== undefined);
+}
+
+function doubtOf(kind: Kind, address: string, host: readonly HostAddress[]): Doubt | undefined {
+  const subject = `the ${kind} address ${address}`;
+  if (rangeOf(address) === 'loopback')
+    return { message: `${subject} is a loopback address: other machines cannot reach this node`, isLikelyWrong: false };
+  if (host.some((own) => own.address === address)) return undefined;
+  const near = host.find(({ cidr }) => {
+    const block = parseBlock(cidr);
+    return block !== undefined && contains(block, address);
+  });
+  const cause =
+    near === undefined
+      ? 'That is right only behind NAT, where a router passes it on to this host'
+      : `It is in the network of interface ${near.name}, so it is probably mistyped or outdated`;
+  const remedy = `To change it, ${remedyFor(kind, `${flags[kind]} ${near?.address ?? 'ADDRESS'}`)}`;
+  return {
+    message: `${subject} is not an address of this host. ${cause}. ${listed(host)}. ${remedy}`,
+    isLikelyWrong: near !== undefined,
+  };
+}
+
+function remedyFor(kind: Kind, flag: string): string {
+  return kind === 'data path'
+    ? `run the join command here with ${flag}`
+    : `run "tscluster init --force-new-cluster ${flag}" if this is the only manager; else leave, and join again with that flag`;
+}
+
+function listenDoubt(listenAddr: string, advertiseAddr: string): Doubt | undefined {
+  const isHeard = isWildcard(hostOf(listenAddr)) || hostOf(listenAddr) === hostOf(advertiseAddr);
+  if (isHeard && portOf(listenAddr) === portOf(advertiseAddr)) return undefined;
+  return {
+    message: `this node advertises ${advertiseAddr}, but as a manager it listens on ${listenAddr}: unless something forwards the one to the other, give --listen-addr the same address and port`,
+    isLikelyWrong: false,
+  };
+}
+
+function listed(host: readonly HostAddress[]): string {
+  const all = host.filter(isReachable).map(({ address, name }) => `${address} (${name})`);
+  const rest = all.length > listedMax ? ` and ${all.length - listedMax} more` : '';
+  return `This host has ${all.slice(0, listedMax).join(', ') || 'no address'}${rest}`;
+}
+
+function isWildcard(host: string): boolean {
+  return ['', '0.0.0.0', '::'].includes(host);
+}
+
+function isIpv4({ address }: HostAddress): boolean {
+  return !address.includes(':');
+}

@@ -1,0 +1,317 @@
+/**
+ * This process as a node: outside a cluster, or a member of one. It answers what the HTTP API asks
+ * of the process itself, and makes and ends the membership at `init`, `join`, `leave` and `unlock`.
+ */
+import { X509Certificate } from 'node:crypto';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { availabilityOf } from '../../manager/ca/ca.ts';
+import { type HostNetwork, planAddresses } from '../../model/address-plan.ts';
+import type {
+  AddressRequest,
+  FinalBackup,
+  InitRequest,
+  JoinRequest,
+  ManagerBackend,
+  NodeBackend,
+  NodeInfo,
+  ResolvedImage,
+} from '../../model/messages/control.ts';
+import { unlockIdentity } from '../../pki/autolock.ts';
+import { openBackup } from '../../pki/backup.ts';
+import { createRequest, generateKey } from '../../pki/certificate.ts';
+import { certificatesIn, isTrusted } from '../../pki/facts.ts';
+import { IdentityStore, lostIdentityAdvice } from '../../pki/identity-store.ts';
+import { caDigest, parseJoinToken } from '../../pki/join-token.ts';
+import type { StoredIdentity } from '../../pki/stored-identity.ts';
+import { GrpcDialer } from '../../rpc/client.ts';
+import type { AgentActivity } from '../../worker/agent/agent.ts';
+import { aloneIdentity, refuseLiveCluster, restoredManager } from '../recovery/recovery.ts';
+import { dataPathOf, nodeAddresses } from './addresses.ts';
+import { admission, withdraw } from './admission.ts';
+import { newCluster } from './founding.ts';
+import { type Bootstrap, raftPath, removeRaftFiles } from './manager-role.ts';
+import { MemberIdentity } from './member-identity.ts';
+import { lockedMessage, type MemberInfo, Membership, type MembershipOptions, noMember } from './membership.ts';
+import { refused } from './refusals.ts';
+import { assertFree, hostAddresses, hostRoutes, interfaceAddresses, remoteAddress } from './system.ts';
+
+export interface ClusterNodeOptions extends MembershipOptions {
+  readonly listenAddr: string;
+  readonly advertiseAddr: string;
+  /** Facts of the machine that do not change. */
+  readonly machine: Omit<NodeInfo, keyof MemberInfo | 'state'>;
+  readonly resolveImage: (reference: string, auth: string | undefined) => Promise<ResolvedImage>;
+  readonly login: (host: string, auth: string) => Promise<void>;
+}
+
+export class ClusterNode implements NodeBackend {
+  readonly #options: ClusterNodeOptions;
+  readonly #identities: IdentityStore;
+  #member: Membership | undefined;
+  /** An `init`, `join`, `leave` or `unlock` is under way. */
+  #isBusy = false;
+  /** The membership has stopped, and its containers still run. */
+  #isStopped = false;
+
+  constructor(options: ClusterNodeOptions) {
+    this.#options = options;
+    this.#identities = new IdentityStore(join(options.dataDir, 'identity.json'));
+  }
+
+  /** Resumes the membership stored on disk, if any. */
+  async start(): Promise<void> {
+    const identity = await this.#identities.load();
+    if (identity === undefined) return;
+    if (!isTrusted(identity.certPem, identity.caPem, expiryOf(identity) - 1)) {
+      throw new ClusterError(
+        'failed_precondition',
+        `the certificate in ${this.#options.dataDir} is not of its own root: ${lostIdentityAdvice}`,
+      );
+    }
+    await this.#run(identity, { isNew: false });
+  }
+
+  /** Transfers leadership and ends the agent's session. Containers keep running. */
+  async stop(): Promise<void> {
+    const member = this.#member;
+    this.#member = undefined;
+    this.#isStopped ||= member !== undefined;
+    await member?.stop();
+  }
+
+  /**
+   * Stops the containers, because the host shuts down. A manager goes on until `stop`. Errors:
+   * `unavailable` while no agent has the containers.
+   */
+  async halt(): Promise<void> {
+    if (this.#isBusy) throw refused('busy');
+    if (this.#isStopped) throw refused('stopping');
+    await this.#member?.halt();
+  }
+
+  manager(): ManagerBackend | undefined {
+    return this.#member?.manager?.backend;
+  }
+
+  agent(): AgentActivity | undefined {
+    return this.#member?.agent;
+  }
+
+  info(): NodeInfo {
+    const member = this.#member?.info() ?? noMember;
+    return { ...this.#options.machine, ...member, state: member.error === '' ? this.#state() : 'error' };
+  }
+
+  #state(): NodeInfo['state'] {
+    if (this.#member === undefined) return this.#isBusy ? 'pending' : 'inactive';
+    return this.#member.identity.membership === 'locked' ? 'locked' : 'active';
+  }
+
+  resolveImage(reference: string, auth: string | undefined): Promise<ResolvedImage> {
+    return this.#options.resolveImage(reference, auth);
+  }
+
+  login(host: string, auth: string): Promise<void> {
+    return this.#options.login(host, auth);
+  }
+
+  async init(request: InitRequest): Promise<{ nodeId: string }> {
+    this.#assertNoMember();
+    return this.#exclusively(async () => {
+      const { clock, random } = this.#options;
+      const addresses = nodeAddresses(request, this.#options, interfaceAddresses());
+      const network = planAddresses(request.network ?? {}, hostAddresses(), await knownRoutes(this.#options));
+      const { nodeId, identity, bootstrap } = newCluster(request, { clock, random, addresses, network });
+      await this.#forget();
+      await this.#begin(identity, { isAlone: true, bootstrap });
+      return { nodeId };
+    });
+  }
+
+  async join(request: JoinRequest): Promise<{ nodeId: string }> {
+    const member = this.#member;
+    if (member === undefined || this.#isBusy) return this.#exclusively(() => this.#join(request));
+    // Users repeat `join` after a reboot, when the managers' addresses have changed, or to
+    // change the data path.
+    const { membership, current, subject } = member.identity;
+    if (membership !== 'member') throw new ClusterError('unavailable', member.info().error || lockedMessage);
+    const { caDigest: digest } = parseJoinToken(request.joinToken);
+    if (!certificatesIn(current.caPem).some((root) => caDigest(root) === digest)) this.#assertNoMember();
+    const { dataPathAddr } = dataPathOf(request, interfaceAddresses());
+    await member.lookFor(request.remoteAddrs.map(remoteAddress));
+    if (dataPathAddr !== undefined) await member.useDataPath(dataPathAddr);
+    return { nodeId: subject.nodeId };
+  }
+
+  async recover(request: AddressRequest): Promise<{ nodeId: string }> {
+    const member = this.#member;
+    if (member === undefined) throw refused('notMember');
+    if (member.identity.membership === 'locked') throw new ClusterError('unavailable', lockedMessage);
+    if (member.manager === undefined) throw refused('recoverNeedsManager');
+    const { refusal, managers } = await member.manager.backend.surveyRecovery();
+    // A sole manager may always recover: that is how it changes its address.
+    if (refusal !== '' && managers.length > 1) throw new ClusterError('failed_precondition', refusal);
+    return this.#exclusively(async () => {
+      // The node may have left or been demoted during the survey.
+      if (member !== this.#member) throw refused('notMember');
+      const host = interfaceAddresses();
+      const addresses =
+        request.advertiseAddr === '' ? dataPathOf(request, host) : nodeAddresses(request, this.#options, host);
+      await member.stop();
+      const known = member.identity.current;
+      const next = { ...known, ...addresses };
+      try {
+        if (known.raft === undefined) throw refused('recoverNeedsManager');
+        // The new address is saved before it is used, so a wrong one would stop every later start.
+        if (next.listenAddr !== known.listenAddr) await assertFree(next.listenAddr);
+      } catch (error) {
+        await this.#run(known, { isNew: false });
+        throw error;
+      }
+      await this.#run(aloneIdentity(next, this.#options.clock.now()), { isNew: true });
+      return { nodeId: member.identity.subject.nodeId };
+    });
+  }
+
+  async restore({
+    file,
+    secret,
+    ...request
+  }: AddressRequest & { readonly file: Uint8Array; readonly secret: string }): Promise<{ nodeId: string }> {
+    this.#assertNoMember();
+    return this.#exclusively(async () => {
+      const { clock, random, dataDir, route } = this.#options;
+      const backup = openBackup(file, secret);
+      const addresses = nodeAddresses(request, this.#options, interfaceAddresses());
+      await assertFree(addresses.listenAddr);
+      await this.#forget();
+      const directory = raftPath(dataDir);
+      const { nodeId, identity, nodes } = await restoredManager(backup, { clock, random, addresses, directory });
+      await refuseLiveCluster(nodes, new GrpcDialer(identity, clock, route));
+      await this.#begin(identity, { isAlone: true });
+      return { nodeId };
+    });
+  }
+
+  async leave(force: boolean): Promise<FinalBackup | undefined> {
+    const member = this.#member;
+    if (member === undefined) throw refused('notMember');
+    if (this.#isBusy) throw refused('busy');
+    if (member.identity.membership === 'locked' && !force) throw refused('lockedLeaveNeedsForce');
+    if (member.manager !== undefined && !force) throw refused('leaveNeedsForce');
+    // Exclusive, or the cleanup could delete the identity of a concurrent `init` or `join`.
+    return this.#exclusively(async () => {
+      const backup = await member.finalBackup();
+      this.#member = undefined;
+      await member.leave().finally(() => this.#forget());
+      return backup;
+    });
+  }
+
+  /**
+   * Starts a locked manager. Its agent starts again, as in a new process: containers notice
+   * nothing.
+   */
+  async unlock(key: string): Promise<void> {
+    const member = this.#member;
+    if (member === undefined) throw refused('notMember');
+    if (member.identity.subject.role === 'worker') throw refused('workerOnly');
+    if (member.identity.membership !== 'locked') throw new ClusterError('conflict', 'swarm is not locked');
+    await this.#exclusively(async () => {
+      const locked = member.identity.current;
+      const identity = unlockIdentity(locked, key);
+      try {
+        await member.stop();
+        await this.#run(identity, { isNew: false });
+      } catch (error) {
+        await this.stop();
+        await this.#run(locked, { isNew: false });
+        throw error;
+      }
+    });
+  }
+
+  async #join(request: JoinRequest): Promise<{ nodeId: string }> {
+    const addresses = nodeAddresses(request, this.#options, interfaceAddresses());
+    const token = parseJoinToken(request.joinToken);
+    if (request.remoteAddrs.length === 0)
+      throw new ClusterError('invalid', 'at least one RemoteAddr is required to join');
+    availabilityOf(request.availability);
+    const keyPem = generateKey();
+    const { issued, remote } = await admission(request, {
+      csrPem: createRequest(keyPem),
+      token,
+      clock: this.#options.clock,
+      route: this.#options.route,
+    });
+    const { nodeId, caPem, certPem } = issued;
+    const managers = [{ nodeId: '', addr: remote }];
+    await this.#forget();
+    await this.#begin({ format: 1, caPem, certPem, keyPem, ...addresses, managers }, { isAlone: false });
+    return { nodeId };
+  }
+
+  /** Starts a new membership, and rolls it back completely on failure. */
+  async #begin(
+    identity: StoredIdentity,
+    { isAlone, bootstrap }: { readonly isAlone: boolean; readonly bootstrap?: Bootstrap },
+  ): Promise<void> {
+    try {
+      await this.#run(identity, { isNew: true, ...defined({ bootstrap }) });
+    } catch (error) {
+      // A group of two could not remove the second voter once it is gone.
+      if (!isAlone) await this.#member?.manager?.leave();
+      await this.stop();
+      if (!isAlone) await withdraw(identity, this.#options);
+      await this.#forget();
+      throw error;
+    }
+  }
+
+  async #run(identity: StoredIdentity, options: Parameters<Membership['start']>[0]): Promise<void> {
+    const member = new Membership(this.#options, new MemberIdentity(this.#identities, identity));
+    this.#member = member;
+    this.#isStopped = false;
+    await member.start(options);
+  }
+
+  /** Removes what makes this node a member. Images, volumes and logs stay. */
+  async #forget(): Promise<void> {
+    this.#isStopped = false;
+    await this.#identities.remove();
+    await removeRaftFiles(this.#options.dataDir);
+    await rm(join(this.#options.dataDir, 'tasks'), { recursive: true, force: true });
+  }
+
+  #assertNoMember(): void {
+    if (this.#member !== undefined) throw refused('alreadyMember');
+  }
+
+  async #exclusively<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#isBusy) throw refused('busy');
+    this.#isBusy = true;
+    try {
+      return await work();
+    } finally {
+      this.#isBusy = false;
+    }
+  }
+}
+
+/** Ms since the epoch. */
+function expiryOf(identity: StoredIdentity): number {
+  return Date.parse(new X509Certificate(identity.certPem).validTo);
+}
+
+/** The host's routes. Empty on failure: directly attached networks are known anyway. */
+async function knownRoutes({ log }: ClusterNodeOptions): Promise<readonly HostNetwork[]> {
+  try {
+    return await hostRoutes();
+  } catch (error) {
+    log.warn('asking for the routes of this host', { reason: messageOf(error) });
+    return [];
+  }
+}

@@ -1,0 +1,370 @@
+/**
+ * The manager half of this process: store, Raft member on disk, node-to-node server, and the
+ * manager composed of them.
+ */
+
+import { join } from 'node:path';
+import { GrpcTransport, raftService } from 'raft-ts/grpc';
+import { removeKeyFiles } from '../../legacy/files.ts';
+import { type Clock, deadline, sleep } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
+import type { Log } from '../../lib/log.ts';
+import type { Random } from '../../lib/random.ts';
+import { signNode } from '../../manager/ca/ca.ts';
+import { callerRoleOf } from '../../manager/caller-role.ts';
+import { EventLog } from '../../manager/events/log.ts';
+import { Manager, peersOf } from '../../manager/manager.ts';
+import { MembershipGuard } from '../../manager/raft/guard.ts';
+import { RaftMember } from '../../manager/raft/member.ts';
+import { raftRuntime } from '../../manager/raft/runtime.ts';
+import { openRaftStorage, type RaftStorage } from '../../manager/raft/storage.ts';
+import type { Store } from '../../manager/store/port.ts';
+import { MemoryStore } from '../../manager/store/store.ts';
+import type { ManagerPeer } from '../../model/messages/assignment.ts';
+import type { ManagerBackend } from '../../model/messages/control.ts';
+import type { Cluster } from '../../model/objects.ts';
+import { certificatesIn } from '../../pki/facts.ts';
+import type { DataKey } from '../../pki/sealer.ts';
+import type { StoredIdentity } from '../../pki/stored-identity.ts';
+import type { GrpcDialer } from '../../rpc/client.ts';
+import { clientCredentials, managerServerName } from '../../rpc/credentials.ts';
+import type { Group, IssuedCertificate, Route } from '../../rpc/port.ts';
+import { raftDialer } from '../../rpc/raft-socket.ts';
+import { RpcServer } from '../../rpc/server.ts';
+import { messageBytesMax } from '../../rpc/services.ts';
+import { recordRecovery } from '../recovery/recovery.ts';
+import { eventFiles } from './event-files.ts';
+
+export interface LocalManagerOptions {
+  readonly dataDir: string;
+  readonly identity: StoredIdentity;
+  readonly raft: NonNullable<StoredIdentity['raft']>;
+  readonly nodeId: string;
+  readonly clusterId: string;
+  readonly dialer: GrpcDialer;
+  readonly route?: Route;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  readonly bootstrap?: (store: Store) => Promise<void>;
+  readonly onLaterGroup: (group: Group) => void;
+  readonly onFatal: (error: Error) => void;
+  /** This node's manager has lost the leadership. */
+  readonly onDeposed: () => void;
+  /**
+   * The group removed this member while it was offline. It must rejoin with a new Raft id and an
+   * empty log.
+   */
+  readonly onObsolete: (self: LocalManager) => void;
+}
+
+/** How long a leaving manager retries its removal from the Raft group. */
+const leaveLimitMs = 5_000;
+const leaveRetryMs = 250;
+/** How long leader-only work under way may take when this manager stops. */
+const handOverLimitMs = 500;
+
+export class LocalManager {
+  readonly backend: ManagerBackend;
+  readonly #options: LocalManagerOptions;
+  readonly #manager: Manager;
+  readonly #raft: RaftMember;
+  readonly #storage: RaftStorage;
+  readonly #server: RpcServer;
+  readonly #transport: GrpcTransport;
+  readonly #guard: MembershipGuard;
+  readonly #events: EventLog;
+  #trustRoot: string;
+
+  private constructor(options: LocalManagerOptions, parts: Parts) {
+    this.#options = options;
+    this.#trustRoot = options.identity.caPem;
+    this.#events = parts.events;
+    this.#guard = parts.guard;
+    this.#manager = parts.manager;
+    this.#raft = parts.raft;
+    this.#storage = parts.storage;
+    this.#server = parts.server;
+    this.#transport = parts.transport;
+    this.backend = parts.manager.backend;
+  }
+
+  /**
+   * Errors: `failed_precondition` when the address is taken or the directory belongs to another
+   * member.
+   */
+  static async open(options: LocalManagerOptions): Promise<LocalManager> {
+    const { identity, nodeId, clock, random, log, dialer } = options;
+    const store = new MemoryStore({ now: () => clock.now(), defer: (run) => clock.defer(run) });
+    const events = await openEventLog(store, options);
+    const runtime = raftRuntime(clock, random);
+    const late: { server?: RpcServer; raft?: RaftMember } = {};
+    const { recoveredAt = 0, isAlone = false } = options.raft;
+    const transport = raftTransport(options, runtime, late);
+    const storage = openRaftStorage({ directory: options.dataDir, random, dataKeys: options.raft.dataKeys });
+    const self = { raftId: options.raft.id, nodeId, addr: identity.advertiseAddr };
+    const raft = await RaftMember.open({
+      self,
+      store,
+      ports: { ...storage, transport, runtime },
+      clock,
+      log: log.part('raft'),
+      // Only `init` bootstraps: a first manager that lost its directory must not start a second
+      // group with the same name.
+      bootstrap: options.bootstrap !== undefined,
+      forceNewCluster: isAlone,
+      members: options.raft.members,
+    });
+    late.raft = raft;
+    reportLosses(raft, options);
+    const manager = new Manager({
+      nodeId,
+      store,
+      events,
+      consensus: raft,
+      dialer,
+      clock,
+      random,
+      log: log.part('manager'),
+      recoveredAt,
+      onLaterGroup: options.onLaterGroup,
+      ...defined({ bootstrap: options.bootstrap ?? (recoveredAt > 0 ? recordRecovery(self, recoveredAt) : undefined) }),
+    });
+    const server = new RpcServer({
+      service: manager.service,
+      identity,
+      clusterId: options.clusterId,
+      callerRoleOf: (subject) => callerRoleOf(store.view, subject),
+      extra: [raftService(transport)],
+      onRaftSocket: (socket, caller) => transport.acceptSocket(socket, (from) => isMember(raft, caller, from)),
+      clock,
+    });
+    late.server = server;
+    recheckChangedNodes(store, server);
+    const guard = new MembershipGuard({
+      raft,
+      self,
+      members: [...options.raft.members, ...identity.managers.map((peer) => ({ ...peer, raftId: 0 }))],
+      dialer,
+      clock,
+      log: log.part('raft'),
+      recoveredAt,
+      obsolete: (later) =>
+        later > recoveredAt ? options.onLaterGroup({ recoveredAt: later, managers: [] }) : options.onObsolete(local),
+    });
+    const parts = { manager, raft, storage, server, transport, guard, events };
+    const local: LocalManager = new LocalManager(options, parts);
+    try {
+      await server.listen(identity.listenAddr);
+    } catch (error) {
+      await local.stop();
+      throw error;
+    }
+    manager.start();
+    guard.start();
+    return local;
+  }
+
+  peers(): readonly ManagerPeer[] {
+    const peers = peersOf(this.#raft);
+    const leader = this.#raft.leader();
+    return leader === undefined ? peers : [leader, ...peers.filter((peer) => peer.nodeId !== leader.nodeId)];
+  }
+
+  /**
+   * Calls `handle` when the cluster object changes, and when there is a leader. `handle` must only
+   * schedule work.
+   */
+  onCluster(handle: () => void): void {
+    this.backend.onCommit((events) => events.some(({ table }) => table === 'cluster') && handle());
+    this.#raft.onLeadership((_, leader) => leader !== undefined && handle());
+  }
+
+  /** A linearizable read, falling back to the local copy without a quorum. */
+  async cluster(): Promise<Cluster | undefined> {
+    await this.#raft.readBarrier().catch(() => {});
+    return this.backend.view.cluster();
+  }
+
+  /**
+   * A backup of this manager's copy of the state. Undefined: a quorum with other managers has it.
+   */
+  async backupIfLast(): Promise<AsyncIterable<Uint8Array> | undefined> {
+    const hasQuorum = await this.#raft.readBarrier().then(
+      () => true,
+      () => false,
+    );
+    return hasQuorum && this.#raft.members().length > 1 ? undefined : this.#manager.backend.backupOwnCopy();
+  }
+
+  /** Resolves when no file of log and snapshots needs an earlier key any more. */
+  async changeDataKey(key: DataKey): Promise<void> {
+    await removeKeyFiles(this.#options.dataDir);
+    await this.#raft.replaceFiles(await this.#storage.changeKey(key));
+  }
+
+  /** Resolves once the local store has the cluster, after bootstrapping or catching up. */
+  ready(limitMs: number): Promise<void> {
+    const { clock, nodeId } = this.#options;
+    const { advertiseAddr } = this.#options.identity;
+    const silence = `this manager has not heard from a leader yet: can the other managers reach it at ${advertiseAddr}?`;
+    const { recoveredAt = 0 } = this.#options.raft;
+    const settled = () => {
+      const cluster = this.backend.view.cluster();
+      const isShown = cluster !== undefined && (cluster.recoveredAt ?? 0) === recoveredAt;
+      const leader = this.#raft.leader();
+      // After a recovery, the leader's new address comes in an entry of its own.
+      return isShown && leader !== undefined && (leader.nodeId !== nodeId || leader.addr === advertiseAddr);
+    };
+    if (settled()) return Promise.resolve();
+    return new Promise((resolve, reject) => {
+      const stop = [
+        clock.timer(limitMs, () => finish(new ClusterError('unavailable', silence))),
+        this.backend.onCommit(() => settled() && finish()),
+        this.#raft.onLeadership(() => settled() && finish()),
+      ];
+      const finish = (error?: Error) => {
+        for (const each of stop) each();
+        if (error === undefined) resolve();
+        else reject(error);
+      };
+    });
+  }
+
+  /**
+   * A certificate for this manager, signed with its copy of the root's key. Undefined: it has none,
+   * or is no manager.
+   */
+  signOwn(csrPem: string): IssuedCertificate | undefined {
+    const { clock, nodeId } = this.#options;
+    const cluster = this.backend.view.cluster();
+    const node = this.backend.view.get('node', nodeId);
+    return cluster === undefined || node?.role !== 'manager'
+      ? undefined
+      : signNode(cluster, { csrPem, node }, clock.now());
+  }
+
+  renew(identity: StoredIdentity): void {
+    const isRootGone = certificatesIn(this.#trustRoot).some((root) => !identity.caPem.includes(root));
+    this.#trustRoot = identity.caPem;
+    this.#server.renew(identity);
+    this.#transport.setCredentials(clientCredentials(identity), raftDialer(identity));
+    // Connections authenticated by the removed root would otherwise stay open.
+    if (isRootGone) this.#server.dropConnections();
+  }
+
+  /** Hands leadership over, then stops. */
+  async stop(): Promise<void> {
+    const { clock } = this.#options;
+    this.#guard.stop();
+    const stopped = this.#manager.stop();
+    // Without a quorum the loops block until Raft closes, so bound the wait.
+    await deadline(clock, handOverLimitMs, stopped, () => new ClusterError('deadline', 'loops')).catch(() => {});
+    await this.#raft.close({ transfer: true });
+    await stopped;
+    this.#server.close();
+    await this.#events.close();
+  }
+
+  /** Removes this member from the group where the others can do without it, then stops. */
+  async leave(): Promise<void> {
+    const { clock, log } = this.#options;
+    const end = clock.monotonic() + leaveLimitMs;
+    for (;;) {
+      try {
+        await this.#requestRemoval();
+        break;
+      } catch (error) {
+        const again = error instanceof ClusterError && error.retryable && clock.monotonic() + leaveRetryMs <= end;
+        if (!again) {
+          log.warn('left without being taken out of the raft group', { reason: messageOf(error) });
+          break;
+        }
+        await sleep(clock, leaveRetryMs);
+      }
+    }
+    await this.stop();
+  }
+
+  /**
+   * Asks the leader to remove this member, after transferring leadership if needed. Errors:
+   * `unavailable` until the new leader is ready.
+   */
+  async #requestRemoval(): Promise<void> {
+    const { nodeId, dialer } = this.#options;
+    if (this.#raft.members().every((member) => member.nodeId === nodeId)) return;
+    if (this.#raft.isLeader()) await this.#raft.transferLeadership();
+    const leader = this.#raft.leader();
+    if (leader === undefined || leader.nodeId === nodeId)
+      throw new ClusterError('unavailable', 'no other manager leads yet');
+    const peer = dialer.dial(leader.addr);
+    await peer.leaveRaft({ nodeId }).finally(() => peer.close());
+  }
+}
+
+/** The event log is stored and removed with the Raft log, whose indexes it uses. */
+async function openEventLog(store: Store, { dataDir, clock, log }: LocalManagerOptions): Promise<EventLog> {
+  const events = new EventLog({ store, files: eventFiles(join(dataDir, 'events')), clock, log: log.part('events') });
+  await events.open();
+  return events;
+}
+
+interface Parts {
+  readonly events: EventLog;
+  readonly manager: Manager;
+  readonly raft: RaftMember;
+  readonly storage: RaftStorage;
+  readonly server: RpcServer;
+  readonly transport: GrpcTransport;
+  readonly guard: MembershipGuard;
+}
+
+/**
+ * A Raft caller has proved to be a manager. It must own the member id that it uses. An id that is
+ * unknown here may be new.
+ */
+function isMember(raft: RaftMember | undefined, nodeId: string | undefined, from: number): boolean {
+  if (nodeId === undefined || raft === undefined) return false;
+  const known = raft.members().find((member) => member.raftId === from);
+  return known === undefined || known.nodeId === nodeId;
+}
+
+function raftTransport(
+  options: LocalManagerOptions,
+  runtime: ReturnType<typeof raftRuntime>,
+  late: { server?: RpcServer; raft?: RaftMember },
+): GrpcTransport {
+  const { recoveredAt = 0 } = options.raft;
+  return new GrpcTransport({
+    id: options.raft.id,
+    // Including the recovery time rejects messages from members of an earlier group.
+    cluster: recoveredAt === 0 ? options.clusterId : `${options.clusterId}/${recoveredAt}`,
+    runtime,
+    credentials: clientCredentials(options.identity),
+    dial: raftDialer(options.identity),
+    frameBytesMax: messageBytesMax,
+    channelOptions: {
+      'grpc.ssl_target_name_override': managerServerName,
+      'grpc.default_authority': managerServerName,
+    },
+    ...defined({ targetOf: options.route }),
+    authorize: (call, from) => isMember(late.raft, late.server?.memberOf(call), from),
+  });
+}
+
+function reportLosses(raft: RaftMember, { onFatal, onDeposed }: LocalManagerOptions): void {
+  raft.onFault(onFatal);
+  let wasLeader = raft.isLeader();
+  raft.onLeadership((isLeader) => {
+    if (wasLeader && !isLeader) onDeposed();
+    wasLeader = isLeader;
+  });
+}
+
+/** A node that is demoted or removed loses the connections of its former role. */
+function recheckChangedNodes(store: MemoryStore, server: RpcServer): void {
+  store.subscribe(({ events }) => {
+    for (const { table, before } of events) if (table === 'node' && before !== undefined) server.recheck(before.id);
+  });
+}

@@ -1,0 +1,136 @@
+/**
+ * Recovery with a single manager, from its own state after quorum loss or from a backup. Both start
+ * a Raft group that supersedes all earlier ones.
+ */
+import { X509Certificate } from 'node:crypto';
+import { assert } from '../../lib/assert.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError, invalid } from '../../lib/errors.ts';
+import { newId } from '../../lib/ids.ts';
+import type { Random } from '../../lib/random.ts';
+import { newNode, signNode } from '../../manager/ca/ca.ts';
+import type { Member } from '../../manager/raft/members.ts';
+import { seedGroup } from '../../manager/raft/seed.ts';
+import { openRaftStorage } from '../../manager/raft/storage.ts';
+import type { Store } from '../../manager/store/port.ts';
+import { MemoryStore } from '../../manager/store/store.ts';
+import type { Node } from '../../model/objects.ts';
+import type { OpenedBackup } from '../../pki/backup.ts';
+import { createRequest, generateKey, subjectOf } from '../../pki/certificate.ts';
+import { newDataKey } from '../../pki/sealer.ts';
+import type { StoredIdentity } from '../../pki/stored-identity.ts';
+import type { Dialer } from '../../rpc/port.ts';
+
+/** The identity with which a manager continues alone. */
+export function aloneIdentity({ raft, ...identity }: StoredIdentity, now: number): StoredIdentity {
+  assert(raft !== undefined, 'only a manager has a Raft group that it can go on with');
+  const { nodeId } = subjectOf(new X509Certificate(identity.certPem));
+  const recoveredAt = Math.max(now, (identity.recoveredAt ?? 0) + 1);
+  return {
+    ...identity,
+    managers: [{ nodeId, addr: identity.advertiseAddr }],
+    recoveredAt,
+    raft: { ...raft, members: [], recoveredAt, isAlone: true },
+  };
+}
+
+const earlierManagersMax = 16;
+
+function managerAddrs(nodes: readonly Node[]): readonly string[] {
+  return [...new Set(nodes.flatMap(({ manager }) => manager?.addr ?? []))];
+}
+
+/**
+ * The recovered manager's first write as leader. Idempotent. Other managers keep their node objects
+ * and rejoin automatically.
+ */
+export function recordRecovery({ nodeId, raftId, addr }: Member, recoveredAt: number): (store: Store) => Promise<void> {
+  return async (store) => {
+    await store.transact((tx) => {
+      const cluster = tx.cluster();
+      if (cluster === undefined || cluster.recoveredAt === recoveredAt) return;
+      const others = managerAddrs([...tx.list('node')].filter(({ id }) => id !== nodeId));
+      const older = (cluster.earlierManagers ?? []).filter((one) => !others.includes(one));
+      const earlierManagers = [...older, ...others].slice(-earlierManagersMax);
+      const nextRaftId = Math.max(cluster.nextRaftId, raftId + 1);
+      tx.update('cluster', { ...cluster, recoveredAt, earlierManagers, nextRaftId });
+      if (tx.get('node', nodeId) === undefined) tx.create('node', newNode(nodeId, 'manager', 'active', tx.now));
+      const node = tx.get('node', nodeId);
+      if (node !== undefined) tx.update('node', { ...node, manager: { raftId, addr } });
+    });
+  };
+}
+
+export interface Restoring {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly addresses: Pick<StoredIdentity, 'listenAddr' | 'advertiseAddr'>;
+  /** Where the files of its Raft group belong. */
+  readonly directory: string;
+}
+
+export interface RestoredManager {
+  readonly nodeId: string;
+  readonly identity: StoredIdentity;
+  /** The nodes that the backup lists. */
+  readonly nodes: readonly Node[];
+}
+
+/** Writes the log of a new manager from a backup. Errors: `invalid` for a damaged backup. */
+export async function restoredManager(
+  backup: Pick<OpenedBackup, 'snapshot'>,
+  { clock, random, addresses, directory }: Restoring,
+): Promise<RestoredManager> {
+  const store = new MemoryStore({ now: () => clock.now() });
+  await store.restore(backup.snapshot());
+  const cluster = store.view.cluster();
+  if (cluster === undefined) throw invalid('this backup has no cluster in it');
+  const keyPem = generateKey();
+  const node = newNode(newId(random), 'manager', 'active', clock.now());
+  const { nodeId, certPem, caPem } = signNode(cluster, { csrPem: createRequest(keyPem), node }, clock.now());
+  const raft = { id: cluster.nextRaftId, dataKeys: [newDataKey(1, random)], members: [] };
+  const identity: StoredIdentity = {
+    ...{ format: 1, caPem, certPem, keyPem, ...addresses, managers: [], raft },
+    unlock: { key: cluster.unlockKey ?? '', version: 0 },
+    ...defined({ recoveredAt: cluster.recoveredAt }),
+  };
+  const self = { raftId: raft.id, nodeId, addr: addresses.advertiseAddr };
+  await seedGroup(openRaftStorage({ directory, random, dataKeys: raft.dataKeys }), self, store);
+  return { nodeId, identity: aloneIdentity(identity, clock.now()), nodes: [...store.view.list('node')] };
+}
+
+/**
+ * A restored manager takes over every node that it reaches. A trial restore beside the live cluster
+ * would therefore undo all changes since the backup. Errors: `failed_precondition` when a manager
+ * among `nodes` answers.
+ */
+export async function refuseLiveCluster(nodes: readonly Node[], dialer: Dialer): Promise<void> {
+  const addrs = managerAddrs(nodes);
+  const answers = await Promise.all(addrs.map((addr) => isAnswering(dialer, addr)));
+  const alive = addrs.filter((_, at) => answers[at]);
+  if (alive.length === 0) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `the cluster of this backup still has a running manager (${alive.join(', ')}), and a restore would undo every change since the backup. ` +
+      'To test the file, run "tscluster backup verify". If that manager has lost its quorum, run "tscluster recover" there. ' +
+      'To go back to the backup on purpose, stop the daemons of all managers first',
+  );
+}
+
+/** One call may time out on a busy manager. */
+const callsMax = 3;
+
+async function isAnswering(dialer: Dialer, addr: string): Promise<boolean> {
+  const peer = dialer.dial(addr);
+  try {
+    for (let calls = 0; calls < callsMax; calls++) {
+      // `recoveredAt: 0` supersedes no group, so this call has no side effects.
+      const answer = await peer.compareGroups({ recoveredAt: 0, managers: [] }).catch(() => undefined);
+      if (answer !== undefined) return true;
+    }
+    return false;
+  } finally {
+    peer.close();
+  }
+}

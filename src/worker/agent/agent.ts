@@ -1,0 +1,363 @@
+/**
+ * The agent: the worker side of a node. It keeps a session with the leader, runs the tasks assigned
+ * to this node, and reports their status.
+ * It promises: tasks keep running without managers; they outlive the agent, and start again after a
+ * restart of the host; a running task never starts twice; nothing is removed before a manager has
+ * sent the full set of assignments.
+ * Once a manager says that the node was removed, the agent removes everything and asks no manager
+ * again.
+ * It never decides what should run, and never keeps secrets on disk.
+ */
+
+import { SessionAnswers } from '../../legacy/asking.ts';
+import { type Clock, deadline } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
+import type { Log } from '../../lib/log.ts';
+import type { Random } from '../../lib/random.ts';
+import type {
+  AgentMessage,
+  AssignedTask,
+  AssignmentSet,
+  DesiredCertificate,
+  ManagerMessage,
+  ManagerPeer,
+} from '../../model/messages/assignment.ts';
+import type { NodeRequest } from '../../model/messages/node-request.ts';
+import type { NodeCertificate, TaskStatus } from '../../model/objects.ts';
+import type { NodeRole } from '../../model/spec.ts';
+import { TaskState } from '../../model/task-state.ts';
+import type { Dialer } from '../../rpc/port.ts';
+import type { Examiner } from '../executor/examiner.ts';
+import type { Executor, ProblemSource } from '../executor/port.ts';
+import type { NetworkStateDriver } from '../network/network-driver.ts';
+import { AssignmentInbox } from './assignments.ts';
+import { Halt } from './halt.ts';
+import { ImageCollector } from './image-collector.ts';
+import { ManagerStreams } from './manager-streams.ts';
+import { type AppliedNetworks, NodeNetworks } from './node-networks.ts';
+import { replyTo } from './node-requests.ts';
+import { NodeTasks } from './node-tasks.ts';
+import { Reporter } from './reporter.ts';
+import { ManagerSession } from './session.ts';
+import type { TaskDb } from './task-db.ts';
+import { TaskLeases } from './task-leases.ts';
+import { UsageHistory } from './usage-history.ts';
+import { VolumeReports } from './volume-reports.ts';
+
+export interface AgentOptions {
+  readonly nodeId: string;
+  /** This node's advertised address, with or without a port. */
+  readonly addr: string;
+  /** This node's data path address, if it has one of its own. */
+  readonly dataPathAddr?: () => string | undefined;
+  readonly dialer: Dialer;
+  /** The managers known so far. */
+  readonly managers: readonly ManagerPeer[];
+  readonly executor: Executor;
+  /** Absent: this node has no networks. */
+  readonly network?: NetworkStateDriver | undefined;
+  readonly examiner?: Examiner | undefined;
+  /** Problems of this node's manager, which the agent reports with its own. */
+  readonly managerProblems?: ProblemSource;
+  /** Facts of this node's certificate, for the managers. */
+  readonly certificate?: () => NodeCertificate;
+  /** Closed by `stop` and `leave`. */
+  readonly db: TaskDb;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  /** Called with the desired role, once after start and then on every change. */
+  readonly onRole: (role: NodeRole) => void;
+  readonly onCertificate?: (desired: DesiredCertificate) => void;
+  /** The managers of the cluster, to be saved for the next start. */
+  readonly onManagers: (peers: readonly ManagerPeer[]) => void;
+  /** See `SessionOptions`; to be saved for the next start. */
+  readonly recoveredAt?: number;
+  readonly onRecovered?: (recoveredAt: number) => void;
+  /** Persists that this node was removed. The agent removes the tasks after it resolves. */
+  readonly onRemoved: () => Promise<unknown>;
+  /**
+   * `removed`: `onRemoved` has persisted the removal. `alone`: no session is possible, tasks keep
+   * running. Default: `member`.
+   */
+  readonly membership?: 'member' | 'removed' | 'alone';
+}
+
+export interface Agent {
+  /** Resumes the tasks on disk, then looks for a manager. Resolves once the tasks are resumed. */
+  start(): Promise<void>;
+  /** Ends the session and leaves the containers running. A halt under way finishes first. */
+  stop(): Promise<void>;
+  /**
+   * Stops and removes every container, then forgets the tasks. Errors: `deadline` when some could
+   * not be removed in time. The next agent of this host removes those.
+   */
+  leave(): Promise<void>;
+  /** The host shuts down: see `Halt`. Errors: `deadline`. */
+  halt(): Promise<void>;
+  /** True while the leader has this node in a session. */
+  connected(): boolean;
+  setManagers(peers: readonly ManagerPeer[]): void;
+  /** Opens a new session, for a new certificate for instance. */
+  reconnect(): void;
+  /** Sends the managers a new description of this node, when it trusts other roots for instance. */
+  describe(): Promise<void>;
+  /** Tasks on this node, with their status as observed here. */
+  tasks(): readonly { readonly task: AssignedTask; readonly status: TaskStatus }[];
+  /** Undefined until this node has applied the managers' network records. */
+  networks(): AppliedNetworks | undefined;
+  /** Counts the open streams to containers of this node. */
+  streams(): Readonly<Record<'exec' | 'forward' | 'logs', number>>;
+}
+
+/** The part of an agent that metrics read. */
+export type AgentActivity = Pick<Agent, 'tasks' | 'streams'>;
+
+/** How long `stop` waits to send `leaving`. */
+const stopLimitMs = 3_000;
+/** How long `leave` waits beyond the stop grace period, in case containerd is down. */
+const leaveLimitMs = 20_000;
+
+export function createAgent(options: AgentOptions): Agent {
+  return new NodeAgent(options);
+}
+
+class NodeAgent implements Agent {
+  readonly #options: AgentOptions;
+  readonly #session: ManagerSession;
+  readonly #reporter: Reporter;
+  readonly #released: SessionAnswers;
+  readonly #streams: ManagerStreams;
+  readonly #usage: UsageHistory | undefined;
+  readonly #networks: NodeNetworks;
+  readonly #leases: TaskLeases;
+  readonly #tasks: NodeTasks;
+  readonly #volumes: VolumeReports;
+  readonly #images: ImageCollector | undefined;
+  readonly #halt: Halt;
+  readonly #inbox = new AssignmentInbox();
+  #role: NodeRole | undefined;
+  #stopWatching: (() => void) | undefined;
+  #isRunning = false;
+  /** The cluster has removed this node. */
+  #isRemoved = false;
+
+  constructor(options: AgentOptions) {
+    this.#options = options;
+    const { clock, random, log, executor, examiner, db, dialer, addr, managers } = options;
+    this.#reporter = new Reporter(clock, (error) => log.error('reporting task statuses', { error }));
+    this.#leases = new TaskLeases({ watchdog: executor.watchdog, session: () => this.#session, clock, log });
+    this.#tasks = new NodeTasks({ executor, db, reporter: this.#reporter, leases: this.#leases, clock, random, log });
+    const send = (message: AgentMessage) => this.#session.send(message);
+    const reply = (request: NodeRequest) => replyTo(request, { volumes: executor.volumes, images: this.#images });
+    this.#released = new SessionAnswers({ executor, clock, reply, send });
+    const running = () => this.tasks().flatMap(({ task, status }) => (status.state === TaskState.running ? task : []));
+    this.#usage = executor.meter && new UsageHistory({ meter: executor.meter, clock, running });
+    this.#streams = new ManagerStreams({ executor, history: this.#usage, examiner, reply, dialer, clock, log });
+    this.#volumes = new VolumeReports({ volumes: executor.volumes, clock, log, send });
+    const { images, forwarding } = executor;
+    this.#images = images && new ImageCollector({ images, tasks: this.#tasks, clock, log, send });
+    const others = [this.#images, forwarding, options.managerProblems].filter((source) => source !== undefined);
+    this.#networks = new NodeNetworks({ driver: options.network, others, clock, log, send });
+    this.#session = new ManagerSession({
+      dialer,
+      addr,
+      managers,
+      clock,
+      random,
+      log,
+      describe: async () =>
+        this.#halt.describe({ ...(await executor.describe()), ...defined({ dataPathAddr: options.dataPathAddr?.() }) }),
+      certificate: () => options.certificate?.(),
+      recoveredAt: options.recoveredAt ?? 0,
+      recovered: (recoveredAt) => options.onRecovered?.(recoveredAt),
+      opened: () => this.#opened(),
+      closed: () => this.#closed(),
+      received: (message) => this.#receive(message),
+      removed: () => void this.#removed(),
+    });
+    this.#halt = new Halt({ tasks: this.#tasks, session: this.#session, reporter: this.#reporter, clock, log });
+  }
+
+  async start(): Promise<void> {
+    const { membership = 'member' } = this.#options;
+    this.#isRemoved = membership === 'removed';
+    if (this.#isRemoved) this.#tasks.removeOnly();
+    await this.#tasks.resume();
+    this.#isRunning = true;
+    this.#usage?.start();
+    this.#stopWatching = this.#options.executor.watchDescription?.(() => {
+      this.describe().catch((error) => this.#options.log.warn('describing this node', { reason: messageOf(error) }));
+    });
+    if (this.#isRemoved) void this.#tasks.removeAll();
+    else if (membership === 'member') this.#session.start();
+  }
+
+  async stop(): Promise<void> {
+    // Detached tasks would end the halt with their containers running. Its caller gets its error.
+    if (this.#halt.done !== undefined) await this.#halt.done.catch(() => {});
+    if (!this.#isRunning) return;
+    this.#isRunning = false;
+    this.#tasks.ignoreAssignments();
+    this.#session.send({ kind: 'leaving' });
+    await this.#disconnect();
+    await this.#bounded(this.#tasks.detach());
+    await this.#tasks.close();
+  }
+
+  async leave(): Promise<void> {
+    if (!this.#isRunning) return;
+    this.#isRunning = false;
+    this.#tasks.ignoreAssignments();
+    await this.#disconnect();
+    const limitMs = leaveLimitMs + this.#tasks.stopGraceMs;
+    try {
+      await deadline(this.#options.clock, limitMs, this.#tasks.removeAll(), () => this.#leftBehind());
+    } finally {
+      void this.#tasks.detach();
+      await this.#bounded(this.#tasks.close());
+    }
+  }
+
+  halt(): Promise<void> {
+    return this.#halt.run();
+  }
+
+  #leftBehind(): ClusterError {
+    return new ClusterError(
+      'deadline',
+      `left the cluster, but its containers could not all be removed in time (${this.#tasks.size} tasks left; is containerd running?): the rest is removed when this node joins a cluster again`,
+    );
+  }
+
+  /** Persists the removal first, so that a restarted daemon finishes it. */
+  async #removed(): Promise<void> {
+    const { log, onRemoved } = this.#options;
+    if (!this.#isRunning || this.#isRemoved) return;
+    this.#isRemoved = true;
+    this.#tasks.ignoreAssignments();
+    log.warn('this node was removed from the cluster: its containers are stopped and removed');
+    await onRemoved().catch((error) => log.error('remembering the removal', { reason: messageOf(error) }));
+    await this.#reporter.stop();
+    await this.#bounded(this.#networks.stop());
+    if (this.#isRunning) await this.#tasks.removeAll();
+  }
+
+  connected(): boolean {
+    return this.#session.open;
+  }
+
+  setManagers(peers: readonly ManagerPeer[]): void {
+    this.#session.setManagers(peers);
+  }
+
+  reconnect(): void {
+    this.#streams.redial();
+    this.#session.restart('reconnecting');
+  }
+
+  describe(): Promise<void> {
+    return this.#session.describe();
+  }
+
+  tasks(): readonly { readonly task: AssignedTask; readonly status: TaskStatus }[] {
+    return this.#tasks.list();
+  }
+
+  networks(): AppliedNetworks | undefined {
+    return this.#networks.latest;
+  }
+
+  streams(): ReturnType<Agent['streams']> {
+    const logs = this.#streams.count('readLogs') + this.#released.reads;
+    return { exec: this.#streams.count('exec'), forward: this.#streams.count('forward'), logs };
+  }
+
+  async #disconnect(): Promise<void> {
+    this.#released.closeAll();
+    this.#streams.closeAll();
+    this.#leases.stop();
+    this.#volumes.stop();
+    this.#usage?.stop();
+    this.#stopWatching?.();
+    this.#images?.stop();
+    await this.#bounded(this.#session.stop());
+    await this.#reporter.stop();
+    await this.#bounded(this.#networks.stop());
+  }
+
+  /** Awaits `work` with a timeout, so that it cannot block shutdown. */
+  async #bounded(work: Promise<unknown>): Promise<void> {
+    const { clock, log } = this.#options;
+    try {
+      await deadline(clock, stopLimitMs, work, () => new ClusterError('deadline', `not done after ${stopLimitMs} ms`));
+    } catch (error) {
+      log.warn('stopping the agent', { reason: messageOf(error) });
+    }
+  }
+
+  #opened(): void {
+    this.#inbox.reset();
+    this.#networks.reset();
+    this.#reporter.session((reports) => this.#session.send({ kind: 'status', reports }));
+    this.#leases.ask();
+    this.#volumes.opened();
+    this.#images?.start();
+    this.#options.log.debug('registered with the managers');
+  }
+
+  #closed(): void {
+    this.#reporter.session(undefined);
+    this.#halt.proceed();
+    this.#released.closeAll();
+  }
+
+  #receive(message: ManagerMessage): void {
+    switch (message.kind) {
+      case 'assignments':
+        return this.#assign(message.set);
+      case 'network':
+        if (!this.#networks.add(message.set)) this.#session.restart('network records are missing');
+        return;
+      case 'withdrawn':
+        return this.#halt.proceed();
+      case 'leased':
+        return this.#leases.granted(message);
+      case 'statusAck':
+        return this.#reporter.acknowledged(message.reports);
+      case 'managers':
+        this.#session.setManagers(message.peers);
+        return this.#options.onManagers(message.peers);
+      case 'role':
+        if (message.role === this.#role) return;
+        this.#role = message.role;
+        return this.#options.onRole(message.role);
+      case 'certificate':
+        return this.#options.onCertificate?.(message);
+      case 'unneededImages':
+        return this.#images?.collect(message.names);
+      case 'request':
+      case 'logOpen':
+      case 'logAck':
+      case 'logClose':
+        return this.#released.receive(message);
+      case 'streamOpen':
+        return void this.#streams.open(message.id, message.addr);
+      case 'welcome':
+      case 'beatAck':
+      case 'redirect':
+      case 'removed':
+        return; // the session has handled them
+      default:
+        // Ignored: a newer manager may send unknown messages.
+        return message satisfies never;
+    }
+  }
+
+  #assign(part: AssignmentSet): void {
+    const set = this.#inbox.add(part);
+    if (set === 'gap') this.#session.restart('assignments are missing');
+    else if (set !== 'incomplete') this.#tasks.apply(set);
+  }
+}

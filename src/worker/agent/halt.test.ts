@@ -1,0 +1,74 @@
+import { expect, test, vi } from 'vitest';
+import { sleep } from '../../lib/clock.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import { silentLog } from '../../lib/log.ts';
+import { seededRandom } from '../../lib/random.ts';
+import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
+import { TaskState } from '../../model/task-state.ts';
+import { MemoryExecutor } from '../executor/memory.ts';
+import { assignedTask } from '../testing/tasks.ts';
+import { Halt } from './halt.ts';
+import { NodeTasks } from './node-tasks.ts';
+import { MemoryTaskDisk } from './task-db.ts';
+
+/** A node whose one container needs 110 s to stop, and has two minutes. */
+async function node() {
+  const [clock, random, disk] = [new VirtualClock(), seededRandom(1), new MemoryTaskDisk()];
+  const executor = new MemoryExecutor({ clock, random, stopMs: [110_000, 110_000] });
+  const task = assignedTask('db', { spec: { ContainerSpec: { Image: 'db', StopGracePeriod: 120e9 } } });
+  await disk.open().write([{ kind: 'put', entry: { task, status: task.status, bootId: '' } }]);
+  const reporter = { has: () => false, put: () => {}, forget: () => {} };
+  const fresh = () => new NodeTasks({ executor, clock, random, log: silentLog, db: disk.open(), reporter });
+  const resumed = async (halts = false) => {
+    const tasks = fresh();
+    await tasks.resume({ halts });
+    return tasks;
+  };
+  const tasks = await resumed();
+  await clock.until(() => executor.isRunning('db'));
+  return { clock, executor, tasks, fresh, resumed };
+}
+
+test('under a leader that never answers, a container still gets its whole grace period', async () => {
+  const { clock, executor, tasks, resumed } = await node();
+  const session = { open: true, describe: async () => {} };
+  const reporter = { delivered: () => new Promise<void>(() => {}) };
+  const halted = new Halt({ tasks, session, reporter, clock, log: silentLog }).run();
+  await clock.advance(110_000);
+  expect(executor.running()).toEqual(['db']);
+  await clock.settle(halted);
+  expect(executor.running()).toEqual([]);
+  expect(tasks.list()).toMatchObject([{ status: { state: TaskState.running, halted: true } }]);
+  await resumed();
+  await clock.until(() => executor.isRunning('db'));
+});
+
+test('a halt that comes while the agent still reads its tasks stops them', async () => {
+  const { clock, executor, tasks, fresh } = await node();
+  await tasks.detach();
+  await tasks.close();
+  const bootId = await executor.bootId();
+  vi.spyOn(executor, 'bootId').mockImplementation(() => sleep(clock, 1_000).then(() => bootId));
+  const next = fresh();
+  await clock.settle(Promise.all([next.resume(), next.halt()]), 200_000);
+  expect(executor.running()).toEqual([]);
+});
+
+test('a halt without a daemon starts no task that a boot has ended', async () => {
+  const { clock, executor, tasks, resumed } = await node();
+  await tasks.detach();
+  await tasks.close();
+  executor.reboot();
+  await clock.settle((await resumed(true)).halt());
+  await clock.advance(60_000);
+  expect(executor.starts('db')).toBe(1);
+});
+
+test('a runtime that does not answer ends the halt with the names of the tasks', async () => {
+  const { clock, executor, tasks, resumed } = await node();
+  await tasks.detach();
+  const controllerOf = executor.controller.bind(executor);
+  const halt = () => Promise.reject(new ClusterError('unavailable', 'no containerd'));
+  vi.spyOn(executor, 'controller').mockImplementation((...args) => ({ ...controllerOf(...args), halt }));
+  await expect(clock.settle((await resumed(true)).halt(), 200_000)).rejects.toThrow(/did not stop in time.*: db$/);
+});

@@ -1,0 +1,153 @@
+/**
+ * Keeps images from filling this node's disk, and warns when it fills all the same. It removes an
+ * image only if no task of this node has it and the leader has just confirmed that no service needs
+ * it. Without a leader it removes nothing. It never removes an imported image by itself.
+ */
+import type { Cancel, Clock } from '../../lib/clock.ts';
+import { messageOf } from '../../lib/errors.ts';
+import type { Log } from '../../lib/log.ts';
+import { SerialQueue } from '../../lib/serial-queue.ts';
+import type { AgentMessage, AssignedTask } from '../../model/messages/assignment.ts';
+import { type ImageInventory, imagesMax } from '../../model/messages/image.ts';
+import type { ImageQuestion } from '../../model/messages/node-request.ts';
+import type { NetworkProblem } from '../../model/objects.ts';
+import { imageNameOf } from '../../tasks/images.ts';
+import type { DiskSpace, NodeImages, ProblemSource } from '../executor/port.ts';
+
+export interface ImageCollectorOptions {
+  readonly images: NodeImages;
+  /** Ended tasks count too: their containers keep the layers. */
+  readonly tasks: { list(): readonly { readonly task: Pick<AssignedTask, 'spec'> }[] };
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly send: (message: AgentMessage) => boolean;
+}
+
+/** The kernel has no event for a disk that fills. */
+const diskCheckMs = 60_000;
+const ageCheckMs = 3600_000;
+const unusedMsMax = 7 * 24 * 3600_000;
+/** Percentages count of no more than this: a tenth of a large disk is plenty. */
+const diskBytesCounted = 200e9;
+const collectBelowPercent = 15;
+const warnBelowPercent = 10;
+
+const freePercent = (disk: DiskSpace) => (100 * disk.freeBytes) / Math.min(disk.totalBytes, diskBytesCounted);
+
+export class ImageCollector implements ProblemSource {
+  readonly #options: ImageCollectorOptions;
+  readonly #queue = new SerialQueue();
+  #ageCheckAt = 0;
+  #warnings: readonly string[] = [];
+  #changed = () => {};
+  /** Undefined: stopped. */
+  #cancel: Cancel | undefined;
+
+  constructor(options: ImageCollectorOptions) {
+    this.#options = options;
+  }
+
+  /** Checks now, and every minute from then on. Call it whenever a session opens. */
+  start(): void {
+    this.#cancel?.();
+    this.#cancel = this.#options.clock.timer(diskCheckMs, () => this.start());
+    if (this.#queue.size === 0) this.#inBackground(() => this.#propose());
+  }
+
+  stop(): void {
+    this.#cancel?.();
+    this.#cancel = undefined;
+  }
+
+  problems(): readonly NetworkProblem[] {
+    return this.#warnings.map((message) => ({ message }));
+  }
+
+  onProblems(handle: () => void): void {
+    this.#changed = handle;
+  }
+
+  /** The leader's answer: removes the old ones of these images, and more while space is short. */
+  collect(unneeded: readonly string[]): void {
+    this.#inBackground(async () => {
+      const stored = new Map((await this.#options.images.list()).map(({ name, usedAt }) => [name, usedAt]));
+      for (const name of unneeded) {
+        const usedAt = stored.get(name);
+        if (usedAt === undefined || this.#cancel === undefined) continue;
+        if (this.#isOld(usedAt) || (await this.#checkDisks()) === 'short') await this.#remove(name);
+      }
+      await this.#checkDisks();
+    });
+  }
+
+  /** The images of this node, or those that it has removed with the bytes that this freed. */
+  async answer(question: ImageQuestion): Promise<ImageInventory> {
+    const { images } = this.#options;
+    if (question.kind === 'listImages') return images.measure();
+    return this.#queue.run(async () => {
+      const before = await images.measure();
+      const removed = [];
+      for (const image of before.images) {
+        if (question.names.includes(image.name) && (await this.#remove(image.name))) removed.push(image);
+      }
+      await this.#checkDisks();
+      return { images: removed, totalBytes: Math.max(0, before.totalBytes - (await images.measure()).totalBytes) };
+    });
+  }
+
+  #inBackground(work: () => Promise<void>): void {
+    this.#queue.run(work).catch((error) => this.#options.log.warn('collecting images', { reason: messageOf(error) }));
+  }
+
+  /** Sends the leader the images that may go, the least recently used first. */
+  async #propose(): Promise<void> {
+    const { images, clock, send } = this.#options;
+    const isShort = (await this.#checkDisks()) === 'short';
+    const isDue = clock.monotonic() >= this.#ageCheckAt;
+    if (!isShort && !isDue) return;
+    const pulled = (await images.list()).flatMap(({ name, usedAt }) => (usedAt === undefined ? [] : { name, usedAt }));
+    const used = this.#used();
+    const names = pulled
+      .filter(({ name, usedAt }) => !used.has(name) && (isShort || this.#isOld(usedAt)))
+      .sort((one, other) => one.usedAt - other.usedAt)
+      .map(({ name }) => name);
+    if (names.length > 0) send({ kind: 'unusedImages', names: names.slice(0, imagesMax) });
+    if (!isDue) return;
+    this.#ageCheckAt = clock.monotonic() + ageCheckMs;
+    for (const { name } of pulled) if (used.has(name)) await images.markUsed(name);
+  }
+
+  #used(): ReadonlySet<string> {
+    return new Set(this.#options.tasks.list().map(({ task }) => imageNameOf(task.spec)));
+  }
+
+  #isOld(usedAt: number): boolean {
+    return this.#options.clock.now() - usedAt >= unusedMsMax;
+  }
+
+  /** False: a task has it. No `await` may come between the check and the removal. */
+  async #remove(name: string): Promise<boolean> {
+    if (this.#used().has(name)) return false;
+    await this.#options.images.remove(name);
+    this.#options.log.info('removed an image that no service needs', { image: name });
+    return true;
+  }
+
+  /** Updates the warnings, and says how much space is left for images. */
+  async #checkDisks(): Promise<'short' | 'enough'> {
+    const disks = await this.#options.images.disks();
+    const warnings = disks.filter((disk) => freePercent(disk) < warnBelowPercent).map(lowDiskWarning);
+    if (warnings.join() !== this.#warnings.join()) {
+      this.#warnings = warnings;
+      for (const warning of warnings) this.#options.log.warn(warning);
+      this.#changed();
+    }
+    return disks.some((disk) => disk.hasImages && freePercent(disk) < collectBelowPercent) ? 'short' : 'enough';
+  }
+}
+
+/** In whole percent, because each new text is a write to the store. */
+function lowDiskWarning({ path, freeBytes, totalBytes }: DiskSpace): string {
+  const percent = Math.floor((100 * (totalBytes - freeBytes)) / totalBytes);
+  return `the disk of ${path} is ${percent}% full, and tasks fail when it is full: free some space (see "tscluster volume ls" and "tscluster image ls")`;
+}

@@ -1,0 +1,182 @@
+/**
+ * Reassembles network sets and applies them to the driver's state. Unchanged records and maps keep
+ * their identity, so the driver can diff by reference.
+ */
+import { defined } from '../../lib/defined.ts';
+import { messageOf } from '../../lib/errors.ts';
+import { quote } from '../../lib/text.ts';
+import type { NetworkSet, NetworkState, PeerRecord, SelfRecord } from '../../model/network.ts';
+import type { NetworkProblem } from '../../model/objects.ts';
+import type { Reader } from '../../model/values/parse.ts';
+import { recordReaders } from '../network/readers.ts';
+
+export class NetworkInbox {
+  #version = 0;
+  #parts: NetworkSet[] = [];
+  #self: SelfRecord | undefined;
+  #selfProblem: readonly string[] = [];
+  readonly #peers = new Records('node', 'nodeId', recordReaders.peers);
+  readonly #networks = new Records('network', 'id', recordReaders.networks);
+  readonly #tasks = new Records('task', 'taskId', recordReaders.tasks);
+  readonly #services = new Records('service', 'id', recordReaders.services);
+
+  /** A new session starts with a full set. Existing records stay until it arrives. */
+  reset(): void {
+    this.#version = 0;
+    this.#parts = [];
+  }
+
+  /** `applied`: there is a new state. */
+  add(part: NetworkSet): 'applied' | 'incomplete' | 'gap' {
+    const [first] = this.#parts;
+    if (first !== undefined && (first.kind !== part.kind || first.resultsIn !== part.resultsIn)) return 'gap';
+    if (part.kind === 'incremental' && (this.#version === 0 || part.appliesTo !== this.#version)) return 'gap';
+    this.#parts.push(part);
+    if (part.more === true) return 'incomplete';
+    const parts = this.#parts;
+    this.#parts = [];
+    this.#version = part.resultsIn;
+    this.#merge(part.kind, parts);
+    return 'applied';
+  }
+
+  /** An immutable snapshot. Undefined before the first full set of a session. */
+  state(): NetworkState | undefined {
+    const self = this.#self;
+    if (this.#version === 0) return undefined;
+    const peers = this.#peers.snapshot();
+    const unreachable = new Set(this.#unreachable().map(({ nodeId }) => nodeId));
+    return {
+      version: this.#version,
+      ...defined({ self }),
+      peers: unreachable.size === 0 ? peers : new Map([...peers].filter(([nodeId]) => !unreachable.has(nodeId))),
+      networks: this.#networks.snapshot(),
+      tasks: this.#tasks.snapshot(),
+      services: this.#services.snapshot(),
+    };
+  }
+
+  /** Reports the invalid records, which are skipped. The others still apply. */
+  problems(): readonly NetworkProblem[] {
+    const all = [this.#peers, this.#networks, this.#tasks, this.#services].flatMap((records) => records.problems());
+    const unreachable = this.#unreachable().map(({ nodeId, underlay }) =>
+      leftOut(
+        `node ${quote(nodeId)}`,
+        `${underlay} is of another address family than this node's own ${this.#self?.underlay}: one of the two must join with another --advertise-addr or --data-path-addr`,
+      ),
+    );
+    return [...this.#selfProblem, ...all, ...unreachable].map((message) => ({ message }));
+  }
+
+  /**
+   * Nodes with an address of the other family. VXLAN uses one family, and the kernel refuses an
+   * address of the other one.
+   */
+  #unreachable(): readonly PeerRecord[] {
+    const self = this.#self;
+    if (self === undefined) return [];
+    const isIpv6 = self.underlay.includes(':');
+    return [...this.#peers.snapshot().values()].filter(({ underlay }) => underlay.includes(':') !== isIpv6);
+  }
+
+  #merge(kind: NetworkSet['kind'], parts: readonly NetworkSet[]): void {
+    const received = parts.find((part) => part.self !== undefined)?.self;
+    const full = kind === 'full';
+    if (full || received !== undefined) this.#takeSelf(received);
+    const all = <R>(records: (part: NetworkSet) => readonly R[]): readonly R[] => parts.flatMap(records);
+    this.#peers.merge({ full, put: all((part) => part.peers), removed: all((part) => part.removedPeers) });
+    this.#networks.merge({ full, put: all((part) => part.networks), removed: all((part) => part.removedNetworks) });
+    this.#tasks.merge({ full, put: all((part) => part.tasks), removed: all((part) => part.removedTasks) });
+    this.#services.merge({ full, put: all((part) => part.services), removed: all((part) => part.removedServices) });
+  }
+
+  #takeSelf(received: SelfRecord | undefined): void {
+    this.#selfProblem = [];
+    try {
+      const self = received === undefined ? undefined : recordReaders.self(received);
+      if (!same(this.#self, self)) this.#self = self;
+    } catch (error) {
+      this.#self = undefined;
+      this.#selfProblem = [leftOut('this node', error)];
+    }
+  }
+}
+
+interface Merge<R> {
+  /** Records missing from `put` are removed. */
+  readonly full: boolean;
+  readonly put: readonly R[];
+  readonly removed: readonly string[];
+}
+
+/** The records of one kind. A change after a snapshot copies the map first. */
+class Records<R extends object> {
+  readonly #what: string;
+  readonly #key: keyof R;
+  readonly #read: Reader<R>;
+  #map = new Map<string, R>();
+  #shared = false;
+  /** Validation errors, by record id. */
+  readonly #bad = new Map<string, string>();
+
+  constructor(what: string, key: keyof R, read: Reader<R>) {
+    this.#what = what;
+    this.#key = key;
+    this.#read = read;
+  }
+
+  snapshot(): ReadonlyMap<string, R> {
+    this.#shared = true;
+    return this.#map;
+  }
+
+  problems(): readonly string[] {
+    return [...this.#bad.values()];
+  }
+
+  merge({ full, put, removed }: Merge<R>): void {
+    if (full) {
+      const wanted = new Set(put.map((record) => this.#idOf(record)));
+      for (const id of [...this.#map.keys()]) if (!wanted.has(id)) this.#own().delete(id);
+      this.#bad.clear();
+    }
+    for (const id of removed) this.#remove(id);
+    for (const record of put) this.#put(record);
+  }
+
+  #put(received: R): void {
+    const id = this.#idOf(received);
+    try {
+      const record = this.#read(received);
+      this.#bad.delete(id);
+      if (!same(this.#map.get(id), record)) this.#own().set(id, record);
+    } catch (error) {
+      this.#remove(id); // what it said before is not true any more
+      this.#bad.set(id, leftOut(`${this.#what} ${quote(id)}`, error));
+    }
+  }
+
+  #remove(id: string): void {
+    this.#bad.delete(id);
+    if (this.#map.has(id)) this.#own().delete(id);
+  }
+
+  #idOf(received: R): string {
+    return String(received[this.#key]);
+  }
+
+  #own(): Map<string, R> {
+    if (this.#shared) this.#map = new Map(this.#map);
+    this.#shared = false;
+    return this.#map;
+  }
+}
+
+function leftOut(what: string, error: unknown): string {
+  return `the managers' record of ${what} is left out: ${messageOf(error)}`;
+}
+
+/** The same reader built both, so key order matches. A mismatch only causes a redundant update. */
+function same(a: unknown, b: unknown): boolean {
+  return a === b || JSON.stringify(a) === JSON.stringify(b);
+}

@@ -1,0 +1,104 @@
+import type { Clock } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
+import type { ContainerStatus, TaskStatus } from '../../model/objects.ts';
+import type { TaskOutput } from '../../model/task.ts';
+import { isTerminal, TaskState } from '../../model/task-state.ts';
+import type { Controller } from '../executor/port.ts';
+import { advance } from './task-step.ts';
+
+export interface ObservedStatusOptions {
+  readonly initial: TaskStatus;
+  readonly controller: Pick<Controller, 'status' | 'ports'>;
+  /** What the task wrote last. Called when it has failed. */
+  readonly lastOutput: () => Promise<TaskOutput | undefined>;
+  readonly clock: Clock;
+  /** Called with every new status. */
+  readonly observed: (status: TaskStatus) => void;
+}
+
+interface Details {
+  readonly message: string;
+  readonly err?: string;
+  /** When it happened, ms since the epoch; default: now. */
+  readonly at?: number;
+  readonly exitCode?: number;
+}
+
+/** The observed status of one task. Its state is monotonic, and terminal states are final. */
+export class ObservedStatus {
+  readonly #options: ObservedStatusOptions;
+  #current: TaskStatus;
+
+  constructor(options: ObservedStatusOptions) {
+    this.#options = options;
+    this.#current = options.initial;
+  }
+
+  get current(): TaskStatus {
+    return this.#current;
+  }
+
+  get state(): TaskState {
+    return this.#current.state;
+  }
+
+  /** Advances to `state`, keeping the container status. */
+  reach(state: TaskState, message: string): void {
+    const { container, ports } = this.#current;
+    this.#set({
+      ...defined({ container, ports }),
+      state: advance(this.state, state),
+      timestamp: this.#options.clock.now(),
+      message,
+      err: '',
+    });
+  }
+
+  /** Like `reach`, but refreshes the container status from the executor. */
+  async reachWithContainer(state: TaskState, { message, err = '', at, exitCode }: Details): Promise<void> {
+    const known = (await this.#container()) ?? this.#current.container;
+    const container = known === undefined || exitCode === undefined ? known : { ...known, exitCode };
+    const output = state === TaskState.failed ? await this.#options.lastOutput() : undefined;
+    const now = this.#options.clock.now();
+    const ports = isTerminal(state) ? [] : this.#options.controller.ports();
+    this.#set({
+      state: advance(this.state, state),
+      timestamp: at !== undefined && at > 0 && at < now ? at : now,
+      message,
+      err,
+      ...defined({ container, output }),
+      ...(ports.length === 0 ? {} : { ports }),
+    });
+  }
+
+  /** Its container has stopped for a shutdown. The state stays, until the next step sets it. */
+  halt(): void {
+    this.#set({
+      ...defined({ container: this.#current.container }),
+      state: this.state < TaskState.accepted ? TaskState.accepted : this.state,
+      timestamp: this.#options.clock.now(),
+      message: 'halted',
+      err: 'stopped for the shutdown of its host',
+      halted: true,
+    });
+  }
+
+  /** Says why the task stays in its state. */
+  explain(err: string): void {
+    if (isTerminal(this.state) || this.#current.err === err) return;
+    this.#set({ ...this.#current, timestamp: this.#options.clock.now(), err });
+  }
+
+  async #container(): Promise<ContainerStatus | undefined> {
+    try {
+      return await this.#options.controller.status();
+    } catch {
+      return undefined; // the status counts without it
+    }
+  }
+
+  #set(status: TaskStatus): void {
+    this.#current = status;
+    this.#options.observed(status);
+  }
+}

@@ -1,0 +1,77 @@
+import { expect, test } from 'vitest';
+import { deferred } from '../../lib/deferred.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import { seededRandom } from '../../lib/random.ts';
+import { Semaphore } from '../../lib/semaphore.ts';
+import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
+import { TaskState } from '../../model/task-state.ts';
+import { assignedTask } from '../testing/tasks.ts';
+import { TaskManager } from './task-manager.ts';
+
+test('a task has not failed as long as what is left of it cannot be stopped', async () => {
+  const clock = new VirtualClock();
+  const task = assignedTask('t');
+  const states: number[] = [];
+  let isBroken = true;
+  const fail = () => Promise.reject(new ClusterError('internal', 'containerd is broken'));
+  const manager = new TaskManager({
+    ...{
+      task,
+      status: { ...task.status, state: TaskState.ready },
+      lost: false,
+      isResumed: false,
+      clock,
+      random: seededRandom(1),
+    },
+    controller: {
+      prepare: () => Promise.resolve(),
+      start: fail,
+      wait: fail,
+      shutdown: () => (isBroken ? fail() : Promise.resolve()),
+      halt: () => Promise.resolve(undefined),
+      remove: () => Promise.resolve(),
+      status: () => Promise.resolve(undefined),
+      ports: () => [],
+    },
+    lastOutput: () => Promise.resolve(undefined),
+    preparing: new Semaphore(1),
+    dependencies: () => Promise.resolve(),
+    observed: (_, { state }) => states.push(state),
+    removed: () => {},
+  });
+  manager.start();
+  await clock.advance(600_000);
+  expect(new Set(states)).toEqual(new Set([TaskState.starting]));
+  isBroken = false;
+  await clock.advance(60_000);
+  expect(states.at(-1)).toBe(TaskState.failed);
+  await manager.stop();
+});
+
+test('a task that waits for its storage lets other tasks prepare', async () => {
+  const clock = new VirtualClock();
+  const task = assignedTask('t');
+  const [preparing, storage] = [new Semaphore(1), deferred<void>()];
+  const states: number[] = [];
+  const done = async () => undefined;
+  const manager = new TaskManager({
+    ...{ task, status: task.status, lost: false, isResumed: false, clock, random: seededRandom(1), preparing },
+    controller: {
+      prepare(_, onStalled) {
+        onStalled?.();
+        return storage.promise;
+      },
+      ...{ start: done, wait: async () => ({ exitCode: 0, at: 0 }), shutdown: done, remove: done, status: done },
+      ...{ halt: done, ports: () => [] },
+    },
+    ...{ lastOutput: done, dependencies: done, removed: () => {} },
+    observed: (_, { state }) => states.push(state),
+  });
+  manager.start();
+  await clock.advance(1_000);
+  expect(await preparing.run(async () => states.at(-1))).toBe(TaskState.preparing);
+  storage.reject(new ClusterError('failed_precondition', 'no such export'));
+  await clock.advance(1_000);
+  expect(states.at(-1)).toBe(TaskState.rejected);
+  await manager.stop();
+});

@@ -1,0 +1,133 @@
+/**
+ * The API socket as containers get it. A bind mount holds on to one file, and each daemon makes a
+ * new one. So a container that mounts the daemon's socket gets that of a relay instead: a small
+ * process that outlives daemons, and passes each connection on to the current one. It runs only
+ * while a task of this node has that mount.
+ */
+import { readlink, realpath, rename, rm, symlink } from 'node:fs/promises';
+import { connect } from 'node:net';
+import { basename, dirname, join, resolve } from 'node:path';
+import { makeFolder } from '../../lib/atomic-file.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import { SerialQueue } from '../../lib/serial-queue.ts';
+import { namesIn, removeTree, touch } from '../system/files.ts';
+import { runUnqueued } from '../system/run.ts';
+
+const connectionsMax = 1_000;
+const linksMax = 8;
+
+/**
+ * No module of ours, because it also outlives upgrades. It listens on `sock`, and connects to the
+ * link `daemon`, whose owner and mode it copies. It ends when `sock` is gone. It closes descriptor
+ * 3 when it listens.
+ */
+const program = `
+const fs = require('node:fs');
+const net = require('node:net');
+const copyRights = () => {
+  const daemon = fs.statSync('daemon', { throwIfNoEntry: false });
+  if (daemon === undefined) return;
+  fs.chownSync('sock', daemon.uid, daemon.gid);
+  fs.chmodSync('sock', daemon.mode & 0o777);
+};
+const server = net.createServer({ allowHalfOpen: true }, (client) => {
+  const daemon = net.connect({ path: 'daemon', allowHalfOpen: true });
+  client.on('error', () => {}).on('close', () => daemon.destroy()).pipe(daemon);
+  daemon.on('error', () => client.destroy()).on('end', () => client.destroySoon()).pipe(client);
+});
+server.maxConnections = ${connectionsMax};
+process.on('uncaughtException', (error) => server.listening || fs.writeSync(3, error.message));
+process.umask(0o117);
+server.listen('sock', () => {
+  const { ino } = fs.statSync('sock');
+  setInterval(() => (fs.statSync('sock', { throwIfNoEntry: false })?.ino === ino ? copyRights() : process.exit()), 1000);
+  try { copyRights(); } finally { fs.closeSync(3); }
+});`;
+
+/** Prints why the relay does not listen. Arguments: its folder, then its command. */
+const script = 'cd "$1" && shift && echo "$(setsid env -i "$@" 3>&1 </dev/null >/dev/null 2>&1 &)"';
+
+export class ApiRelay {
+  readonly #folder: string;
+  readonly #apiSocket: string;
+  readonly #queue = new SerialQueue();
+
+  /** `folder` has the relay's socket, and a file for each task that mounts it. */
+  constructor(folder: string, apiSocket: string) {
+    this.#folder = folder;
+    this.#apiSocket = apiSocket;
+  }
+
+  /** Points the relay of an earlier daemon to this one, whose socket may have another path. */
+  adopt(): Promise<void> {
+    return this.#queue.run(async () => {
+      if ((await namesIn(this.#folder)).length > 0) await this.#link();
+    });
+  }
+
+  /** What a task mounts instead of `source`. Undefined: that is not the API socket. */
+  async standIn(taskId: string, source: string): Promise<string | undefined> {
+    // Other paths are left alone: a file server that does not answer would block the look.
+    if (!source.endsWith('.sock') && basename(source) !== basename(this.#apiSocket)) return undefined;
+    const [wanted, api] = await Promise.all([destination(source), destination(this.#apiSocket)]);
+    if (wanted !== api) return undefined;
+    const socket = join(this.#folder, 'sock');
+    await this.#queue.run(async () => {
+      await makeFolder(join(this.#folder, 'tasks'), 0o700);
+      await touch(join(this.#folder, 'tasks', taskId));
+      await this.#link();
+      if (!(await answers(socket))) await this.#start(socket);
+    });
+    return socket;
+  }
+
+  /** The relay ends with its last task. */
+  release(taskId: string): Promise<void> {
+    return this.#queue.run(async () => {
+      const tasks = await namesIn(join(this.#folder, 'tasks'));
+      if (!tasks.includes(taskId)) return;
+      await removeTree(tasks.length === 1 ? this.#folder : join(this.#folder, 'tasks', taskId));
+    });
+  }
+
+  /** Writes only for a new path, so that a daemon starts on a full disk. */
+  async #link(): Promise<void> {
+    if ((await readlink(join(this.#folder, 'daemon')).catch(() => '')) === this.#apiSocket) return;
+    const draft = join(this.#folder, 'daemon.new');
+    await rm(draft, { force: true });
+    await symlink(this.#apiSocket, draft);
+    await rename(draft, join(this.#folder, 'daemon'));
+  }
+
+  async #start(socket: string): Promise<void> {
+    await rm(socket, { force: true });
+    // The last word only shows in `ps` what this process is for.
+    const command = [process.execPath, '--max-semi-space-size=1', '-e', program.replace(/\n */g, ' '), socket];
+    const reason = await runUnqueued('sh', ['-c', script, 'sh', this.#folder, ...command]);
+    if (await answers(socket)) return;
+    throw new ClusterError('unavailable', `the relay of the API socket does not start: ${reason.trim() || 'it ended'}`);
+  }
+}
+
+/** Like `realpath`, but the file may be missing: after a boot, tasks start before the API does. */
+async function destination(path: string): Promise<string> {
+  let current = path;
+  for (let links = 0; links < linksMax; links++) {
+    const folder = await realpath(dirname(current)).catch(() => dirname(current));
+    current = join(folder, basename(current));
+    const target = await readlink(current).catch(() => undefined);
+    if (target === undefined) break;
+    current = resolve(folder, target);
+  }
+  return current;
+}
+
+function answers(path: string): Promise<boolean> {
+  return new Promise((done) => {
+    const socket = connect(path, () => {
+      socket.destroy();
+      done(true);
+    });
+    socket.once('error', () => done(false));
+  });
+}

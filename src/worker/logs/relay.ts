@@ -1,0 +1,115 @@
+/**
+ * Copies a container's output into its two raw files, and frees all but their newest bytes. It is a
+ * shell script that lives as long as the container, so it works while no daemon runs, and it never
+ * waits for a reader: design/logs.md.
+ */
+import { closeSync, existsSync, openSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { type Clock, sleep } from '../../lib/clock.ts';
+import type { LogLimits } from '../../model/values/log-options.ts';
+import { removeTree, writeSmallFile } from '../system/files.ts';
+import { run } from '../system/run.ts';
+import type { StreamName } from './line.ts';
+
+export type Limits = Pick<LogLimits, 'fileBytesMax' | 'filesMax'>;
+
+const mebibyte = 1024 * 1024;
+/** A relay that was killed, as by a power cut, never says that it has ended. */
+const endLimitMs = 2_000;
+const endPollMs = 10;
+
+/**
+ * The shim passes the pipes as descriptors 3 and 4, and waits until 5 is closed. After the exit it
+ * sends SIGTERM, when the pipes may still hold output. Each `dd` copies at most 1 MiB, and writes
+ * what it has read at once. If the disk is full, the second `dd` keeps the container running,
+ * until there is room for the line that counts the loss.
+ */
+const script = `trap '' HUP INT TERM
+exec 5>&-
+copy() {
+  size=
+  while :; do
+    if dd bs=4096 count=256 >&6; then
+      before=$size
+      size=$(stat -L -c %s /proc/self/fd/6)
+      [ "$size" != "$before" ] || return
+      [ "$size" -le "$1" ] || fallocate -p -l $((size - $1)) /proc/self/fd/6
+    else
+      lost=0
+      while :; do
+        read=$(dd bs=65536 count=1 | wc -c)
+        [ "$read" -gt 0 ] || return
+        lost=$((lost + read))
+        printf '\\ntscluster: more than %s bytes of output are lost here: the disk was full\\n' "$lost" >&6 && break
+      done
+    fi
+  done
+}
+copy "$1" <&4 6>>"\${0%/*}/stderr" &
+copy "$1" <&3 6>>"\${0%/*}/stdout"
+wait
+exec rm -f "$0"
+`;
+
+/** How many of the newest bytes of each raw file stay on disk until they are read. */
+export function keptBytes({ fileBytesMax, filesMax }: Limits): number {
+  return Math.min(Math.floor((fileBytesMax * filesMax) / 2) + 2 * mebibyte, Number.MAX_SAFE_INTEGER);
+}
+
+/**
+ * Where a reader at `offset` continues in a raw file of `size` bytes. One that fell behind gets a
+ * lead, or a fast writer would overtake it again before it has read anything.
+ */
+export function readableFrom(offset: number, size: number, limits: Limits): number {
+  const oldest = size - keptBytes(limits);
+  return offset >= oldest ? offset : oldest + mebibyte;
+}
+
+/** The addresses that containerd gets for a container's output. */
+export interface Outputs extends Record<StreamName, string> {
+  /** Call it when the container has been created, or that has failed. */
+  release?(): void;
+}
+
+/** For a shim that starts the relay itself. */
+export async function relayForShim(directory: string, limits: Limits): Promise<Outputs> {
+  // The shim turns each key and its value into two arguments.
+  const address = `binary:///bin/sh?${encodeURIComponent(await writeScript(directory))}=${keptBytes(limits)}`;
+  return { stdout: address, stderr: address };
+}
+
+/** Starts the relay behind named pipes. It ends when neither the caller nor a shim holds them. */
+export async function relayBehindPipes(directory: string, limits: Limits): Promise<Outputs> {
+  const [stdout, stderr] = [resolve(directory, 'stdout.pipe'), resolve(directory, 'stderr.pipe')];
+  const path = await writeScript(directory);
+  await Promise.all([stdout, stderr].map(removeTree));
+  await run('mkfifo', ['-m', '600', stdout, stderr]);
+  const held = [openSync(stdout, 'r+'), openSync(stderr, 'r+')];
+  const release = () => {
+    for (const fd of held) closeSync(fd);
+  };
+  const detached = 'exec setsid -f sh "$1" "$2" 3<"$3" 4<"$4" </dev/null >/dev/null 2>&1';
+  try {
+    await run('sh', ['-c', detached, 'sh', path, `${keptBytes(limits)}`, stdout, stderr]);
+  } catch (error) {
+    release();
+    throw error;
+  }
+  return { stdout, stderr, release };
+}
+
+/** The shim waits only for a relay that it has started, and not for that of a terminal. */
+export async function relayEnded(directory: string, clock: Clock): Promise<void> {
+  for (let waitedMs = 0; waitedMs < endLimitMs && existsSync(scriptPath(directory)); waitedMs += endPollMs) {
+    await sleep(clock, endPollMs);
+  }
+}
+
+async function writeScript(directory: string): Promise<string> {
+  await writeSmallFile(scriptPath(directory), script, { mode: 0o600 });
+  return scriptPath(directory);
+}
+
+function scriptPath(directory: string): string {
+  return resolve(directory, 'relay.sh');
+}

@@ -1,0 +1,104 @@
+/** What a registry or its token server says when it refuses, and the errors that follow from it. */
+import { ClusterError } from '../../lib/errors.ts';
+import { asList, isRecord } from '../../lib/record.ts';
+import { printable } from '../../lib/text.ts';
+import { familiarName, familiarRepository, type ImageReference } from '../../model/values/image-reference.ts';
+import { type HttpResponse, isSameHost } from '../outbound/http.ts';
+import { parseChallenges } from './auth.ts';
+
+export interface Refusal {
+  /** Who answered. Messages show only its host: the rest may be a signed link. */
+  readonly url: URL;
+  readonly status: number;
+  /** The server's own words; may be empty. */
+  readonly reason: string;
+  /** 0 = not said. */
+  readonly retryAfterMs: number;
+  readonly isTokenServer?: boolean;
+  /** The answer is from a host that got no credentials. */
+  readonly isRedirected?: boolean;
+}
+
+const bodyBytesMax = 64 * 1024;
+const reasonCharsMax = 300;
+/** One wrong header must not lock a node out for days. */
+const retryAfterMaxMs = 10 * 60_000;
+
+/** Reads the body. `asked`: where the request began. */
+export async function refusalOf(response: HttpResponse, now: number, asked: URL): Promise<Refusal> {
+  const { url, status } = response;
+  const body = await response.text(bodyBytesMax).then(String, () => '');
+  const [challenge] = parseChallenges(response.header('www-authenticate') ?? '');
+  const words = reasonIn(body) || (challenge?.parameters['error_description'] ?? challenge?.parameters['error'] ?? '');
+  const reason = printable(words.replace(/\s+/g, ' ').trim().slice(0, reasonCharsMax));
+  const retryAfterMs = isPassing(status) ? delayOf(response, now) : 0;
+  return { url, status, reason, retryAfterMs, isRedirected: !isSameHost(asked, url) };
+}
+
+/** Docker's message where it has one. */
+export function pullError(reference: ImageReference, refusal: Refusal): ClusterError {
+  const { status, reason, isTokenServer = false, isRedirected = false } = refusal;
+  const name = familiarName(reference);
+  if (status === 404 && !isTokenServer) {
+    const detail = /^(manifest unknown|404 page not found|)$/i.test(reason) ? '' : `: ${reason}`;
+    return new ClusterError('not_found', `No such image: ${name}${detail}`);
+  }
+  if (isDenial(refusal)) {
+    const own = reason || (status === 401 ? 'unauthorized' : 'denied');
+    const detail = isTokenServer || isRedirected ? answerText(refusal) : own;
+    const text = `pull access denied for ${familiarRepository(reference)}, repository does not exist or may require authorization: ${detail}`;
+    return new ClusterError('permission_denied', text);
+  }
+  return new ClusterError(
+    isPassing(status) ? 'unavailable' : 'failed_precondition',
+    answerText(refusal, ` for ${name}`),
+  );
+}
+
+export function loginError(base: URL, refusal: Refusal): ClusterError {
+  const { status, reason } = refusal;
+  const kind = isDenial(refusal) ? 'unauthenticated' : isPassing(status) ? 'unavailable' : 'failed_precondition';
+  const detail = reason === '' ? '' : `: ${reason}`;
+  return new ClusterError(kind, `login attempt to ${base.origin}/v2/ failed with status: ${status}${detail}`);
+}
+
+function isPassing(status: number): boolean {
+  return status === 408 || status === 429 || status >= 500;
+}
+
+/** OAuth refuses an expired identity token with 400. */
+function isDenial({ status, isTokenServer }: Refusal): boolean {
+  return status === 401 || status === 403 || (status === 400 && isTokenServer === true);
+}
+
+function answerText({ url, status, reason, retryAfterMs, isTokenServer, isRedirected }: Refusal, what = ''): string {
+  const role = isTokenServer ? 'the token server ' : isRedirected ? 'after a redirect, ' : '';
+  const wait = retryAfterMs === 0 ? '' : ` (next try in ${Math.ceil(retryAfterMs / 1000)} s)`;
+  return `${role}${url.host} answered ${status}${what}${reason === '' ? '' : `: ${reason}`}${wait}`;
+}
+
+/** `Retry-After` has seconds or a date. The date is by the server's clock, which may differ. */
+function delayOf(response: HttpResponse, now: number): number {
+  const text = response.header('retry-after') ?? '';
+  const serverNow = Date.parse(response.header('date') ?? '') || now;
+  const delayMs = /^\d+$/.test(text) ? Number(text) * 1000 : Date.parse(text) - serverNow;
+  return delayMs > 0 ? Math.min(delayMs, retryAfterMaxMs) : 0;
+}
+
+/** From the registry API's JSON, OAuth's JSON, a storage service's XML, a page's title, or text. */
+function reasonIn(body: string): string {
+  let answer: unknown;
+  try {
+    answer = JSON.parse(body);
+  } catch {
+    if (!body.trimStart().startsWith('<')) return body;
+    return /<(?:Message|title)>([^<]*)</i.exec(body)?.[1] ?? '';
+  }
+  const [first = answer] = asList(isRecord(answer) ? answer['errors'] : undefined);
+  if (!isRecord(first)) return typeof first === 'string' ? first : '';
+  const text = (...keys: string[]) => keys.map((key) => first[key]).find((value) => typeof value === 'string') ?? '';
+  const code = text('code', 'error').toLowerCase();
+  const message = text('message', 'error_description', 'details');
+  const isRepeated = message.toLowerCase().startsWith(code.replaceAll('_', ' '));
+  return [isRepeated ? '' : code, message].filter((part) => part !== '').join(': ');
+}

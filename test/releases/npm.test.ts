@@ -1,0 +1,90 @@
+/** The npm packages, made from a repository that has the files of this checkout and no build. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { writeFiles } from '../../scripts/package/tree.ts';
+import { installedPath, version } from '../../src/lib/installation.ts';
+import { execute, until } from '../e2e/hosts.ts';
+import { blocksOf } from '../support/markdown.ts';
+
+const dir = mkdtempSync(join(tmpdir(), 'npm-'));
+const clone = join(dir, 'clone');
+const packed = join(dir, `tscluster-${version}.tgz`);
+const env = { ...process.env, NODE_OPTIONS: '', TMPDIR: dir, NODE_COMPILE_CACHE: join(dir, 'cache') };
+const example = blocksOf(readFileSync(installedPath('docs/remote-access.md'), 'utf8')).find(
+  ({ kind }) => kind === 'js',
+);
+
+async function ok(folder: string, line: string): Promise<string> {
+  const { code, stdout, stderr } = await execute('sh', ['-ec', `cd "$0"; ${line}`, folder], {
+    env,
+    timeoutMs: 1_800_000,
+  });
+  expect(code, `${line}\n${stdout}${stderr}`).toBe(0);
+  return stdout;
+}
+
+/** Starts a command that runs until the test ends, and returns the first match in its output. */
+function started(program: string, args: readonly string[], pattern: RegExp): Promise<string> {
+  const child = spawn(program, args, { env: { ...env, HOME: dir, XDG_RUNTIME_DIR: dir }, cwd: dir });
+  const ended = once(child, 'close');
+  onTestFinished(async () => void (child.kill(), await ended));
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk));
+  return until(args.join(' '), async () => pattern.exec(output)?.[0] ?? (child.exitCode === null ? undefined : output));
+}
+
+beforeAll(async () => {
+  const names = await ok(installedPath(''), `git -c 'safe.directory=*' ls-files -co --exclude-standard`);
+  for (const name of names.trim().split('\n'))
+    if (existsSync(installedPath(name))) cpSync(installedPath(name), join(clone, name));
+  await ok(clone, 'git init; git add .; git -c user.name=test -c user.email= commit --no-gpg-sign -qm all');
+  // Installing the tools is costly, and the git URL proves it.
+  symlinkSync(installedPath('node_modules'), join(clone, 'node_modules'));
+  await ok(clone, 'npm pack --pack-destination ..');
+});
+afterAll(() => rmSync(dir, { recursive: true }));
+
+test('the packed file is small', () => {
+  expect(statSync(packed).size).toBeLessThan(5e6);
+});
+
+test.each([
+  ['file', `--offline ${packed}`],
+  ['git', `--prefer-offline git+file://${clone}`],
+])('npm install -g from %s gives a cluster, its client, the dashboard and the library', async (name, source) => {
+  const [tscluster, lib] = [join(dir, name, 'bin/tscluster'), join(dir, name, 'lib')];
+  await ok(dir, `npm install -g --prefix ${name} ${source}`);
+  expect(readdirSync(join(lib, 'node_modules/tscluster'))).toEqual([
+    'LICENSE',
+    'README.md',
+    'bin',
+    'dist',
+    'package.json',
+  ]);
+
+  const host = await started(tscluster, ['dev'], /unix:\S+(?=\s)/);
+  await ok(dir, `${tscluster} -H ${host} service create --replicas 3 nginx`);
+  expect(await ok(dir, `${tscluster} -H ${host} service ls --format {{.Replicas}}`)).toBe('3/3\n');
+  const page = await started(tscluster, ['-H', host, 'dashboard'], /http:\S+\/(?=#)/);
+  expect((await fetch(`${page}main.js`)).status).toBe(200);
+  writeFiles(lib, { 'example.mjs': example?.text ?? '' });
+  expect(await ok(lib, `TSCLUSTER_HOST=${host} node example.mjs`)).toContain('cache\n');
+});
+
+test('the library has types', async () => {
+  const project = join(dir, 'typed');
+  writeFiles(project, { 'example.mts': `${example?.text}// @ts-expect-error\nclient.services.create({ Name: 1 });` });
+  await ok(project, `npm install --offline --prefix . ${packed}`);
+  const flags = `--noEmit --strict --module nodenext --lib es2023 --types node --typeRoots ${clone}/node_modules/@types`;
+  expect(await ok(project, `${clone}/node_modules/.bin/tsc ${flags} example.mts`)).toBe('');
+});
+
+test('raft-ts is built when it is packed, and loads alone', async () => {
+  await ok(clone, 'npm pack -w raft-ts --pack-destination ..');
+  await ok(dir, 'npm install --offline --prefix raft ./raft-ts-*.tgz');
+  expect(await ok(join(dir, 'raft'), `node -e "import('raft-ts').then(console.log)"`)).toContain('RaftNode');
+});

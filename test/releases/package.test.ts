@@ -1,0 +1,153 @@
+/**
+ * The packages, built around this Node.js instead of a download. `npm run bench:install` installs
+ * the real ones under systemd.
+ */
+import { execFileSync, spawn } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { bundles } from '../../scripts/package/bundle.ts';
+import { writeArchive, writeDeb } from '../../scripts/package/formats.ts';
+import { writeFiles } from '../../scripts/package/tree.ts';
+import { installedPath, version } from '../../src/lib/installation.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
+import { execute, until } from '../e2e/hosts.ts';
+
+let dir: string;
+let env: NodeJS.ProcessEnv;
+let packages: readonly [deb: string, archive: string];
+
+async function build(name: string): Promise<typeof packages> {
+  const runtime = { arch: 'amd64', program: Buffer.from(`#!/bin/sh\nexec "${process.execPath}" "$@"`), licence: '' };
+  const content = { bundles: await bundles(), runtime, epochS: 1_700_000_000 };
+  const output = { folder: join(dir, name), fast: true };
+  mkdirSync(output.folder);
+  return [await writeDeb(content, output), await writeArchive(content, output)];
+}
+
+async function ok(program: string, ...args: string[]): Promise<string> {
+  const { code, stdout, stderr } = await execute(program, args, { env });
+  expect({ code, stderr }, stdout).toEqual({ code: 0, stderr: '' });
+  return stdout;
+}
+
+/** Starts a command that runs until the test ends, and returns the first match in its output. */
+function started(args: readonly string[], pattern: RegExp): Promise<string> {
+  const child = spawn('tscluster', args, { env });
+  const ended = new Promise<void>((resolve) => child.once('close', () => resolve()));
+  onTestFinished(() => (child.kill(), ended));
+  let output = '';
+  for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk));
+  return until(args.join(' '), async () => pattern.exec(output)?.[0] ?? (child.exitCode === null ? undefined : output));
+}
+
+const lacks = (program: string) => findProgram(program) === undefined;
+
+describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
+  beforeAll(async () => {
+    dir = mkdtempSync(join(tmpdir(), 'package-'));
+    env = { PATH: `${dir}/bin:${process.env['PATH']}`, HOME: dir, TMPDIR: dir, NODE_COMPILE_CACHE: `${dir}/cache` };
+    packages = await build('first');
+    execFileSync('dpkg-deb', ['-x', packages[0], dir]);
+    writeFiles(dir, {
+      'bin/tscluster': `#!/bin/sh\nexec "${process.execPath}" -- ${dir}/usr/bin/tscluster "$@"`,
+    });
+  });
+  afterAll(() => rmSync(dir, { recursive: true }));
+
+  test('are the same bytes when built later and with another umask', async () => {
+    const umask = process.umask(0o077);
+    const second = await build('second').finally(() => process.umask(umask));
+    for (const at of [0, 1] as const) await ok('cmp', packages[at], second[at]);
+  });
+
+  test("accept Docker's containerd, and carry the licences of what they bundle", async () => {
+    expect(await ok('dpkg-deb', '-f', packages[0], 'Depends')).toContain(
+      'containerd | containerd.io, runc | containerd.io',
+    );
+    expect(readFileSync(`${dir}/usr/share/doc/tscluster/copyright`, 'utf8')).toMatch(/==== fastify .*\n\nMIT License/);
+  });
+
+  test('refuse to install the .deb where the archive would hide it', async () => {
+    await ok('dpkg-deb', '--control', packages[0], `${dir}/control`);
+    const preinst = () => execute(`${dir}/control/preinst`, ['install'], { env: { DPKG_ROOT: dir } });
+    expect(await preinst()).toMatchObject({ code: 0 });
+    writeFiles(dir, { 'usr/local/lib/tscluster/manifest': '' });
+    expect(await preinst()).toMatchObject({ code: 1, stderr: expect.stringContaining('--uninstall') });
+  });
+
+  test('run from the unpacked archive, which knows of the unit only once it is installed', async () => {
+    await ok('tar', '-xf', packages[1], '-C', dir);
+    const archive = `${dir}/tscluster_${version}_amd64`;
+    const advice = async (program: string, ...args: string[]) =>
+      (await execute(program, [...args, '-H', `${dir}/none.sock`, 'info'], { env })).stderr;
+    expect(await advice(`${archive}/files/bin/tscluster`)).toContain('Start it with: tscluster daemon');
+    // Only the installer's copying, to another prefix.
+    const [functions] = readFileSync(`${archive}/install.sh`, 'utf8').split('install_all()');
+    await ok('sh', '-c', `${functions?.replaceAll('/usr/local', `${dir}/local`)}copy_files`, `${archive}/install.sh`);
+    expect(await advice(process.execPath, `${dir}/local/bin/tscluster`)).toContain('Start it with: systemctl');
+  });
+
+  test('keep the daemon out of the small bundles, and find their files in one module', async () => {
+    for (const { name, inputs } of await bundles()) {
+      expect(
+        inputs.some((path) => path.includes('grpc-js')),
+        name,
+      ).toBe(name === 'full');
+      const own = inputs.filter((path) => !path.includes('node_modules'));
+      expect(own.filter((path) => readFileSync(installedPath(path), 'utf8').includes('import.meta'))).toEqual([
+        'src/lib/installation.ts',
+      ]);
+    }
+  });
+
+  test('hold their bundles in ASCII, which V8 keeps in one byte per character', async () => {
+    for (const { name, code } of await bundles()) expect(Buffer.byteLength(code), name).toBe(code.length);
+  });
+
+  test('run a cluster, its client and the dashboard without node_modules', async () => {
+    expect(await ok('tscluster', '--version')).toBe(`tscluster version ${version}\n`);
+    const host = await started(['dev'], /unix:\S+(?=\s)/);
+    await ok('tscluster', '-H', host, 'network', 'create', 'shop');
+    await ok('tscluster', '-H', host, 'service', 'create', '-d', '--name', 'web', 'nginx');
+    const page = await started(['-H', host, 'dashboard'], /http:\S+\/(?=#)/);
+    for (const name of ['main.js', 'style.css'])
+      expect(await (await fetch(page + name)).text()).toBe(readFileSync(installedPath(`dist/page/${name}`), 'utf8'));
+    for (const [line, name] of [
+      ['service ps w', 'web'],
+      ['node ps n1', 'n1'],
+      ['network rm s', 'shop'],
+      ['exec w', 'web.1'],
+    ] as const)
+      await until(
+        line,
+        async () => (await ok('tscluster', '__complete', '-H', host, ...line.split(' '))).startsWith(name) || undefined,
+      );
+  });
+
+  test('complete in bash', async () => {
+    const script = `. ${dir}/usr/share/bash-completion/completions/tscluster
+      COMP_LINE='tscluster -H unix:///x join-token '; COMP_POINT=99; _tscluster tscluster; echo "\${COMPREPLY[@]}"`;
+    expect(await ok('bash', '-c', script)).toBe('worker manager\n');
+  });
+
+  test.skipIf(lacks('zsh'))('complete in zsh', async () => {
+    const script = `zmodload zsh/zpty; zpty z zsh -f
+      zpty -w z 'fpath+=${dir}/usr/share/zsh/vendor-completions; autoload compinit; compinit -uD; bindkey -e; PS1=$((6*7))go'
+      zpty -r z line '*42go*'; zpty -w z $'tscluster servi\\tsc\\t$((6*8))end\\C-aecho '; zpty -r z line '*48end*'; echo $line`;
+    expect(await ok('zsh', '-fc', script)).toContain('tscluster service scale 48end');
+  });
+
+  test.skipIf(lacks('fish'))('complete in fish', async () => {
+    const script = `source ${dir}/usr/share/fish/vendor_completions.d/tscluster.fish; complete -C 'tscluster join-token '`;
+    expect(await ok('fish', '-c', script)).toBe('manager\nworker\n');
+  });
+
+  test.skipIf(lacks('mandoc'))('have valid man pages with flags and examples', async () => {
+    const man = `${dir}/usr/share/man/man1`;
+    await ok('gzip', '-dr', man);
+    expect(await ok('mandoc', '-Tlint', '-Wwarning', ...readdirSync(man).map((name) => join(man, name)))).toBe('');
+    expect(await ok('mandoc', '-Thtml', `${man}/tscluster-service-create.1`)).toMatch(/--replicas[^]*EXAMPLES/);
+  });
+});

@@ -1,0 +1,296 @@
+/**
+ * What each release stored and sent, as `scripts/version-fixture.ts` recorded it, opens in this
+ * version (`design/versions.md`).
+ */
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { convertTask } from '../../src/api/tasks/convert.ts';
+import { logsPassLeader } from '../../src/legacy/asking.ts';
+import { removeKeyFiles } from '../../src/legacy/files.ts';
+import { withAnyAgent, withAnyManager } from '../../src/legacy/messages.ts';
+import { convertObjects } from '../../src/legacy/objects.ts';
+import { silentLog } from '../../src/lib/log.ts';
+import { realClock, realRandom } from '../../src/lib/real.ts';
+import { CertificateAuthority } from '../../src/manager/ca/ca.ts';
+import { openAlone } from '../../src/manager/raft/alone.ts';
+import { createStore } from '../../src/manager/store/store.ts';
+import { kindsReadBy } from '../../src/model/kinds.ts';
+import { type TableName, tableNames } from '../../src/model/objects.ts';
+import { TaskState } from '../../src/model/task-state.ts';
+import { dataFormat, openDataDir } from '../../src/node/daemon/data-dir.ts';
+import { unlockIdentity } from '../../src/pki/autolock.ts';
+import { checkBackupFormat, openBackup } from '../../src/pki/backup.ts';
+import { IdentityStore } from '../../src/pki/identity-store.ts';
+import * as codec from '../../src/rpc/codec.ts';
+import { managerMethods } from '../../src/rpc/services.ts';
+import { endedByItself } from '../../src/tasks/task.ts';
+import { createFileTaskDb } from '../../src/worker/agent/task-db-file.ts';
+import { TaskStates } from '../../src/worker/containerd/task-state.ts';
+import { parseLine } from '../../src/worker/logs/line.ts';
+import { decodeState, SandboxRecords } from '../../src/worker/network/records.ts';
+import { VolumeRecords } from '../../src/worker/storage/volume-records.ts';
+import { releases } from '../e2e/previous-version.ts';
+
+type Files = Readonly<Record<string, string | { readonly gzip: string }>>;
+
+const names = releases.map((commit) => commit.slice(0, 7));
+/**
+ * `files`: the data directory of a manager with running tasks. `answers`: of its API, by path.
+ * `messages`: by call and direction. `backup` and `locked`: not of the first release.
+ */
+const fixtureOf = (name: string) =>
+  JSON.parse(readFileSync(new URL(`../fixtures/versions/${name}.json`, import.meta.url), 'utf8'));
+const first = fixtureOf(names[0] ?? '');
+
+function unpacked(files: Files): string {
+  const dataDir = mkdtempSync(join(tmpdir(), 'versions-'));
+  onTestFinished(() => rmSync(dataDir, { recursive: true }));
+  for (const [path, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(dataDir, path)), { recursive: true });
+    const bytes = typeof content === 'string' ? content : gunzipSync(Buffer.from(content.gzip, 'base64'));
+    writeFileSync(join(dataDir, path), bytes);
+  }
+  return dataDir;
+}
+
+/** As a daemon does before it reads anything. */
+async function opened(dataDir: string): Promise<string> {
+  await (await openDataDir(dataDir))();
+  return dataDir;
+}
+
+const identityIn = async (dataDir: string) =>
+  (await new IdentityStore(join(dataDir, 'identity.json')).load()) ?? expect.fail('no identity');
+
+/** The store of a manager that has become the leader. */
+async function storeIn(dataDir: string, unlockKey?: string) {
+  const stored = await identityIn(dataDir);
+  const { raft, advertiseAddr: addr } = unlockKey === undefined ? stored : unlockIdentity(stored, unlockKey);
+  const { store, close } = await openAlone({
+    self: { raftId: raft?.id ?? 0, nodeId: 'n', addr },
+    ...{ directory: join(dataDir, 'raft'), dataKeys: raft?.dataKeys ?? [] },
+    ...{ clock: realClock, random: realRandom, log: silentLog },
+  });
+  onTestFinished(close);
+  await convertObjects(store);
+  return store;
+}
+
+function expectObjects({ view }: ReturnType<typeof createStore>, { answers }): void {
+  expect(view.cluster()?.rootCa.joinTokens.manager).toBe(answers['/swarm'].JoinTokens.Manager);
+  for (const table of ['node', 'service', 'task', 'secret', 'config'] satisfies TableName[]) {
+    const shown = answers[`/${table}s`];
+    expect(shown).not.toEqual([]);
+    for (const { ID, CreatedAt } of shown) expect(view.get(table, ID)?.meta.createdAt).toBe(Date.parse(CreatedAt));
+  }
+  expect(view.secretByName('password')?.spec.Data).toBe(btoa('s3cret'));
+  expect(view.networkByName('shop')?.id).toBe(answers['/networks'].find(({ Name }) => Name === 'shop').Id);
+}
+
+/** One end of a stream, whose other end is the test. */
+function stream() {
+  const sent = [];
+  const end = {
+    sent,
+    arrive: (_message) => {},
+    send: (message: object) => sent.push(message) > 0,
+    onMessage: (handle) => void (end.arrive = handle),
+    onClose: () => {},
+    close: () => {},
+  };
+  return end;
+}
+
+/** An agent's session. `receive` gives what the agent gets for a manager's message. */
+function agentSession() {
+  const end = stream();
+  let receive = codec.decodeManagerMessage;
+  const session = withAnyManager(receive, (decode) => ((receive = decode), end));
+  return { session, receive, sent: end.sent };
+}
+
+describe.each(names)('release %s', (name) => {
+  const fixture = fixtureOf(name);
+  const { files, answers, messages, backup, locked } = fixture;
+  const sample = (way: string, kind: string) => messages[way]?.find((message) => message.kind === kind);
+  const idsIn = (pattern: RegExp) => Object.keys(files).flatMap((path) => pattern.exec(path)?.[1] ?? []);
+
+  test('left a log and a snapshot with all that its API showed', async () => {
+    expect(idsIn(/(\.snap)$/)).not.toEqual([]);
+    expectObjects(await storeIn(await opened(unpacked(files))), fixture);
+  });
+
+  test('left tasks that keep their container ids, and an evicted one that has not failed', async () => {
+    const store = await storeIn(await opened(unpacked(files)));
+    for (const { ID, Status } of answers['/tasks']) {
+      const task = store.view.get('task', ID) ?? expect.fail(`no task ${ID}`);
+      expect(convertTask(task).Status.ContainerStatus).toEqual(Status.ContainerStatus);
+    }
+    const rejected = [...store.view.list('task')].filter(({ status }) => status.state === TaskState.rejected);
+    expect(rejected.map(endedByItself)).toEqual([false]);
+  });
+
+  test('left the tasks, networks, logs and volumes of a node', async () => {
+    const dataDir = await opened(unpacked(files));
+    const running = answers['/tasks'].filter(({ Status }) => Status.State === 'running').map(({ ID }) => ID);
+    const sandboxId = idsIn(/sandboxes\/(\w+)\/sandbox.json/).find((id) => running.includes(id)) ?? '';
+    const db = createFileTaskDb({ path: join(dataDir, 'tasks') });
+    onTestFinished(() => db.close());
+    expect((await db.load()).map(({ task }) => task.id)).toContain(sandboxId);
+    const sandboxes = await new SandboxRecords(join(dataDir, 'network')).load();
+    expect(sandboxes.map(({ taskId }) => taskId)).toEqual(idsIn(/sandboxes\/(\w+)\/sandbox.json/).sort());
+    const state = decodeState(readFileSync(join(dataDir, 'network/state.json'), 'utf8'), (error) =>
+      expect.fail(String(error)),
+    );
+    expect([...state.tasks.values()].map(({ taskId }) => taskId)).toContain(sandboxId);
+    const states = new TaskStates(join(dataDir, 'worker/tasks'));
+    expect(await states.container(sandboxId)).toHaveProperty('stopSignal');
+    expect(await states.exit(idsIn(/(\w+)\/exit.json/)[0] ?? '')).toHaveProperty('exitCode');
+    const lines = idsIn(/^(.*lines.json)$/).flatMap((path) => readFileSync(join(dataDir, path), 'utf8').split('\n'));
+    expect(lines.map(parseLine)).toContainEqual(expect.objectContaining({ log: '3\n', stream: 'stdout' }));
+    expect(await new VolumeRecords(join(dataDir, 'worker/volumes')).facts()).toMatchObject([{ name: 'data' }]);
+  });
+
+  test('says what this version understands', () => {
+    const decoders = {
+      'session request': codec.decodeAgentMessage,
+      'session response': agentSession().receive,
+      'logs request': codec.decodeLogsAsk,
+      'logs response': codec.decodeLogsMessage,
+      'stream request': codec.decodeNodeFrame,
+      'stream response': codec.decodeManagerFrame,
+      'issueCertificate request': codec.decodeIssueRequest,
+      'joinRaft request': codec.decodeJoin,
+      'compareGroups request': codec.decodeGroup,
+    };
+    for (const [way, decode] of Object.entries(decoders))
+      for (const message of messages[way] ?? []) expect(() => decode(message), way).not.toThrow();
+    const { set } = sample('session response', 'network');
+    const records = set.endpoints ?? set.tasks;
+    expect(records).not.toEqual([]);
+    expect(agentSession().receive({ kind: 'network', set })).toMatchObject({ set: { tasks: records } });
+  });
+
+  test('gets network sets with the fields that it sends itself', () => {
+    const end = stream();
+    const session = withAnyAgent(end);
+    session.onMessage(() => {});
+    end.arrive(sample('session request', 'hello'));
+    const message = sample('session response', 'network');
+    session.send(agentSession().receive(message));
+    expect(end.sent).toMatchObject([message]);
+  });
+
+  test('gets no message from an agent that would end its session', () => {
+    const { session, receive, sent } = agentSession();
+    session.send({ kind: 'beat' });
+    session.send({ kind: 'volumes', volumes: [] });
+    receive(sample('session response', 'network'));
+    session.send({ kind: 'unusedImages', names: [] });
+    expect(sent.map(({ kind }) => kind)).toEqual(name === names[0] ? ['beat'] : ['beat', 'volumes', 'unusedImages']);
+  });
+
+  test('is asked for logs through the leader', async () => {
+    expect(logsPassLeader((await storeIn(await opened(unpacked(files)))).view)).toBe(true);
+  });
+
+  test('counts as reading its own tables', () => {
+    const reads = kindsReadBy(sample('session request', 'hello'));
+    expect([reads.includes('task'), reads.includes('volume')]).toEqual([true, name !== names[0]]);
+  });
+
+  test('renews without a proof only if it never had one, and only on its own connection', async () => {
+    const store = await storeIn(await opened(unpacked(files)));
+    const now = Date.parse(answers['/swarm'].UpdatedAt);
+    const ca = new CertificateAuthority({ store, clock: { ...realClock, now: () => now }, random: realRandom });
+    const { proof: _, ...request } = messages['issueCertificate request']?.find(({ token }) => token === '') ?? {};
+    const caller = { nodeId: answers['/nodes'][0].ID, role: 'manager', clusterId: answers['/swarm'].ID } as const;
+    await expect(ca.issue(request)).rejects.toThrow('join token');
+    const outcome = await ca.issue(request, caller).then(
+      ({ nodeId }) => nodeId,
+      ({ kind }) => kind,
+    );
+    expect(outcome).toBe(name === names[0] ? caller.nodeId : 'permission_denied');
+  });
+
+  if (backup === undefined || locked === undefined) return;
+  test('left a backup that can be restored', async () => {
+    const store = createStore({ proposer: null, now: () => 0 });
+    await store.restore(openBackup(Buffer.from(backup, 'base64'), answers['/swarm'].JoinTokens.Manager).snapshot());
+    expectObjects(store, fixture);
+    expect([store.view.count('volume'), store.view.count('access')]).toEqual([1, 1]);
+  });
+
+  test('left a locked manager that its key opens', async () => {
+    expectObjects(await storeIn(await opened(unpacked(locked.files)), locked.key), fixture);
+  });
+});
+
+describe('the files of the first release', () => {
+  test('open after a power cut at each step of their conversion', async () => {
+    const done = await opened(unpacked(first.files));
+    const files = { ...first.files };
+    for (const path of ['identity.json', 'network/state.json', 'format']) {
+      const text = readFileSync(join(done, path), 'utf8');
+      const dataDir = await opened(unpacked({ ...files, [`${path}.new`]: text.slice(0, text.length / 2) }));
+      expect(readFileSync(join(dataDir, path), 'utf8')).toBe(text);
+      expectObjects(await storeIn(dataDir), first);
+      files[path] = text;
+    }
+  });
+
+  test('stay as they are if the keys are damaged, and the error names them', async () => {
+    const dataDir = unpacked({ ...first.files, 'raft/dek.json': '{"ver' });
+    await expect(openDataDir(dataDir)).rejects.toThrow(/kek and .*dek.json do not give the key/);
+    expect(readFileSync(join(dataDir, 'identity.json'), 'utf8')).toBe(first.files['identity.json']);
+  });
+
+  test('keep their key files for going back, and need them no more', async () => {
+    const dataDir = await opened(unpacked(first.files));
+    expect(readFileSync(join(dataDir, 'raft/dek.json'), 'utf8')).toBe(first.files['raft/dek.json']);
+    await removeKeyFiles(join(dataDir, 'raft'));
+    expect(existsSync(join(dataDir, 'raft/kek'))).toBe(false);
+    expectObjects(await storeIn(await opened(dataDir)), first);
+  });
+});
+
+describe('files of a newer version', () => {
+  const newer = /is from a newer version of tscluster \(format \d, and this version reads up to \d\): leave it/;
+
+  test('keep the daemon out of their data directory, which stays untouched', async () => {
+    const dataDir = unpacked({ ...first.files, format: `${dataFormat + 1}\n` });
+    await expect(openDataDir(dataDir)).rejects.toThrow(newer);
+    expect(readFileSync(join(dataDir, 'identity.json'), 'utf8')).toBe(first.files['identity.json']);
+  });
+
+  test('are named as such by their own readers', async () => {
+    await expect(identityIn(await opened(unpacked({ 'identity.json': '{"format":2}' })))).rejects.toThrow(newer);
+    expect(() => decodeState('{"format":2}')).toThrow(newer);
+    expect(() => checkBackupFormat(Buffer.from('{"tscluster":"backup","format":2}\n'))).toThrow('newer tscluster');
+  });
+});
+
+/** Names in the first column of the tables. */
+function ruled(page: string): ReadonlySet<string> {
+  const cells = [...page.matchAll(/^\| ([^|]*)\|/gm)].map(([, cell = '']) => cell);
+  return new Set(cells.flatMap((cell) => [...cell.matchAll(/`([^`]+)`/g)].map(([, name = '']) => name)));
+}
+
+test('each message, call, method and table has its rule', () => {
+  const source = (path: string) => readFileSync(new URL(`../../src/model/messages/${path}`, import.meta.url), 'utf8');
+  const named = (path: string, pattern: RegExp) => [...source(path).matchAll(pattern)].map(([, name = '']) => name);
+  const assignment = source('assignment.ts');
+  const unions = assignment.slice(assignment.indexOf('export type AgentMessage')) + source('node-stream.ts');
+  const names = [
+    ...[...unions.matchAll(/readonly kind: '(\w+)'/g)].map(([, name = '']) => name),
+    ...named('control.ts', /^ {2}'(\w+\.\w+)': \{/gm),
+    ...Object.keys(managerMethods),
+    ...tableNames,
+  ];
+  expect(names.length).toBeGreaterThan(50);
+  const page = readFileSync(new URL('../../design/versions.md', import.meta.url), 'utf8');
+  expect(names.filter((name) => !ruled(page).has(name))).toEqual([]);
+});

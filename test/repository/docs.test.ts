@@ -1,0 +1,93 @@
+/** The documentation matches the code. `test/e2e/docs.test.ts` also runs the guides. */
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from 'vitest';
+import { referencePages } from '../../scripts/docs/reference.ts';
+import { type CommandInfo, commandTree } from '../../src/cli/command-tree.ts';
+import { translate } from '../../src/cli/habits.ts';
+import { blocksOf, commandsOf, missingLines, proseOf } from '../support/markdown.ts';
+
+const root = fileURLToPath(new URL('../..', import.meta.url));
+const tree = await commandTree();
+const inDocs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
+  .filter((name) => name.endsWith('.md'))
+  .map((name) => `docs/${name}`);
+
+function read(name: string): string {
+  return readFileSync(join(root, name), 'utf8');
+}
+
+/** The arguments of each call of tscluster in shell blocks and inline code. */
+function callsIn(page: string): readonly (readonly string[])[] {
+  const inBlocks = blocksOf(page)
+    .flatMap(commandsOf)
+    .map(({ line }) => line);
+  const inline = [...proseOf(page).matchAll(/`([^`]+)`/g)].map(([, text = '']) => text);
+  return [...inBlocks, ...inline]
+    .flatMap((line) =>
+      line
+        .replace(/'[^']*'|"[^"]*"/g, 'TEXT')
+        .replace(/ #.*/, '')
+        .split(/[|;&<>()]/),
+    )
+    .flatMap((part) => /^\s*(?:sudo |\w+=\S+ |bin\/)*tscluster\s+(\S.*)/s.exec(part)?.[1] ?? [])
+    .map((args) => args.trim().split(/\s+/));
+}
+
+/** The first word that is neither a subcommand, a flag nor an argument of `command`. */
+function unknownWord(command: CommandInfo, [word, ...rest]: readonly string[]): string | undefined {
+  if (word === undefined || ['--help', '-h', '--', 'COMMAND'].includes(word)) return undefined;
+  if (/^-[a-z]{2,}$/.test(word)) return unknownWord(command, [word.slice(0, 2), `-${word.slice(2)}`, ...rest]);
+  if (/^-./.test(word)) {
+    const [name = '', value] = word.split('=');
+    const flag = command.flags.find(({ names }) => names.includes(name));
+    if (flag === undefined) return word;
+    return unknownWord(command, flag.takesValue && value === undefined ? rest.slice(1) : rest);
+  }
+  if (command.commands.length === 0) return command.trailingCommand ? undefined : unknownWord(command, rest);
+  const below = command.commands.find(({ path, aliases }) => [path.at(-1), ...aliases].includes(word));
+  return below === undefined ? word : unknownWord(below, rest);
+}
+
+function unknownWords(page: string): readonly string[] {
+  const isKnown = (word: string) => tree.commands.some(({ path }) => path[1] === word);
+  return callsIn(page).flatMap((args) => unknownWord(tree, translate(args, isKnown)) ?? []);
+}
+
+function anchorsOf(page: string): readonly string[] {
+  const headings = [...proseOf(page).matchAll(/^#+ (.*)$/gm)];
+  return headings.map(([, text = '']) =>
+    text
+      .toLowerCase()
+      .replace(/[^\w -]/g, '')
+      .replaceAll(' ', '-'),
+  );
+}
+
+function deadLinks(name: string, page: string): readonly string[] {
+  const links = [...proseOf(page).matchAll(/\]\((?!\w+:)([^)]+)\)/g)].map(([, link = '']) => link);
+  return links.filter((link) => {
+    const [path = '', anchor] = link.split('#');
+    const target = path === '' ? name : join(dirname(name), path);
+    return !existsSync(join(root, target)) || (anchor !== undefined && !anchorsOf(read(target)).includes(anchor));
+  });
+}
+
+test.each(['README.md', ...inDocs])('%s shows only commands, flags and links that exist', (name) => {
+  expect([...unknownWords(read(name)), ...deadLinks(name, read(name))]).toEqual([]);
+});
+
+test('a wrong command, flag, link or line of output is noticed', () => {
+  const page = '`tscluster node lst` [a](no.md) [b](#no)\n```sh\nh1# true | tscluster init \\\n --fast\n```\n';
+  expect([...unknownWords(page), ...deadLinks('README.md', page)]).toEqual(['--fast', 'lst', 'no.md', '#no']);
+  expect(missingLines('… web  3/3\n… db  1/1\n', 'x web 3/3\ny db 0/1\n')).toEqual(['… db  1/1']);
+});
+
+test('the README links to every page', () => {
+  expect(inDocs.filter((name) => !read('README.md').includes(`(${name})`))).toEqual([]);
+});
+
+test('the reference is current (npm run docs)', async () => {
+  for (const [name, text] of Object.entries(await referencePages())) expect(read(name)).toBe(text);
+});

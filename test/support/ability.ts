@@ -1,0 +1,37 @@
+/** What this machine lets tests and the demo do. */
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { findProgram, isNeeded, notInstalled, programs } from '../../src/worker/system/programs.ts';
+
+/** The bits of Linux's capability sets, as `/proc/PID/status` shows them. */
+const capabilities = { CAP_NET_ADMIN: 12n, CAP_SYS_ADMIN: 21n };
+
+/** The missing privilege for creating hosts with containers, if any. */
+export function missingRight(): string | undefined {
+  if (process.platform !== 'linux') return 'Linux';
+  if (process.getuid?.() !== 0) return 'root';
+  const effective = BigInt(`0x${/^CapEff:\s*(\w+)$/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? '0'}`);
+  const lacking = Object.entries(capabilities).flatMap(([name, bit]) => ((effective >> bit) & 1n ? [] : [name]));
+  if (lacking.length > 0) return lacking.join(' and ');
+  // A container's seccomp filter may forbid it all the same.
+  const attempt = spawnSync('unshare', ['--net', '--mount', 'true']);
+  return attempt.status === 0 ? undefined : 'the right to make namespaces';
+}
+
+/** The missing prerequisite for hosts with containers, if any. */
+export function missingForContainers(): string | undefined {
+  const right = missingRight();
+  if (right !== undefined) return right;
+  const missing = programs.filter(
+    (program) =>
+      !['peer', 'guests', 'lint'].includes(program.use) && isNeeded(program) && findProgram(program.name) === undefined,
+  );
+  return missing.length === 0 ? undefined : missing.map(({ name }) => name).join(', ');
+}
+
+/** For `skipIf`: true when one of these programs is missing, and says which. */
+export function lacks(...names: readonly string[]): boolean {
+  const missing = names.filter((name) => findProgram(name) === undefined);
+  for (const name of missing) process.stderr.write(`Tests are skipped: ${notInstalled(name)}\n`);
+  return missing.length > 0;
+}
