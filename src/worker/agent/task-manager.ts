@@ -17,9 +17,10 @@ import type { TaskStatus } from '../../model/objects.ts';
 import type { TaskOutput } from '../../model/task.ts';
 import { type DesiredState, isTerminal, TaskState } from '../../model/task-state.ts';
 import { isWanted } from '../../tasks/task.ts';
+import { outcome } from '../executor/outcome.ts';
 import type { Controller, Exit } from '../executor/port.ts';
 import { ObservedStatus } from './observed-status.ts';
-import { isStopping, nextStep, outcome, type Situation, type Step } from './task-step.ts';
+import { isStopping, nextStep, type Situation, type Step } from './task-step.ts';
 
 export interface TaskManagerOptions {
   readonly task: AssignedTask;

@@ -1,7 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { DesiredState } from '../../model/task-state.ts';
 import { TaskState, type TaskStateName } from '../../model/task-state.ts';
-import { advance, nextStep, outcome } from './task-step.ts';
+import { outcome } from '../executor/outcome.ts';
+import { advance, nextStep } from './task-step.ts';
 
 function step(state: TaskStateName, desired: DesiredState, over = {}): string {
   return nextStep({ state: TaskState[state], desired, unassigned: false, lost: false, ...over });

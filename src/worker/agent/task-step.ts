@@ -3,7 +3,6 @@
 import { assert } from '../../lib/assert.ts';
 import { type DesiredState, isTerminal, TaskState } from '../../model/task-state.ts';
 import { isWanted } from '../../tasks/task.ts';
-import type { Exit } from '../executor/port.ts';
 
 export type Step = 'accept' | 'prepare' | 'start' | 'wait' | 'shutdown' | 'halt' | 'remove' | 'idle';
 
@@ -39,14 +38,4 @@ export function isStopping(step: Step): boolean {
 export function advance(from: TaskState, to: TaskState): TaskState {
   assert(to >= from && !(isTerminal(from) && to !== from), `task state moved from ${from} to ${to}`);
   return to;
-}
-
-/** Maps an exit to a task state and Docker's messages. */
-export function outcome(exit: Exit): { readonly state: TaskState; readonly message: string; readonly err: string } {
-  if (exit.exitCode === 0 && exit.reason === undefined)
-    return { state: TaskState.complete, message: 'finished', err: '' };
-  const why = exit.reason === undefined ? '' : `: ${exit.reason}`;
-  // An unhealthy container that is asked to stop may end well.
-  const how = exit.exitCode === 0 ? 'stopped' : `non-zero exit (${exit.exitCode})`;
-  return { state: TaskState.failed, message: 'started', err: `task: ${how}${why}` };
 }

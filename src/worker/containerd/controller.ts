@@ -14,7 +14,7 @@ import type { PortConfig } from '../../model/spec.ts';
 import { logLimits } from '../../model/values/log-options.ts';
 import { hostPortsOf } from '../../model/values/ports.ts';
 import { signalNumber } from '../../model/values/signal.ts';
-import { outcome } from '../agent/task-step.ts';
+import { outcome } from '../executor/outcome.ts';
 import type { Controller, Dependencies, Exit } from '../executor/port.ts';
 import type { TaskLog } from '../logs/task-log.ts';
 import { outOfMemory } from './cgroups.ts';
