@@ -114,8 +114,8 @@ export class GroupDiscovery implements LeaderLoop {
   }
 
   /**
-   * The next few workers to call. They use the manager port (`node/member/rediscovery.ts`). The call must
-   * come before a worker counts as down, or its running tasks would be replaced.
+   * The next few workers to call. They use the manager port (`node/member/rediscovery.ts`). The
+   * call must come before a worker counts as down, or its running tasks would be replaced.
    */
   #workers(): readonly string[] {
     const { view, consensus, hasSession } = this.#options;

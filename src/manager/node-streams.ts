@@ -1,6 +1,6 @@
 /**
- * Streams between this manager and nodes, see `model/messages/node-stream.ts`. Any manager can open them,
- * and they survive leader changes.
+ * Streams between this manager and nodes, see `model/messages/node-stream.ts`. Any manager can open
+ * them, and they survive leader changes.
  */
 
 import type { ReleasedAgents } from '../legacy/asking.ts';

@@ -1,7 +1,7 @@
 /**
  * The daemon's settings, from flags and TSCLUSTER_* variables, checked before anything starts.
- * `src/node/daemon/daemon.ts` exports `runDaemon(options: DaemonOptions): Promise<void>`, which resolves
- * once the daemon has stopped in good order and rejects when it cannot start.
+ * `src/node/daemon/daemon.ts` exports `runDaemon(options: DaemonOptions): Promise<void>`, which
+ * resolves once the daemon has stopped in good order and rejects when it cannot start.
  */
 
 import { hostname as machineName } from 'node:os';

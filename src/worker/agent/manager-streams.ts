@@ -1,6 +1,6 @@
 /**
- * Serves the managers' streams to this node, see `model/messages/node-stream.ts`. Streams survive session
- * and leader changes.
+ * Serves the managers' streams to this node, see `model/messages/node-stream.ts`. Streams survive
+ * session and leader changes.
  */
 
 import { setMaxListeners } from 'node:events';

@@ -1,6 +1,6 @@
 /**
- * The last 15 minutes of what this host and its tasks used, see `model/messages/usage.ts`. An ended task
- * stays until its last sample is that old, so the history of a service spans its updates.
+ * The last 15 minutes of what this host and its tasks used, see `model/messages/usage.ts`. An ended
+ * task stays until its last sample is that old, so the history of a service spans its updates.
  */
 import { type Cancel, type Clock, sleep } from '../../lib/clock.ts';
 import { Pace } from '../../lib/pace.ts';
