@@ -10,9 +10,9 @@ import { installedPath } from '../../src/lib/installation.ts';
 const omitted = {
   full: [],
   client: [
-    '*/node/daemon.ts',
-    '*/node/verify-backup.ts',
-    '*/node/names-process.ts',
+    '*/node/daemon/daemon.ts',
+    '*/node/recovery/verify-backup.ts',
+    '*/node/daemon/dns-process.ts',
     '*/dev/run.ts',
     '*/dashboard/server.ts',
   ],

@@ -1,6 +1,6 @@
 /**
  * What `tscluster doctor` asks of nodes, and what it answers. Nodes only measure. The manager makes
- * findings of that (`api/doctor/findings.ts`).
+ * findings of that (`api/doctor/report.ts`).
  */
 
 /** Each node sends packets to each other one of its group. A larger cluster has several groups. */

@@ -1,5 +1,5 @@
 /**
- * Corner cases of PreVote with CheckQuorum [raft.md §3.5], each once a livelock or a needless
+ * Corner cases of PreVote with CheckQuorum, each once a livelock or a needless
  * change of leader somewhere.
  */
 import { describe, expect, test } from 'vitest';

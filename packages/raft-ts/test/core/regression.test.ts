@@ -1,5 +1,5 @@
 /**
- * Bugs once found in Raft implementations [raft.md §3.15], each as the schedule that would bring it
+ * Bugs once found in Raft implementations, each as the schedule that would bring it
  * back.
  */
 import { describe, expect, test } from 'vitest';
