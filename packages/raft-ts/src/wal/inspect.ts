@@ -122,7 +122,9 @@ class Inspection {
       const ahead = numbers.filter((number) => number > this.#done);
       if (!numbers.includes(this.#done)) this.#forget();
       for (const number of ahead) if (!(await this.#read(number))) return;
-      if (ahead.length === 0 || this.#newest?.content !== 'end-of-segment') break;
+      // Without a scan, even the newest of those segments was removed meanwhile.
+      const hasMore = this.#scan === undefined || this.#newest?.content === 'end-of-segment';
+      if (ahead.length === 0 || !hasMore) break;
     }
     this.#judgeNewest();
     const base = this.#snapshot?.index ?? 0;
