@@ -171,7 +171,7 @@ export class UpdateLoop implements LeaderLoop {
     this.#loop.spend(tasks.length / 10);
     if (!isUpdating(service) && tasks.every((task) => task.specVersion === service.specVersion)) return;
     const rollout = new Rollout(service, [...new Set(tasks.map(slotOf))].sort(inOrder), view);
-    if (rollout.isIdle) return;
+    if (rollout.isIdle && !this.#handovers.has(serviceId)) return;
     this.#rollouts.set(serviceId, rollout);
     slotsIn(this.#slots, serviceId);
   }
@@ -183,18 +183,20 @@ export class UpdateLoop implements LeaderLoop {
 
   #decide(rollout: Rollout): readonly Item[] {
     const { id: serviceId, specVersion, updateStatus: from } = rollout.service;
+    const common = { serviceId, specVersion, from };
+    const slots = [...(this.#handovers.get(serviceId) ?? [])];
+    const handovers = slots.map((slot) => ({ ...common, kind: 'handover', slot }) as const);
+    this.#handovers.delete(serviceId);
     if (rollout.isIdle) {
       this.#forget(serviceId);
-      return [];
+      // An update that paused in its last slots still has to withdraw their new tasks.
+      return handovers;
     }
-    const handovers = [...(this.#handovers.get(serviceId) ?? [])];
-    this.#handovers.delete(serviceId);
     const { begin, change, wakeAt } = rollout.decide(this.#options.clock.now());
     this.#alarms.set(serviceId, wakeAt);
-    const common = { serviceId, specVersion, from };
     return [
       ...(change === undefined ? [] : [{ ...common, kind: 'service', change } as const]),
-      ...handovers.map((slot) => ({ ...common, kind: 'handover', slot }) as const),
+      ...handovers,
       ...begin.map((slot) => ({ ...common, kind: 'begin', slot }) as const),
     ];
   }

@@ -360,6 +360,23 @@ describe('failures', () => {
     expect([stateOf(world), images(world)]).toEqual(['completed', ['bad', 'bad', 'bad']]);
   });
 
+  test.each([
+    [1, 'stop-first'],
+    [1, 'start-first'],
+    [3, 'stop-first'],
+  ])('an update that pauses with all %i slots begun withdraws its tasks, and resumes: %s', async (replicas, Order) => {
+    const world = await worldOf(3, replicas, { UpdateConfig: { ...quick, Parallelism: 0, Order } });
+    rejectBad(world);
+    await world.spec('web', change('bad'));
+    expect(stateOf(world)).toBe('paused');
+    expect(made(world, 'bad').filter((task) => task.desired < TaskState.shutdown)).toEqual([]);
+    await stays(world);
+    world.agent = obedient;
+    await world.spec('web', {});
+    await world.advance(1_000);
+    expect([stateOf(world), images(world)]).toEqual(['completed', Array(replicas).fill('bad')]);
+  });
+
   test('scaling a paused update, up and down, leaves it paused; what it goes back to is what it was', async () => {
     const world = await worldOf(3, 3);
     rejectBad(world);
