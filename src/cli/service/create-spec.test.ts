@@ -33,6 +33,11 @@ describe('service create', () => {
     expect(spec).toHaveProperty('TaskTemplate.Resources.Reservations', {});
   });
 
+  test('--host takes host-gateway for an address', async () => {
+    const spec = await posted(['--host', 'node:host-gateway', 'nginx']);
+    expect(spec).toHaveProperty('TaskTemplate.ContainerSpec.Hosts', ['host-gateway node']);
+  });
+
   test('posts what Docker posts for the plainest service', async () => {
     expect(
       await posted(['--name', 'web', '--replicas', '3', '-p', 'mode=host,target=80,published=8080', 'nginx']),

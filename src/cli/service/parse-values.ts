@@ -2,6 +2,7 @@
 import { isIP } from 'node:net';
 import { invalid } from '../../lib/errors.ts';
 import type { FileTarget, GenericResource, NetworkAttachmentConfig, Ulimit } from '../../model/spec.ts';
+import { hostGateway } from '../../model/values/parse.ts';
 import { splitOnce } from '../../stack/ports.ts';
 import { splitCsv } from '../../stack/values.ts';
 
@@ -105,7 +106,7 @@ export function parseHost(text: string): string {
   const [name, address] = splitOnce(text.includes(':') ? text : text.replace('=', ':'), ':');
   if (address === undefined || name === '') throw invalid(`bad format for add-host: "${text}"`);
   const ip = address.replace(/^\[(.*)\]$/, '$1');
-  if (isIP(ip) === 0) throw invalid(`invalid IP address in add-host: "${address}"`);
+  if (ip !== hostGateway && isIP(ip) === 0) throw invalid(`invalid IP address in add-host: "${address}"`);
   return `${ip} ${name}`;
 }
 
