@@ -1,19 +1,26 @@
 /** Writes `dist/npm`, the content of the npm package. `scripts/prepare` runs it. */
 import { execFileSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
-import { build } from 'esbuild';
+import { build, transform } from 'esbuild';
 import { installedPath } from '../../src/lib/installation.ts';
-import { bundles, licences } from './bundle.ts';
+import { type Bundle, bundles, licences } from './bundle.ts';
 import { programFiles, writeFiles } from './tree.ts';
 
 const root = installedPath('');
 const folder = installedPath('dist/npm');
 const client = 'src/client/index.ts';
 
+/** Functions keep their names, and lines stay short, so that a stack trace can be read. */
+async function shrink(bundle: Bundle): Promise<Bundle> {
+  if (bundle.name === 'client') return { ...bundle, code: `require('./full.js');\n` };
+  const options = { minify: true, keepNames: true, lineLimit: 200, format: 'cjs', target: 'node20' } as const;
+  return { ...bundle, code: (await transform(bundle.code, options)).code };
+}
+
 rmSync(folder, { recursive: true, force: true });
 const all = await bundles();
 writeFiles(`${folder}/program`, {
-  ...programFiles(all),
+  ...programFiles(await Promise.all(all.map(shrink))),
   'licenses.txt': licences(all.flatMap(({ inputs }) => inputs)),
 });
 

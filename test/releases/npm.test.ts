@@ -1,9 +1,10 @@
 /** The npm packages, made from a repository that has the files of this checkout and no build. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { writeFiles } from '../../scripts/package/tree.ts';
 import { installedPath, version } from '../../src/lib/installation.ts';
@@ -48,8 +49,8 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(dir, { recursive: true }));
 
-test('the packed file is small', () => {
-  expect(statSync(packed).size).toBeLessThan(5e6);
+test('the package is small, also unpacked', () => {
+  expect(gunzipSync(readFileSync(packed)).length).toBeLessThan(5e6);
 });
 
 test.each([
