@@ -35,6 +35,8 @@ export class Failovers {
   /** When each node's `down` was committed, and when it was last in touch. */
   readonly #downAt = new Map<string, number>();
   readonly #lastInTouch = new Map<string, number>();
+  /** When a node that was already down got the brake: a replacement may be under way then. */
+  readonly #brakedLateAt = new Map<string, number>();
   #releasedAt = Number.NEGATIVE_INFINITY;
 
   constructor(world: World) {
@@ -114,6 +116,8 @@ export class Failovers {
     const world = this.#world;
     if (status.state !== 'down') return;
     if (before.status.state !== 'down') this.#downAt.set(id, world.clock.monotonic());
+    else if (status.braked === true && before.status.braked !== true)
+      this.#brakedLateAt.set(id, world.clock.monotonic());
     if (before.status.braked === true && status.braked !== true && !this.#isConfigured()) {
       if (meta.updatedAt - status.since < brakeMs - skewMs) world.fail(`the brake releases ${id} early`);
       if (meta.updatedAt - this.#releasedAt < releaseMs - skewMs) world.fail(`the brake releases ${id} too fast`);
@@ -158,6 +162,7 @@ export class Failovers {
     const node = this.#nodes.get(old?.nodeId ?? '');
     if (old === undefined || !runs(old) || old.specVersion !== task.specVersion || task.handover !== undefined) return;
     if (node?.status.braked !== true || node.spec.Availability === 'drain') return;
+    if (this.#world.clock.monotonic() - (this.#brakedLateAt.get(node.id) ?? -skewMs) < skewMs) return;
     const reachable = others.find(({ nodeId }) => nodeId === '' || this.#wasReady(nodeId, at));
     if (reachable !== undefined) this.#world.fail(`${task.id} passes the brake, though ${reachable.id} is reachable`);
   }

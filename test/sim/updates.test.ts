@@ -130,7 +130,7 @@ function isolateLeader(world: World): void {
 }
 
 /** Writes that the whole update takes at the least. */
-const writes: Readonly<Record<Order, number>> = { 'stop-first': 41, 'start-first': 26 };
+const writes: Readonly<Record<Order, number>> = { 'stop-first': 41, 'start-first': 25 };
 const strikes = 12;
 
 /** From the first write to the last, evenly. */

@@ -101,8 +101,10 @@ export class Networks {
   #delayOnLostNodes(): void {
     for (const taskId of this.#stopping) {
       const task = this.#options.view.get('task', taskId);
-      const isDue = task !== undefined && this.#feed.versionOf(task.nodeId) === 0 && !this.#gate.delays(taskId);
-      if (isDue && this.#mayBeRouted(task)) this.#delay(task);
+      if (task === undefined || this.#gate.delays(taskId) || !this.#mayBeRouted(task)) continue;
+      // A node has its session a moment before the store says that it is back.
+      if (this.#feed.versionOf(task.nodeId) === 0 || isAway(this.#options.view.get('node', task.nodeId)))
+        this.#delay(task);
     }
     this.#stopping.clear();
   }

@@ -248,6 +248,19 @@ describe('a task that is to stop', () => {
     expect(sentState(n1)).toBe(TaskState.running);
   });
 
+  test('is held although its node, which has a session, is still down in the store', async () => {
+    const cluster = await twoTasks();
+    const sessions = await connected(cluster);
+    await cluster.change((tx) => {
+      tx.create('task', running('second', 'n2'));
+      tx.update('node', { ...tx.get('node', 'n1'), status: { ...ready, state: 'down' } });
+    });
+    await pass(cluster, 12, sessions);
+    await stop(cluster);
+    await cluster.clock.advance(500);
+    expect(sentState(sessions[0])).toBe(TaskState.running);
+  });
+
   test('waits for a node that returns during the drain, for the time that is left', async () => {
     const cluster = await twoTasks();
     const [n1, n2] = await connected(cluster);
