@@ -90,6 +90,8 @@ async function upgrade(host: Host): Promise<void> {
 /** Every manager accepts a write, every node runs a new task, and `asked` hear from them all. */
 async function useMixedCluster(name: string, commit: string, asked = hosts.hosts.slice(0, 3)): Promise<void> {
   await hosts.host(1).ok(['secret', 'create', name, '-'], 'hello');
+  // A follower reads its own copy, and learns of another manager's write a moment later.
+  await until('the secret on n2', () => hosts.host(2).ok(['secret', 'inspect', name]));
   await hosts
     .host(2)
     .ok([
