@@ -30,6 +30,10 @@ export interface Service extends StoreObject {
   readonly endpointError?: string;
   /** For jobs only. */
   readonly jobStatus?: JobStatus;
+  /** No task runs until `service start`. It is not in the spec, so a deploy leaves it alone. */
+  readonly stopped?: true;
+  /** The `specVersion` that the last `service start` began. Earlier tasks have no successor. */
+  readonly startVersion?: number;
 }
 
 export interface ServiceEndpoint {
