@@ -10,6 +10,7 @@ import { newId } from '../lib/ids.ts';
 import type { Random } from '../lib/random.ts';
 import { isManagerProblem } from '../model/manager-problem.ts';
 import type { LogLine, LogQuery } from '../model/messages/assignment.ts';
+import type { ClusterImages } from '../model/messages/cluster-images.ts';
 import type {
   ControlMethod,
   ControlRequest,
@@ -37,6 +38,7 @@ export interface BackendOptions {
   readonly dialer: Dialer;
   readonly clock: Clock;
   readonly events?: EventSource;
+  readonly images?: ClusterImages | undefined;
   readonly streams: NodeStreams;
   readonly broker: LogBroker;
   readonly random: Random;
@@ -124,6 +126,12 @@ export class Backend implements ManagerBackend {
     const { events } = this.#options;
     if (events === undefined) throw new ClusterError('unimplemented', 'this manager has no event log');
     return events;
+  }
+
+  get images(): ClusterImages {
+    const { images } = this.#options;
+    if (images === undefined) throw new ClusterError('unimplemented', 'this manager stores no images');
+    return images;
   }
 
   members(): readonly RaftMemberInfo[] {

@@ -67,6 +67,7 @@ export class FakeNode implements NodeBackend {
   readonly restores: Parameters<NodeBackend['restore']>[0][] = [];
   recovery: RecoveryReport = { refusal: '', managers: [], otherNodes: 0, searchingNodes: 0 };
   readonly ending = new AbortController();
+  images: ManagerBackend['images'] | undefined;
   openStream: ManagerBackend['openStream'] = () =>
     Promise.reject(new ClusterError('deadline', 'node host-1 does not answer'));
   readonly events: EventLog;
@@ -249,6 +250,10 @@ function backendOf(node: FakeNode): ManagerBackend {
     surveyRecovery: async () => node.recovery,
     ended: node.ending.signal,
     openStream: (nodeId) => node.openStream(nodeId),
+    get images() {
+      if (node.images === undefined) throw new ClusterError('unimplemented', 'this manager stores no images');
+      return node.images;
+    },
     async *logs(_selector, query, signal) {
       node.logQueries.push(query);
       yield* node.logLines;

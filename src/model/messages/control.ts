@@ -21,6 +21,7 @@ import type {
 import type { ChangeEvent, ClusterView } from '../view.ts';
 import type { VolumeList } from '../volume.ts';
 import type { LogLine, LogQuery } from './assignment.ts';
+import type { ClusterImages } from './cluster-images.ts';
 import type { AuditRecord, EventSource } from './event.ts';
 import type { Forecast, NodeForecast } from './explain.ts';
 import type { ImageList } from './image.ts';
@@ -214,6 +215,7 @@ export interface ManagerBackend extends Control {
    */
   onCommit(handle: (events: readonly ChangeEvent[]) => void): () => void;
   readonly events: EventSource;
+  readonly images: ClusterImages;
   members(): readonly RaftMemberInfo[];
   /** Commit latency of the changes that this manager proposed as leader. */
   readonly commitSeconds: Histogram;

@@ -1,0 +1,98 @@
+/** The images that the managers keep, as the API sees them: `design/images.md`. */
+
+import { ClusterError, type ErrorKind } from '../../lib/errors.ts';
+
+const refusalKinds = {
+  DIGEST_INVALID: 'invalid',
+  NAME_INVALID: 'invalid',
+  MANIFEST_INVALID: 'invalid',
+  /** A manifest lists a blob that is missing, or has another size. */
+  MANIFEST_BLOB_UNKNOWN: 'invalid',
+  BLOB_UPLOAD_UNKNOWN: 'not_found',
+  /** Another request is writing to this upload. */
+  BLOB_UPLOAD_INVALID: 'conflict',
+  TOOMANYREQUESTS: 'exhausted',
+  /** Not in the specification. */
+  DISK_FULL: 'exhausted',
+} as const satisfies Record<string, ErrorKind>;
+
+/** A refused push, with its code from the OCI distribution specification. */
+export class PushError extends ClusterError {
+  readonly code: keyof typeof refusalKinds;
+
+  constructor(code: PushError['code'], message: string) {
+    super(refusalKinds[code], message);
+    this.code = code;
+  }
+}
+
+export const manifestBytesMax = 4 * 1024 * 1024;
+
+/** `repository` as in the path of a push: `shop/web`. `reference` is a tag or a digest. */
+export interface ManifestName {
+  readonly repository: string;
+  readonly reference: string;
+}
+
+export interface ManifestBytes {
+  readonly mediaType: string;
+  readonly body: Uint8Array;
+}
+
+export interface PushedManifest {
+  readonly digest: string;
+  /** Set if no majority of the managers holds the image yet. Putting it again waits again. */
+  readonly warning?: string;
+}
+
+/**
+ * One manager's side of a push. Besides {@link PushError}, methods throw `unavailable` without a
+ * quorum, and `failed_precondition` while a manager is too old to store images.
+ */
+export interface ClusterImages {
+  /** Undefined: this manager lacks the blob. Otherwise the blob stays for at least an hour. */
+  blobSize(digest: string): Promise<number | undefined>;
+  /** Reads only as fast as the caller does. Errors: `not_found`. */
+  readBlob(digest: string, offset: number): AsyncIterable<Uint8Array>;
+  /** Returns the upload's id. An upload ends after an hour without bytes. */
+  beginUpload(): Promise<string>;
+  /** The bytes that it has so far. */
+  uploadSize(id: string): number;
+  /** Returns the new size. If `bytes` throws, what has arrived stays. */
+  appendUpload(id: string, bytes: AsyncIterable<Uint8Array>): Promise<number>;
+  /** Ends the upload, also if the digest is wrong. */
+  commitUpload(id: string, digest: string): Promise<void>;
+  abortUpload(id: string): Promise<void>;
+  /**
+   * Records the image, moves the tag to it, and waits up to 20 s until a majority of the managers
+   * holds it. A manifest without a real platform is only stored, for an index that will list it.
+   * `by`: see `Origin`.
+   */
+  putManifest(name: ManifestName, manifest: ManifestBytes, by: string): Promise<PushedManifest>;
+  /** Undefined: this manager lacks it. */
+  getManifest(name: ManifestName): Promise<(ManifestBytes & { readonly digest: string }) | undefined>;
+}
+
+/** A row of `GET /tscluster/cluster-images`. */
+export interface ClusterImageRow {
+  readonly digest: string;
+  /** Short form: `shop/web`. */
+  readonly repository: string;
+  /** Short forms: `shop/web:1`. Only pushed images have names. */
+  readonly names: readonly string[];
+  readonly origin: 'pushed' | 'pulled';
+  /** `linux/amd64`. */
+  readonly platforms: readonly string[];
+  /** Of one copy, which is not unpacked. */
+  readonly sizeBytes: number;
+  /** Of the last push, or the first copy. Ms since the epoch. */
+  readonly storedAt: number;
+  /** Hostnames of the managers that hold it. None: it is lost, unless a node still has it. */
+  readonly holders: readonly string[];
+  readonly managers: number;
+  /** Names of the services that keep it. */
+  readonly neededBy: readonly string[];
+}
+
+/** The answer to `DELETE /images/NAME`, as in Docker. */
+export type RemovedImage = readonly ({ readonly Untagged: string } | { readonly Deleted: string })[];
