@@ -3,6 +3,7 @@
 import { invalid, unsupported } from '../lib/errors.ts';
 import { certGraceLabel, failoverBrakeLabel, nodeGraceLabel } from './cluster-labels.ts';
 import { defaultClusterSpec, nanosToMs } from './defaults.ts';
+import { checkRouteSettings } from './route-settings.ts';
 import type { ClusterSpec } from './spec.ts';
 import { logLimits } from './values/log-options.ts';
 
@@ -43,6 +44,7 @@ export function checkClusterSpec(spec: ClusterSpec, stored: ClusterSpec): void {
   checkNodeGrace(spec);
   certGraceLabel.parse(spec.Labels);
   failoverBrakeLabel.parse(spec.Labels);
+  checkRouteSettings(spec.Labels);
   checkRaft(spec.Raft);
 }
 

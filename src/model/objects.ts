@@ -3,6 +3,7 @@
  * its Raft entry. Only managers have these. Agents get tasks, and the secrets and configs of their
  * tasks (`assignment.ts`).
  */
+import type { Certificate } from './certificate.ts';
 import type { Cluster } from './cluster.ts';
 import type { Node } from './node.ts';
 import type { Revision, Service } from './service.ts';
@@ -90,6 +91,7 @@ export interface Tables {
   readonly revision: Revision;
   readonly access: Access;
   readonly volume: Volume;
+  readonly certificate: Certificate;
 }
 
 export type TableName = keyof Tables;
@@ -105,4 +107,5 @@ export const tableNames = [
   'revision',
   'access',
   'volume',
+  'certificate',
 ] as const satisfies readonly TableName[];

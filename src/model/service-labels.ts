@@ -2,7 +2,9 @@
  * The `tscluster.*` labels of services. The API's check, the flags of `service create` and
  * `update`, the keys of stack files and the reference all come from this table.
  */
+
 import { invalid } from '../lib/errors.ts';
+import { routeList } from './routes.ts';
 import { cdiName, deviceRule, deviceUse, runtimeName, securityOption } from './rules/host-values.ts';
 import type { Labels } from './spec.ts';
 import { choice, duration, type Label, type LabelValue, label, list, orEmpty, trueOrFalse } from './values/label.ts';
@@ -51,6 +53,11 @@ export const ownLabels = {
     value: list(dependency),
     default: [],
     help: 'Services that start before this one when it is new, as depends_on sets them (SERVICE=CONDITION)',
+  }),
+  routes: row('tscluster.routes', {
+    value: routeList,
+    default: [],
+    help: 'Addresses under which the cluster serves it by HTTPS (HOST[/PATH]:PORT[,KEY=VALUE…])',
   }),
   sticky: row('tscluster.sticky', {
     value: trueOrFalse,

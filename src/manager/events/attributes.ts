@@ -38,6 +38,7 @@ type Change = Exclude<ChangeEvent, { table: 'revision' }>;
 function nameOf({ table, before, after }: Change, view: ClusterView): string {
   if (table === 'node') return (after ?? before)?.description?.hostname ?? '';
   if (table === 'access') return (after ?? before)?.name ?? '';
+  if (table === 'certificate') return (after ?? before)?.host ?? '';
   if (table !== 'task') return (after ?? before)?.spec.Name ?? '';
   const task = after ?? before;
   return task === undefined ? '' : displayName(task, view.get('node', task.nodeId));
@@ -54,6 +55,8 @@ function changeAttributes(change: Change, view: ClusterView): Attributes | undef
       return networkAttributes(change);
     case 'service':
       return serviceAttributes(change);
+    case 'certificate':
+      return certificateAttributes(change);
     case 'cluster':
     case 'access':
     case 'volume':
@@ -63,6 +66,22 @@ function changeAttributes(change: Change, view: ClusterView): Attributes | undef
     default:
       return unreachable(change);
   }
+}
+
+/** Results are events. The steps of an order are not. */
+function certificateAttributes({ before, after }: TableEvent<'certificate'>): Attributes | undefined {
+  if ((after ?? before)?.host === undefined) return undefined;
+  const attributes: Attributes = {};
+  if (after === undefined) return attributes;
+  const { issued, error } = after;
+  if (issued !== undefined) {
+    const until = new Date(issued.notAfter).toISOString();
+    if (after.isExpiring && !before?.isExpiring) reason(attributes, `expires at ${until}, and is not renewed yet`);
+    else if (issued.chainPem !== before?.issued?.chainPem)
+      reason(attributes, `issued by ${issued.issuer}, valid until ${until}`);
+  }
+  if (error !== undefined && error !== before?.error) attributes['err'] = error;
+  return Object.keys(attributes).length === 0 ? undefined : attributes;
 }
 
 /** Networks never change. Only the allocator updates them. */

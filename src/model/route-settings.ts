@@ -1,0 +1,51 @@
+/** The cluster's settings for routes. They are labels, which `tscluster update` sets. */
+import { invalid } from '../lib/errors.ts';
+import { quote } from '../lib/text.ts';
+import { secretName } from './routes.ts';
+import type { Labels } from './spec.ts';
+import { parseConstraint } from './values/constraint.ts';
+import { type LabelValue, label, list, trueOrFalse } from './values/label.ts';
+import { block, within } from './values/parse.ts';
+
+export const letsEncrypt = 'https://acme-v02.api.letsencrypt.org/directory';
+const trustedProxiesMax = 256;
+
+const named = (read: (text: string) => string) => (text: string, name: string) =>
+  within(`label ${name}`, () => read(text));
+const single = (read: (text: string) => string): LabelValue<string> => ({ form: 'text', parse: named(read) });
+
+export const routeSettings = {
+  nodes: label('tscluster.route-nodes', list(named(constraint)), []),
+  trustedProxies: label('tscluster.trusted-proxies', list(named(block)), []),
+  proxyProtocol: label('tscluster.proxy-protocol', trueOrFalse, false),
+  acmeDirectory: label('tscluster.acme-directory', single(httpsUrl), letsEncrypt),
+  acmeEmail: label('tscluster.acme-email', single(email), ''),
+  /** The name of a secret with `KEY_ID:HMAC_KEY`. */
+  acmeEab: label('tscluster.acme-eab', single(secretName), ''),
+};
+
+/** Errors: `invalid`. */
+export function checkRouteSettings(labels: Labels): void {
+  for (const { parse } of Object.values(routeSettings)) parse(labels);
+  const trusted = routeSettings.trustedProxies.read(labels).length;
+  if (trusted > trustedProxiesMax)
+    throw invalid(`at most ${trustedProxiesMax} blocks of trusted proxies, not ${trusted}`);
+  if (trusted === 0 && routeSettings.proxyProtocol.read(labels))
+    throw invalid('the PROXY protocol is accepted from trusted proxies only: name them with --trusted-proxies');
+}
+
+function constraint(text: string): string {
+  parseConstraint(text);
+  return text;
+}
+
+function httpsUrl(text: string): string {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (url?.protocol === 'https:' && url.username + url.password === '') return url.href;
+  throw invalid(`${quote(text)} is not an https:// URL without a password`);
+}
+
+function email(text: string): string {
+  if (/^[\w.+'-]{1,64}@[a-z0-9.-]{1,253}$/i.test(text)) return text;
+  throw invalid(`${quote(text)} is not an email address`);
+}

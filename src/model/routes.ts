@@ -1,0 +1,147 @@
+/**
+ * Routes: the addresses under which the proxy serves a service. One route is written
+ * `HOST[/PATH]:PORT` or `host=…,port=…`. Spaces separate the routes in a label.
+ */
+import { defined } from '../lib/defined.ts';
+import { invalid } from '../lib/errors.ts';
+import { quote } from '../lib/text.ts';
+import { parseAddress } from './values/ip.ts';
+import type { LabelValue } from './values/label.ts';
+import { oneOf, port, type Reader, text, within } from './values/parse.ts';
+
+/** In a cluster. */
+export const routesMax = 1024;
+export const strippedSegmentsMax = 4;
+const pathCharsMax = 255;
+
+export interface Route {
+  /** Lower case, without a last dot. It may begin with `*.`, which stands for one label. */
+  readonly host: string;
+  /** `/api`, without a last slash. Empty: the whole host. */
+  readonly path: string;
+  /** The container's port. A route has either this or `redirect`. */
+  readonly port?: number;
+  /** A host. */
+  readonly redirect?: string;
+  /** The task sees the request without `path`. */
+  readonly strip: boolean;
+  readonly protocol: 'http' | 'h2c';
+  /** `own`: from the secret `certificate`. */
+  readonly tls: 'auto' | 'internal' | 'own' | 'off';
+  /** The name of a secret with a chain and its key. */
+  readonly certificate?: string;
+  /** The name of a secret with `USER:PASSWORD`. */
+  readonly auth?: string;
+}
+
+const labelPattern = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/i;
+
+export const routeHost: Reader<string> = (value) => {
+  const host = text(value).replace(/\.$/, '');
+  const labels = host.replace(/^\*\./, '').split('.');
+  if (host.length <= 253 && labels.every((label) => labelPattern.test(label))) return host.toLowerCase();
+  const advice = /\P{ASCII}/u.test(host) ? 'write it in Punycode (xn--…)' : 'use letters, digits, "-" and "."';
+  throw invalid(`${quote(text(value))} is not a host name: ${advice}`);
+};
+
+export const routePath: Reader<string> = (value) => {
+  const path = text(value).replace(/\/$/, '');
+  if (path.length > pathCharsMax) throw invalid(`a path has at most ${pathCharsMax} characters`);
+  if (/^(\/[\w.~@+-]+)*$/.test(path) && !/\/\.\.?(\/|$)/.test(path)) return path;
+  throw invalid(`${quote(text(value))} is not a path: begin with "/", use letters, digits and "._~@+-", and no ".."`);
+};
+
+export const secretName: Reader<string> = (value) => {
+  if (/^[a-z0-9][\w.-]{0,254}$/i.test(text(value))) return text(value);
+  throw invalid(`${quote(text(value))} is not the name of a secret`);
+};
+
+const fields = {
+  host: routeHost,
+  path: routePath,
+  port: (value: string) => port(/^\d+$/.test(value) ? Number(value) : value),
+  redirect: routeHost,
+  strip: oneOf('true', 'false'),
+  protocol: oneOf('http', 'h2c'),
+  tls: oneOf('auto', 'internal', 'off'),
+  certificate: secretName,
+  auth: secretName,
+};
+type Fields = { readonly [K in keyof typeof fields]?: ReturnType<(typeof fields)[K]> };
+
+/** Errors: `invalid`. */
+export function routeOfFields(pairs: readonly (readonly [string, string])[]): Route {
+  const read = new Map<string, unknown>();
+  for (const [key, value] of pairs) {
+    if (!Object.hasOwn(fields, key)) throw invalid(`unknown key ${quote(key)}: use ${Object.keys(fields).join(', ')}`);
+    if (read.has(key)) throw invalid(`${key} is given twice`);
+    read.set(
+      key,
+      within(key, () => fields[key as keyof Fields](value)),
+    );
+  }
+  const { host, path = '', strip, protocol = 'http', tls, ...rest }: Fields = Object.fromEntries(read);
+  if (host === undefined) throw invalid('host is missing');
+  if (tls !== undefined && rest.certificate !== undefined) throw invalid('give either tls or certificate');
+  const source = rest.certificate === undefined ? (tls ?? 'auto') : 'own';
+  return checked({ host, path, strip: strip === 'true', protocol, tls: source, ...rest });
+}
+
+function checked(route: Route): Route {
+  const { host, path, redirect, strip } = route;
+  if ((route.port === undefined) === (redirect === undefined))
+    throw invalid("give either the container's port or a redirect");
+  if (redirect === host || redirect?.startsWith('*')) throw invalid(`${host} cannot redirect to ${redirect}`);
+  if (redirect !== undefined && (strip || route.auth !== undefined || route.protocol !== 'http'))
+    throw invalid('a redirect takes no strip, auth or protocol');
+  if (strip && path === '') throw invalid('strip needs a path');
+  if (strip && path.split('/').length - 1 > strippedSegmentsMax)
+    throw invalid(`strip removes at most ${strippedSegmentsMax} segments, and ${quote(path)} has more`);
+  // The proxy chooses the certificate by the name in the handshake, and clients send none for an address.
+  if (route.tls !== 'off' && parseAddress(host) !== undefined)
+    throw invalid(
+      `HTTPS needs a name, and ${host} is an address: use "tls: off", or a name with "tls: internal" or "certificate"`,
+    );
+  return route;
+}
+
+/** Further fields may follow the short form: `shop.test:80,tls=internal`. Errors: `invalid`. */
+export function parseRoute(entry: string): Route {
+  const pairsOf = (part: string, at: number): [string, string][] => {
+    const [key = '', ...value] = part.split('=');
+    if (at > 0 || value.length > 0) return [[key, value.join('=')]];
+    const [, host, path = '', target = ''] = /^([^/:]*)(\/[^:]*)?:([^:/]*)$/.exec(part) ?? [];
+    if (host === undefined) throw invalid("use HOST[/PATH]:PORT, with the container's port");
+    return Object.entries({ host, ...defined({ path: path || undefined }), port: target });
+  };
+  return within(`route ${quote(entry, 120)}`, () => routeOfFields(entry.split(',').flatMap(pairsOf)));
+}
+
+/** The shortest text that `parseRoute` reads as this route. */
+export function formatRoute(route: Route): string {
+  const { host, path, redirect, certificate, auth } = route;
+  const options = defined({
+    ...(redirect === undefined ? {} : { host, path: path || undefined, redirect }),
+    strip: route.strip || undefined,
+    protocol: route.protocol === 'http' ? undefined : route.protocol,
+    tls: route.tls === 'auto' || route.tls === 'own' ? undefined : route.tls,
+    certificate,
+    auth,
+  });
+  const short = redirect === undefined ? [`${routeAddress(route)}:${route.port}`] : [];
+  return [...short, ...Object.entries(options).map((pair) => pair.join('='))].join(',');
+}
+
+/** No two routes of a cluster have the same. */
+export function routeAddress({ host, path }: Pick<Route, 'host' | 'path'>): string {
+  return host + path;
+}
+
+export function routeUrl(route: Route): string {
+  return `${route.tls === 'off' ? 'http' : 'https'}://${routeAddress(route)}`;
+}
+
+export const routeList: LabelValue<readonly Route[]> = {
+  form: 'text',
+  parse: (entries) => (entries.match(/\S+/g) ?? []).map(parseRoute),
+};

@@ -1,0 +1,111 @@
+/** What the proxies of a cluster serve, as a function of its state. Pure. */
+import { acmeAccountId, certificateId, certificateSources, type Issued } from './certificate.ts';
+import type { Node, Secret, Service } from './objects.ts';
+import { routeSettings } from './route-settings.ts';
+import { type Route, routeAddress, routesMax } from './routes.ts';
+import { ownLabels } from './service-labels.ts';
+import type { ServiceSpec } from './spec.ts';
+import { constraintsMatch } from './values/constraint.ts';
+import type { ChangeEvent, ClusterView } from './view.ts';
+
+export interface ServedRoute extends Route {
+  /** `USER:PASSWORD` in base64, as in the header. With `auth` but without this, nobody may enter. */
+  readonly credentials?: string;
+}
+
+export interface Routing {
+  /** By service id. Empty: no proxy runs. */
+  readonly routes: ReadonlyMap<string, readonly ServedRoute[]>;
+  /** By the host of a route. */
+  readonly certificates: ReadonlyMap<string, Issued>;
+  /** Proxies answer the HTTP-01 challenges of these hosts with `TOKEN.THUMBPRINT`. */
+  readonly acme?: { readonly thumbprint: string; readonly hosts: readonly string[] };
+  /** CIDR blocks. */
+  readonly trustedProxies: readonly string[];
+  /** Connections from the trusted proxies begin with a PROXY header. */
+  readonly proxyProtocol: boolean;
+}
+
+/** Specs are immutable. */
+const parsed = new WeakMap<object, readonly Route[]>();
+
+export function routesOf(spec: Pick<ServiceSpec, 'Labels'>): readonly Route[] {
+  if (spec.Labels?.[ownLabels.routes.name] === undefined) return [];
+  const routes = parsed.get(spec) ?? ownLabels.routes.read(spec.Labels);
+  parsed.set(spec, routes);
+  return routes;
+}
+
+export interface ServiceRoute {
+  readonly service: Service;
+  readonly route: Route;
+}
+
+/** An earlier release checked no route: if two have the same address, the older service keeps it. */
+export function clusterRoutes(view: ClusterView): readonly ServiceRoute[] {
+  const all = new Map<string, ServiceRoute>();
+  for (const service of view.list('service')) {
+    for (const route of routesOf(service.spec)) {
+      if (all.size < routesMax && !all.has(routeAddress(route))) all.set(routeAddress(route), { service, route });
+    }
+  }
+  return [...all.values()];
+}
+
+export function routingOf(view: ClusterView): Routing {
+  const routes = new Map<string, ServedRoute[]>();
+  const certificates = new Map<string, Issued>();
+  const ordered = new Set<string>();
+  for (const { service, route } of clusterRoutes(view)) {
+    const credentials = route.auth === undefined ? undefined : credentialsIn(view.secretByName(route.auth));
+    if (!routes.has(service.id)) routes.set(service.id, []);
+    routes.get(service.id)?.push(credentials === undefined ? route : { ...route, credentials });
+    const issued = servedCertificate(view, route);
+    if (issued !== undefined) certificates.set(route.host, issued);
+    if (route.tls === 'auto') ordered.add(route.host);
+  }
+  const labels = view.cluster()?.spec.Labels;
+  const thumbprint = view.get('certificate', acmeAccountId)?.account?.thumbprint;
+  return {
+    routes,
+    certificates,
+    ...(thumbprint === undefined || ordered.size === 0 ? {} : { acme: { thumbprint, hosts: [...ordered] } }),
+    trustedProxies: routeSettings.trustedProxies.read(labels),
+    proxyProtocol: routeSettings.proxyProtocol.read(labels),
+  };
+}
+
+/** After a change of `tls`, the earlier certificate serves until the new one is there. */
+export function servedCertificate(view: ClusterView, { host, tls }: Route): Issued | undefined {
+  if (tls === 'off') return undefined;
+  return [tls, ...certificateSources]
+    .map((source) => view.get('certificate', certificateId(source, host))?.issued)
+    .find(Boolean);
+}
+
+/** Whether `routingOf` may have another result after this event. */
+export function changesRouting(event: ChangeEvent): boolean {
+  if (event.table === 'cluster') return event.before?.spec !== event.after?.spec;
+  if (event.table !== 'service') return event.table === 'secret' || event.table === 'certificate';
+  return event.before?.spec.Labels[ownLabels.routes.name] !== event.after?.spec.Labels[ownLabels.routes.name];
+}
+
+/** Only these nodes get keys and passwords. */
+export function isProxyNode(view: ClusterView, node: Node): boolean {
+  const constraints = routeSettings.nodes.read(view.cluster()?.spec.Labels);
+  return constraints.length === 0 ? node.role === 'manager' : constraintsMatch(constraints, node);
+}
+
+/** Undefined unless the secret is one line `USER:PASSWORD`. */
+export function credentialsIn(secret: Pick<Secret, 'spec'> | undefined): string | undefined {
+  const line = secretText(secret).replace(/\r?\n$/, '');
+  return /^[^:\p{Cc}\ufffd]{1,255}:[^\p{Cc}\ufffd]{1,1024}$/u.test(line)
+    ? Buffer.from(line).toString('base64')
+    : undefined;
+}
+
+export function secretText(secret: Pick<Secret, 'spec'> | undefined): string {
+  return Buffer.from(secret?.spec.Data ?? '', 'base64')
+    .toString('utf8')
+    .replace(/^\ufeff/, '');
+}
