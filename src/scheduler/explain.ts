@@ -15,6 +15,7 @@ import type { ClusterView } from '../model/view.ts';
 import { countTasks } from '../tasks/count.ts';
 import { dataNotes, homeOf } from '../tasks/home.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
+import { hasNeighbours } from '../tasks/neighbours.ts';
 import { outputField } from '../tasks/output.ts';
 import { currentTask, isGlobal, slotOf, slotsOf, tasksInSlot } from '../tasks/slot.ts';
 import { isOnNode, isPending, isRunningOn, isWanted } from '../tasks/task.ts';
@@ -266,6 +267,7 @@ function findings(view: ClusterView, service: Service, { current, troubled, desi
 /** Whether this is a global task whose node is no longer eligible. */
 function isOnIneligibleNode(task: Task, { spec }: Service, view: ClusterView): boolean {
   if (task.pinned !== true) return false;
+  if (!hasNeighbours(view, spec, task.nodeId)) return true;
   const node = view.get('node', task.nodeId);
   return node === undefined || !isReady(node) || !constraintsMatch(spec.TaskTemplate.Placement?.Constraints, node);
 }

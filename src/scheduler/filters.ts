@@ -8,6 +8,7 @@ import { type HostAccess, hostAccess, hostLabelNames, missingGrants } from '../m
 import { matcherOf } from '../model/values/constraint.ts';
 import { encryptionPlugin } from '../model/values/network-options.ts';
 import { platformMatches } from '../model/values/platform.ts';
+import { neighboursOf } from '../tasks/neighbours.ts';
 import { ownDrivers } from '../tasks/volumes.ts';
 import type { NodeInfo } from './node-info.ts';
 import { genericCounts, hostPortNames } from './node-info.ts';
@@ -22,6 +23,7 @@ export type FilterName =
   | 'device'
   | 'exclusive'
   | 'constraint'
+  | 'neighbours'
   | 'platform'
   | 'hostPort'
   | 'maxReplicas';
@@ -45,6 +47,7 @@ export function filtersFor(task: Task): readonly Filter[] {
     ...encryptionFilter(task),
     ...hostFilters(task),
     ...constraintFilter(task),
+    ...neighboursFilter(task),
     ...platformFilter(task),
     ...portFilter(task),
     ...maxFilter(task),
@@ -159,6 +162,12 @@ function constraintFilter(task: Task): readonly Filter[] {
   if (expressions.length === 0) return [];
   const matches = matcherOf(expressions);
   return [{ name: 'constraint', passes: (info) => matches(info.node) }];
+}
+
+function neighboursFilter({ spec, serviceLabels }: Task): readonly Filter[] {
+  const neighbours = neighboursOf(spec, serviceLabels);
+  const passes = (info: NodeInfo) => neighbours.every(({ names, isBeside }) => info.runs(names) === isBeside);
+  return neighbours.length === 0 ? [] : [{ name: 'neighbours', passes }];
 }
 
 function platformFilter(task: Task): readonly Filter[] {

@@ -14,6 +14,7 @@ import { TaskState } from '../model/task-state.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
+import { hasNeighbours } from '../tasks/neighbours.ts';
 import { rank } from '../tasks/rank.ts';
 import type { Slot, SlotTasks } from '../tasks/slot.ts';
 import { slotsOf } from '../tasks/slot.ts';
@@ -92,7 +93,9 @@ function planOf(view: ClusterView, proposal: Proposal): Plan {
     return anew(made, present);
   }
   if (Mode.Global === undefined && GlobalJob === undefined) return replicatedPlan(view, proposal, present);
-  const nodes = [...view.list('node')].filter((node) => isEligible(node, proposal.spec));
+  const nodes = [...view.list('node')].filter(
+    (node) => isEligible(node, proposal.spec) && hasNeighbours(view, proposal.spec, node.id),
+  );
   if (GlobalJob === undefined) return globalPlan(view, proposal, { present, nodes });
   return anew(
     nodes.map((node) => draft(proposal, { nodeId: node.id })),

@@ -6,6 +6,7 @@
  * Pure: equal input gives equal output. It never writes to the store.
  */
 export { ClusterIndex } from './cluster-index.ts';
+export { fitsElsewhere } from './elsewhere.ts';
 export { explainService, explainTask } from './explain.ts';
 
 export { filtersFor, firstRefusal, hasRoom } from './filters.ts';

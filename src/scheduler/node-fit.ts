@@ -10,6 +10,7 @@ import { hostAccess } from '../model/rules/host.ts';
 import { nodeMatches, nodeValue, readConstraints } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
+import { neighboursOf } from '../tasks/neighbours.ts';
 import { isOnNode } from '../tasks/task.ts';
 import type { ClusterIndex } from './cluster-index.ts';
 import type { FilterName } from './filters.ts';
@@ -89,6 +90,8 @@ export function refusalWords(filter: FilterName, info: NodeInfo, task: Task, vie
       return { reason: 'its version cannot run exclusive tasks', remedy: 'upgrade tscluster on it' };
     case 'constraint':
       return constraintWords(info.node, task);
+    case 'neighbours':
+      return neighbourWords(info, task, view);
     case 'platform':
       return platformWords(info.node, task);
     case 'hostPort':
@@ -201,6 +204,16 @@ function constraintWords(node: Node, task: Task): Words {
   const name = label.key.slice('node.labels.'.length);
   const change = label.operator === '==' ? `--label-add ${name}=${label.value}` : `--label-rm ${name}`;
   return { reason: reasons.join('; '), remedy: `node update ${change} ${host}` };
+}
+
+function neighbourWords(info: NodeInfo, { spec, serviceLabels }: Task, view: ClusterView): Words {
+  const broken = neighboursOf(spec, serviceLabels).filter(({ names, isBeside }) => info.runs(names) !== isBeside);
+  const reasons = broken.map(({ value, names, isBeside }) => {
+    if (!isBeside) return `node.services != ${value}, but it runs here`;
+    const exists = names.some((name) => view.serviceByName(name) !== undefined);
+    return `node.services == ${value}, but ${exists ? 'it does not run here' : 'there is no such service'}`;
+  });
+  return { reason: reasons.join('; '), remedy: 'change the constraint, or where that service runs' };
 }
 
 function platformWords(node: Node, task: Task): Words {

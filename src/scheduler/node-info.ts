@@ -43,6 +43,7 @@ interface Reservation {
   readonly spec: Task['spec'];
   readonly endpoint: Task['endpoint'];
   readonly serviceId: string;
+  readonly serviceName: string;
   /**
    * It counts for spreading: it is wanted, and no other task is about to take over. A stopping task
    * only keeps resources and ports.
@@ -109,6 +110,13 @@ export class NodeInfo {
   /** `tasksOf` for every node of the index. */
   countsOf(serviceId: string): ReadonlyMap<NodeInfo, number> | undefined {
     return this.#counts.of(serviceId);
+  }
+
+  /** Whether it has a wanted task of a service with one of these names, in lower case. */
+  runs(names: readonly string[]): boolean {
+    for (const { wanted, serviceName } of this.#reservations.values())
+      if (wanted && names.includes(serviceName.toLowerCase())) return true;
+    return false;
   }
 
   portInUse(key: string): boolean {
@@ -319,6 +327,7 @@ function reservationOf(task: Task, { superseded, assigned }: ReservationOptions)
     spec: task.spec,
     endpoint: task.endpoint,
     serviceId: task.serviceId,
+    serviceName: task.serviceName,
     active: wanted && !superseded,
     wanted,
     nanoCpus: reserved?.NanoCPUs ?? 0,

@@ -36,6 +36,8 @@ export function reason(name: FilterName, count: number): string {
       return `version too old for exclusive tasks on ${nodes}`;
     case 'constraint':
       return `scheduling constraints not satisfied on ${nodes}`;
+    case 'neighbours':
+      return `constraints on node.services not satisfied on ${nodes}`;
     case 'platform':
       return `unsupported platform on ${nodes}`;
     case 'hostPort':

@@ -2,6 +2,7 @@
 
 import type { Task } from '../model/objects.ts';
 import { spreadLevels, spreadValue } from '../model/values/constraint.ts';
+import { neighboursOf } from '../tasks/neighbours.ts';
 import { filtersFor, firstRefusal } from './filters.ts';
 import type { FitContext } from './node-fit.ts';
 import { refusalWords } from './node-fit.ts';
@@ -12,7 +13,10 @@ export function whyThere(task: Task, context: FitContext): string {
   const own = context.index.get(task.nodeId);
   if (own === undefined) return 'its node was removed';
   if (task.pinned === true) return 'the service is global: it has one task on each node that fits';
-  return own.without(task.id, () => compare(task, own, context));
+  const neighbours = neighboursOf(task.spec, task.serviceLabels).map(
+    ({ value, isBeside }) => `; it asks for node.services ${isBeside ? '==' : '!='} ${value}`,
+  );
+  return own.without(task.id, () => compare(task, own, context)) + neighbours.join('');
 }
 
 function compare(task: Task, own: NodeInfo, { index, now, view }: FitContext): string {

@@ -5,7 +5,7 @@ import type { Node, Service, Task } from '../model/objects.ts';
 import { sameHostAccess } from '../model/rules/host.ts';
 import type { ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { isUpdated } from '../model/update.ts';
-import { constraintsMatch } from '../model/values/constraint.ts';
+import { constraintsMatch, serviceConstraints } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isLive } from './task.ts';
 
@@ -37,6 +37,10 @@ function matches(task: Task, spec: ServiceSpec, node: Node | undefined): boolean
   if (!sameHostAccess(task.serviceLabels, spec.Labels)) return false;
   if (sameTaskSpec(task.spec, desired)) return true;
   if (node === undefined || !isSameExceptPlacement(task.spec, desired)) return false;
+  // The node alone does not tell whether a new constraint on its services holds.
+  const known = serviceConstraints(task.spec.Placement).map(({ operator, value }) => operator + value);
+  if (serviceConstraints(desired.Placement).some(({ operator, value }) => !known.includes(operator + value)))
+    return false;
   return constraintsMatch(desired.Placement?.Constraints, node);
 }
 

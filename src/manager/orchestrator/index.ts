@@ -7,6 +7,7 @@
  */
 
 import type { LeaderLoop } from '../store/port.ts';
+import { followersLoop } from './followers.ts';
 import { NodesLoop } from './nodes.ts';
 import type { OrchestratorOptions } from './options.ts';
 import { OutputsLoop } from './outputs.ts';
@@ -23,5 +24,6 @@ export function createOrchestrators(options: OrchestratorOptions): LeaderLoop[] 
     new NodesLoop(options),
     new ReaperLoop(options),
     new OutputsLoop(options),
+    followersLoop(options),
   ];
 }

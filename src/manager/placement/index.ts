@@ -6,6 +6,7 @@
  * changed. Unschedulable tasks are retried when a node changes or releases resources. There is no
  * debounce delay.
  */
+
 import { type Clock, timerAt } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
@@ -13,6 +14,7 @@ import type { Log } from '../../lib/log.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
+import { serviceConstraints } from '../../model/values/constraint.ts';
 import type { ChangeEvent } from '../../model/view.ts';
 import type { Placement } from '../../scheduler/index.ts';
 import {
@@ -73,6 +75,8 @@ class PlacementLoop implements LeaderLoop {
    * Some tasks wait for another service to start, so any task or service that changes may matter.
    */
   #hasWaiting = false;
+  /** Some tasks name other services, so a task that arrives on a node may let them follow. */
+  #hasFollowers = false;
   /** Some tasks wait for their data, so a change of their service may release them. */
   #waitsForData = false;
   /** When the first task stops waiting for the node with its data. */
@@ -138,6 +142,7 @@ class PlacementLoop implements LeaderLoop {
       this.#pending.delete(before);
     }
     if (before !== undefined && isOnNode(before) && frees(before, after)) this.#noteFreed(before.nodeId);
+    if (this.#hasFollowers && after?.status.state === TaskState.assigned) this.#noteFreed(after.nodeId);
     // From now on the old task does not count for spreading, and its successor may take its place.
     const over = after?.handover === undefined ? undefined : this.#index.infoOfTask(after.replaces ?? '');
     if (over !== undefined && before === undefined) this.#noteFreed(over.node.id);
@@ -180,6 +185,9 @@ class PlacementLoop implements LeaderLoop {
     this.#retryAll = false;
     this.#freed = new Set();
     this.#hasWaiting = false;
+    this.#hasFollowers = [...this.#pending.groups()].some(
+      ({ sample }) => serviceConstraints(sample?.spec.Placement).length > 0,
+    );
     for (const group of this.#pending.groups()) yield this.#schedule(group, freed);
   }
 
@@ -287,8 +295,9 @@ function write(tx: Transaction, item: Placement | Refused): void {
   if ('err' in item) return writeRefusal(tx, task, item.err);
   if (task.movesTo !== item.task.movesTo) return;
   const node = tx.get('node', item.nodeId);
-  // Check the node again, since it may have changed. Reservations are checked only in the index.
-  if (node === undefined || firstRefusal(filtersFor(task), new NodeInfo(node)) !== undefined) {
+  // Check the node again, since it may have changed. Its tasks are checked only in the index.
+  const filters = filtersFor(task).filter(({ name }) => name !== 'neighbours');
+  if (node === undefined || firstRefusal(filters, new NodeInfo(node)) !== undefined) {
     throw new ClusterError('conflict', `node ${item.nodeId} is not available for new tasks any more`);
   }
   const { meta: _, ...draft } = task;

@@ -29,7 +29,10 @@ export function parseConstraint(expression: string): Constraint {
   return { key, operator, value };
 }
 
-/** True when every constraint holds. An unknown key or a malformed address matches no node. */
+/**
+ * True when every constraint on the node itself holds. An unknown key or a malformed address
+ * matches no node.
+ */
 export function nodeMatches(constraints: readonly Constraint[], node: Node): boolean {
   return constraints.every((constraint) => compiled(constraint)(node));
 }
@@ -70,8 +73,17 @@ export function readConstraints(expressions: readonly string[]): readonly Constr
   });
 }
 
+const servicesKey = 'node.services';
+
+/** The constraints on a node's other tasks. `tasks/neighbours.ts` decides them. */
+export function serviceConstraints(placement: Placement | undefined): readonly Constraint[] {
+  const texts = (placement?.Constraints ?? []).filter((text) => text.toLowerCase().includes(servicesKey));
+  return readConstraints(texts).filter(({ key }) => key.toLowerCase() === servicesKey);
+}
+
 function compiled(constraint: Constraint): Matcher {
   const key = constraint.key.toLowerCase();
+  if (key === servicesKey) return () => true;
   if (key === 'node.ip') return (node) => addressMatches(constraint, node.status.addr);
   const actualOf = attribute(key, constraint.key);
   if (actualOf === undefined) return () => false;

@@ -3,6 +3,7 @@
  * each run reconciles those. A task event marks only its own slot. Delays are persisted
  * (`notBefore`); timers only mark the slot again.
  */
+
 import { jobSizeOf } from '../../../model/defaults.ts';
 import { sameSpec } from '../../../model/equal.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
@@ -14,6 +15,7 @@ import type { Step, Writer } from '../../store/commit-loop.ts';
 import { CommitLoop } from '../../store/commit-loop.ts';
 import type { LeaderLoop } from '../../store/port.ts';
 import { Alarms } from '../alarms.ts';
+import { Followers } from '../followers.ts';
 import type { OrchestratorOptions } from '../options.ts';
 import type { SlotDecision } from './action.ts';
 import type { SlotItem } from './apply.ts';
@@ -36,6 +38,7 @@ export class ReconcileLoop implements LeaderLoop {
   /** Marked slots, by `slotKey`. */
   readonly #slots = new Set<string>();
   readonly #globals = new Set<string>();
+  readonly #globalFollowers = new Followers();
   readonly #jobs = new Map<string, JobProgress>();
   /** Replicated jobs that may have room for another task. */
   readonly #openJobs = new Set<string>();
@@ -104,10 +107,12 @@ export class ReconcileLoop implements LeaderLoop {
     this.#openJobs.delete(service.id);
     if (after !== undefined && isGlobal(after)) this.#globals.add(after.id);
     else this.#globals.delete(service.id);
+    this.#globalFollowers.set(service.id, this.#globals.has(service.id) ? after : undefined);
   }
 
   #recordTask(task: Task | undefined): void {
     if (task === undefined) return;
+    for (const id of this.#globalFollowers.of(task)) this.#services.add(id);
     this.#updateJob(task.serviceId, slotOf(task));
     this.#mark(task.serviceId, slotOf(task));
   }
@@ -165,7 +170,7 @@ export class ReconcileLoop implements LeaderLoop {
     const service = view.get('service', serviceId);
     if (this.#jobs.has(serviceId)) return this.#check(serviceId, slot, this.#updateJob(serviceId, slot));
     const node = typeof slot === 'string' ? view.get('node', slot) : undefined;
-    const intent = service === undefined ? undefined : intentAt(service, slot, node);
+    const intent = service === undefined ? undefined : intentAt(service, slot, node, view);
     // Whether an empty replica slot is needed depends on the other slots. A global service's slot
     // depends only on its node.
     const isKnown = typeof slot === 'string' || tasksInSlot(view, serviceId, slot).some(isKept);

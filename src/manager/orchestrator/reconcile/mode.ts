@@ -6,6 +6,7 @@ import { replicasOf } from '../../../model/defaults.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
 import { constraintsMatch } from '../../../model/values/constraint.ts';
 import type { ClusterView } from '../../../model/view.ts';
+import { hasNeighbours, mayFollow } from '../../../tasks/neighbours.ts';
 import { rank } from '../../../tasks/rank.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isGlobal, slotOf, slotsOf } from '../../../tasks/slot.ts';
@@ -20,8 +21,8 @@ export function decideService(service: Service, tasks: Iterable<Task>, view: Clu
 }
 
 /** The intent for a slot that has tasks. Undefined: the whole service must be reconciled. */
-export function intentAt(service: Service, slot: Slot, node: Node | undefined): Intent | undefined {
-  if (isGlobal(service)) return typeof slot === 'string' ? globalIntent(service, node) : undefined;
+export function intentAt(service: Service, slot: Slot, node: Node | undefined, view: ClusterView): Intent | undefined {
+  if (isGlobal(service)) return typeof slot === 'string' ? globalIntent(service, node, view) : undefined;
   return 'keep';
 }
 
@@ -48,18 +49,20 @@ function decideGlobal(service: Service, tasks: Iterable<Task>, view: ClusterView
   const intents = new Map<Slot, Intent>();
   for (const task of tasks) {
     const slot = slotOf(task);
-    if (isKept(task) && !intents.has(slot)) intents.set(slot, globalIntent(service, view.get('node', String(slot))));
+    if (isKept(task) && !intents.has(slot))
+      intents.set(slot, globalIntent(service, view.get('node', String(slot)), view));
   }
   for (const node of view.list('node')) {
-    if (!intents.has(node.id) && globalIntent(service, node) === 'keep') intents.set(node.id, 'keep');
+    if (!intents.has(node.id) && globalIntent(service, node, view) === 'keep') intents.set(node.id, 'keep');
   }
   return intents;
 }
 
 /** A node that is paused or not ready keeps its task, which may still be running. */
-export function globalIntent(service: Service, node: Node | undefined): Intent {
+export function globalIntent(service: Service, node: Node | undefined, view: ClusterView): Intent {
   if (node === undefined) return 'remove';
   if (node.spec.Availability === 'drain') return 'stop';
   if (!constraintsMatch(service.spec.TaskTemplate.Placement?.Constraints, node)) return 'stop';
+  if (!hasNeighbours(view, service.spec, node.id)) return mayFollow(view, service) ? 'stop' : 'pause';
   return node.status.state === 'ready' && node.spec.Availability === 'active' ? 'keep' : 'pause';
 }

@@ -221,7 +221,7 @@ export class UpdateLoop implements LeaderLoop {
   }
 
   #handOver(tx: Transaction, service: Service, slot: Slot): void {
-    const intent = intentAt(service, slot, typeof slot === 'string' ? tx.get('node', slot) : undefined);
+    const intent = intentAt(service, slot, typeof slot === 'string' ? tx.get('node', slot) : undefined, tx);
     if (intent !== undefined) applySlot(tx, { serviceId: service.id, slot, intent }, this.#options.random);
   }
 }

@@ -136,7 +136,7 @@ export class Rollout {
     if (begunAt !== undefined && status !== undefined && begunAt >= (status.startedAt ?? 0)) return false;
     if (typeof slot === 'number') return true;
     const node = this.#view.get('node', slot);
-    return globalIntent(this.service, node) === 'keep';
+    return globalIntent(this.service, node, this.#view) === 'keep';
   }
 
   /** Initialises `updateProgress` and begins the first slots. A rollback already has its status. */

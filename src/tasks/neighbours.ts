@@ -1,0 +1,63 @@
+/**
+ * The constraints `node.services==NAME` and `node.services!=NAME`. A service that has one is a
+ * follower. Pure.
+ */
+import type { Service, Task } from '../model/objects.ts';
+import { stackLabel } from '../model/service-labels.ts';
+import type { Labels, ServiceSpec, TaskSpec } from '../model/spec.ts';
+import { TaskState } from '../model/task-state.ts';
+import { serviceConstraints } from '../model/values/constraint.ts';
+import type { ClusterView } from '../model/view.ts';
+import { isLiveOn, isOnNode, isWanted, leavingSince } from './task.ts';
+
+export interface Neighbour {
+  /** As the user wrote it. */
+  readonly value: string;
+  /** In lower case. A service of a stack may leave out the stack's prefix. */
+  readonly names: readonly string[];
+  readonly isBeside: boolean;
+}
+
+export function neighboursOf({ Placement }: TaskSpec, labels: Labels): readonly Neighbour[] {
+  return serviceConstraints(Placement).map(({ operator, value }) => {
+    const stack = labels[stackLabel];
+    const names = stack === undefined ? [value] : [`${stack}_${value}`, value];
+    return { value, names: names.map((name) => name.toLowerCase()), isBeside: operator === '==' };
+  });
+}
+
+/** The names that its constraints may mean. */
+export function followedBy({ TaskTemplate, Labels: labels }: ServiceSpec): readonly string[] {
+  return neighboursOf(TaskTemplate, labels).flatMap(({ names }) => names);
+}
+
+export function hasNeighbours(view: ClusterView, spec: ServiceSpec, nodeId: string): boolean {
+  return neighboursOf(spec.TaskTemplate, spec.Labels).every(({ names, isBeside }) => {
+    const isNamed = (task: Task) => task.serviceName !== spec.Name && names.includes(task.serviceName.toLowerCase());
+    return [...view.tasksOfNode(nodeId)].some((task) => isWanted(task) && isOnNode(task) && isNamed(task)) === isBeside;
+  });
+}
+
+/**
+ * Whether a follower has to act on where its services are. It does not while one of them restarts
+ * or moves, nor if they follow each other in a circle, which would never come to rest.
+ */
+export function mayFollow(view: ClusterView, service: Service): boolean {
+  const named = ({ id, spec }: Service) =>
+    followedBy(spec)
+      .flatMap((name) => view.serviceByName(name) ?? [])
+      .filter((other) => other.id !== id);
+  const reached = new Map(named(service).map((other) => [other.id, other]));
+  for (const other of reached.values()) for (const next of named(other)) reached.set(next.id, next);
+  if (reached.has(service.id)) return false;
+  return named(service).every(({ id }) => ![...view.tasksOfService(id)].some((task) => isUnderWay(view, task)));
+}
+
+function isUnderWay(view: ClusterView, task: Task): boolean {
+  const { state, err } = task.status;
+  const node = view.get('node', task.nodeId);
+  // A wanted task that has ended is about to be restarted, unless it is a job's.
+  if (state > TaskState.running) return isWanted(task) && task.jobIteration === undefined;
+  if (!isLiveOn(task, node)) return false;
+  return state < TaskState.running ? err === '' : leavingSince(task, node) !== undefined;
+}
