@@ -141,6 +141,12 @@ export const topVerbs: readonly TopVerb[] = [
     load: () => import('./cluster/update.ts'),
   },
   {
+    name: 'rebalance',
+    group: 'Cluster',
+    summary: 'Spread running tasks over the nodes again, one at a time',
+    load: () => import('./cluster/rebalance.ts'),
+  },
+  {
     name: 'doctor',
     group: 'Cluster',
     summary: 'Check all nodes and the network between them, and say how to mend each fault',

@@ -1,5 +1,6 @@
 import type { ApiTask } from '../model/messages/api-types.ts';
 import type { TaskExplanation } from '../model/messages/explain.ts';
+import { type RebalancePlan, type Rebalancing } from '../model/rebalancing.ts';
 import { enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
 
@@ -23,6 +24,21 @@ export class TasksClient {
     return this.#http.json('POST', `/tscluster/tasks/${enc(task)}/move`, {
       query: { node: to.node, withoutData: to.withoutData && 1 },
     });
+  }
+
+  /** No `services`: all. `Number` is that of the run that began, if one did. */
+  rebalance(
+    services: readonly string[],
+    { dryRun = false } = {},
+  ): Promise<RebalancePlan & { readonly Number?: number }> {
+    return this.#http.json('POST', `/tscluster/rebalance${dryRun ? '/dry-run' : ''}`, {
+      query: { services: services.join(',') },
+    });
+  }
+
+  /** The last run. */
+  rebalancing(): Promise<Rebalancing> {
+    return this.#http.json('GET', '/tscluster/rebalance');
   }
 
   explain(id: string): Promise<TaskExplanation> {

@@ -2,8 +2,9 @@
 
 import { defaultClusterNetwork } from './network.ts';
 import type { ClusterNetwork } from './objects.ts';
+import { type Cluster } from './objects.ts';
 import type { Labels } from './spec.ts';
-import { duration, label, list } from './values/label.ts';
+import { choice, duration, label, list } from './values/label.ts';
 
 /** How long a node may be silent before it counts as down. Absent: three heartbeats. */
 export const nodeGraceLabel = label('tscluster.node-grace', duration('10m'), undefined);
@@ -13,6 +14,17 @@ export const failoverBrakeLabel = label('tscluster.failover-brake', duration('24
 
 /** How long after expiry a node's certificate can be renewed without readmission. `0` = never. */
 export const certGraceLabel = label('tscluster.cert-grace', duration(), 90 * 24 * 3600_000);
+
+/** Which services the leader rebalances unasked: all, those with a health check, or none. */
+export const rebalanceLabel = label<string | undefined>(
+  'tscluster.rebalance',
+  choice('auto', 'checked', 'off'),
+  undefined,
+);
+
+export function rebalanceMode(cluster: Cluster | undefined): string {
+  return rebalanceLabel.read(cluster?.spec.Labels) ?? (cluster?.rebalances === true ? 'checked' : 'off');
+}
 
 /**
  * More address pools, as CIDR blocks separated by commas. Subnets come from them once the cluster's

@@ -1,5 +1,7 @@
 /** The cluster as one object: its settings, certificates and address plan. */
+
 import type { NodeNetwork } from './node.ts';
+import { type Rebalancing } from './rebalancing.ts';
 import type { ClusterSpec } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
 
@@ -45,6 +47,9 @@ export interface Cluster extends StoreObject {
   readonly kinds?: readonly string[];
   /** A later release has taken over the tasks of the first one (`legacy/objects.ts`). */
   readonly isConverted?: true;
+  /** It was founded with rebalancing as its default. */
+  readonly rebalances?: true;
+  readonly rebalancing?: Rebalancing;
 }
 
 /** The keys of encrypted networks. `manager/ca/network-keys.ts` replaces them. */

@@ -2,12 +2,21 @@
  * What managers can read. A kind is a table, or a row of `entryKinds`. Each node reports its kinds,
  * and the leader writes a kind only when all managers read it (`design/versions.md`). Pure.
  */
+
 import { ClusterError } from '../lib/errors.ts';
 import { type Node, type NodeDescription, tableNames } from './objects.ts';
+import { serviceConstraints } from './values/constraint.ts';
 import type { Change, ClusterView } from './view.ts';
 
 /** Changes that an older manager would misread although it knows their table, by name. */
-export const entryKinds = new Map<string, (change: Change) => boolean>();
+export const entryKinds = new Map<string, (change: Change) => boolean>([
+  // To an older leader no node meets the constraint, so it would stop the tasks.
+  [
+    'node.services',
+    ({ table, object }) => table === 'service' && serviceConstraints(object?.spec.TaskTemplate.Placement).length > 0,
+  ],
+  ['rebalancing', ({ table, object }) => table === 'cluster' && object?.rebalancing !== undefined],
+]);
 
 /** The releases that report nothing. These two lists never change. */
 const firstRelease: readonly string[] = 'cluster node service task secret config network revision'.split(' ');

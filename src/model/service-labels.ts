@@ -65,6 +65,12 @@ export const ownLabels = {
     stackKey: 'x-sticky',
     help: 'Whether a task returns to the node with its plain volume (default true)',
   }),
+  rebalance: row('tscluster.rebalance', {
+    value: trueOrFalse,
+    default: true,
+    stackKey: 'x-rebalance',
+    help: 'Whether rebalancing may move its tasks (default true)',
+  }),
   exclusive: row('tscluster.exclusive', {
     value: orEmpty(trueOrFalse, false),
     default: false,

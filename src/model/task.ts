@@ -55,6 +55,8 @@ export interface Task extends StoreObject {
    * attempts, until one runs.
    */
   readonly moveBegunAt?: number;
+  /** The node that a rebalancing chose. If this task fails there, the one in `replaces` stays. */
+  readonly rebalancesTo?: string;
   /**
    * How many consecutive tasks of this slot failed soon after their start, just before this one.
    */
@@ -133,4 +135,6 @@ export interface ContainerStatus {
    */
   readonly gateway?: string;
   readonly anonymousVolumes?: readonly AnonymousVolume[];
+  /** It has a health check, which may be its image's. */
+  readonly isChecked?: true;
 }

@@ -101,6 +101,7 @@ const status = shape({
     shape({
       ...{ containerId: short, pid: whole, exitCode: whole, gateway: optional(address) },
       anonymousVolumes: optional(list(shape({ name: short, target: short }), anonymousVolumesMax)),
+      isChecked: optional(set),
     }),
   ),
   ports: optional(list(port, 1000)),

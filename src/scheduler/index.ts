@@ -15,6 +15,7 @@ export { forecast } from './forecast.ts';
 export { forecastNodeRemoval, forecastNodeUpdate } from './node-forecast.ts';
 export { failureWindowMs, groupKey, NodeInfo } from './node-info.ts';
 
+export { crowding, planRebalance, whyStays } from './rebalance.ts';
 export { explanation } from './refusal-text.ts';
 export type { Placement } from './schedule.ts';
 export { confirmGroup, scheduleGroup } from './schedule.ts';

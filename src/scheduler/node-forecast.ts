@@ -22,7 +22,7 @@ import { type HomeContext, sendHome, successorOf, type Waiting } from './volume-
 const sentencesMax = 200;
 
 const availabilityText = {
-  active: 'The node accepts tasks again, and global services start on it. Running tasks do not move back.',
+  active: 'The node accepts tasks again, and global services start on it. Rebalancing moves others back.',
   pause: 'The node accepts no tasks until you activate it. Its tasks keep running.',
   drain: 'The node accepts no tasks until you activate it.',
 };

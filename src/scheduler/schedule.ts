@@ -64,11 +64,18 @@ export function scheduleGroup(
   const placed: Placement[] = [];
   const unplaced: Task[] = [];
   for (const task of tasks) {
-    const info = root.place(task, filters) ?? placeOver(task, filters, infoOfTask);
+    const info =
+      placeAsPlanned(task, filters, nodes) ?? root.place(task, filters) ?? placeOver(task, filters, infoOfTask);
     if (info === undefined) unplaced.push(task);
     else placed.push({ task, nodeId: info.node.id, generic: info.assignedTo(task.id) });
   }
   return { placed, unplaced, refusals: unplaced.length === 0 ? new Map() : countRefusals(filters, nodes) };
+}
+
+/** The node that a rebalancing chose, if it still fits. */
+function placeAsPlanned(task: Task, filters: readonly Filter[], nodes: readonly NodeInfo[]): NodeInfo | undefined {
+  const info = task.rebalancesTo === undefined ? undefined : nodes.find(({ node }) => node.id === task.rebalancesTo);
+  return info !== undefined && placeAt(info, task, filters) === undefined ? info : undefined;
 }
 
 /** Validates the nodes of preassigned tasks, which must share a service and spec version. */

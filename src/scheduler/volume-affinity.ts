@@ -131,7 +131,7 @@ export function dataWarningAt(nodeId: string, task: Task, view: ClusterView): st
 }
 
 /** A hypothetical next task of the slot, to run the scheduler on. */
-export function successorOf({ handover: _, replaces: __, ...task }: Task, now: number): Task {
+export function successorOf({ handover: _, replaces: __, rebalancesTo: ___, ...task }: Task, now: number): Task {
   const meta = { ...task.meta, createdAt: now };
   return { ...task, id: `${task.id}-next`, meta, nodeId: '', desired: TaskState.ready };
 }

@@ -94,6 +94,9 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'POST /tscluster/plan/check': 'full', // shows whether guessed data is that of a secret
   'GET /tscluster/recovery': 'full', // asks all managers
   'POST /tscluster/restore': 'full',
+  'GET /tscluster/rebalance': 'read',
+  'POST /tscluster/rebalance': 'full',
+  'POST /tscluster/rebalance/dry-run': 'read',
   'POST /tscluster/services/dry-run': 'read',
   'GET /tscluster/services/:id/explain': 'read',
   'GET /tscluster/services/:id/history': 'read',

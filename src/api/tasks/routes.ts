@@ -2,6 +2,7 @@ import type { FastifyInstance } from 'fastify';
 import { defined } from '../../lib/defined.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Node, Service, Task } from '../../model/objects.ts';
+import { type Rebalancing } from '../../model/rebalancing.ts';
 import { stateName, stateOf } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { explainTask } from '../../scheduler/index.ts';
@@ -64,6 +65,21 @@ export function taskRoutes(app: FastifyInstance, context: ApiContext): void {
     const { hostname } = await controlOf(context, request).call('task.move', { task: pathId(request), ...to });
     return respond.json(reply, { Hostname: hostname });
   });
+
+  app.get('/tscluster/rebalance', (_, reply) => {
+    const none: Rebalancing = { Number: 0, Moves: [], Done: 0 };
+    return respond.json(reply, freshView(context).cluster()?.rebalancing ?? none);
+  });
+
+  for (const dryRun of [false, true]) {
+    app.post(`/tscluster/rebalance${dryRun ? '/dry-run' : ''}`, async (request, reply) => {
+      const services =
+        param(request, 'services')
+          ?.split(',')
+          .filter((name) => name !== '') ?? [];
+      return respond.json(reply, await controlOf(context, request).call('task.rebalance', { services, dryRun }));
+    });
+  }
 
   app.get('/tasks/:id', (request, reply) => {
     const view = freshView(context);

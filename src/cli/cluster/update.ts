@@ -6,6 +6,7 @@ import {
   certGraceLabel,
   failoverBrakeLabel,
   nodeGraceLabel,
+  rebalanceLabel,
 } from '../../model/cluster-labels.ts';
 import type { ClusterSpec, Labels } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
@@ -26,6 +27,7 @@ interface Options {
   readonly logDriver?: string;
   readonly logOpt?: string[];
   readonly nodeGrace?: number;
+  readonly rebalance?: string;
   readonly taskHistoryLimit?: number;
 }
 
@@ -53,12 +55,19 @@ export function define(command: Command, ctx: Context): void {
     )
     .option('--log-driver <driver>', 'Log driver of services that name none ("" = files on the nodes)')
     .option('--log-opt <option>', 'Options of that log driver', collect)
+    .option(
+      '--rebalance <mode>',
+      'Services that spread to a node by themselves (auto = all, checked = those with a health check, off)',
+    )
     .option('--task-history-limit <count>', 'Task history retention limit', uint)
     .action((options: Options) => update(ctx, options));
 }
 
 /** Settings that Docker's spec has no field for. */
-function changedLabels(labels: Labels, { addrPoolAdd = [], certGrace, failoverBrake, nodeGrace }: Options): Labels {
+function changedLabels(
+  labels: Labels,
+  { addrPoolAdd = [], certGrace, failoverBrake, nodeGrace, rebalance }: Options,
+): Labels {
   const { [nodeGraceLabel.name]: grace, ...others } = labels;
   const kept = nodeGrace === undefined ? grace : nodeGrace === 0 ? undefined : formatDuration(nodeGrace);
   const pools = [...new Set([...addedAddressPools(labels), ...addrPoolAdd])].join(',');
@@ -66,7 +75,7 @@ function changedLabels(labels: Labels, { addrPoolAdd = [], certGrace, failoverBr
     ...others,
     ...(certGrace === undefined ? {} : { [certGraceLabel.name]: formatDuration(certGrace) }),
     ...(failoverBrake === undefined ? {} : { [failoverBrakeLabel.name]: formatDuration(failoverBrake) }),
-    ...defined({ [nodeGraceLabel.name]: kept }),
+    ...defined({ [nodeGraceLabel.name]: kept, [rebalanceLabel.name]: rebalance }),
     ...(pools === '' ? {} : { [addressPoolsLabel]: pools }),
   };
 }

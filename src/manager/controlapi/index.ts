@@ -19,6 +19,7 @@ import { listImages, pruneImages } from './images.ts';
 import { createNetwork, removeNetwork } from './network.ts';
 import { dryRunNode, openStream, readmitNode, removeNode, updateNode } from './node.ts';
 import { checkPlan } from './plan.ts';
+import { rebalance } from './rebalance.ts';
 import {
   createConfig,
   createSecret,
@@ -40,6 +41,7 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'service.dryRun': dryRunService,
   'service.remove': removeService,
   'task.move': moveTask,
+  'task.rebalance': rebalance,
   'secret.create': createSecret,
   'secret.update': updateSecret,
   'secret.remove': removeSecret,

@@ -165,7 +165,7 @@ function cleanStatus(status: TaskStatus): TaskStatus {
 
 function cleanContainer({ containerId, pid, exitCode, gateway, ...rest }: ContainerStatus): ContainerStatus {
   const anonymousVolumes = rest.anonymousVolumes?.map(({ name, target }) => ({ name, target }));
-  return { containerId, pid, exitCode, ...defined({ gateway, anonymousVolumes }) };
+  return { containerId, pid, exitCode, ...defined({ gateway, anonymousVolumes, isChecked: rest.isChecked }) };
 }
 
 function cleanPort({ Protocol, TargetPort, PublishedPort, PublishMode, HostIP }: PortConfig): PortConfig {

@@ -12,6 +12,7 @@ import { NodesLoop } from './nodes.ts';
 import type { OrchestratorOptions } from './options.ts';
 import { OutputsLoop } from './outputs.ts';
 import { ReaperLoop } from './reaper.ts';
+import { RebalanceLoop } from './rebalance.ts';
 import { ReconcileLoop } from './reconcile/loop.ts';
 import { UpdateLoop } from './update/loop.ts';
 
@@ -25,5 +26,6 @@ export function createOrchestrators(options: OrchestratorOptions): LeaderLoop[] 
     new ReaperLoop(options),
     new OutputsLoop(options),
     followersLoop(options),
+    new RebalanceLoop(options),
   ];
 }

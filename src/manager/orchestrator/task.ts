@@ -41,6 +41,7 @@ export interface NewTask {
   readonly handover?: UpdateOrder;
   readonly updateBegunAt?: number;
   readonly moveBegunAt?: number;
+  readonly rebalancesTo?: string;
   readonly logDriver?: NonNullable<TaskSpec['LogDriver']>;
 }
 

@@ -8,6 +8,7 @@ import type { Histogram } from '../../lib/histogram.ts';
 import type { ClusterChanges } from '../cluster-spec.ts';
 import type { NetworkState } from '../network.ts';
 import type { ClusterNetwork, NetworkProblem } from '../objects.ts';
+import { type RebalancePlan } from '../rebalancing.ts';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -57,6 +58,11 @@ export interface ControlMethods {
   'service.remove': { request: { id: string }; response: Record<string, never> };
   /** Sends a slot to another copy of its volume, or to an empty one. `task`: `db.1`, or an id. */
   'task.move': { request: { task: string; node?: string; withoutData: boolean }; response: { hostname: string } };
+  /** No `services`: all. `Number` is that of the run that began, if one did. */
+  'task.rebalance': {
+    request: { services: readonly string[]; dryRun: boolean };
+    response: RebalancePlan & { readonly Number?: number };
+  };
   'secret.create': { request: Creating & { spec: SecretSpec }; response: { id: string } };
   'secret.update': { request: { id: string; version: number; spec: SecretSpec }; response: Record<string, never> };
   'secret.remove': { request: { id: string }; response: Record<string, never> };

@@ -66,6 +66,7 @@ export function newCluster(
         ...(unlockKey === '' ? {} : { unlockKey, unlockKeyAt: clock.now() }),
         removedNodes: {},
         nextRaftId: 2,
+        rebalances: true,
         network,
       });
       tx.create('node', {

@@ -166,10 +166,17 @@ export class ContainerController implements Controller {
     const { id } = this.#task;
     const exit = await this.#exited();
     if (exit === undefined) await this.#load();
-    const { gateway, anonymousVolumes } = this.#record ?? {};
+    const { gateway, anonymousVolumes, health } = this.#record ?? {};
     const always = { containerId: id, ...defined({ anonymousVolumes }) };
     if (exit !== undefined) return { ...always, pid: exit.pid, exitCode: exit.exitCode };
-    return this.#record && { ...always, pid: this.#pid, exitCode: 0, ...defined({ gateway }) };
+    return (
+      this.#record && {
+        ...always,
+        pid: this.#pid,
+        exitCode: 0,
+        ...defined({ gateway, isChecked: health && (true as const) }),
+      }
+    );
   }
 
   failedProbe(): string | undefined {

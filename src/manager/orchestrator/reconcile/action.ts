@@ -23,6 +23,7 @@ export interface Creation {
   readonly handover?: UpdateOrder;
   readonly updateBegunAt?: number;
   readonly moveBegunAt?: number;
+  readonly rebalancesTo?: string;
 }
 
 export type Action =

@@ -63,7 +63,7 @@ function findPair(kept: readonly Task[], context: SlotContext): Pair | undefined
   // current update are left to the update loop.
   const isUpdate = fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
   const updates = isCurrent(fresh) && (!isCurrent(old) || (isUpdate && fresh.specVersion === service.specVersion));
-  return canStay(old, context) && !updates ? undefined : { old, fresh };
+  return canStay(old, context) && !updates && fresh.rebalancesTo === undefined ? undefined : { old, fresh };
 }
 
 /** The first case that applies decides. */
@@ -71,6 +71,7 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   const { old, fresh } = pair;
   const { now, service } = context;
   const isRunning = fresh.status.state === TaskState.running;
+  if (fresh.rebalancesTo !== undefined && canStay(old, context)) return decideOptional(pair, context);
 
   // A paused update stops its new tasks that are not running yet.
   const isUpdate = fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
@@ -82,6 +83,21 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   const { actions, wakeAt = leavesAt } = proceed(pair, context);
   const next = Math.min(wakeAt, leavesAt);
   return next === Number.POSITIVE_INFINITY ? { actions } : { actions, wakeAt: next };
+}
+
+/** Nothing forces a rebalancing, so its new task gets one attempt, and has to prove itself. */
+function decideOptional({ old, fresh }: Pair, context: SlotContext): SlotDecision {
+  const { now, service, nodeOf } = context;
+  const giveUp = { actions: [desire(fresh, TaskState.shutdown)] };
+  const isElsewhere = fresh.nodeId !== '' && fresh.nodeId !== fresh.rebalancesTo;
+  if (!canStay(fresh, context) || isStuck(fresh) || isElsewhere) return giveUp;
+  const deadline = moveDeadline(fresh.meta.createdAt, service);
+  if (fresh.runningSince === undefined) {
+    return deadline <= now ? giveUp : { actions: [], ...(Number.isFinite(deadline) ? { wakeAt: deadline } : {}) };
+  }
+  const at = fresh.runningSince + updateConfigOf(service).monitorMs;
+  if (at > now) return { actions: [], wakeAt: at };
+  return { actions: nodeOf(fresh.nodeId)?.status.state === 'ready' ? [stop(old, context)] : [] };
 }
 
 /** A user who drains a node wants it empty, whether or not the task can run elsewhere. */
