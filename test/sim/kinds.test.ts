@@ -2,7 +2,7 @@
  * A rolling upgrade to a version with a new kind of entry, which only this test knows: the configs
  * whose names begin with `future`.
  */
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { messageOf } from '../../src/lib/errors.ts';
 import { between } from '../../src/lib/random.ts';
 import { entryKinds, readableKinds } from '../../src/model/kinds.ts';
@@ -15,7 +15,6 @@ import { World } from './world.ts';
 const before = readableKinds();
 const isFuture = (object: unknown) => (object as Config | undefined)?.spec.Name.startsWith('future') === true;
 
-beforeEach(() => void entryKinds.set('future', ({ table, object }) => table === 'config' && isFuture(object)));
 afterEach(() => void entryKinds.delete('future'));
 
 /** Gives the error's message, or `done`. */
@@ -51,6 +50,7 @@ async function report(world: World, host: ManagerHost, reads: readonly string[])
 test.each([1, 2, 3, 4])('no manager gets a kind before all have been upgraded (seed %i)', async (seed) => {
   const world = new World(seed);
   await world.setUp();
+  entryKinds.set('future', ({ table, object }) => table === 'config' && isFuture(object));
   const old = new Set(world.managers);
   const write = async () => {
     const { manager } = world.managers[between(world.random, 0, 2)]?.process ?? expect.fail('it is down');

@@ -1,6 +1,7 @@
 /**
  * A simulated manager: the real manager over the real Raft driver, on a simulated disk and network.
  */
+
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError, messageOf } from '../../src/lib/errors.ts';
 import { newNode } from '../../src/manager/ca/ca.ts';
@@ -14,8 +15,10 @@ import { seedGroup } from '../../src/manager/raft/seed.ts';
 import type { Store } from '../../src/manager/store/port.ts';
 import { MemoryStore } from '../../src/manager/store/store.ts';
 import { defaultClusterSpec } from '../../src/model/defaults.ts';
+import { readableKinds } from '../../src/model/kinds.ts';
 import { recordRecovery } from '../../src/node/recovery/recovery.ts';
 import { openBackup } from '../../src/pki/backup.ts';
+import { memoryDescription } from '../../src/worker/executor/memory.ts';
 import { clusterId, createDialer } from './dialer.ts';
 import type { ManagerAgent } from './manager-agent.ts';
 import { ManagerDisk } from './manager-disk.ts';
@@ -290,7 +293,11 @@ export class ManagerHost {
         nextRaftId: 2,
       });
       for (const { name, agent } of this.#world.managers)
-        tx.create('node', newNode(name, 'manager', agent === undefined ? 'drain' : 'active', tx.now));
+        tx.create('node', {
+          ...newNode(name, 'manager', agent === undefined ? 'drain' : 'active', tx.now),
+          // Most managers have no agent here that could report it.
+          description: { ...memoryDescription, hostname: name, reads: readableKinds() },
+        });
       for (const { name } of this.#world.agents)
         if (tx.get('node', name) === undefined) tx.create('node', newNode(name, 'worker', 'active', tx.now));
     });
