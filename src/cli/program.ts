@@ -337,10 +337,17 @@ export const nouns: readonly Noun[] = [
   {
     name: 'image',
     group: 'Services',
-    summary: 'Manage the images on the nodes',
+    summary: 'Manage images',
     verbs: [
+      {
+        name: 'load',
+        summary: 'Send the images of an archive to the managers',
+        examples: ['tscluster image load --input web.tar'],
+        load: () => import('./image/load.ts'),
+      },
       { name: 'ls', aliases: list, summary: 'List the images of all nodes', load: () => import('./image/ls.ts') },
       { name: 'prune', summary: 'Remove images that no service needs', load: () => import('./image/prune.ts') },
+      { name: 'rm', aliases: remove, summary: 'Remove images from the managers', load: () => import('./image/rm.ts') },
     ],
   },
   {

@@ -38,6 +38,7 @@ export interface Call {
 export interface Answer {
   readonly status: number;
   readonly text: string;
+  readonly headers: IncomingHttpHeaders;
 }
 
 export class Transport {
@@ -64,7 +65,7 @@ export class Transport {
     const text = await readAll(response, this.address);
     const status = response.statusCode ?? 500;
     if (status >= 400) throw daemonError(status, text, path);
-    return { status, text };
+    return { status, text, headers: response.headers };
   }
 
   /**
@@ -200,7 +201,9 @@ function daemonError(status: number, text: string, path: string): DaemonError {
 
 function errorMessage(text: string): string {
   try {
-    const body: unknown = JSON.parse(text);
+    const whole = JSON.parse(text) as { readonly errors?: readonly unknown[] } | null;
+    // `/v2/` answers with a list.
+    const body: unknown = whole?.errors?.[0] ?? whole;
     if (typeof body === 'object' && body !== null && 'message' in body && typeof body.message === 'string') {
       return body.message.trim();
     }

@@ -134,11 +134,11 @@ const sparseAdvice = 'make the archive without --sparse';
 
 /**
  * The entries of an archive. Content that the caller has not read is skipped. Errors: `invalid`,
- * also from the content.
+ * also from the content. `offset` is where the content begins.
  */
 export async function* readTar(
   archive: AsyncIterable<Buffer>,
-): AsyncGenerator<{ readonly entry: TarEntry; readonly content: AsyncIterable<Buffer> }> {
+): AsyncGenerator<{ readonly entry: TarEntry; readonly content: AsyncIterable<Buffer>; readonly offset: number }> {
   const input = new Input(archive);
   const overrides = new Map<string, string>();
   while (overrides.size > 0 || (await input.hasMore())) {
@@ -162,7 +162,7 @@ export async function* readTar(
     const entry = entryOf(block, flag, overrides);
     overrides.clear();
     const end = input.position + entry.size;
-    yield { entry, content: input.until(end) };
+    yield { entry, content: input.until(end), offset: input.position };
     for await (const _ of input.until(end + padding(entry.size).length));
   }
   while (await input.hasMore()) await input.read(input.buffered);
