@@ -71,10 +71,15 @@ module.exports = {
     only('manager/allocator', ['manager/store', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only('manager/placement', ['manager/store', 'scheduler', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only('manager/dispatcher', ['manager/store', 'rpc', 'tasks', 'model', 'lib'], 'loops meet in the store'),
-    only('manager/controlapi', ['manager/store', 'scheduler', 'tasks', 'model', 'lib'], 'the only door for writes'),
+    only(
+      'manager/controlapi',
+      ['pki/site.ts', 'manager/store', 'scheduler', 'tasks', 'model', 'lib'],
+      'the only door for writes',
+    ),
     only('manager/events', ['manager/store', 'tasks', 'model', 'lib'], 'only reads commits; its files are a port'),
     only('manager/roles', ['manager/store', 'model', 'lib'], 'loops meet in the store'),
     only('manager/ca', ['manager/store', 'rpc', 'pki', 'model', 'lib'], 'loops meet in the store'),
+    only('manager/certificates', ['manager/store', 'pki', 'model', 'lib'], 'the Internet is a port'),
     only('manager/logs', ['manager/store', 'rpc', 'tasks', 'model', 'lib'], 'reaches agents through a port'),
     only(
       'manager/raft',

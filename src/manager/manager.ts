@@ -7,7 +7,6 @@
 import { ReleasedAgents } from '../legacy/asking.ts';
 import { convertObjects } from '../legacy/objects.ts';
 import { assert } from '../lib/assert.ts';
-
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
@@ -24,6 +23,8 @@ import { CertificateAuthority } from './ca/ca.ts';
 import { NetworkKeyRotation } from './ca/network-keys.ts';
 import { changedRoot, desiredCertificate } from './ca/rotation.ts';
 import { Rotation } from './ca/rotation-loop.ts';
+import { Certificates } from './certificates/loop.ts';
+import type { Internet } from './certificates/port.ts';
 import { type Consensus, noLeaderMessage } from './consensus.ts';
 import { createControlApi } from './controlapi/index.ts';
 import { createDispatcher } from './dispatcher/index.ts';
@@ -47,6 +48,8 @@ export interface ManagerOptions {
   /** Absent in simulations. */
   readonly events?: EventSource;
   readonly dialer: Dialer;
+  /** Absent: no certificate is ordered. */
+  readonly internet?: Internet | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -248,6 +251,7 @@ export class Manager {
         log: log.part('orchestrator'),
       }),
       roles,
+      new Certificates({ ...this.#options, store: attributed(store, 'ca'), log: log.part('certificates') }),
       new Rotation({ store: attributed(store, 'ca'), newToken, clock, log: log.part('rotation') }),
       new NetworkKeyRotation({ store: attributed(store, 'ca'), clock, random, log: log.part('rotation') }),
     ];

@@ -27,10 +27,17 @@ export interface Certificate extends StoreObject {
   readonly order?: { readonly url: string; readonly keyPem: string; readonly directory: string; readonly at: number };
   /** Why there is no certificate, or no newer one. */
   readonly error?: string;
-  /** No order begins before `at`, unless the ACME settings are no longer `settings`. */
-  readonly retry?: { readonly failures: number; readonly at: number; readonly settings: string };
-  /** Since when the host does not lead to the proxy, as far as the leader can see. */
-  readonly unreachedSince?: number;
+  readonly retry?: {
+    readonly failures: number;
+    /** The end of the back-off. */
+    readonly at: number;
+    /** What the CA's limits demand. */
+    readonly earliest: number;
+    /** Other ACME settings than these end the wait. */
+    readonly settings: string;
+  };
+  /** The host does not lead to the proxy, as far as the leader can see. */
+  readonly unreached?: { readonly since: number; readonly reason?: string };
   /** Less than a sixth of its lifetime is left. */
   readonly isExpiring?: true;
   readonly account?: AcmeAccount;

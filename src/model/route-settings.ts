@@ -34,6 +34,22 @@ export function checkRouteSettings(labels: Labels): void {
     throw invalid('the PROXY protocol is accepted from trusted proxies only: name them with --trusted-proxies');
 }
 
+const otherSources = 'use "tls: internal", or "certificate" with a secret of your own';
+
+/** Undefined: the CA may sign it. A private CA signs private names. */
+export function whyNoCaSigns(host: string, directory: string): string | undefined {
+  if (host.startsWith('*')) return `a wildcard cannot be ordered over HTTP: ${otherSources}`;
+  const isPrivate =
+    !host.includes('.') || /\.(internal|local|localdomain|test|invalid|lan|home|corp|arpa|\d+)$/.test(host);
+  return isPrivate && directory === letsEncrypt ? `Let's Encrypt signs only public names: ${otherSources}` : undefined;
+}
+
+/** A file that was copied from a manual deploys, but troubles no public server. */
+export function whyNotOrdered(host: string, directory: string): string | undefined {
+  const isExample = directory === letsEncrypt && /(^|\.)example(\.(com|net|org))?$/.test(host);
+  return isExample ? `${host} is reserved for examples: use a name of your own` : whyNoCaSigns(host, directory);
+}
+
 function constraint(text: string): string {
   parseConstraint(text);
   return text;

@@ -83,7 +83,9 @@ export function routeOfFields(pairs: readonly (readonly [string, string])[]): Ro
   const { host, path = '', strip, protocol = 'http', tls, ...rest }: Fields = Object.fromEntries(read);
   if (host === undefined) throw invalid('host is missing');
   if (tls !== undefined && rest.certificate !== undefined) throw invalid('give either tls or certificate');
-  const source = rest.certificate === undefined ? (tls ?? 'auto') : 'own';
+  // Browsers treat these names as secure without TLS, and no CA signs them.
+  const auto = /(^|\.)localhost$/.test(host) ? 'off' : 'auto';
+  const source = rest.certificate === undefined ? (tls === undefined || tls === 'auto' ? auto : tls) : 'own';
   return checked({ host, path, strip: strip === 'true', protocol, tls: source, ...rest });
 }
 
@@ -97,7 +99,7 @@ function checked(route: Route): Route {
   if (strip && path === '') throw invalid('strip needs a path');
   if (strip && path.split('/').length - 1 > strippedSegmentsMax)
     throw invalid(`strip removes at most ${strippedSegmentsMax} segments, and ${quote(path)} has more`);
-  // The proxy chooses the certificate by the name in the handshake, and clients send none for an address.
+  // The proxy chooses a certificate by name, and clients send none for an address.
   if (route.tls !== 'off' && parseAddress(host) !== undefined)
     throw invalid(
       `HTTPS needs a name, and ${host} is an address: use "tls: off", or a name with "tls: internal" or "certificate"`,
@@ -141,7 +143,41 @@ export function routeUrl(route: Route): string {
   return `${route.tls === 'off' ? 'http' : 'https'}://${routeAddress(route)}`;
 }
 
+/**
+ * An address has one route, and a host one certificate, unless it is `changing`. `owner` has the
+ * `others`. Errors: `invalid`.
+ */
+export function checkRoutesApart(
+  routes: readonly Route[],
+  others: readonly Route[],
+  owner: string,
+  changing?: ReadonlySet<string>,
+): void {
+  for (const route of routes) {
+    for (const other of others) {
+      if (other.host !== route.host || other === route) continue;
+      const name = `route ${routeAddress(route)}`;
+      if (other.path === route.path) throw invalid(`${name} is already in use by ${owner}`);
+      if (tlsOf(other) === tlsOf(route) || changing?.has(route.host)) continue;
+      throw invalid(
+        `${name} has "${tlsOf(route)}", and ${routeAddress(other)} of ${owner} has "${tlsOf(other)}": all routes of a host need the same`,
+      );
+    }
+  }
+}
+
+export function tlsOf({ tls, certificate }: Route): string {
+  return certificate === undefined ? `tls: ${tls}` : `certificate: ${certificate}`;
+}
+
 export const routeList: LabelValue<readonly Route[]> = {
-  form: 'text',
-  parse: (entries) => (entries.match(/\S+/g) ?? []).map(parseRoute),
+  form: 'routes',
+  parse(label) {
+    const entries = label.match(/\S+/g) ?? [];
+    const extra = entries[routesMax];
+    if (extra !== undefined) throw invalid(`route ${quote(extra)}: a cluster has at most ${routesMax} routes`);
+    const routes = entries.map(parseRoute);
+    checkRoutesApart(routes, routes, 'this service');
+    return routes;
+  },
 };

@@ -1,4 +1,5 @@
 /** What the proxies of a cluster serve, as a function of its state. Pure. */
+import { defined } from '../lib/defined.ts';
 import { acmeAccountId, certificateId, certificateSources, type Issued } from './certificate.ts';
 import type { Node, Secret, Service } from './objects.ts';
 import { routeSettings } from './route-settings.ts';
@@ -9,7 +10,7 @@ import { constraintsMatch } from './values/constraint.ts';
 import type { ChangeEvent, ClusterView } from './view.ts';
 
 export interface ServedRoute extends Route {
-  /** `USER:PASSWORD` in base64, as in the header. With `auth` but without this, nobody may enter. */
+  /** `USER:PASSWORD` in base64. With `auth` but without this, nobody may enter. */
   readonly credentials?: string;
 }
 
@@ -41,12 +42,19 @@ export interface ServiceRoute {
   readonly route: Route;
 }
 
-/** An earlier release checked no route: if two have the same address, the older service keeps it. */
+/**
+ * A rollback after a failure is not checked, and a deploy changes services in turn. So routes may
+ * conflict. Then the older service keeps the address, and decides the certificate of the host.
+ */
 export function clusterRoutes(view: ClusterView): readonly ServiceRoute[] {
   const all = new Map<string, ServiceRoute>();
+  const firstOfHost = new Map<string, Route>();
   for (const service of view.list('service')) {
     for (const route of routesOf(service.spec)) {
-      if (all.size < routesMax && !all.has(routeAddress(route))) all.set(routeAddress(route), { service, route });
+      if (all.size === routesMax || all.has(routeAddress(route))) continue;
+      if (!firstOfHost.has(route.host)) firstOfHost.set(route.host, route);
+      const { tls, certificate } = firstOfHost.get(route.host) ?? route;
+      all.set(routeAddress(route), { service, route: defined({ ...route, tls, certificate }) });
     }
   }
   return [...all.values()];
@@ -102,6 +110,19 @@ export function credentialsIn(secret: Pick<Secret, 'spec'> | undefined): string 
   return /^[^:\p{Cc}\ufffd]{1,255}:[^\p{Cc}\ufffd]{1,1024}$/u.test(line)
     ? Buffer.from(line).toString('base64')
     : undefined;
+}
+
+/** RFC 8555 §7.3.4. */
+export interface ExternalAccount {
+  readonly id: string;
+  /** In base64url. */
+  readonly key: string;
+}
+
+/** Undefined unless the secret is one line `KEY_ID:HMAC_KEY`. */
+export function externalAccountIn(secret: Pick<Secret, 'spec'> | undefined): ExternalAccount | undefined {
+  const [, id, key] = /^([!-~]{1,255}):([\w+/=-]{1,1024})$/.exec(secretText(secret).trim()) ?? [];
+  return id === undefined || key === undefined ? undefined : { id, key };
 }
 
 export function secretText(secret: Pick<Secret, 'spec'> | undefined): string {

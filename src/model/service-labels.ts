@@ -57,6 +57,8 @@ export const ownLabels = {
   routes: row('tscluster.routes', {
     value: routeList,
     default: [],
+    flag: '--route <route>',
+    stackKey: 'x-routes',
     help: 'Addresses under which the cluster serves it by HTTPS (HOST[/PATH]:PORT[,KEY=VALUE…])',
   }),
   sticky: row('tscluster.sticky', {

@@ -33,11 +33,11 @@ const oid = {
 } as const;
 
 /** A new root: P-256, 20 years, with a name that no other has. */
-export function createAuthority(now: number, keyPem = generateKey()): Authority {
+export function createAuthority(now: number, keyPem = generateKey(), prefix = 'swarm-ca'): Authority {
   const signer = createPrivateKey(keyPem);
   const publicKey = createPublicKey(signer);
   const keyId = keyIdOf(publicKey);
-  const name = encodeName([{ type: oid.commonName, value: `swarm-ca-${keyId.toString('hex', 0, 5)}` }]);
+  const name = encodeName([{ type: oid.commonName, value: `${prefix}-${keyId.toString('hex', 0, 5)}` }]);
   const self = { name, keyId };
   const validity = { notBefore: now - backdateMs, notAfter: now + rootLifeMs };
   const certPem = issue({ issuer: self, subject: self, signer, publicKey, ...validity, extensions: caExtensions() });

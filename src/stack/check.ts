@@ -6,7 +6,7 @@ import { messageOf } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
 import { suggestion } from '../lib/suggestion.ts';
 import type { Data } from './document.ts';
-import { type Path, PathError } from './location.ts';
+import { at, type Path, PathError } from './location.ts';
 import { extensions, fileShape, type Shape } from './schema.ts';
 
 /** Throws at the first invalid value. Unknown `x-…` keys are not validated. */
@@ -122,7 +122,9 @@ function conformObject(value: unknown, shape: Extract<Shape, { kind: 'object' }>
   }
   const missing = shape.required.find((key) => !entries.some(([name]) => name === key));
   if (missing !== undefined) throw new PathError(position.path, ` ${missing} is required`);
-  return Object.fromEntries(entries);
+  const checked = Object.fromEntries(entries);
+  if (!position.raw) at(position.path, () => shape.check?.(checked));
+  return checked;
 }
 
 /**

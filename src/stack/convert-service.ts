@@ -29,6 +29,7 @@ import { convertMount, convertTmpfs } from './convert-mount.ts';
 import type { Deploy, FileEntry, FileUse, ServiceEntry, StackFile, UpdateEntry } from './document.ts';
 import { type ConvertInput, imageLabel, scopedName, stackLabels } from './names.ts';
 import { checkHostIp } from './ports.ts';
+import { routeLabels } from './routes.ts';
 import { hasConditions, runsOnce, startOrder } from './start-order.ts';
 import { effectiveCapabilities, parseBytes, parseCpus } from './values.ts';
 import { gpuCount, isHostEntry, isSecurityOption, sharedGpus } from './warnings.ts';
@@ -50,6 +51,7 @@ export function convertService(key: string, input: ConvertInput): ServiceSpec {
     Labels: {
       ...startOrder(key, input),
       ...keyLabels({ ...entry, devices: [...(entry.devices ?? []), ...sharedGpus(entry)] }),
+      ...routeLabels(key, input),
       ...stackLabels(input.stack, deploy.labels),
       [imageLabel]: entry.image ?? '',
     },
@@ -65,6 +67,7 @@ export function convertService(key: string, input: ConvertInput): ServiceSpec {
 /** Labels for settings that Docker's spec has no field for. */
 function keyLabels(entry: ServiceEntry): Labels {
   const entries = Object.values(ownLabels).flatMap(({ name, stackKey, isOfTask }) => {
+    if (name === ownLabels.routes.name) return []; // they name secrets of the stack
     const given: unknown = stackKey && Reflect.get(entry, stackKey);
     const text = [given].flat().join(',');
     // Writing `privileged: false` into a file must replace no task.

@@ -2,6 +2,7 @@
  * Converts a checked stack file to the bodies of API requests. Pure: the caller reads files and
  * environment.
  */
+
 import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import type { NetworkSpec, ServiceSpec } from '../model/spec.ts';
@@ -10,6 +11,7 @@ import { convertService } from './convert-service.ts';
 import type { FileEntry, NetworkEntry, Pairs, StackFile } from './document.ts';
 import { at, PathError } from './location.ts';
 import { type ConvertInput, scopedName, stackLabels } from './names.ts';
+import { checkStackRoutes } from './routes.ts';
 import { isBridgeNetwork } from './warnings.ts';
 
 /** Services refer to other objects by name, because only the cluster knows ids. */
@@ -56,10 +58,12 @@ export function convertStack(input: ConvertInput): StackPlan {
     .filter((key) => file.networks[key]?.external === true)
     .map((key) => file.networks[key]?.name ?? key);
   const own = used.filter((key) => file.networks[key]?.external !== true);
+  const services = Object.keys(file.services)
+    .sort()
+    .map((key) => ({ key, spec: at(['services', key], () => convertService(key, input)) }));
+  checkStackRoutes(services);
   return {
-    services: Object.keys(file.services)
-      .sort()
-      .map((key) => ({ key, spec: at(['services', key], () => convertService(key, input)) })),
+    services,
     networks: own.map((key) => networkPlan(stack, key, file.networks[key] ?? {})),
     externalNetworks: external,
     secrets: filePlans(input, 'secrets'),

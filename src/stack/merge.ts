@@ -7,6 +7,7 @@ import { compareStrings } from '../lib/compare.ts';
 import { asList, isRecord } from '../lib/record.ts';
 import type { Data, ServiceEntry, StackFile } from './document.ts';
 import type { PathTree } from './location.ts';
+import { addressOfEntry } from './routes.ts';
 
 export interface MergePart {
   readonly file: StackFile;
@@ -73,6 +74,10 @@ const rules: Readonly<Record<string, Merge>> = {
       `${String(host_ip)}:${String(published ?? `target ${String(target)}`)}/${String(protocol)}`,
   ),
   volumes: (base, other) => sortBy(byKey((volume) => volume['target'])(base, other), 'target'),
+  'x-routes': (base, other) => {
+    const replaced = new Set(asList(other).map(addressOfEntry));
+    return [...asList(base).filter((entry) => !replaced.has(addressOfEntry(entry))), ...asList(other)];
+  },
   secrets: byKey((use) => use['source']),
   configs: byKey((use) => use['source']),
   networks: (base, other) => ({ ...(isRecord(base) ? base : {}), ...(isRecord(other) ? other : {}) }),

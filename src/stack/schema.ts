@@ -2,6 +2,7 @@
 
 import { ownLabels } from '../model/service-labels.ts';
 import { parseDuration } from '../model/values/duration.ts';
+import { routeOfEntry } from './routes.ts';
 import { parseBytes, parseCpus } from './values.ts';
 
 export type Shape =
@@ -15,6 +16,7 @@ export type Shape =
       readonly required: readonly string[];
       /** Accepts unknown keys, like Docker. */
       readonly open: boolean;
+      check?(entry: object): void;
     }
   /** One shape for each kind of value: a single one, a list, a mapping. */
   | { readonly kind: 'any-of'; readonly shapes: readonly Shape[]; readonly words: string }
@@ -53,7 +55,29 @@ const fileUse = either(
   open({ source: text, target: text, uid: text, gid: text, mode: integer }),
 );
 
-const labelShapes = { duration, switch: boolean, list: texts, text };
+const route = either(
+  'HOST[/PATH]:PORT or a mapping',
+  { kind: 'text', check: routeOfEntry },
+  {
+    kind: 'object',
+    keys: {
+      host: text,
+      path: text,
+      port: integer,
+      strip: boolean,
+      redirect: text,
+      protocol: text,
+      tls: text,
+      certificate: text,
+      auth: text,
+    },
+    required: ['host'],
+    open: false,
+    check: routeOfEntry,
+  },
+);
+
+const labelShapes = { routes: list(route), duration, switch: boolean, list: texts, text };
 export const extensions = Object.fromEntries(
   Object.values(ownLabels).flatMap(({ stackKey, value }) =>
     stackKey?.startsWith('x-') ? [[stackKey, labelShapes[value.form]]] : [],

@@ -15,6 +15,7 @@ import { CliError } from '../failure.ts';
 import { collect, collectList, duration, uint } from '../options.ts';
 import { logDriver } from '../service/policies.ts';
 import { changeCluster } from './change.ts';
+import { addRouteFlags, withRouteSettings } from './route-flags.ts';
 import { unlockAdvice } from './unlock-key.ts';
 
 interface Options {
@@ -61,6 +62,7 @@ export function define(command: Command, ctx: Context): void {
     )
     .option('--task-history-limit <count>', 'Task history retention limit', uint)
     .action((options: Options) => update(ctx, options));
+  addRouteFlags(command);
 }
 
 /** Settings that Docker's spec has no field for. */
@@ -96,7 +98,7 @@ function changed(spec: ClusterSpec, options: Options): ClusterSpec {
     ...(options.logDriver === undefined && options.logOpt === undefined
       ? {}
       : { TaskDefaults: taskDefaults(spec.TaskDefaults, options) }),
-    Labels: changedLabels(spec.Labels ?? {}, options),
+    Labels: withRouteSettings(changedLabels(spec.Labels ?? {}, options), options),
     ...(autolock === undefined ? {} : { EncryptionConfig: { AutoLockManagers: autolock } }),
     ...(certExpiry === undefined ? {} : { CAConfig: { ...spec.CAConfig, NodeCertExpiry: certExpiry } }),
     ...(dispatcherHeartbeat === undefined ? {} : { Dispatcher: { HeartbeatPeriod: dispatcherHeartbeat } }),

@@ -29,8 +29,9 @@ import {
   updateConfig,
   withGpuDevice,
 } from './policies.ts';
+import { type RouteFlags, withRoutes } from './route-flags.ts';
 
-export interface CreateFlags extends CommonFlags {
+export interface CreateFlags extends CommonFlags, RouteFlags {
   readonly config?: FileReference[];
   readonly constraint?: string[];
   readonly containerLabel?: string[];
@@ -75,7 +76,7 @@ export function createSpec(input: CreateInput): ServiceSpec {
   const ports = (flags.publish ?? []).flat();
   return {
     Name: flags.name ?? '',
-    Labels: withGpuDevice({ ...labelMap(flags.label), ...flagLabels(flags) }, flags),
+    Labels: withGpuDevice({ ...withRoutes(labelMap(flags.label), flags), ...flagLabels(flags) }, flags),
     TaskTemplate: taskSpec(input),
     Mode: mode,
     ...defined({ UpdateConfig: update, RollbackConfig: rollback }),

@@ -1,5 +1,7 @@
 import type { Command } from 'commander';
 import { pinImage } from '../../client/image.ts';
+import { parseRoute } from '../../model/routes.ts';
+import { ownLabels } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { parsePublish } from '../../stack/ports.ts';
 import type { Context } from '../context.ts';
@@ -47,6 +49,7 @@ export function define(command: Command, ctx: Context): void {
     .option('--network <network>', 'Network attachments', collectAs(parseNetwork))
     .option('--placement-pref <preference>', 'Add a placement preference', collectAs(parsePreference))
     .option('-p, --publish <port>', 'Publish a port as a node port', collectAs(parsePublish))
+    .option('--route <route>', ownLabels.routes.help, collectAs(parseRoute))
     .option('--secret <secret>', 'Specify secrets to expose to the service', collectAs(parseFileReference))
     .option('--sysctl <option>', 'Sysctl options', collect)
     .option('--ulimit <limit>', 'Ulimit options', collectAs(parseUlimit))

@@ -3,7 +3,7 @@ import type { Command, Option } from 'commander';
 
 const groups: readonly (readonly [heading: string, flags: RegExp])[] = [
   ['Service', /^--(name|mode|replicas|label|max-concurrent|image|args|force|rollback$|dry-run|detach|quiet)\b(?!-max)/],
-  ['Network', /^--(network|publish|endpoint-mode|dns|host(?!name)|drain-delay)/],
+  ['Network', /^--(network|publish|route|endpoint-mode|dns|host(?!name)|drain-delay)/],
   ['Files and storage', /^--(config|secret|mount|read-only|exclusive)/],
   ['Placement and resources', /^--(constraint|placement|replicas-max|limit|reserve|generic|failover-delay)/],
   ['Health and restarts', /^--(health|no-healthcheck|restart|stop)/],

@@ -7,7 +7,8 @@ import { collect, duration } from '../options.ts';
 
 export function addLabelFlags(command: Command): void {
   for (const { flag, help, value } of Object.values(ownLabels)) {
-    if (flag === undefined) continue;
+    // Routes have other flags in `update` than in `create`: see `route-flags.ts`.
+    if (flag === undefined || value.form === 'routes') continue;
     if (value.form === 'list') command.option(flag, help, collect);
     else if (value.form === 'duration') command.option(flag, help, duration);
     else command.option(flag, help);
@@ -17,7 +18,7 @@ export function addLabelFlags(command: Command): void {
 export function flagLabels(flags: object): Labels {
   const entries = Object.values(ownLabels).flatMap(({ name, flag, value }) => {
     const given: unknown = flag && Reflect.get(flags, new Option(flag).attributeName());
-    if (given === undefined) return [];
+    if (given === undefined || value.form === 'routes') return [];
     return [[name, value.form === 'duration' ? formatDuration(Number(given)) : [given].flat().join(',')]];
   });
   return Object.fromEntries(entries);

@@ -40,8 +40,9 @@ import {
   updateConfig,
   withGpuDevice,
 } from './policies.ts';
+import { type RouteFlags, withRoutes } from './route-flags.ts';
 
-export interface UpdateFlags extends CommonFlags {
+export interface UpdateFlags extends CommonFlags, RouteFlags {
   readonly args?: string;
   readonly configAdd?: FileReference[];
   readonly configRm?: string[];
@@ -93,7 +94,10 @@ export function updateSpec(spec: ServiceSpec, flags: UpdateFlags, environment: V
     throw invalid('update and rollback configuration is not supported for jobs');
   return {
     ...spec,
-    Labels: withGpuDevice({ ...labels(spec.Labels, flags.labelAdd, flags.labelRm), ...flagLabels(flags) }, flags),
+    Labels: withGpuDevice(
+      { ...withRoutes(labels(spec.Labels, flags.labelAdd, flags.labelRm), flags), ...flagLabels(flags) },
+      flags,
+    ),
     TaskTemplate: task(spec, flags, environment),
     Mode: mode(spec.Mode, flags),
     ...defined({ UpdateConfig: update, RollbackConfig: rollback }),

@@ -3,6 +3,7 @@ import { pinImage } from '../../client/image.ts';
 import type { ApiService, Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
 import { invalid, isKind } from '../../lib/errors.ts';
+import { parseRoute } from '../../model/routes.ts';
 import type {
   ConfigReference,
   ContainerSpec,
@@ -52,6 +53,7 @@ export function define(command: Command, ctx: Context): void {
     ['network', 'a network', collectAs(parseNetwork)],
     ['placement-pref', 'a placement preference', collectAs(parsePreference)],
     ['publish', 'a published port', collectAs(parsePublish)],
+    ['route', 'a route', collectAs(parseRoute)],
     ['secret', 'a secret', collectAs(parseFileReference)],
     ['sysctl', 'a Sysctl option', collect],
     ['ulimit', 'a ulimit option', collectAs(parseUlimit)],

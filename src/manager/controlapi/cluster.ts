@@ -7,6 +7,7 @@ import { defaultClusterNetwork } from '../../model/network.ts';
 import type { Cluster } from '../../model/objects.ts';
 import { type Block, formatBlock, overlaps, parseBlock } from '../../model/values/ip.ts';
 import { type ControlApiOptions, checkVersion, type Handler } from './context.ts';
+import { checkAcmeSecret } from './routes.ts';
 
 export const updateCluster: Handler<'cluster.update'> = async (options, request) => {
   const { store, makeJoinToken, changeRoot } = options;
@@ -16,6 +17,7 @@ export const updateCluster: Handler<'cluster.update'> = async (options, request)
     if (cluster === undefined) throw new ClusterError('not_found', 'cluster not found');
     checkVersion(cluster, request.version);
     checkClusterSpec(spec, cluster.spec);
+    checkAcmeSecret(tx, spec.Labels);
     checkAddressPools({ ...cluster, spec });
     const tokens = cluster.rootCa.joinTokens;
     const joinTokens = {

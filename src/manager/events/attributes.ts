@@ -82,6 +82,8 @@ function certificateAttributes({ before, after }: TableEvent<'certificate'>): At
     else if (issued.chainPem !== before?.issued?.chainPem)
       reason(attributes, `issued by ${issued.issuer}, valid until ${until}`);
   }
+  const unreached = before?.unreached?.reason === undefined ? after.unreached?.reason : undefined;
+  if (unreached !== undefined) attributes['err'] = unreached;
   if (error !== undefined && error !== before?.error) attributes['err'] = error;
   return Object.keys(attributes).length === 0 ? undefined : attributes;
 }

@@ -262,6 +262,15 @@ const mode = object<ServiceMode>(
   },
 );
 
+function checkRoutable(spec: ServiceSpec): void {
+  const [route] = ownLabels.routes.read(spec.Labels);
+  if (route === undefined) return;
+  const name = `route ${route.host}${route.path}`;
+  if (isJobSpec(spec)) throw invalid(`${name}: a job cannot have routes`);
+  const network = spec.TaskTemplate.Networks?.find(({ Target }) => Target === 'host' || Target === 'none');
+  if (network !== undefined) throw invalid(`${name} cannot lead to network "${network.Target}": use another network`);
+}
+
 export const serviceRules = object<ServiceSpec>(
   {
     Name: option(string, { check: checkName }),
@@ -284,6 +293,7 @@ export const serviceRules = object<ServiceSpec>(
       if (isJobSpec(spec) && spec.UpdateConfig !== undefined) throw invalid('Jobs may not have an update config');
       if (isExclusive(spec.Labels) && [spec.UpdateConfig?.Order, spec.RollbackConfig?.Order].includes('start-first'))
         throw invalid('an exclusive service never runs two tasks in a slot: update and roll it back with stop-first');
+      checkRoutable(spec);
       const isGlobal = (spec.Mode.Global ?? spec.Mode.GlobalJob) !== undefined;
       if (isGlobal && ownLabels.failoverDelay.read(spec.Labels) !== undefined) {
         throw invalid(`label ${ownLabels.failoverDelay.name}: tasks of a global service do not move`);

@@ -6,7 +6,7 @@ import { durationMs } from './duration.ts';
 
 export interface LabelValue<T> {
   /** How flags and stack files write it. In the label, commas separate the items of a list. */
-  readonly form: 'duration' | 'switch' | 'list' | 'text';
+  readonly form: 'duration' | 'switch' | 'list' | 'text' | 'routes';
   /** `name` is the label's, for messages. Errors: `invalid`. */
   parse(text: string, name: string): T;
   /** What a stored text means that `parse` refuses. Undefined: the default. */

@@ -24,6 +24,7 @@ import { ApiRelay } from '../../worker/containerd/api-relay.ts';
 import { type ContainerdExecutor, createContainerdExecutor } from '../../worker/containerd/executor.ts';
 import { createNetworkDriver } from '../../worker/network/driver.ts';
 import type { NetworkDriver } from '../../worker/network/network-driver.ts';
+import { Outbound } from '../../worker/outbound/outbound.ts';
 import { checkPrograms } from '../../worker/system/programs.ts';
 import { type DaemonOptions, optionWarnings } from '../daemon-options.ts';
 import { ClusterNode } from '../member/cluster-node.ts';
@@ -33,6 +34,7 @@ import { boundedLog } from './bounded-log.ts';
 import { handleBugs } from './bugs.ts';
 import { openDataDir } from './data-dir.ts';
 import { haltAlone } from './halt.ts';
+import { internetThrough } from './internet.ts';
 import { listenOptionally } from './optional-listener.ts';
 import { type Parts, runParts } from './parts.ts';
 import { notifyReady, warnOfPrivateMounts } from './systemd.ts';
@@ -120,6 +122,7 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
       }),
       openTaskDb: () => createFileTaskDb({ path: join(options.dataDir, 'tasks') }),
     },
+    internet: internetThrough(new Outbound({ clock: realClock })),
     machine: machineFacts(options, facts),
     resolveImage: (reference, auth) => runtime.resolveImage(reference, parseRegistryAuth(auth ?? '')),
     login: (host, auth) => runtime.login(host, parseRegistryAuth(auth) ?? {}),

@@ -13,6 +13,7 @@ import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import { signNode } from '../../manager/ca/ca.ts';
 import { callerRoleOf } from '../../manager/caller-role.ts';
+import type { Internet } from '../../manager/certificates/port.ts';
 import { EventLog } from '../../manager/events/log.ts';
 import { Manager, peersOf } from '../../manager/manager.ts';
 import { MembershipGuard } from '../../manager/raft/guard.ts';
@@ -44,6 +45,7 @@ export interface LocalManagerOptions {
   readonly clusterId: string;
   readonly dialer: GrpcDialer;
   readonly route?: Route;
+  readonly internet?: Internet;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -123,6 +125,7 @@ export class LocalManager {
       store,
       events,
       consensus: raft,
+      internet: options.internet,
       dialer,
       clock,
       random,

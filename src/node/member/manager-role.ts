@@ -3,6 +3,7 @@
  * cluster desires another role, the node first gets a new certificate, then starts or removes its
  * manager. Failed steps are retried until they succeed or the desired role changes.
  */
+
 import { existsSync, readdirSync } from 'node:fs';
 import { rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,6 +13,7 @@ import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
+import type { Internet } from '../../manager/certificates/port.ts';
 import { openAlone } from '../../manager/raft/alone.ts';
 import { joinGroup } from '../../manager/raft/join.ts';
 import type { Store } from '../../manager/store/port.ts';
@@ -36,6 +38,7 @@ export interface ManagerRoleOptions {
   readonly identity: MemberIdentity;
   readonly dialer: GrpcDialer;
   readonly route?: Route;
+  readonly internet?: Internet;
   /** Gets a certificate with the role that the managers desire now. */
   readonly renewCertificate: () => Promise<void>;
   /** Queues `work` behind pending changes. Skips it once the membership has ended. */

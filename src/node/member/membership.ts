@@ -3,11 +3,13 @@
  * role. A membership starts once and ends once. Changes of its role, certificate and identity run
  * one after the other.
  */
+
 import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
+import type { Internet } from '../../manager/certificates/port.ts';
 import type { ManagerPeer } from '../../model/messages/assignment.ts';
 import type { FinalBackup, NodeInfo } from '../../model/messages/control.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
@@ -47,6 +49,7 @@ export interface MembershipOptions {
   readonly worker: WorkerParts;
   /** Allows simulating network partitions between nodes. */
   readonly route?: Route;
+  readonly internet?: Internet;
   /** The daemon cannot continue: stop the process. */
   readonly onFatal: (error: Error) => void;
 }

@@ -1,0 +1,212 @@
+/**
+ * A client of ACME (RFC 8555) with renewal information (RFC 9773). It keeps nothing but a nonce, so
+ * any leader can continue an order from its URL.
+ */
+import { createHash, createHmac, createPublicKey, sign } from 'node:crypto';
+import { defined } from '../../lib/defined.ts';
+import { asList, isRecord } from '../../lib/record.ts';
+import { printable } from '../../lib/text.ts';
+import type { ExternalAccount } from '../../model/routing.ts';
+import { renewalId, siteRequest } from '../../pki/site.ts';
+import type { WebAnswer, WebRequest } from './port.ts';
+
+type Json = Readonly<Record<string, unknown>>;
+
+const nonceAttemptsMax = 10;
+
+/** The CA said no. `status` is 200 for an order that has failed. */
+export class AcmeRefusal extends Error {
+  /** Such as `rateLimited`. */
+  readonly type: string;
+  readonly status: number;
+  readonly retryAfter: string | undefined;
+
+  constructor(problem: unknown, answer?: WebAnswer) {
+    const { type, detail } = objectOf(problem);
+    super(`the CA answered: ${typeof detail === 'string' ? printable(detail) : `status ${answer?.status}`}`);
+    this.type = typeof type === 'string' ? type.replace(/.*:/, '') : '';
+    this.status = answer?.status ?? 200;
+    this.retryAfter = answer?.header('retry-after');
+  }
+
+  /** The same request may succeed later. */
+  get isPassing(): boolean {
+    return this.status >= 500 || this.status === 429 || ['badNonce', 'orderNotReady'].includes(this.type);
+  }
+}
+
+export interface AcmeOptions {
+  readonly send: (request: WebRequest) => Promise<WebAnswer>;
+  readonly directory: string;
+  /** The account's. */
+  readonly keyPem: string;
+}
+
+export interface RenewalWindow {
+  readonly start: number;
+  readonly end: number;
+  readonly retryAfter: string | undefined;
+}
+
+/** `account` in each method is the URL that `register` returned. */
+export class AcmeClient {
+  readonly #options: AcmeOptions;
+  #resources: Json | undefined;
+  #nonce: string | undefined;
+
+  constructor(options: AcmeOptions) {
+    this.#options = options;
+  }
+
+  /** Finds the key's account, or creates it. */
+  async register(email: string, external?: ExternalAccount): Promise<{ url: string; terms?: string }> {
+    const { newAccount, meta } = await this.#directory();
+    const { termsOfService, externalAccountRequired } = objectOf(meta);
+    if (externalAccountRequired === true && external === undefined)
+      throw new Error('the CA needs an external account: see --acme-eab of "tscluster update"');
+    const externalAccountBinding =
+      external &&
+      jws({ alg: 'HS256', kid: external.id, url: newAccount }, jwkOf(this.#options.keyPem), (data) =>
+        createHmac('sha256', Buffer.from(external.key, 'base64url')).update(data).digest(),
+      );
+    const answer = await this.#post(undefined, newAccount, {
+      termsOfServiceAgreed: true,
+      contact: contactOf(email),
+      externalAccountBinding,
+    });
+    const terms = typeof termsOfService === 'string' ? printable(termsOfService.slice(0, 300)) : undefined;
+    return { url: urlOf(answer.header('location')), ...defined({ terms }) };
+  }
+
+  async setEmail(account: string, email: string): Promise<void> {
+    await this.#post(account, account, { contact: contactOf(email) });
+  }
+
+  /** Returns the order's URL. Naming the chain that it replaces exempts it from rate limits. */
+  async order(account: string, host: string, replacedPem?: string): Promise<string> {
+    const { newOrder, renewalInfo } = await this.#directory();
+    const replaces = renewalInfo === undefined || replacedPem === undefined ? undefined : renewalId(replacedPem);
+    try {
+      const answer = await this.#post(account, newOrder, { identifiers: [{ type: 'dns', value: host }], replaces });
+      return urlOf(answer.header('location'));
+    } catch (error) {
+      // An order that no leader stored may have replaced it already. CAs differ in how they say so.
+      if (replaces === undefined || !(error instanceof AcmeRefusal) || [429, 503].includes(error.status)) throw error;
+      return this.order(account, host);
+    }
+  }
+
+  /** Takes the next step of an order. The last one gives the chain. */
+  async advance(
+    account: string,
+    { url, host, keyPem }: { readonly url: string; readonly host: string; readonly keyPem: string },
+  ): Promise<{ chainPem?: string; retryAfter?: string | undefined }> {
+    const later = (answer: WebAnswer) => ({ retryAfter: answer.header('retry-after') });
+    const order = await this.#post(account, url);
+    const { status, certificate, finalize, authorizations, error } = jsonOf(order);
+    if (status === 'valid') return { chainPem: (await this.#post(account, certificate)).body };
+    if (status === 'processing') return later(order);
+    if (status === 'ready')
+      return later(await this.#post(account, finalize, { csr: siteRequest(keyPem, host).toString('base64url') }));
+    const authorization = await this.#post(account, asList(authorizations)[0]);
+    const challenge = asList(jsonOf(authorization)['challenges'])
+      .map(objectOf)
+      .find(({ type }) => type === 'http-01');
+    if (status !== 'pending' || challenge?.['status'] === 'invalid')
+      throw new AcmeRefusal(challenge?.['error'] ?? error ?? { detail: 'the order has expired' });
+    if (jsonOf(authorization)['status'] === 'valid') return {};
+    if (challenge === undefined) throw new AcmeRefusal({ detail: 'no HTTP-01 challenge is offered' });
+    return later(challenge['status'] === 'pending' ? await this.#post(account, challenge['url'], {}) : authorization);
+  }
+
+  /** Undefined: the CA suggests none. */
+  async renewalWindow(chainPem: string): Promise<RenewalWindow | undefined> {
+    const { renewalInfo } = await this.#directory();
+    const id = renewalId(chainPem);
+    if (renewalInfo === undefined || id === undefined) return undefined;
+    const answer = await this.#send({ method: 'GET', url: `${urlOf(renewalInfo).replace(/\/$/, '')}/${id}` });
+    const window = objectOf(jsonOf(answer)['suggestedWindow']);
+    const [start, end] = [Date.parse(String(window['start'])), Date.parse(String(window['end']))];
+    return start < end ? { start, end, retryAfter: answer.header('retry-after') } : undefined;
+  }
+
+  async #directory(): Promise<Json> {
+    const { directory: url } = this.#options;
+    this.#resources ??= jsonOf(await this.#send({ method: 'GET', url }));
+    if (this.#resources['newNonce'] === undefined)
+      throw new Error(`${url} is no ACME directory: check --acme-directory`);
+    return this.#resources;
+  }
+
+  /** Without a payload it only reads. */
+  async #post(account: string | undefined, target: unknown, payload?: Json): Promise<WebAnswer> {
+    const { keyPem: key } = this.#options;
+    const url = urlOf(target);
+    const signer = account === undefined ? { jwk: jwkOf(key) } : { kid: account };
+    for (let attempt = 1; ; attempt++) {
+      if (this.#nonce === undefined)
+        await this.#send({ method: 'HEAD', url: urlOf((await this.#directory())['newNonce']) });
+      const signed = jws({ alg: 'ES256', nonce: this.#nonce, url, ...signer }, payload, (data) =>
+        sign('sha256', data, { key, dsaEncoding: 'ieee-p1363' }),
+      );
+      try {
+        return await this.#send({
+          method: 'POST',
+          url,
+          headers: { 'Content-Type': 'application/jose+json' },
+          body: JSON.stringify(signed),
+        });
+      } catch (error) {
+        if (!(error instanceof AcmeRefusal) || error.type !== 'badNonce' || attempt === nonceAttemptsMax) throw error;
+      }
+    }
+  }
+
+  async #send(request: WebRequest): Promise<WebAnswer> {
+    const answer = await this.#options.send(request);
+    this.#nonce = answer.header('replay-nonce');
+    if (answer.status >= 300) throw new AcmeRefusal(jsonOf(answer), answer);
+    return answer;
+  }
+}
+
+/** RFC 7638. */
+export function thumbprintOf(keyPem: string): string {
+  return createHash('sha256')
+    .update(JSON.stringify(jwkOf(keyPem)))
+    .digest('base64url');
+}
+
+/** The thumbprint depends on this order of keys. */
+function jwkOf(keyPem: string): Json {
+  const { crv, kty, x, y } = createPublicKey(keyPem).export({ format: 'jwk' });
+  return { crv, kty, x, y };
+}
+
+function jws(header: Json, content: Json | undefined, signer: (data: Buffer) => Buffer): Json {
+  const [head, payload] = [header, content].map((part) =>
+    part === undefined ? '' : Buffer.from(JSON.stringify(part)).toString('base64url'),
+  );
+  return { protected: head, payload, signature: signer(Buffer.from(`${head}.${payload}`)).toString('base64url') };
+}
+
+function contactOf(email: string): string[] {
+  return email === '' ? [] : [`mailto:${email}`];
+}
+
+function urlOf(value: unknown): string {
+  if (typeof value === 'string' && /^https:\/\/\S{1,2000}$/.test(value)) return value;
+  throw new Error('an answer of the CA lacks an https:// URL');
+}
+
+function objectOf(value: unknown): Json {
+  return isRecord(value) ? value : {};
+}
+
+function jsonOf({ body }: WebAnswer): Json {
+  try {
+    return objectOf(JSON.parse(body));
+  } catch {
+    return {};
+  }
+}

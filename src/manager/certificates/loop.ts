@@ -1,0 +1,108 @@
+/** Gives every route with TLS a certificate, and renews it. See `design/certificates.md`. */
+import type { Clock } from '../../lib/clock.ts';
+import { messageOf } from '../../lib/errors.ts';
+import type { Log } from '../../lib/log.ts';
+import type { Random } from '../../lib/random.ts';
+import { acmeAccountId, certificateId } from '../../model/certificate.ts';
+import type { Route } from '../../model/routes.ts';
+import { changesRouting, clusterRoutes } from '../../model/routing.ts';
+import { CommitLoop } from '../store/commit-loop.ts';
+import type { LeaderLoop, Store } from '../store/port.ts';
+import { acmeSettings, Orders, type Step } from './orders.ts';
+import type { Internet } from './port.ts';
+import { chores } from './records.ts';
+
+export interface CertificateOptions {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  /** Absent: nothing is ordered. */
+  readonly internet?: Internet | undefined;
+}
+
+/** Hosts that wait for the Internet at once. */
+const stepsMax = 8;
+/** Each may create a key, which blocks the event loop. */
+const choresPerRun = 4;
+/** Time for a new host to reach every proxy: the CA may ask any of them. */
+const settleMs = 2000;
+/** Timers do not count the time in which a machine is suspended. */
+const sleepMaxMs = 3600_000;
+
+/** Leader only. */
+export class Certificates implements LeaderLoop {
+  readonly name = 'certificates';
+  readonly #options: CertificateOptions;
+  readonly #loop: CommitLoop;
+  readonly #stopping = new AbortController();
+  readonly #orders: Orders | undefined;
+  /** By host. */
+  readonly #steps = new Map<string, Promise<void>>();
+  #pausedUntil = new Map<string, number>();
+
+  constructor(options: CertificateOptions) {
+    const { internet } = options;
+    this.#options = options;
+    this.#orders = internet && new Orders({ ...options, internet, signal: this.#stopping.signal });
+    this.#loop = new CommitLoop({
+      ...options,
+      doing: 'keeping the certificates of routes',
+      record: (events) => events.some(changesRouting),
+      run: () => this.#run(),
+    });
+  }
+
+  start(): void {
+    this.#loop.start();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopping.abort();
+    await Promise.all([this.#loop.stop(), ...this.#steps.values()]);
+  }
+
+  async #run(): Promise<void> {
+    const { store, clock } = this.#options;
+    const now = clock.now();
+    const sites = new Map<string, Route>();
+    for (const { route } of clusterRoutes(store.view)) if (route.tls !== 'off') sites.set(route.host, route);
+    const all = [...chores(store.view, sites, now, this.#orders !== undefined)];
+    const steps = this.#nextSteps(
+      [...sites.values()].filter(({ tls }) => tls === 'auto'),
+      now,
+    );
+    for (const { host, at, take } of steps.toSorted((a, b) => a.at - b.at)) {
+      if (at <= now && this.#steps.size < stepsMax) this.#steps.set(host, this.#take(host, take));
+    }
+    const later = [...all, ...steps].map(({ at }) => at).filter((at) => at > now);
+    this.#loop.wakeAt(later.length === 0 ? undefined : later.reduce((a, b) => Math.min(a, b), now + sleepMaxMs));
+    // Its commit starts the next run.
+    const due = all.filter(({ at }) => at <= now).slice(0, choresPerRun);
+    if (due.length > 0) await store.transact((tx) => due.map(({ write }) => write(tx)));
+  }
+
+  #nextSteps(routes: readonly Route[], now: number): (Step & { readonly host: string })[] {
+    const { view } = this.#options.store;
+    const account = view.get('certificate', acmeAccountId)?.account;
+    const settings = acmeSettings(view);
+    this.#pausedUntil = new Map(routes.map(({ host }) => [host, this.#pausedUntil.get(host) ?? now + settleMs]));
+    return [...this.#pausedUntil].flatMap(([host, until]) => {
+      const record = view.get('certificate', certificateId('auto', host));
+      if (record === undefined || account === undefined || this.#steps.has(host)) return [];
+      const step = this.#orders?.next({ host, record, account, settings });
+      return step === undefined ? [] : { ...step, host, at: Math.max(step.at, until) };
+    });
+  }
+
+  async #take(host: string, take: Step['take']): Promise<void> {
+    const { clock, log } = this.#options;
+    const pauseMs = await take().catch((error: unknown) => {
+      if (!this.#loop.isStopped) log.warn('ordering a certificate', { host, error: messageOf(error) });
+      return 10_000;
+    });
+    this.#pausedUntil.set(host, clock.now() + pauseMs);
+    this.#steps.delete(host);
+    this.#loop.trigger();
+  }
+}

@@ -1,0 +1,239 @@
+/** The steps by which one host gets its certificates from the CA. Each step stores its result. */
+import { abortable } from '../../lib/abortable.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { messageOf } from '../../lib/errors.ts';
+import type { Random } from '../../lib/random.ts';
+import { SerialQueue } from '../../lib/serial-queue.ts';
+import { type AcmeAccount, acmeAccountId, type Certificate } from '../../model/certificate.ts';
+import { routeSettings, whyNotOrdered } from '../../model/route-settings.ts';
+import { externalAccountIn } from '../../model/routing.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { generateKey } from '../../pki/certificate.ts';
+import { readSite } from '../../pki/site.ts';
+import type { Store } from '../store/port.ts';
+import { AcmeClient, AcmeRefusal } from './acme.ts';
+import type { Internet } from './port.ts';
+import { whyUnreached } from './reach.ts';
+import { type Patch, patch } from './records.ts';
+import { advised, dayMs, firstSchedule, nextRetry, orderBudget, pollMs, retryAfterMs, waitMaxMs } from './timing.ts';
+
+/** Some networks cannot reach their own address, so a failed check only delays an order. */
+const unreachedDelayMs = 15 * 60_000;
+/** A proxy that is still starting is no news. */
+const startingMs = 10_000;
+const checkLimitMs = 10_000;
+const requestLimitMs = 90_000;
+const errorCharsMax = 500;
+
+export interface OrderOptions {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly internet: Internet;
+  /** Ends the steps under way. */
+  readonly signal: AbortSignal;
+}
+
+export interface Step {
+  /** Wall time. */
+  readonly at: number;
+  /** Resolves with the pause before the host's next step, in ms. Errors: the store's. */
+  readonly take: () => Promise<number>;
+}
+
+export function acmeSettings(view: ClusterView) {
+  const labels = view.cluster()?.spec.Labels;
+  const directory = routeSettings.acmeDirectory.read(labels);
+  const email = routeSettings.acmeEmail.read(labels);
+  const secret = view.secretByName(routeSettings.acmeEab.read(labels));
+  return { directory, email, external: externalAccountIn(secret), key: [directory, email, secret?.id].join(' ') };
+}
+
+interface Site {
+  readonly host: string;
+  readonly record: Certificate;
+  readonly account: AcmeAccount;
+  readonly settings: ReturnType<typeof acmeSettings>;
+}
+
+export class Orders {
+  readonly #options: OrderOptions;
+  /** All hosts share the account. */
+  readonly #accountWork = new SerialQueue();
+
+  constructor(options: OrderOptions) {
+    this.#options = options;
+  }
+
+  /** Undefined: nothing can be done. */
+  next(site: Site): Step | undefined {
+    const { host, record, settings } = site;
+    const now = this.#options.clock.now();
+    const error = whyNotOrdered(host, settings.directory);
+    if (error !== undefined)
+      return error === record.error
+        ? undefined
+        : { at: 0, take: () => this.#write(site, { error, unreached: undefined }) };
+    const { order, retry: stored, issued, advice, renewAt = 0 } = record;
+    const retry = stored?.settings === settings.key && stored.at <= now + waitMaxMs ? stored : { at: 0, earliest: 0 };
+    if (order?.directory === settings.directory)
+      return { at: retry.at, take: () => this.#attempt(site, () => this.#advance(site, order)) };
+    if (issued === undefined || record.origin !== settings.directory || issued.notAfter <= now) {
+      // Once the user has corrected DNS, the back-off has lost its reason.
+      const at = record.unreached === undefined ? retry.at : retry.earliest;
+      return { at, take: () => this.#checkAndOrder(site, retry.at) };
+    }
+    const askAt = advice === undefined || advice.askAt > now + dayMs ? 0 : advice.askAt;
+    if (askAt < renewAt && now < renewAt) return { at: askAt, take: () => this.#askForWindow(site, issued.chainPem) };
+    return {
+      at: Math.max(renewAt, retry.at),
+      take: () => this.#attempt(site, () => this.#order(site, issued.chainPem)),
+    };
+  }
+
+  async #checkAndOrder(site: Site, retryAt: number): Promise<number> {
+    const { internet, clock } = this.#options;
+    const reason = await this.#limited(checkLimitMs, (signal) =>
+      whyUnreached(internet, site.host, site.account.thumbprint, signal),
+    );
+    const now = clock.now();
+    const since = Math.min(site.record.unreached?.since ?? now, now);
+    const unreached = reason === undefined ? undefined : { since, ...(now - since < startingMs ? {} : { reason }) };
+    await this.#write(site, { unreached });
+    if (unreached !== undefined && now < Math.max(since + unreachedDelayMs, retryAt)) return pollMs(now - since);
+    return this.#attempt(site, () => this.#order(site));
+  }
+
+  async #order(site: Site, replacedPem?: string): Promise<number> {
+    const client = this.#client(site);
+    const account = await this.#accountWork.run(() => this.#register(client, site));
+    const pauseMs = await this.#accountWork.run(() => this.#spendOrder());
+    if (pauseMs > 0) {
+      await this.#write(site, {
+        error: `waits for its turn: the cluster places ${orderBudget.count} orders in three hours`,
+      });
+      return pauseMs;
+    }
+    const url = await client.order(account, site.host, replacedPem);
+    const order = { url, keyPem: generateKey(), directory: site.settings.directory, at: this.#options.clock.now() };
+    const { retry } = site.record;
+    return this.#write(site, { order, error: undefined, retry: retry && { ...retry, at: 0, earliest: 0 } });
+  }
+
+  async #advance(site: Site, order: NonNullable<Certificate['order']>): Promise<number> {
+    const client = this.#client(site);
+    const account = await this.#accountWork.run(() => this.#register(client, site));
+    const { chainPem, retryAfter } = await client.advance(account, { ...order, host: site.host });
+    const now = this.#options.clock.now();
+    if (chainPem === undefined) {
+      if (now - order.at > dayMs) throw new AcmeRefusal({ detail: 'the order is still open after a day' });
+      return Math.max(pollMs(now - order.at), Math.min(retryAfterMs(retryAfter, now), dayMs));
+    }
+    const issued = delivered(order.keyPem + chainPem, site.host);
+    const cleared = { order: undefined, error: undefined, unreached: undefined, isExpiring: undefined };
+    return this.#write(site, {
+      ...cleared,
+      issued,
+      origin: order.directory,
+      ...firstSchedule(issued, site.settings.key, now),
+    });
+  }
+
+  async #askForWindow(site: Site, chainPem: string): Promise<number> {
+    const { random, clock } = this.#options;
+    // Without an answer the stored time holds.
+    const window = await this.#client(site)
+      .renewalWindow(chainPem)
+      .catch((error: unknown) => ({ retryAfter: error instanceof AcmeRefusal ? error.retryAfter : undefined }));
+    return this.#write(site, advised(site.record, window ?? {}, random, clock.now()));
+  }
+
+  /** Stores a failure with the time of the next attempt. */
+  async #attempt(site: Site, act: () => Promise<number>): Promise<number> {
+    try {
+      return await act();
+    } catch (error) {
+      const isForgotten = error instanceof AcmeRefusal && error.type === 'accountDoesNotExist';
+      if (isForgotten) await this.#changeAccount(({ registration: _, ...account }) => account);
+      const failure = error instanceof AcmeRefusal && !isForgotten ? error : { isPassing: true };
+      return this.#write(site, {
+        ...(failure.isPassing ? {} : { order: undefined }),
+        error: messageOf(error).slice(0, errorCharsMax),
+        retry: nextRetry(site.record, failure, site.settings.key, this.#options.clock.now()),
+      });
+    }
+  }
+
+  /** Returns the account's URL. */
+  async #register(client: AcmeClient, { settings: { directory, email, external } }: Site): Promise<string> {
+    const stored = this.#options.store.view.get('certificate', acmeAccountId)?.account?.registration;
+    const known = stored?.directory === directory ? stored : undefined;
+    if (known?.email === email) return known.url;
+    if (known !== undefined) await client.setEmail(known.url, email);
+    const registration = { ...(known ?? (await client.register(email, external))), directory, email };
+    await this.#changeAccount((account) => ({ ...account, registration }));
+    return registration.url;
+  }
+
+  /** Returns how long to wait if no order is left. The write also stops a deposed leader. */
+  async #spendOrder(): Promise<number> {
+    const now = this.#options.clock.now();
+    let pauseMs = 0;
+    await this.#changeAccount((account) => {
+      const recent = (account.orderTimes ?? []).filter((at) => Math.abs(now - at) < orderBudget.periodMs);
+      pauseMs = recent.length < orderBudget.count ? 0 : Math.min(...recent) + orderBudget.periodMs - now;
+      return pauseMs > 0 ? account : { ...account, orderTimes: [...recent, now] };
+    });
+    return pauseMs;
+  }
+
+  #changeAccount(change: (account: AcmeAccount) => AcmeAccount): Promise<void> {
+    return this.#options.store.transact((tx) => {
+      const account = tx.get('certificate', acmeAccountId)?.account;
+      if (account !== undefined) patch(tx, acmeAccountId, { account: change(account) });
+    });
+  }
+
+  /** A write whose outcome was unknown may have arrived during the step. Then that one holds. */
+  async #write({ record: { id, order, issued } }: Site, changes: Patch): Promise<0> {
+    this.#options.signal.throwIfAborted();
+    await this.#options.store.transact((tx) => {
+      const now = tx.get('certificate', id);
+      if (now !== undefined && now.order?.keyPem === order?.keyPem && now.issued?.keyPem === issued?.keyPem)
+        patch(tx, id, changes);
+    });
+    return 0;
+  }
+
+  #client({ settings: { directory }, account: { keyPem } }: Site): AcmeClient {
+    const { internet } = this.#options;
+    return new AcmeClient({
+      directory,
+      keyPem,
+      send: (request) => this.#limited(requestLimitMs, (signal) => abortable(internet.send(request, signal), signal)),
+    });
+  }
+
+  async #limited<T>(limitMs: number, work: (signal: AbortSignal) => Promise<T>): Promise<T> {
+    const { clock, signal } = this.#options;
+    signal.throwIfAborted();
+    const limit = new AbortController();
+    const abort = () => limit.abort(new Error(`no answer within ${limitMs / 1000} s`));
+    const cancel = clock.timer(limitMs, abort);
+    signal.addEventListener('abort', abort);
+    try {
+      return await work(limit.signal);
+    } finally {
+      cancel();
+      signal.removeEventListener('abort', abort);
+    }
+  }
+}
+
+function delivered(pem: string, host: string) {
+  try {
+    return readSite(pem, host);
+  } catch (error) {
+    throw new AcmeRefusal({ detail: `an unusable chain: ${messageOf(error)}` });
+  }
+}

@@ -1,0 +1,31 @@
+/** Asks a host what the CA will ask it, because failed validations are limited. */
+import { abortable } from '../../lib/abortable.ts';
+import { messageOf } from '../../lib/errors.ts';
+import { quote } from '../../lib/text.ts';
+import type { Internet } from './port.ts';
+
+const token = 'tscluster-checks-this-host-before-it-orders';
+const shownMax = 8;
+
+/** Undefined: a proxy of this cluster answered. Otherwise what was found instead. */
+export async function whyUnreached(
+  internet: Internet,
+  host: string,
+  thumbprint: string,
+  signal: AbortSignal,
+): Promise<string | undefined> {
+  const addresses = await abortable(internet.addresses(host), signal).catch(() => []);
+  let found: string;
+  // Behind an HTTP proxy, a name may work that this host cannot resolve.
+  try {
+    const url = `http://${host}/.well-known/acme-challenge/${token}`;
+    const answer = await abortable(internet.send({ method: 'GET', url }, signal), signal);
+    if (answer.status === 200 && answer.body.trim() === `${token}.${thumbprint}`) return undefined;
+    const server = answer.header('server');
+    found = `${server === undefined ? 'a server' : quote(server)} answers with status ${answer.status}, not as this cluster`;
+  } catch (error) {
+    found = `port 80 does not answer (${/\bE[A-Z]{4,}\b/.exec(messageOf(error))?.[0] ?? messageOf(error).slice(0, 200)})`;
+  }
+  if (addresses.length === 0) return `${host} has no A or AAAA record: point it to a proxy node`;
+  return `${host} points to ${addresses.toSorted().slice(0, shownMax).join(', ')}, where ${found}: point it to a proxy node, and open port 80`;
+}

@@ -1,0 +1,109 @@
+/** Keeps the table in step with the routes, as far as that needs no CA. */
+import { defined } from '../../lib/defined.ts';
+import { invalid, messageOf } from '../../lib/errors.ts';
+import { acmeAccountId, type Certificate, certificateId, internalRootId } from '../../model/certificate.ts';
+import type { Route } from '../../model/routes.ts';
+import { secretText } from '../../model/routing.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { generateKey } from '../../pki/certificate.ts';
+import { createInternalRoot, issueSite, readSite } from '../../pki/site.ts';
+import type { Transaction } from '../store/port.ts';
+import { thumbprintOf } from './acme.ts';
+import { dayMs, latestRenewal, usualRenewal } from './timing.ts';
+
+/** An undefined value removes its field. */
+export type Patch = { readonly [K in Exclude<keyof Certificate, 'id' | 'meta'>]?: Certificate[K] | undefined };
+
+export function patch(tx: Transaction, id: string, changes: Patch): void {
+  const { meta, ...stored }: Partial<Certificate> = tx.get('certificate', id) ?? {};
+  const draft = defined({ ...stored, ...changes, id });
+  if (meta === undefined) tx.create('certificate', draft);
+  else if (JSON.stringify(draft) !== JSON.stringify(stored)) tx.update('certificate', draft);
+}
+
+export interface Chore {
+  /** Wall time. */
+  readonly at: number;
+  readonly write: (tx: Transaction) => void;
+}
+
+/** `sites` has one route with TLS for each host. */
+export function* chores(
+  view: ClusterView,
+  sites: ReadonlyMap<string, Route>,
+  now: number,
+  canOrder: boolean,
+): Iterable<Chore> {
+  const error = canOrder ? undefined : 'this cluster asks no CA: use a name that ends in .localhost';
+  const sources = new Set([...sites.values()].map(({ tls }) => tls));
+  if (sources.has('internal')) yield* once(view, internalRootId, () => ({ issued: createInternalRoot(now) }));
+  if (sources.has('auto')) yield* once(view, acmeAccountId, newAccount);
+  for (const route of sites.values()) {
+    if (route.tls === 'auto') yield* once(view, certificateId('auto', route.host), () => ({ host: route.host, error }));
+    else yield* route.tls === 'own' ? copyOwn(view, route) : issueInternal(view, route, now);
+  }
+  for (const record of view.list('certificate')) {
+    if (record.host === undefined) continue;
+    const { tls = 'off' } = sites.get(record.host) ?? {};
+    const used = tls === 'off' ? undefined : certificateId(tls, record.host);
+    if (used === record.id) yield* markExpiring(record, now);
+    // It serves until its successor is there.
+    else if (used === undefined || view.get('certificate', used)?.issued !== undefined)
+      yield { at: keptUntil(record), write: (tx) => tx.remove('certificate', record.id) };
+  }
+}
+
+function* once(view: ClusterView, id: string, make: () => Patch): Iterable<Chore> {
+  if (view.get('certificate', id) !== undefined) return;
+  yield { at: 0, write: (tx) => patch(tx, id, tx.get('certificate', id) === undefined ? make() : {}) };
+}
+
+function newAccount(): Patch {
+  const keyPem = generateKey();
+  return { account: { keyPem, thumbprint: thumbprintOf(keyPem) } };
+}
+
+/** Proxies get a checked copy, so the last good one stays when a secret does not fit. */
+function* copyOwn(view: ClusterView, { host, certificate: name = '' }: Route): Iterable<Chore> {
+  const id = certificateId('own', host);
+  const secret = view.secretByName(name);
+  const origin = secret?.id ?? name;
+  if (view.get('certificate', id)?.origin === origin) return;
+  const read = (): Patch => {
+    try {
+      if (secret === undefined) throw invalid('it does not exist');
+      return { issued: readSite(secretText(secret), host), error: undefined, isExpiring: undefined };
+    } catch (error) {
+      return { error: `secret ${name}: ${messageOf(error)}` };
+    }
+  };
+  yield { at: 0, write: (tx) => patch(tx, id, { host, origin, ...read() }) };
+}
+
+function* issueInternal(view: ClusterView, { host }: Route, now: number): Iterable<Chore> {
+  const id = certificateId('internal', host);
+  const root = view.get('certificate', internalRootId)?.issued;
+  const issued = view.get('certificate', id)?.issued;
+  // No certificate outlives the root.
+  if (root === undefined || root.notAfter <= now || issued?.notAfter === root.notAfter) return;
+  yield {
+    at: issued === undefined || issued.notBefore > now ? 0 : usualRenewal(issued),
+    write: (tx) => patch(tx, id, { host, issued: issueSite(root, host, tx.now), isExpiring: undefined }),
+  };
+}
+
+/** The write is the event. */
+function* markExpiring({ id, issued, isExpiring }: Certificate, now: number): Iterable<Chore> {
+  if (issued === undefined || (isExpiring && latestRenewal(issued) <= now)) return;
+  const write = (tx: Transaction) => {
+    const current = tx.get('certificate', id)?.issued;
+    if (current !== undefined) patch(tx, id, { isExpiring: latestRenewal(current) <= tx.now || undefined });
+  };
+  yield { at: isExpiring ? 0 : latestRenewal(issued), write };
+}
+
+/** What counts against a CA's limits outlives its route. */
+function keptUntil({ id, host = '', issued, retry, order }: Certificate): number {
+  if (id !== certificateId('auto', host)) return 0;
+  return Math.max(issued?.notAfter ?? 0, retry?.earliest ?? 0, order === undefined ? 0 : order.at + dayMs);
+}

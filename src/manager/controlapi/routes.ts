@@ -1,0 +1,132 @@
+/** Checks routes against the rest of the cluster: other routes, published ports and secrets. */
+import { ClusterError, invalid } from '../../lib/errors.ts';
+import type { Secret } from '../../model/objects.ts';
+import { routeSettings, whyNoCaSigns } from '../../model/route-settings.ts';
+import { checkRoutesApart, formatRoute, type Route, routeAddress, routesMax } from '../../model/routes.ts';
+import { credentialsIn, externalAccountIn, routesOf, secretText } from '../../model/routing.ts';
+import { stackLabel } from '../../model/service-labels.ts';
+import type { Labels, ServiceSpec } from '../../model/spec.ts';
+import { isEncrypted } from '../../model/values/network-options.ts';
+import { within } from '../../model/values/parse.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { readSite } from '../../pki/site.ts';
+import type { Transaction } from '../store/port.ts';
+
+type Content = Pick<Secret, 'spec'>;
+
+/** Only what is new is checked, so an expired certificate blocks no other change. */
+export function checkRoutes(tx: Transaction, spec: ServiceSpec, serviceId = ''): void {
+  const routes = routesOf(spec);
+  if (routes.length === 0 && proxyPortOf(spec) === undefined) return;
+  const others = [...tx.list('service')].filter(({ id }) => id !== serviceId).map((other) => other.spec);
+  for (const other of [spec, ...others]) {
+    checkPorts(spec, other);
+    checkPorts(other, spec);
+  }
+  const before = routesOf(tx.get('service', serviceId)?.spec ?? { Labels: {} });
+  const known = new Set(before.map(formatRoute));
+  const added = routes.filter((route) => !known.has(formatRoute(route)));
+  const count = routes.length + others.flatMap(routesOf).length;
+  const last = added.at(-1);
+  if (last !== undefined && count > routesMax)
+    throw invalid(
+      `route ${routeAddress(last)}: a cluster has at most ${routesMax} routes, and these would be ${count}`,
+    );
+  const stack = spec.Labels[stackLabel];
+  const hosts = new Set(before.map(({ host }) => host));
+  for (const other of others) {
+    // A deploy changes the `tls` of a shared host in one service after the other.
+    const isSibling = stack !== undefined && other.Labels[stackLabel] === stack;
+    checkRoutesApart(added, routesOf(other), `service ${other.Name}`, isSibling ? hosts : undefined);
+  }
+  for (const route of added) within(`route ${routeAddress(route)}`, () => checkSources(tx, route));
+}
+
+function proxyPortOf({ EndpointSpec: endpoint }: ServiceSpec): number | undefined {
+  return endpoint?.Ports?.find(
+    ({ Protocol, PublishedPort = 0 }) => Protocol !== 'udp' && [80, 443].includes(PublishedPort),
+  )?.PublishedPort;
+}
+
+function checkPorts(routed: ServiceSpec, publishing: ServiceSpec): void {
+  const [route] = routesOf(routed);
+  const port = proxyPortOf(publishing);
+  if (route === undefined || port === undefined) return;
+  throw invalid(
+    `route ${routeAddress(route)} of service ${routed.Name} needs the ports 80 and 443, and service ${publishing.Name} publishes tcp/${port}: publish another port, or replace it by a route`,
+  );
+}
+
+function checkSources(tx: Transaction, { host, tls, certificate, auth }: Route): void {
+  const reason =
+    tls === 'auto' ? whyNoCaSigns(host, routeSettings.acmeDirectory.read(tx.cluster()?.spec.Labels)) : undefined;
+  if (reason !== undefined) throw invalid(reason);
+  if (certificate !== undefined) checkCertificate(secretNamed(tx, certificate), tx.now, host);
+  if (auth !== undefined) checkPassword(secretNamed(tx, auth));
+}
+
+function secretNamed(view: ClusterView, name: string): Secret {
+  const secret = view.secretByName(name);
+  if (secret?.spec.Name !== name) throw invalid(`secret not found: ${name}`);
+  if (secret.spec.Templating !== undefined) throw invalid(`secret ${name} is a template, which only a task can expand`);
+  return secret;
+}
+
+function checkCertificate(secret: Content, now: number, host?: string): void {
+  within(`secret ${secret.spec.Name}`, () => {
+    const { notBefore, notAfter } = readSite(secretText(secret), host);
+    if (notAfter <= now) throw invalid(`its certificate expired at ${new Date(notAfter).toISOString()}`);
+    if (notBefore > now + 5 * 60_000)
+      throw invalid(`its certificate is not valid before ${new Date(notBefore).toISOString()}`);
+  });
+}
+
+function checkPassword(secret: Content): void {
+  const { Name } = secret.spec;
+  if (credentialsIn(secret) === undefined) throw invalid(`secret ${Name} must be one line USER:PASSWORD`);
+  if (/^[^:]*:(\$(apr1|2[aby]|[156])\$|\{SHA\})/.test(secretText(secret)))
+    throw invalid(`secret ${Name} has a hash, as htpasswd writes it: give the password itself`);
+}
+
+function checkExternalAccount(secret: Content): void {
+  if (externalAccountIn(secret) === undefined)
+    throw invalid(`secret ${secret.spec.Name} must be one line KEY_ID:HMAC_KEY`);
+}
+
+export function checkAcmeSecret(view: ClusterView, labels: Labels): void {
+  const name = routeSettings.acmeEab.read(labels);
+  if (name !== '' && !isAcmeSecret(view, name)) checkExternalAccount(secretNamed(view, name));
+}
+
+function isAcmeSecret(view: ClusterView, name: string): boolean {
+  return routeSettings.acmeEab.read(view.cluster()?.spec.Labels) === name;
+}
+
+/** A certificate may have other names now: a deploy changes the secret before the routes. */
+export function checkRouteSecretUpdate(tx: Transaction, next: Content): void {
+  const { Name } = next.spec;
+  const routes = [...tx.list('service')].flatMap(({ spec }) => routesOf(spec));
+  if (routes.some(({ certificate }) => certificate === Name)) checkCertificate(next, tx.now);
+  if (routes.some(({ auth }) => auth === Name)) checkPassword(next);
+  if (isAcmeSecret(tx, Name)) checkExternalAccount(next);
+}
+
+export function checkRouteSecretUnused(view: ClusterView, name: string): void {
+  const users = [...view.list('service')].flatMap(({ spec }) =>
+    routesOf(spec)
+      .filter(({ certificate, auth }) => certificate === name || auth === name)
+      .map((route) => `route ${routeAddress(route)} of service ${spec.Name}`),
+  );
+  const user = isAcmeSecret(view, name) ? 'the setting --acme-eab' : users[0];
+  if (user !== undefined) throw new ClusterError('failed_precondition', `secret '${name}' is in use by ${user}`);
+}
+
+export function routeWarnings(view: ClusterView, spec: ServiceSpec): string[] {
+  const hasEncrypted = (spec.TaskTemplate.Networks ?? []).some(({ Target }) =>
+    isEncrypted(view.get('network', Target)?.spec.Options),
+  );
+  if (!hasEncrypted || routesOf(spec).length === 0) return [];
+  return [
+    `routes do not use the encrypted network of ${spec.Name}: requests travel unencrypted from a proxy to a task on another node`,
+  ];
+}

@@ -1,0 +1,16 @@
+import type { Internet } from '../../manager/certificates/port.ts';
+import type { Outbound } from '../../worker/outbound/outbound.ts';
+
+const answerBytesMax = 1024 ** 2;
+
+/** With the host's CAs, proxy and resolver. */
+export function internetThrough(outbound: Outbound): Internet {
+  return {
+    addresses: (host) => outbound.addresses(host),
+    async send({ url, headers = {}, ...request }, signal) {
+      const answer = await outbound.send({ ...request, url: new URL(url), headers, signal });
+      const body = (await answer.text(answerBytesMax)).toString('utf8');
+      return { status: answer.status, body, header: (name) => answer.header(name) };
+    },
+  };
+}
