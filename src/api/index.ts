@@ -36,6 +36,7 @@ import { apiVersionMax, apiVersionMin, Responder } from './respond.ts';
 import { secretRoutes } from './secrets/routes.ts';
 import { serviceHistoryRoutes } from './services/history.ts';
 import { serviceRoutes } from './services/routes.ts';
+import { verbRoutes } from './services/verbs.ts';
 import { swarmRoutes } from './swarm/routes.ts';
 import { distributionRoutes } from './system/distribution.ts';
 import { systemRoutes } from './system/routes.ts';
@@ -67,6 +68,7 @@ const nouns = [
   nodeRoutes,
   serviceRoutes,
   serviceHistoryRoutes,
+  verbRoutes,
   taskRoutes,
   containerRoutes,
   archiveRoutes,

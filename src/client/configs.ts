@@ -1,4 +1,4 @@
-import type { ApiConfig } from '../model/messages/api-types.ts';
+import type { ApiConfig, ApiFileUpdate } from '../model/messages/api-types.ts';
 import type { ConfigSpec } from '../model/spec.ts';
 import { enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
@@ -24,6 +24,11 @@ export class ConfigsClient {
 
   async update(id: string, version: number, body: ConfigSpec): Promise<void> {
     await this.#http.json('POST', `/configs/${enc(id)}/update`, { query: { version }, body });
+  }
+
+  /** Like `update`, and gives the services that use it the new version. */
+  roll(id: string, version: number, body: ConfigSpec): Promise<ApiFileUpdate> {
+    return this.#http.json('POST', `/configs/${enc(id)}/update`, { query: { version, roll: true }, body });
   }
 
   async remove(id: string): Promise<void> {

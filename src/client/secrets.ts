@@ -1,4 +1,4 @@
-import type { ApiSecret, NewSecret } from '../model/messages/api-types.ts';
+import type { ApiFileUpdate, ApiSecret, NewSecret } from '../model/messages/api-types.ts';
 import { enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
 
@@ -23,6 +23,11 @@ export class SecretsClient {
 
   async update(id: string, version: number, body: NewSecret): Promise<void> {
     await this.#http.json('POST', `/secrets/${enc(id)}/update`, { query: { version }, body });
+  }
+
+  /** Like `update`, and gives the services that use it the new version. */
+  roll(id: string, version: number, body: NewSecret): Promise<ApiFileUpdate> {
+    return this.#http.json('POST', `/secrets/${enc(id)}/update`, { query: { version, roll: true }, body });
   }
 
   async remove(id: string): Promise<void> {

@@ -1,6 +1,7 @@
 import type { ApiRevision, ApiService } from '../model/messages/api-types.ts';
 import type { Forecast, ServiceExplanation } from '../model/messages/explain.ts';
 import type { ServiceSpec } from '../model/spec.ts';
+import type { Verb } from '../model/stopped.ts';
 import { authHeader, enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
 
@@ -63,6 +64,11 @@ export class ServicesClient {
     options: { readonly version: number; readonly to: number },
   ): Promise<{ Warnings?: string[] | null }> {
     return this.#http.json('POST', `/tscluster/services/${enc(id)}/rollback`, { query: { ...options } });
+  }
+
+  /** Restarts, stops or starts a service, or those of a stack. Returns their names. */
+  act(verb: Verb, of: 'service' | 'stack', id: string): Promise<{ Services: string[] }> {
+    return this.#http.json('POST', `/tscluster/${of}s/${enc(id)}/${verb}`);
   }
 
   async remove(id: string): Promise<void> {

@@ -10,6 +10,11 @@ import type { Change, ClusterView } from './view.ts';
 
 /** Changes that an older manager would misread although it knows their table, by name. */
 export const entryKinds = new Map<string, (change: Change) => boolean>([
+  [
+    'secret and config versions',
+    ({ table, object }) => (table === 'secret' || table === 'config') && object?.replacedAt !== undefined,
+  ],
+  ['stopped services', ({ table, object }) => table === 'service' && object?.stopped === true],
   // To an older leader no node meets the constraint, so it would stop the tasks.
   [
     'node.services',

@@ -19,10 +19,14 @@ export type * from './task.ts';
 
 export interface Secret extends StoreObject {
   readonly spec: SecretSpec;
+  /** When another version took over its name, ms since the epoch (`file-versions.ts`). */
+  readonly replacedAt?: number;
 }
 
 export interface Config extends StoreObject {
   readonly spec: ConfigSpec;
+  /** As for a secret. */
+  readonly replacedAt?: number;
 }
 
 export interface Network extends StoreObject {

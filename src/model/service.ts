@@ -11,6 +11,8 @@ export interface Service extends StoreObject {
    * When it became the service's spec, ms since the epoch; absent: when the service was created.
    */
   readonly revisedAt?: number;
+  /** The last revision that a rollback made. */
+  readonly rollbackRevision?: number;
   /** The progress of the running update. */
   readonly updateProgress?: UpdateProgress;
   /**

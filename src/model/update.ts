@@ -145,6 +145,7 @@ export function rolledBack(service: Service, { spec, message, startedAt, by }: R
     ...defined({ registryAuth }),
     spec,
     specVersion: service.specVersion + 1,
+    rollbackRevision: (service.revision ?? 1) + 1,
     // The update loop does not handle jobs, so nothing would complete the rollback of one.
     ...(isJobSpec(spec) ? {} : { updateStatus: { state: 'rollback_started', startedAt, message } }),
     ...nextRevision(service, now),

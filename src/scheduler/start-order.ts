@@ -2,20 +2,24 @@ import type { Service, Task } from '../model/objects.ts';
 import { ownLabels, type StartCondition } from '../model/service-labels.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
+import { type Hold, holdOf } from '../tasks/migration.ts';
 
 /**
- * A message naming the dependency that blocks `task`; undefined: `task` may start. Only the first
+ * The wait for the dependency that blocks `task`; undefined: `task` may start. Only the first
  * tasks of a service wait: once it has run, a failure of a service that it depends on must not keep
- * it down.
+ * it down. Migrations hold at every deploy (`tasks/migration.ts`).
  */
-export function comesFirst(view: ClusterView, { serviceId, serviceLabels }: Task): string | undefined {
+export function comesFirst(view: ClusterView, { serviceId, serviceLabels, spec }: Task, now: number): Hold | undefined {
+  const own = view.get('service', serviceId);
+  const hold = own && holdOf(view, own, now, spec);
+  if (hold !== undefined) return hold;
   const dependencies = ownLabels.dependsOn.read(serviceLabels);
   if (dependencies.length === 0 || someTask(view, serviceId, hasStarted)) return undefined;
   const missing = dependencies.find(({ name, condition }) => {
     const service = view.serviceByName(name);
     return service !== undefined && wantsTasks(service) && !someTask(view, service.id, fulfils[condition]);
   });
-  return missing === undefined ? undefined : `service ${missing.name} has to ${words[missing.condition]} first`;
+  return missing && { text: `service ${missing.name} has to ${words[missing.condition]} first`, hasFailed: false };
 }
 
 const fulfils: Readonly<Record<StartCondition, (task: Task) => boolean>> = {

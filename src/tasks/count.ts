@@ -1,6 +1,7 @@
 /** How many tasks of a service run, and how many should. Pure. */
 import { jobSizeOf, replicasOf } from '../model/defaults.ts';
 import type { Service, Task } from '../model/objects.ts';
+import { isStopped } from '../model/stopped.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { isLost, isRunningOn, isWanted } from './task.ts';
@@ -26,7 +27,7 @@ export function countTasks(view: ClusterView, service: Service): TaskCounts {
     if (isRunningOn(task, view.get('node', task.nodeId))) running += 1;
     if (fillsSlot(view, task)) filled += 1;
   }
-  return { running, desired: desiredTasks(service, filled), completed };
+  return { running, desired: isStopped(service) ? 0 : desiredTasks(service, filled), completed };
 }
 
 /** For a global service this is the number of filled slots, since only eligible nodes have one. */

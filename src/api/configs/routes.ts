@@ -7,7 +7,7 @@ import { decodeBody } from '../body.ts';
 import { jsonArray, memoJson } from '../cache.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { parseFilters } from '../filters.ts';
-import { param, pathId, versionParam } from '../query.ts';
+import { flag, param, pathId, versionParam } from '../query.ts';
 import { configSpec } from '../schemas.ts';
 import { convertConfig } from './convert.ts';
 
@@ -42,8 +42,9 @@ export function configRoutes(app: FastifyInstance, context: ApiContext): void {
     const control = controlOf(context, request);
     const version = versionParam(request, 'config');
     const spec = decodeBody(request.body, configSpec);
-    await control.call('config.update', { id: pathId(request), version, spec });
-    return respond.empty(reply);
+    const update = { id: pathId(request), version, spec, roll: flag(request, 'roll') };
+    const { id = update.id, services = [] } = await control.call('config.update', update);
+    return respond.json(reply, { ID: id, Services: services });
   });
 
   app.delete('/configs/:id', async (request, reply) => {
@@ -58,6 +59,7 @@ function listConfigs(view: ClusterView, text: string): string {
   for (const config of view.list('config')) {
     const { Name, Labels } = config.spec;
     const matches =
+      config.replacedAt === undefined &&
       filters.prefix('id', config.id) &&
       filters.prefix('name', Name) &&
       filters.exact('names', Name) &&

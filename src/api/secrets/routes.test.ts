@@ -26,7 +26,7 @@ describe('secrets', () => {
     expect(body.map((secret) => (secret['Spec'] as { Name: string }).Name)).toEqual(names);
   });
 
-  test('only labels change; absent data means unchanged', async () => {
+  test('the data of an object never changes; absent data means unchanged', async () => {
     const api = await TestApi.make();
     const id = String((await api.post('/secrets/create', { Name: 'pw', Data: data })).body['ID']);
     const update = (spec: object) => {
@@ -35,9 +35,9 @@ describe('secrets', () => {
     };
     expect((await update({ Name: 'pw', Labels: { a: '1' } })).status).toBe(200);
     expect((await update({ Name: 'pw', Labels: { a: '2' }, Data: data })).status).toBe(200);
-    expect((await update({ Name: 'pw', Data: Buffer.from('x').toString('base64') })).body).toEqual({
-      message: 'only updates to Labels are allowed',
-    });
+    const { body } = await update({ Name: 'pw', Data: Buffer.from('x').toString('base64') });
+    expect(body['ID']).not.toBe(id);
+    expect((await api.get('/secrets')).body).toMatchObject([{ ID: body['ID'], Spec: { Name: 'pw' } }]);
     expect(api.node.store.view.get('secret', id)?.spec).toEqual({ Name: 'pw', Labels: { a: '2' }, Data: data });
   });
 

@@ -7,7 +7,7 @@ import { decodeBody } from '../body.ts';
 import { jsonArray, memoJson } from '../cache.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { parseFilters } from '../filters.ts';
-import { param, pathId, versionParam } from '../query.ts';
+import { flag, param, pathId, versionParam } from '../query.ts';
 import { secretSpec } from '../schemas.ts';
 import { convertSecret } from './convert.ts';
 
@@ -42,8 +42,9 @@ export function secretRoutes(app: FastifyInstance, context: ApiContext): void {
     const control = controlOf(context, request);
     const version = versionParam(request, 'secret');
     const spec = decodeBody(request.body, secretSpec);
-    await control.call('secret.update', { id: pathId(request), version, spec });
-    return respond.empty(reply);
+    const update = { id: pathId(request), version, spec, roll: flag(request, 'roll') };
+    const { id = update.id, services = [] } = await control.call('secret.update', update);
+    return respond.json(reply, { ID: id, Services: services });
   });
 
   app.delete('/secrets/:id', async (request, reply) => {
@@ -58,6 +59,7 @@ function listSecrets(view: ClusterView, text: string): string {
   for (const secret of view.list('secret')) {
     const { Name, Labels } = secret.spec;
     const matches =
+      secret.replacedAt === undefined &&
       filters.prefix('id', secret.id) &&
       filters.prefix('name', Name) &&
       filters.exact('names', Name) &&

@@ -14,6 +14,7 @@ import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { countTasks } from '../../tasks/count.ts';
 import { dataNotes } from '../../tasks/home.ts';
+import { holdOf } from '../../tasks/migration.ts';
 import { head, time } from '../common.ts';
 
 /** `ingressPool`: the cluster's. */
@@ -26,6 +27,7 @@ export function convertService(service: Service, ingressPool: string) {
     Endpoint: convertEndpoint(service, ingressPool),
     ...defined({
       UpdateStatus: updateStatus && convertUpdateStatus(updateStatus),
+      Stopped: service.stopped,
       JobStatus: jobStatus && convertJobStatus(jobStatus),
     }),
     ...(service.endpointError === undefined ? {} : { TsCluster: { EndpointError: service.endpointError } }),
@@ -128,8 +130,10 @@ function convertUpdateStatus(status: UpdateStatus) {
 export function serviceStatus(view: ClusterView, service: Service) {
   const { running, desired, completed } = countTasks(view, service);
   const { waits, copies } = dataNotes(view, service);
+  const hold = holdOf(view, service);
+  const Held = hold && { Message: hold.text, HasFailed: hold.hasFailed };
   const data = waits.length + copies.length === 0 ? {} : { TsCluster: { DataWaits: waits, DataCopies: copies } };
-  return { RunningTasks: running, DesiredTasks: desired, CompletedTasks: completed, ...data };
+  return { RunningTasks: running, DesiredTasks: desired, CompletedTasks: completed, ...defined({ Held }), ...data };
 }
 
 export function modeName(mode: ServiceMode): string {

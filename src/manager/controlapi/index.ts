@@ -30,6 +30,7 @@ import {
 } from './secrets-and-configs.ts';
 import { createService, removeService, rollbackService, updateService } from './service.ts';
 import { moveTask } from './task.ts';
+import { actOnServices } from './verbs.ts';
 import { createVolume, listVolumes, removeVolume } from './volumes.ts';
 
 export type { ControlApiOptions } from './context.ts';
@@ -39,6 +40,7 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'service.update': updateService,
   'service.rollback': rollbackService,
   'service.dryRun': dryRunService,
+  'service.act': actOnServices,
   'service.remove': removeService,
   'task.move': moveTask,
   'task.rebalance': rebalance,

@@ -3,6 +3,7 @@
  * targets, the published ports are free, and volume definitions do not conflict.
  */
 import { invalid } from '../../lib/errors.ts';
+import { neededVersions } from '../../model/file-versions.ts';
 import type { FileTarget, ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { checkPortsFree, resolveNetworks } from './service-networking.ts';
@@ -39,4 +40,7 @@ function checkFiles(view: ClusterView, kind: 'secret' | 'config', uses: readonly
   }
   const missing = uses.filter(({ id, name }) => view.get(kind, id)?.spec.Name !== name).map(({ name }) => name);
   if (missing.length > 0) throw invalid(`${kind}${missing.length > 1 ? 's' : ''} not found: ${missing.join(', ')}`);
+  // A version that nothing needs is about to be deleted.
+  const stale = uses.find(({ id }) => view.get(kind, id)?.replacedAt !== undefined && !neededVersions(view).has(id));
+  if (stale !== undefined) throw invalid(`${kind} ${stale.name} got new content meanwhile: run the command again`);
 }

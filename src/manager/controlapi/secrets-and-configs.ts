@@ -1,25 +1,30 @@
 /**
- * Secrets and configs. Only their labels can change, and they cannot be removed while a service
- * uses them.
+ * Secrets and configs. New content makes a new version (`model/file-versions.ts`). They cannot be
+ * removed while a service uses them.
  */
+
+import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid, unsupported } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
-import { sameSpec } from '../../model/equal.ts';
+import { type FileKind, sameContent, versionsOf, withVersion } from '../../model/file-versions.ts';
 import { lookup } from '../../model/lookup.ts';
-import type { Service } from '../../model/objects.ts';
+import type { ControlRequest, FileUpdated } from '../../model/messages/control.ts';
+import type { Config, Secret, Service } from '../../model/objects.ts';
 import type { ConfigSpec, SecretSpec } from '../../model/spec.ts';
+import { respecced } from '../../model/update.ts';
 import { checkFileName } from '../../model/values/names.ts';
 import { checkTemplate } from '../../model/values/template.ts';
-import { checkVersion, type Handler } from './context.ts';
+import type { Transaction } from '../store/port.ts';
+import { keepRevision } from '../store/revisions.ts';
+import { type ControlApiOptions, checkVersion, type Handler } from './context.ts';
 import { nameTaken } from './names.ts';
 
-const secretBytesLimit = 512_000;
-const configBytesLimit = 1_024_000;
+const bytesLimits = { secret: 512_000, config: 1_024_000 };
 
 export const createSecret: Handler<'secret.create'> = async ({ store, random }, { spec, id = newId(random) }) => {
   checkFileName(spec.Name);
   if (spec.Driver !== undefined) throw unsupported('secret drivers are');
-  checkData('secret', spec.Data, secretBytesLimit);
+  checkData('secret', spec.Data);
   const templating = checkTemplating('secret', spec);
   await store.transact((tx) => {
     if (tx.secretByName(spec.Name) !== undefined) throw nameTaken('secret', spec.Name);
@@ -30,7 +35,7 @@ export const createSecret: Handler<'secret.create'> = async ({ store, random }, 
 
 export const createConfig: Handler<'config.create'> = async ({ store, random }, { spec, id = newId(random) }) => {
   checkFileName(spec.Name);
-  checkData('config', spec.Data, configBytesLimit);
+  checkData('config', spec.Data);
   const templating = checkTemplating('config', spec);
   await store.transact((tx) => {
     if (tx.configByName(spec.Name) !== undefined) throw nameTaken('config', spec.Name);
@@ -39,43 +44,72 @@ export const createConfig: Handler<'config.create'> = async ({ store, random }, 
   return { id };
 };
 
-export const updateSecret: Handler<'secret.update'> = async ({ store }, request) => {
-  await store.transact((tx) => {
-    const secret = lookup(tx, 'secret', request.id);
-    checkVersion(secret, request.version);
-    checkLabelsOnly(secret.spec, request.spec);
-    tx.update('secret', { id: secret.id, spec: { ...secret.spec, Labels: request.spec.Labels ?? {} } });
-  });
-  return {};
-};
+export const updateSecret: Handler<'secret.update'> = (options, request) => update(options, 'secret', request);
+export const updateConfig: Handler<'config.update'> = (options, request) => update(options, 'config', request);
+export const removeSecret: Handler<'secret.remove'> = ({ store }, { id }) =>
+  store.transact((tx) => remove(tx, 'secret', id));
+export const removeConfig: Handler<'config.remove'> = ({ store }, { id }) =>
+  store.transact((tx) => remove(tx, 'config', id));
 
-export const updateConfig: Handler<'config.update'> = async ({ store }, request) => {
-  await store.transact((tx) => {
-    const config = lookup(tx, 'config', request.id);
-    checkVersion(config, request.version);
-    checkLabelsOnly(config.spec, request.spec);
-    tx.update('config', { id: config.id, spec: { ...config.spec, Labels: request.spec.Labels ?? {} } });
+/**
+ * Without `roll` no service changes: a deploy sends the new id together with the new image, so that
+ * old code never meets new content.
+ */
+function update(
+  { store, random }: ControlApiOptions,
+  kind: FileKind,
+  request: ControlRequest<'secret.update'>,
+): Promise<FileUpdated> {
+  return store.transact((tx) => {
+    const stored = lookup(tx, kind, request.id);
+    checkVersion(stored, request.version);
+    const spec = nextSpec(kind, stored, request.spec);
+    // A return to earlier content must not restart the tasks that still have it.
+    const known = versionsOf(tx, kind, spec.Name).find((version) => sameContent(version.spec, spec));
+    const id = known?.id ?? newId(random);
+    if (id !== stored.id) tx.update(kind, { id: stored.id, spec: stored.spec, replacedAt: tx.now });
+    if (known === undefined) tx.create(kind, { id, spec });
+    else tx.update(kind, { id, spec });
+    const earlier = versionsOf(tx, kind, spec.Name).filter((version) => version.id !== id);
+    const behind = usersOf(tx, kind, earlier);
+    for (const service of request.roll === true ? behind : []) {
+      const draft = respecced(service, withVersion(service.spec, kind, spec.Name, id), tx.now);
+      keepRevision(tx, service);
+      // A new password is no reason to run a job again.
+      tx.update('service', { ...draft, ...defined({ jobStatus: service.jobStatus }) });
+    }
+    return { id, services: behind.map((service) => service.spec.Name) };
   });
-  return {};
-};
+}
 
-export const removeSecret: Handler<'secret.remove'> = async ({ store }, request) => {
-  await store.transact((tx) => {
-    const secret = lookup(tx, 'secret', request.id);
-    checkUnused('secret', secret.spec.Name, tx.servicesUsingSecret(secret.id));
-    tx.remove('secret', secret.id);
-  });
-  return {};
-};
+function nextSpec(kind: FileKind, stored: Secret | Config, given: SecretSpec): ConfigSpec {
+  const { Name } = stored.spec;
+  if (stored.replacedAt !== undefined)
+    throw new ClusterError('conflict', `update out of sequence: ${kind} ${Name} has a newer version`);
+  if (given.Name !== Name) throw invalid(`${kind} ${Name} cannot be renamed: create another one`);
+  if (given.Driver?.Name) throw unsupported('secret drivers are');
+  if (!given.Data && !sameContent(stored.spec, given))
+    throw invalid('without data, only updates to Labels are allowed');
+  const Data = given.Data || stored.spec.Data;
+  checkData(kind, Data);
+  return { Name, Labels: given.Labels ?? {}, Data, ...checkTemplating(kind, { ...given, Data }) };
+}
 
-export const removeConfig: Handler<'config.remove'> = async ({ store }, request) => {
-  await store.transact((tx) => {
-    const config = lookup(tx, 'config', request.id);
-    checkUnused('config', config.spec.Name, tx.servicesUsingConfig(config.id));
-    tx.remove('config', config.id);
-  });
+/** Earlier versions go with the current one. */
+function remove(tx: Transaction, kind: FileKind, reference: string): Record<string, never> {
+  const found = lookup(tx, kind, reference);
+  const versions = found.replacedAt === undefined ? versionsOf(tx, kind, found.spec.Name) : [found];
+  checkUnused(kind, found.spec.Name, usersOf(tx, kind, versions));
+  for (const { id } of versions) tx.remove(kind, id);
   return {};
-};
+}
+
+function usersOf(tx: Transaction, kind: FileKind, versions: readonly (Secret | Config)[]): readonly Service[] {
+  const users = versions.flatMap(({ id }) => [
+    ...(kind === 'secret' ? tx.servicesUsingSecret(id) : tx.servicesUsingConfig(id)),
+  ]);
+  return [...new Set(users)];
+}
 
 /** Refuses a template that no node can expand. */
 function checkTemplating(kind: string, { Templating: driver, Data: data }: SecretSpec | ConfigSpec) {
@@ -85,21 +119,12 @@ function checkTemplating(kind: string, { Templating: driver, Data: data }: Secre
   return { Templating: driver };
 }
 
-function checkData(kind: string, data: string, limit: number): void {
+function checkData(kind: FileKind, data: string): void {
+  const limit = bytesLimits[kind];
   const bytes = Buffer.from(data ?? '', 'base64').length;
   if (bytes === 0 || bytes >= limit) {
     throw invalid(`${kind} data must be larger than 0 and less than ${limit} bytes`);
   }
-}
-
-/**
- * Clients send the whole spec. Absent data means unchanged, because clients cannot read secrets.
- */
-function checkLabelsOnly(stored: SecretSpec | ConfigSpec, given: SecretSpec | ConfigSpec): void {
-  const { Labels: _, Data: storedData, ...storedRest } = stored;
-  const { Labels: __, Data: givenData, ...givenRest } = given;
-  const sameData = !givenData || Buffer.from(givenData, 'base64').equals(Buffer.from(storedData, 'base64'));
-  if (!sameData || !sameSpec(storedRest, givenRest)) throw invalid('only updates to Labels are allowed');
 }
 
 function checkUnused(kind: string, name: string, users: Iterable<Service>): void {

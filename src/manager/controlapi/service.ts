@@ -10,6 +10,7 @@ import { parseRegistryAuth, registryAuthFor } from '../../model/registry-auth.ts
 import { revisionsOf } from '../../model/revisions.ts';
 import { serviceRules } from '../../model/rules/service.ts';
 import type { ServiceMode, ServiceSpec } from '../../model/spec.ts';
+import { isStopped } from '../../model/stopped.ts';
 import { manualRollbackMessage, respecced, rolledBack } from '../../model/update.ts';
 import { spreadLevels } from '../../model/values/constraint.ts';
 import { logWarnings } from '../../model/values/log-options.ts';
@@ -135,6 +136,9 @@ export function updateWarnings(tx: Transaction, spec: ServiceSpec): string[] {
       ? [
           'placement preferences: tasks are spread over nodes anyway, and else over node.labels.KEY or engine.labels.KEY only',
         ]
+      : []),
+    ...(isStopped(tx.serviceByName(spec.Name) ?? {})
+      ? [`service ${spec.Name} stays stopped until "tscluster service start ${spec.Name}"`]
       : []),
     ...shortages(tx, spec),
     ...logWarnings(TaskTemplate.LogDriver),

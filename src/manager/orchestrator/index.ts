@@ -14,6 +14,7 @@ import { OutputsLoop } from './outputs.ts';
 import { ReaperLoop } from './reaper.ts';
 import { RebalanceLoop } from './rebalance.ts';
 import { ReconcileLoop } from './reconcile/loop.ts';
+import { SweeperLoop } from './sweeper.ts';
 import { UpdateLoop } from './update/loop.ts';
 
 export type { OrchestratorOptions } from './options.ts';
@@ -25,6 +26,7 @@ export function createOrchestrators(options: OrchestratorOptions): LeaderLoop[] 
     new NodesLoop(options),
     new ReaperLoop(options),
     new OutputsLoop(options),
+    new SweeperLoop(options),
     followersLoop(options),
     new RebalanceLoop(options),
   ];

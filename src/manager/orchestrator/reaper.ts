@@ -14,6 +14,7 @@ import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { isUpdating } from '../../model/update.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { showsHome } from '../../tasks/home.ts';
+import { hasRun, migrationsOf } from '../../tasks/migration.ts';
 import { parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../tasks/slot.ts';
 import { endedByItself, isHistory, isKept, isOnNode } from '../../tasks/task.ts';
 import type { Step } from '../store/commit-loop.ts';
@@ -39,7 +40,9 @@ export function decideReap(tasks: readonly Task[], service: Service | undefined,
   const evidence = evidenceOf(history, service);
   // Until a later task runs, this may be the only record of the node with the data.
   const home = history.findLast(showsHome);
-  const isNeeded = (task: Task) => evidence.has(task) || (task === home && hasNamedVolume(task.spec));
+  // It shows that its code need not wait for a migration.
+  const ran = migrationsOf(service.spec.Labels).length > 0 ? history.findLast(hasRun) : undefined;
+  const isNeeded = (task: Task) => task === ran || evidence.has(task) || (task === home && hasNamedVolume(task.spec));
   const old = history.slice(0, -1).filter((task) => isHistory(task) && !isNeeded(task));
   return [...unwanted, ...old.slice(0, excess)];
 }

@@ -194,11 +194,12 @@ class PlacementLoop implements LeaderLoop {
   /** `freed`: the nodes where something was freed, if nothing else changed since the last run. */
   #schedule(group: PendingGroup, freed: ReadonlySet<string> | undefined): readonly (Placement | Refused)[] {
     const { sample } = group;
-    const first = sample && comesFirst(this.#options.store.view, sample);
+    const first = sample && comesFirst(this.#options.store.view, sample, this.#options.clock.now());
     if (first !== undefined) {
       this.#hasWaiting = true;
       this.#loop.spend(group.size);
-      return group.tasks.filter((task) => !explained(task, first)).map((task) => ({ task, err: first }));
+      this.#wake(first.until ?? Number.POSITIVE_INFINITY);
+      return group.tasks.filter((task) => !explained(task, first.text)).map((task) => ({ task, err: first.text }));
     }
     if (freed !== undefined && this.#isStillUnschedulable(group, freed)) {
       this.#loop.spend(freed.size / nodesPerStep);

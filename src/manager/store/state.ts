@@ -31,11 +31,14 @@ export type Row = Tables[TableName];
  */
 export function uniqueKey(table: TableName, row: Omit<Row, 'meta'>): string | undefined {
   switch (table) {
-    case 'service':
     case 'secret':
-    case 'config':
+    case 'config': {
+      const { spec, replacedAt } = row as Secret | Config;
+      return replacedAt === undefined ? spec.Name.toLowerCase() : undefined;
+    }
+    case 'service':
     case 'network':
-      return (row as Service | Secret | Config | Network).spec.Name.toLowerCase();
+      return (row as Service | Network).spec.Name.toLowerCase();
     case 'access':
       return (row as Access).name.toLowerCase();
     case 'cluster':

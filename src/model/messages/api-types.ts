@@ -32,10 +32,14 @@ export interface ApiService extends ApiObject {
     readonly VirtualIPs?: readonly { readonly NetworkID: string; readonly Addr: string }[] | null;
   };
   readonly UpdateStatus?: ApiUpdateStatus | null;
+  /** A tscluster extension: `service stop`. */
+  readonly Stopped?: true;
   readonly ServiceStatus?: {
     readonly RunningTasks: number;
     readonly DesiredTasks: number;
     readonly CompletedTasks: number;
+    /** A tscluster extension: the new spec waits for a migration. */
+    readonly Held?: { readonly Message: string; readonly HasFailed: boolean };
     /** Sentences about tasks that wait for their data, and about second copies of a volume. */
     readonly TsCluster?: { readonly DataWaits: readonly string[]; readonly DataCopies: readonly string[] };
   };
@@ -330,6 +334,14 @@ export interface NewSecret {
   readonly Data?: string;
   readonly Driver?: { readonly Name: string; readonly Options?: Labels };
   readonly Templating?: { readonly Name: string };
+}
+
+/** The answer to an update of a secret or config. */
+export interface ApiFileUpdate {
+  /** The version that has the name now. */
+  readonly ID: string;
+  /** The names of the services that used another version. */
+  readonly Services: readonly string[];
 }
 
 /** Access to the API from other machines. */

@@ -19,6 +19,7 @@ import type {
   ServiceSpec,
   VolumeSpec,
 } from '../spec.ts';
+import type { Verb } from '../stopped.ts';
 import type { ChangeEvent, ClusterView } from '../view.ts';
 import type { VolumeList } from '../volume.ts';
 import type { LogLine, LogQuery } from './assignment.ts';
@@ -55,6 +56,8 @@ export interface ControlMethods {
     request: { id?: string; spec: ServiceSpec };
     response: { warnings: string[]; forecast: Forecast };
   };
+  /** Acts on a service, or on those of a stack at once. Answers with the names to wait for. */
+  'service.act': { request: { verb: Verb; of: 'service' | 'stack'; id: string }; response: { services: string[] } };
   'service.remove': { request: { id: string }; response: Record<string, never> };
   /** Sends a slot to another copy of its volume, or to an empty one. `task`: `db.1`, or an id. */
   'task.move': { request: { task: string; node?: string; withoutData: boolean }; response: { hostname: string } };
@@ -64,10 +67,16 @@ export interface ControlMethods {
     response: RebalancePlan & { readonly Number?: number };
   };
   'secret.create': { request: Creating & { spec: SecretSpec }; response: { id: string } };
-  'secret.update': { request: { id: string; version: number; spec: SecretSpec }; response: Record<string, never> };
+  'secret.update': {
+    request: { id: string; version: number; spec: SecretSpec; roll?: boolean };
+    response: FileUpdated;
+  };
   'secret.remove': { request: { id: string }; response: Record<string, never> };
   'config.create': { request: Creating & { spec: ConfigSpec }; response: { id: string } };
-  'config.update': { request: { id: string; version: number; spec: ConfigSpec }; response: Record<string, never> };
+  'config.update': {
+    request: { id: string; version: number; spec: ConfigSpec; roll?: boolean };
+    response: FileUpdated;
+  };
   'config.remove': { request: { id: string }; response: Record<string, never> };
   'network.create': { request: Creating & { spec: NetworkSpec }; response: { id: string; warnings: string[] } };
   'network.remove': { request: { id: string }; response: Record<string, never> };
@@ -125,6 +134,14 @@ export interface ControlMethods {
   'node.openStream': { request: { id: string; streamId: string; addr: string }; response: { isAsked: boolean } };
   /** Emits an event on every manager. Changes no object. */
   'container.record': { request: { by: string; record: AuditRecord }; response: Record<string, never> };
+}
+
+/** An older leader sends neither field. */
+export interface FileUpdated {
+  /** The version of the secret or config that has the name now. */
+  readonly id?: string;
+  /** The services that used another version. With `roll`, they now use this one. */
+  readonly services?: readonly string[];
 }
 
 export interface GivenRoot {

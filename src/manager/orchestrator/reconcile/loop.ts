@@ -7,6 +7,7 @@
 import { jobSizeOf } from '../../../model/defaults.ts';
 import { sameSpec } from '../../../model/equal.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
+import { isStopped } from '../../../model/stopped.ts';
 import type { ChangeEvent } from '../../../model/view.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isGlobal, parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../../tasks/slot.ts';
@@ -250,6 +251,7 @@ export class ReconcileLoop implements LeaderLoop {
 function isSame(one: Service, other: Service): boolean {
   return (
     one.specVersion === other.specVersion &&
+    isStopped(one) === isStopped(other) &&
     one.jobStatus?.iteration === other.jobStatus?.iteration &&
     sameSpec(one.spec, other.spec)
   );

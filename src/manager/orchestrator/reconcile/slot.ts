@@ -9,6 +9,7 @@ import { defined } from '../../../lib/defined.ts';
 import { stopGraceMs } from '../../../model/defaults.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { ownLabels } from '../../../model/service-labels.ts';
+import { isStopped } from '../../../model/stopped.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused } from '../../../model/update.ts';
@@ -61,7 +62,7 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
 
   const wanted = kept.filter(isWanted);
   const isDone = isJob(context.service) && kept.some((task) => task.status.state === TaskState.complete);
-  if (intent === 'stop' || isDone) {
+  if (intent === 'stop' || isDone || isStopped(context.service)) {
     // Leave completed tasks alone: they record the job's progress.
     const running = wanted.filter((task) => task.status.state !== TaskState.complete);
     return { actions: running.map((task) => stop(task, context)) };
@@ -141,11 +142,19 @@ function stopsBy({ stopAskedAt, spec, serviceLabels }: Task, now: number): numbe
  */
 function fillEmptySlot(kept: readonly Task[], context: SlotContext): readonly Action[] {
   const last = kept.at(-1);
-  if (last === undefined) return [{ kind: 'create', desired: goalOf(context.service), restarts: [] }];
+  if (last === undefined || startsAfresh(last, context.service))
+    return [{ kind: 'create', desired: goalOf(context.service), restarts: [] }];
   if (endedByItself(last) && !shouldRestart(last)) return [];
   // A global task that was stopped because of its node is recreated whatever the restart policy.
   if (!mayMove(last) && last.pinned !== true) return [];
   return [successor(last, context, mayRunOn(last, context.nodeOf(last.nodeId)) ? { after: last } : {})];
+}
+
+/** `service start` overrules the restart policy, but repeats no work that has come to its end. */
+function startsAfresh(last: Task, service: Service): boolean {
+  if (last.specVersion >= (service.startVersion ?? 0)) return false;
+  if (isJob(service)) return !endedByItself(last);
+  return last.status.state !== TaskState.complete || shouldRestart(last);
 }
 
 /**

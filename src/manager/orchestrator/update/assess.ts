@@ -42,6 +42,8 @@ export interface AssessContext {
   /** When the running update started; undefined if there is none. */
   readonly startedAt: number | undefined;
   readonly monitorMs: number;
+  /** Its tasks are meant to complete. */
+  readonly isMigration: boolean;
   isOutdated(task: Task, node: Node | undefined): boolean;
   nodeOf(id: string): Node | undefined;
 }
@@ -90,7 +92,9 @@ function belongsToUpdate(task: Task, { service, startedAt }: AssessContext): boo
 
 function failureOf(made: readonly Task[], context: AssessContext): Failure | undefined {
   // A clean exit counts too: a service's tasks must keep running.
-  const ended = made.filter(endedByItself);
+  const ended = made.filter(
+    (task) => endedByItself(task) && !(context.isMigration && task.status.state === TaskState.complete),
+  );
   const early = ended.find((task) => ranMs(task) <= context.monitorMs);
   if (early !== undefined) return { taskId: early.id, why: early.status.err };
   const last = ended.at(-1);

@@ -4,8 +4,10 @@
  * store, so a new leader resumes the update.
  */
 import type { Node, Service, Task } from '../../../model/objects.ts';
+import { isStopped } from '../../../model/stopped.ts';
 import { isPaused, isUpdating, rolledBack, updateConfigOf } from '../../../model/update.ts';
 import type { ChangeEvent } from '../../../model/view.ts';
+import { holdOf, migrationsOf } from '../../../tasks/migration.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isJob, slotOf, tasksInSlot } from '../../../tasks/slot.ts';
 import { isKept } from '../../../tasks/task.ts';
@@ -47,6 +49,8 @@ export class UpdateLoop implements LeaderLoop {
   readonly #slots = new Map<string, Set<Slot>>();
   /** By service: slots whose handover must be reconciled because the update status changed. */
   readonly #handovers = new Map<string, Set<Slot>>();
+  /** Services whose update waits, with the names of their migrations. */
+  readonly #held = new Map<string, readonly string[]>();
 
   constructor(options: OrchestratorOptions) {
     this.#options = options;
@@ -102,10 +106,11 @@ export class UpdateLoop implements LeaderLoop {
   #recordService(before: Service | undefined, after: Service | undefined): void {
     const service = after ?? before;
     if (service === undefined) return;
+    this.#recordMigration(service.spec.Name);
     const rollout = this.#rollouts.get(service.id);
     const isSame =
       before?.specVersion === after?.specVersion && before?.updateStatus?.startedAt === after?.updateStatus?.startedAt;
-    if (after === undefined || rollout === undefined || !isSame) {
+    if (after === undefined || isStopped(after) || rollout === undefined || !isSame) {
       this.#services.add(service.id);
     } else {
       rollout.service = after;
@@ -125,7 +130,12 @@ export class UpdateLoop implements LeaderLoop {
     for (const slot of slots) slotsIn(this.#handovers, after.id).add(slot);
   }
 
+  #recordMigration(name: string): void {
+    for (const [serviceId, names] of this.#held) if (names.includes(name)) slotsIn(this.#slots, serviceId);
+  }
+
   #recordTask(task: Task | undefined): void {
+    if (task !== undefined) this.#recordMigration(task.serviceName);
     if (task !== undefined && this.#rollouts.has(task.serviceId))
       slotsIn(this.#slots, task.serviceId).add(slotOf(task));
   }
@@ -166,7 +176,7 @@ export class UpdateLoop implements LeaderLoop {
     const { view } = this.#options.store;
     const service = view.get('service', serviceId);
     this.#forget(serviceId);
-    if (service === undefined || isJob(service)) return;
+    if (service === undefined || isJob(service) || isStopped(service)) return;
     const tasks = [...view.tasksOfService(serviceId)];
     this.#loop.spend(tasks.length / 10);
     if (!isUpdating(service) && tasks.every((task) => task.specVersion === service.specVersion)) return;
@@ -178,6 +188,7 @@ export class UpdateLoop implements LeaderLoop {
 
   #forget(serviceId: string): void {
     this.#rollouts.delete(serviceId);
+    this.#held.delete(serviceId);
     this.#alarms.set(serviceId, undefined);
   }
 
@@ -192,7 +203,15 @@ export class UpdateLoop implements LeaderLoop {
       // An update that paused in its last slots still has to withdraw their new tasks.
       return handovers;
     }
-    const { begin, change, wakeAt } = rollout.decide(this.#options.clock.now());
+    const now = this.#options.clock.now();
+    const hold = holdOf(this.#options.store.view, rollout.service, now);
+    if (hold !== undefined) {
+      this.#held.set(serviceId, migrationsOf(rollout.service.spec.Labels));
+      this.#alarms.set(serviceId, hold.until);
+      return handovers;
+    }
+    this.#held.delete(serviceId);
+    const { begin, change, wakeAt } = rollout.decide(now);
     this.#alarms.set(serviceId, wakeAt);
     return [
       ...(change === undefined ? [] : [{ ...common, kind: 'service', change } as const]),
@@ -205,7 +224,7 @@ export class UpdateLoop implements LeaderLoop {
     const { serviceId, specVersion, from } = item;
     const service = tx.get('service', serviceId);
     // The item is stale. The newer spec starts its own rollout.
-    if (service === undefined || service.specVersion !== specVersion) return;
+    if (service === undefined || service.specVersion !== specVersion || isStopped(service)) return;
     if (item.kind === 'begin') return this.#beginSlot(tx, service, item.slot);
     if (item.kind === 'handover') return this.#handOver(tx, service, item.slot);
     const { updateStatus: status } = service;

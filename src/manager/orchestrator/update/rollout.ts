@@ -17,6 +17,8 @@ import type { Service, UpdateStatus } from '../../../model/objects.ts';
 import { ownLabels } from '../../../model/service-labels.ts';
 import { completedUpdate, isUpdating, pausedUpdate, startedUpdate, updateConfigOf } from '../../../model/update.ts';
 import type { ClusterView } from '../../../model/view.ts';
+import { isMigration } from '../../../tasks/migration.ts';
+import { isOneShot } from '../../../tasks/progress.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { tasksInSlot } from '../../../tasks/slot.ts';
 import { exceedsLimit, maxPerNode } from '../../../tasks/up-to-date.ts';
@@ -44,6 +46,7 @@ export class Rollout {
   service: Service;
   readonly #view: ClusterView;
   readonly #versions: OutdatedVersions;
+  readonly #isMigration: boolean;
   /** Outdated slots where nothing runs: they come first. */
   readonly #idle = new Set<Slot>();
   readonly #outdated = new Set<Slot>();
@@ -60,6 +63,7 @@ export class Rollout {
   constructor(service: Service, slots: Iterable<Slot>, view: ClusterView) {
     this.service = service;
     this.#view = view;
+    this.#isMigration = isOneShot(service.spec) && isMigration(view, service);
     this.#versions = new OutdatedVersions(service);
     for (const slot of slots) this.refresh(slot);
   }
@@ -121,6 +125,7 @@ export class Rollout {
     return assess(tasksInSlot(this.#view, service.id, slot), {
       service,
       startedAt: isUpdating(service) ? service.updateStatus?.startedAt : undefined,
+      isMigration: this.#isMigration,
       monitorMs: updateConfigOf(service).monitorMs,
       isOutdated: (task, node) => this.#versions.has(task, node) || exceedsLimit(task, service.spec, this.#view),
       nodeOf: (id) => this.#view.get('node', id),
@@ -230,7 +235,8 @@ export class Rollout {
     if (failed.length / total <= maxFailureRatio)
       return { kind: 'status', fields: { updateStatus: status, updateProgress: { total, failed } } };
     const cause = `due to failure or early termination of task ${taskId}${why === '' ? '' : `: ${why}`}`;
-    if (failureAction === 'pause') return pause(status, `update paused ${cause}`);
+    // Running the earlier migration again would undo nothing.
+    if (failureAction === 'pause' || this.#isMigration) return pause(status, `update paused ${cause}`);
     if (status.state === 'rollback_started') return pause(status, `rollback paused ${cause}`);
     if (this.service.previousSpec === undefined)
       return pause(status, `update paused ${cause}; there is no previous spec to roll back to`);

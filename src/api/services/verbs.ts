@@ -1,0 +1,17 @@
+/** Extension: `restart`, `stop` and `start` of services and stacks. */
+import type { FastifyInstance } from 'fastify';
+import { verbs } from '../../model/stopped.ts';
+import { controlOf } from '../access/rights.ts';
+import type { ApiContext } from '../context.ts';
+import { pathId } from '../query.ts';
+
+export function verbRoutes(app: FastifyInstance, context: ApiContext): void {
+  for (const of of ['service', 'stack'] as const) {
+    for (const verb of verbs) {
+      app.post(`/tscluster/${of}s/:id/${verb}`, async (request, reply) => {
+        const { services } = await controlOf(context, request).call('service.act', { verb, of, id: pathId(request) });
+        return context.respond.json(reply, { Services: services });
+      });
+    }
+  }
+}

@@ -1,0 +1,41 @@
+/** `restart`, `stop` and `start`, of a service or a stack. */
+import { ClusterError, invalid } from '../../lib/errors.ts';
+import { lookup } from '../../model/lookup.ts';
+import type { Service } from '../../model/objects.ts';
+import { stackLabel } from '../../model/service-labels.ts';
+import { isStopped, started, stopped, type Verb, verbs } from '../../model/stopped.ts';
+import { respecced } from '../../model/update.ts';
+import { completionOf, isMigration } from '../../tasks/migration.ts';
+import { isJob } from '../../tasks/slot.ts';
+import type { Transaction } from '../store/port.ts';
+import { keepRevision } from '../store/revisions.ts';
+import type { Handler } from './context.ts';
+
+export const actOnServices: Handler<'service.act'> = ({ store }, { verb, of, id }) =>
+  store.transact((tx) => {
+    if (!verbs.includes(verb)) throw invalid(`the leader cannot ${verb} a service: upgrade it`);
+    const services = of === 'service' ? [lookup(tx, 'service', id)] : servicesOfStack(tx, id, verb);
+    for (const service of services) act(tx, service, verb);
+    return { services: services.map(({ spec }) => spec.Name) };
+  });
+
+/** The restart of a stack repeats no work that is meant to be done once. */
+function servicesOfStack(tx: Transaction, stack: string, verb: Verb): readonly Service[] {
+  const services = [...tx.list('service')].filter(({ spec }) => spec.Labels[stackLabel] === stack);
+  if (services.length === 0) throw new ClusterError('not_found', `nothing found in stack: ${stack}`);
+  const runsOnce = (one: Service) => isJob(one) || isMigration(tx, one) || completionOf(tx, one) === 'succeeded';
+  return services.filter((service) => verb !== 'restart' || isStopped(service) || !runsOnce(service));
+}
+
+function act(tx: Transaction, service: Service, verb: Verb): void {
+  if (isStopped(service)) {
+    if (verb !== 'stop') tx.update('service', started(service));
+  } else if (verb === 'stop') {
+    tx.update('service', stopped(service));
+  } else if (verb === 'restart') {
+    const { spec } = service;
+    const TaskTemplate = { ...spec.TaskTemplate, ForceUpdate: (spec.TaskTemplate.ForceUpdate ?? 0) + 1 };
+    keepRevision(tx, service);
+    tx.update('service', respecced(service, { ...spec, TaskTemplate }, tx.now));
+  }
+}

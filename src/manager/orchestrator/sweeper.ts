@@ -1,0 +1,88 @@
+/**
+ * Deletes the versions of secrets and configs that nothing needs. An object goes when two sweeps in
+ * a row find it, so a write that was under way at the first one can still keep it.
+ */
+import { fileKinds, neededVersions } from '../../model/file-versions.ts';
+import type { TableName } from '../../model/objects.ts';
+import type { ChangeEvent, ClusterView } from '../../model/view.ts';
+import { CommitLoop } from '../store/commit-loop.ts';
+import type { LeaderLoop } from '../store/port.ts';
+import type { OrchestratorOptions } from './options.ts';
+
+const sweepMs = 15_000;
+
+/** An object that will have to go some day. */
+interface Candidate {
+  readonly table: TableName;
+  readonly id: string;
+  readonly version: number;
+  readonly isNeeded: boolean;
+}
+
+function earlierVersions(view: ClusterView): readonly Candidate[] {
+  const found = fileKinds.flatMap((table) =>
+    [...view.list(table)].flatMap(({ id, meta, replacedAt }) =>
+      replacedAt === undefined ? [] : { table, id, version: meta.version },
+    ),
+  );
+  const needed = found.length === 0 ? new Set() : neededVersions(view);
+  return found.map((one) => ({ ...one, isNeeded: needed.has(one.id) }));
+}
+
+function makesCandidate({ table, after }: ChangeEvent): boolean {
+  return (table === 'secret' || table === 'config') && after?.replacedAt !== undefined;
+}
+
+export class SweeperLoop implements LeaderLoop {
+  readonly name = 'sweeper';
+  readonly #options: OrchestratorOptions;
+  readonly #loop: CommitLoop;
+  #hasCandidates = false;
+  /** The ids that the last sweep found unneeded. */
+  #unneeded = new Set<string>();
+  #isScheduled = false;
+
+  constructor(options: OrchestratorOptions) {
+    this.#options = options;
+    this.#loop = new CommitLoop({
+      ...options,
+      doing: 'deleting what nothing needs',
+      retryMs: sweepMs,
+      record: (events) => {
+        if (this.#hasCandidates || events.some(makesCandidate)) this.#schedule();
+        return false;
+      },
+      run: () => this.#sweep(),
+    });
+  }
+
+  start(): void {
+    this.#loop.start();
+  }
+
+  stop(): Promise<void> {
+    return this.#loop.stop();
+  }
+
+  #schedule(): void {
+    if (!this.#isScheduled) this.#loop.wakeAt(this.#options.clock.now() + sweepMs);
+    this.#isScheduled = true;
+  }
+
+  async #sweep(): Promise<void> {
+    const { view } = this.#options.store;
+    const candidates = earlierVersions(view);
+    const unneeded = candidates.filter(({ isNeeded }) => !isNeeded);
+    const due = unneeded.filter(({ id }) => this.#unneeded.has(id));
+    this.#hasCandidates = candidates.length > 0;
+    this.#unneeded = new Set(unneeded.map(({ id }) => id));
+    this.#isScheduled = false;
+    if (unneeded.length === 0) return;
+    this.#schedule();
+    await this.#loop.work([due], {
+      write: (tx, { table, id, version }) => {
+        if (tx.get(table, id)?.meta.version === version) tx.remove(table, id);
+      },
+    });
+  }
+}

@@ -1,0 +1,46 @@
+/**
+ * Versions of secrets and configs. The content of an object never changes: new content is a new
+ * object, which takes over the name. Specs name a version by its id. Pure.
+ */
+import type { Config, Secret } from './objects.ts';
+import type { ConfigSpec, ServiceSpec } from './spec.ts';
+import type { ClusterView } from './view.ts';
+
+export const fileKinds = ['secret', 'config'] as const;
+export type FileKind = (typeof fileKinds)[number];
+
+/** Absent data means unchanged, because clients cannot read secrets. */
+export function sameContent(stored: ConfigSpec, given: ConfigSpec): boolean {
+  const sameData = !given.Data || Buffer.from(given.Data, 'base64').equals(Buffer.from(stored.Data, 'base64'));
+  return sameData && (stored.Templating?.Name ?? '') === (given.Templating?.Name ?? '');
+}
+
+/** All versions of a name, the current one included. */
+export function versionsOf(view: ClusterView, kind: FileKind, name: string): readonly (Secret | Config)[] {
+  return [...view.list(kind)].filter(({ spec }) => spec.Name === name);
+}
+
+/** The ids of the secrets and configs that a task, a service or a spec to roll back to names. */
+export function neededVersions(view: ClusterView): ReadonlySet<string> {
+  const specs = new Set(Array.from(view.list('task'), ({ spec }) => spec));
+  for (const { spec } of view.list('revision')) specs.add(spec.TaskTemplate);
+  for (const { spec, previousSpec = spec } of view.list('service'))
+    specs.add(spec.TaskTemplate).add(previousSpec.TaskTemplate);
+  const ids = new Set<string>();
+  for (const { ContainerSpec } of specs) {
+    for (const { SecretID } of ContainerSpec.Secrets ?? []) ids.add(SecretID);
+    for (const { ConfigID } of ContainerSpec.Configs ?? []) ids.add(ConfigID);
+  }
+  return ids;
+}
+
+/** The spec with version `id` wherever it uses `name`. */
+export function withVersion(spec: ServiceSpec, kind: FileKind, name: string, id: string): ServiceSpec {
+  const { ContainerSpec } = spec.TaskTemplate;
+  const { Secrets = [], Configs = [] } = ContainerSpec;
+  const uses =
+    kind === 'secret'
+      ? { Secrets: Secrets.map((use) => (use.SecretName === name ? { ...use, SecretID: id } : use)) }
+      : { Configs: Configs.map((use) => (use.ConfigName === name ? { ...use, ConfigID: id } : use)) };
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...ContainerSpec, ...uses } } };
+}

@@ -1,0 +1,118 @@
+/**
+ * A migration is a service that another one depends on with `service_completed_successfully`. Code
+ * that is new to the dependant waits until the migration's current spec has succeeded. Code that
+ * has run before never waits, so a failed migration keeps no service down. Pure.
+ */
+import { sameTaskSpec } from '../model/equal.ts';
+import type { Service, Task } from '../model/objects.ts';
+import { ownLabels } from '../model/service-labels.ts';
+import type { Labels, TaskSpec } from '../model/spec.ts';
+import { isStopped } from '../model/stopped.ts';
+import { TaskState } from '../model/task-state.ts';
+import type { ClusterView } from '../model/view.ts';
+import { serviceProgress } from './progress.ts';
+import { isJob, slotOf } from './slot.ts';
+import { endedByItself, isKept, isWanted } from './task.ts';
+import { isUpToDate } from './up-to-date.ts';
+
+/** A client may send the migration's update this long after that of its dependant. */
+const reorderMs = 2_000;
+
+export interface Hold {
+  readonly text: string;
+  /** Waiting will not end it. */
+  readonly hasFailed: boolean;
+  /** When it ends without any event, ms since the epoch. */
+  readonly until?: number;
+}
+
+/** The names of the migrations of a service with these labels. */
+export function migrationsOf(labels: Labels): readonly string[] {
+  return ownLabels.dependsOn
+    .read(labels)
+    .flatMap(({ name, condition }) => (condition === 'service_completed_successfully' ? name : []));
+}
+
+export function isMigration(view: ClusterView, { spec: { Name } }: Service): boolean {
+  return [...view.list('service')].some(({ spec }) => migrationsOf(spec.Labels).includes(Name));
+}
+
+/**
+ * Why the service may not start a task of `spec`. Without `now`, the short wait for an update of
+ * the migration is left out.
+ */
+export function holdOf(
+  view: ClusterView,
+  service: Service,
+  now = Number.POSITIVE_INFINITY,
+  spec = service.spec.TaskTemplate,
+): Hold | undefined {
+  const names = migrationsOf(service.spec.Labels);
+  if (names.length === 0 || isStopped(service) || hasRunBefore(view, service, spec)) return undefined;
+  const holds = names.flatMap((name) => holdBy(view, view.serviceByName(name), service) ?? []);
+  if (holds.length > 0) return holds.find(({ hasFailed }) => hasFailed) ?? holds[0];
+  // Its migration may have failed, and a later one says nothing about it.
+  if (!sameCode(spec, service.spec.TaskTemplate)) return { text: 'a newer spec replaces this task', hasFailed: false };
+  const until = revisedAt(service) + reorderMs;
+  return until > now ? { text: `service ${names[0]} has to complete first`, hasFailed: false, until } : undefined;
+}
+
+function holdBy(view: ClusterView, job: Service | undefined, dependant: Service): Hold | undefined {
+  if (job === undefined || job.spec.Mode.Replicated?.Replicas === 0) return undefined;
+  const text = `service ${job.spec.Name} has to complete first`;
+  const never = (why: string) => ({ text: `${text}, but ${why}`, hasFailed: true });
+  // The success of the earlier migration does not prepare for the later code.
+  if (isRolledBack(job) && !isRolledBack(dependant) && revisedAt(job) >= revisedAt(dependant))
+    return never(`was rolled back: roll ${dependant.spec.Name} back too`);
+  const completion = completionOf(view, job);
+  if (completion === 'succeeded') return undefined;
+  if (isStopped(job)) return never('is stopped');
+  return completion === 'failed' ? never('has failed') : { text, hasFailed: false };
+}
+
+/** How far the current spec of a service has come towards a completed task in every slot. */
+export function completionOf(view: ClusterView, service: Service): 'succeeded' | 'failed' | 'open' {
+  const kept = [...view.tasksOfService(service.id)].filter(isKept);
+  const isCompleted = ({ status }: Task) => status.state === TaskState.complete;
+  const last = new Map<unknown, Task>();
+  // A service that always restarts has succeeded once a task has.
+  for (const task of kept) {
+    const earlier = last.get(slotOf(task));
+    const isDone = earlier !== undefined && isCompleted(earlier) && isUpToDate(earlier, service, view);
+    if (!isDone || !isUpToDate(task, service, view)) last.set(slotOf(task), task);
+  }
+  // A global service leaves out the nodes that it was taken off.
+  const slots = [...last.values()].filter((task) => task.pinned !== true || isWanted(task) || endedByItself(task));
+  const current = slots.filter((task) => isUpToDate(task, service, view));
+  const completed = current.filter(isCompleted).length;
+  const { total } = serviceProgress(service.spec, { running: 0, desired: slots.length, completed: 0 });
+  if (completed >= Math.max(1, total)) return 'succeeded';
+  // A successor is written together with the end of its predecessor, except after `service start`.
+  const isFinal = (task: Task) =>
+    !isWanted(task) && (task.specVersion >= (service.startVersion ?? 0) || (isJob(service) && endedByItself(task)));
+  return current.some((task) => !isCompleted(task) && isFinal(task)) ? 'failed' : 'open';
+}
+
+/** Its container was started. */
+export function hasRun({ runningSince, status: { state } }: Task): boolean {
+  return runningSince !== undefined || state === TaskState.complete || state === TaskState.failed;
+}
+
+function hasRunBefore(view: ClusterView, { id }: Service, spec: TaskSpec): boolean {
+  const specs = new Map<number, TaskSpec>();
+  for (const task of view.tasksOfService(id)) if (hasRun(task)) specs.set(task.specVersion, task.spec);
+  return [...specs.values()].some((other) => sameCode(other, spec));
+}
+
+/** A restart, other limits or another placement bring no new code. */
+function sameCode(one: TaskSpec, other: TaskSpec): boolean {
+  return sameTaskSpec({ ContainerSpec: one.ContainerSpec }, { ContainerSpec: other.ContainerSpec });
+}
+
+function revisedAt(service: Service): number {
+  return service.revisedAt ?? service.meta.createdAt;
+}
+
+function isRolledBack({ rollbackRevision, revision = 1 }: Service): boolean {
+  return rollbackRevision === revision;
+}
