@@ -8,7 +8,7 @@ export interface Bound {
 
 export interface Case {
   readonly work: string;
-  readonly unit: 'ms' | '1/s' | 'MB' | '%';
+  readonly unit: 'ms' | '1/s' | 'MB' | '%' | 'requests';
   readonly better: 'less' | 'more';
   /** The peer's case to compare with, where it has no such case itself. */
   readonly peerCase?: string;
@@ -50,6 +50,12 @@ export const cases: Readonly<Record<string, Case>> = {
     should: peer(1 / 5),
   },
   exec: { work: 'docker exec web.1 true', unit: 'ms', better: 'less', must: peer(2) },
+  'rebalance lost': {
+    work: 'lost while 4 of 6 replicas are rebalanced',
+    unit: 'requests',
+    better: 'less',
+    must: fixed(0),
+  },
   failover: {
     work: 'cable of a host cut, replacements running',
     unit: 'ms',

@@ -2,12 +2,14 @@
  * The tests: what is asked of a cluster through the Docker Engine API, and how long it takes. The
  * same for both sides.
  */
+
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ApiConfig, ApiNode, ApiService, ApiTask } from '../../src/client/index.ts';
 import { execute, type Host, until } from '../../test/e2e/hosts.ts';
 import { call, get } from '../../test/e2e/truth.ts';
 import { hostMemoryMb, sum, totalMs } from '../processes.ts';
 import { containerdAlone, syncRate } from './limits.ts';
+import { rebalance } from './rebalance.ts';
 import { median } from './report.ts';
 import { addressOf, type Ground } from './subject.ts';
 
@@ -24,6 +26,7 @@ export const tests: Readonly<Record<string, Test>> = {
   crun: createWithCrun,
   'update 6': (ground) => update(ground, 6),
   exec,
+  rebalance,
   failover: (ground) => failover(ground, 6),
   leader: loseLeader,
   'writes 1': (ground) => writes(ground, 1),

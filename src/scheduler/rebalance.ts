@@ -2,6 +2,7 @@
  * Plans the moves that restore the scheduler's spread. A task moves only to a place that is
  * strictly emptier than its own would be without it, so moves cannot go on for ever. Pure.
  */
+
 import { effectiveRestartPolicy, effectiveUpdateConfig, replicasOf } from '../model/defaults.ts';
 import { isExclusive } from '../model/lease.ts';
 import type { Service, Task } from '../model/objects.ts';
@@ -12,6 +13,7 @@ import { isPaused, isUpdating } from '../model/update.ts';
 import { spreadLevels, spreadValue } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
+import { followedBy } from '../tasks/neighbours.ts';
 import { isRunningOn, isWanted, leavingSince } from '../tasks/task.ts';
 import { isSettled } from '../tasks/up-to-date.ts';
 import { plainVolumes } from '../tasks/volumes.ts';
@@ -100,8 +102,12 @@ export function planRebalance(view: ClusterView, { services, now, avoided }: Reb
     Moves.push({ TaskID: task.id, Name: displayName(task, undefined), NodeID: to.node.id, ...hosts });
     return true;
   };
+  // Followers would come along and tip the balance again, so the next plan would move it back.
+  const followed = new Set([...view.list('service')].flatMap(({ spec }) => followedBy(spec)));
+  const unfollowed = groups.filter(([task]) => !followed.has(task?.serviceName.toLowerCase() ?? ''));
   for (const byLoad of [false, true]) {
-    for (let open = groups; open.length > 0; ) open = open.filter((tasks) => moveOne(tasks, byLoad));
+    for (let open = byLoad ? unfollowed : groups; open.length > 0; )
+      open = open.filter((tasks) => moveOne(tasks, byLoad));
   }
   return { Moves, Skipped };
 }

@@ -65,6 +65,18 @@ test.each([
   expect(await running(first, 'web')).toHaveLength(replicas);
 });
 
+test('rebalancing spreads the replicas and loses no request', async () => {
+  const flags = [...slowStart, '--constraint', 'node.role==worker', '--update-monitor', '100ms'];
+  await createOn(hosts, { name: 'web', replicas: 4, port: 8080, on: [workers[0]], flags });
+  const load = await requestsTo([first, workers[0]], 8080);
+  expect(await first.ok(['rebalance', '--dry-run'])).toContain(`from ${workers[0].name} to ${workers[1].name}`);
+  expect(await hosts.host(2).ok(['rebalance', 'web'])).toContain('Moved 2 tasks.');
+  await load.phase('after');
+  expect(failuresOf(await load.stop())).toEqual([]);
+  expect((await containers(hosts, workers[1])).size).toBe(2);
+  expect(await first.ok(['rebalance'])).toContain('Nothing to move.');
+});
+
 test('when the managers lose both workers, one task moves at once, and the others node by node', async () => {
   await createOn(hosts, { name: 'web', replicas: 4, port: 8083, on: workers });
   await first.ok([...beWatchful, '--failover-brake', '1h']);
