@@ -78,6 +78,8 @@ export function health({ loaded, error, nodes, services }: ClusterState): Status
     return { level, text: `${capitalized(list)}.${data === undefined ? '' : ` ${data}`}` };
   }
   if (data !== undefined) return { level: 'warning', text: data };
+  const crowded = [...services.values()].find((one) => one.crowded)?.crowded;
+  if (crowded !== undefined) return { level: 'warning', text: crowded };
   if (services.size === 0) return { level: 'ok', text: 'The cluster is ready for its first service.' };
   return { level: 'ok', text: `All is well: ${count(services.size, 'service')} on ${count(nodes.size, 'node')}.` };
 }

@@ -54,6 +54,7 @@ export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): S
     ports: (service.Endpoint?.Ports ?? []).map(
       (port) => `${port.PublishedPort ?? '*'}:${port.TargetPort}/${port.Protocol}`,
     ),
+    ...defined({ crowded: ServiceStatus?.Crowded }),
     canRollBack: service.PreviousSpec !== undefined,
     ...defined({ update: update ?? undefined, dataWarning: data?.DataWaits[0] ?? data?.DataCopies[0] }),
   };

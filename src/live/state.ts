@@ -46,6 +46,8 @@ export interface ServiceRow {
   readonly canRollBack: boolean;
   /** A task waits for its data, or a volume has a second copy: a sentence, with the remedy. */
   readonly dataWarning?: string;
+  /** A sentence: one node has all replicas, although another fits. */
+  readonly crowded?: string;
   /** The last rolling update. `state` is Docker's: `updating`, `paused`, `rollback_started`, … */
   readonly update?: { readonly state: string; readonly message: string; readonly at: number };
 }

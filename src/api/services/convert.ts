@@ -1,4 +1,5 @@
 /** Services as Docker shows them. A client can post a spec back without changing the service. */
+
 import { defined } from '../../lib/defined.ts';
 import {
   defaultRestartPolicy,
@@ -12,6 +13,7 @@ import type { JobStatus, Service, UpdateStatus } from '../../model/objects.ts';
 import type { PortConfig, ServiceMode, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { crowding } from '../../scheduler/index.ts';
 import { countTasks } from '../../tasks/count.ts';
 import { dataNotes } from '../../tasks/home.ts';
 import { holdOf } from '../../tasks/migration.ts';
@@ -133,7 +135,13 @@ export function serviceStatus(view: ClusterView, service: Service) {
   const hold = holdOf(view, service);
   const Held = hold && { Message: hold.text, HasFailed: hold.hasFailed };
   const data = waits.length + copies.length === 0 ? {} : { TsCluster: { DataWaits: waits, DataCopies: copies } };
-  return { RunningTasks: running, DesiredTasks: desired, CompletedTasks: completed, ...defined({ Held }), ...data };
+  return {
+    RunningTasks: running,
+    DesiredTasks: desired,
+    CompletedTasks: completed,
+    ...defined({ Crowded: crowding(view, service), Held }),
+    ...data,
+  };
 }
 
 export function modeName(mode: ServiceMode): string {

@@ -40,6 +40,8 @@ export interface ApiService extends ApiObject {
     readonly CompletedTasks: number;
     /** A tscluster extension: the new spec waits for a migration. */
     readonly Held?: { readonly Message: string; readonly HasFailed: boolean };
+    /** A tscluster extension: a warning that one node has all replicas, although another fits. */
+    readonly Crowded?: string;
     /** Sentences about tasks that wait for their data, and about second copies of a volume. */
     readonly TsCluster?: { readonly DataWaits: readonly string[]; readonly DataCopies: readonly string[] };
   };
