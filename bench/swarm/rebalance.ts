@@ -12,7 +12,7 @@ export async function rebalance({ orchestrator, leader, hosts, image }: Ground):
   const flags = `--name spread --replicas 6 -p ${port}:80 --init --health-interval 500ms --update-monitor 1s`.split(
     ' ',
   );
-  const serve = ['sh', '-c', 'echo ok >/index.html; exec httpd -f -h /'];
+  const serve = ['sh', '-c', 'echo $HOSTNAME ok >/index.html; exec httpd -f -h /'];
   await leader.ok(['service', 'create', ...flags, '--health-cmd', 'wget -qO- 127.0.0.1', image, ...serve]);
   await setAvailability(leader, 'active', others);
   const load = new Load(

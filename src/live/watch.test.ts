@@ -94,3 +94,10 @@ test('the health line repeats what a service says of its data, until a copy is r
   source.tables.service.set('db', apiService('db', 1, 1));
   expect(health(await after(5_250)).level).toBe('ok');
 });
+
+test('the health line warns of replicas that share a node', async () => {
+  const { source, after } = await watched();
+  const web = apiService('web', 2, 2);
+  source.put('service', { ...web, ServiceStatus: { ...web.ServiceStatus, Crowded: 'All on one' } });
+  expect(health(await after(250))).toEqual({ level: 'warning', text: 'All on one' });
+});
