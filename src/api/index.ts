@@ -32,6 +32,7 @@ import { nodeRoutes } from './nodes/routes.ts';
 import { noSuchThing, notServed } from './not-served.ts';
 import { planRoutes } from './plans/routes.ts';
 import { recoveryRoutes } from './recovery/routes.ts';
+import { registryRoutes } from './registry/routes.ts';
 import { apiVersionMax, apiVersionMin, Responder } from './respond.ts';
 import { secretRoutes } from './secrets/routes.ts';
 import { serviceHistoryRoutes } from './services/history.ts';
@@ -86,6 +87,7 @@ const nouns = [
   engineRoutes,
   volumeRoutes,
   imageRoutes,
+  registryRoutes,
   eventRoutes,
   accessRoutes,
 ];

@@ -110,6 +110,12 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'GET /tscluster/tasks/:id/explain': 'read',
   'POST /tscluster/tasks/:id/move': 'full',
   'GET /tscluster/usage': 'read',
+  'GET /v2': 'full', // images may have passwords built in
+  'GET /v2/*': 'full',
+  'POST /v2/*': 'full',
+  'PATCH /v2/*': 'full',
+  'PUT /v2/*': 'full',
+  'DELETE /v2/*': 'full',
   'GET /version': 'read',
   'GET /volumes': 'read',
   'GET /volumes/:id': 'read',

@@ -44,14 +44,17 @@ const handlers: Readonly<Record<string, (asked: Asked) => Promise<Answer>>> = {
 };
 
 /** Names contain slashes, and may contain these words: only the end of a path says what it is. */
-const pathPattern = /^(.{1,300})\/(blobs\/uploads|blobs|manifests)\/([^/]*)$/;
+const pathPattern = /^(.{1,300})\/(blobs\/uploads|blobs|manifests)\/([^/]*)$/s;
 const json = { 'content-type': 'application/json' };
 
 export function registryRoutes(app: FastifyInstance, context: ApiContext): void {
   const common = { ...context.respond.common, 'docker-distribution-api-version': 'registry/2.0' };
   const send = (reply: FastifyReply, { status, headers, body }: Answer) => {
     // Closing a connection with unread bytes resets it, and the client would miss the reason.
-    reply.request.raw.resume();
+    reply.request.raw
+      .unpipe()
+      .on('data', () => {})
+      .resume();
     return reply
       .code(status)
       .headers({ ...common, ...headers })
@@ -125,11 +128,13 @@ async function continueUpload(asked: Asked): Promise<Answer> {
 async function receive(asked: Asked): Promise<Answer> {
   const { images, request, repository, reference: id } = asked;
   const digest = param(request, 'digest');
+  const body = bodyOf(request.raw);
   try {
-    await images.appendUpload(id, bodyOf(request.raw));
+    await images.appendUpload(id, body);
     if (request.method === 'PATCH') return uploadState(202, asked);
     await images.commitUpload(id, digest);
   } catch (error) {
+    void body.return(undefined);
     // Clients begin again, so a failed upload would only keep its place and its bytes for an hour.
     if (!isKind(error, 'conflict')) await images.abortUpload(id).catch(() => {});
     throw error;
@@ -180,7 +185,6 @@ async function* bodyOf(raw: IncomingMessage): AsyncGenerator<Buffer> {
     throw invalid(`cannot read the request's body: ${messageOf(error)}`);
   } finally {
     unwatch();
-    raw.unpipe();
   }
 }
 
