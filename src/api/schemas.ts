@@ -100,6 +100,7 @@ type CaConfigBody = Partial<ClusterSpec['CAConfig']> & {
 export type PartialClusterSpec = ClusterChanges & { readonly CAConfig?: CaConfigBody };
 
 export const planBody = object<PlanRequest>({
+  removedServices: list(string),
   networks: list(networkSpec),
   secrets: list(secretSpec),
   configs: list(configSpec),

@@ -176,7 +176,8 @@ describe('--dry-run', () => {
     ]);
     expect(code).toBe(1);
     expect(stdout).toMatchInlineSnapshot(`
-      "Dry run, nothing was changed. Tasks: 7 new, 1 replaced, 1 kept, 0 removed
+      "image: x -> y:latest
+      Dry run, nothing was changed. Tasks: 7 new, 1 replaced, 1 kept, 0 removed
       TASK      NODE
       web.1     nowhere: no suitable node
       and 7 more

@@ -290,6 +290,12 @@ export const nouns: readonly Noun[] = [
         examples: ['tscluster stack deploy -c compose.yaml shop'],
         load: () => import('./stack/deploy.ts'),
       },
+      {
+        name: 'diff',
+        summary: 'Show what a deploy would change',
+        examples: ['tscluster stack diff -c compose.yaml shop'],
+        load: () => import('./stack/diff.ts'),
+      },
       { name: 'ls', aliases: list, summary: 'List stacks', load: () => import('./stack/ls.ts') },
       { name: 'ps', summary: 'List the tasks in the stack', load: () => import('./stack/ps.ts') },
       {
@@ -298,6 +304,7 @@ export const nouns: readonly Noun[] = [
         summary: 'Remove one or more stacks',
         load: () => import('./stack/rm.ts'),
       },
+      { name: 'rollback', summary: 'Undo the last deploy of a stack', load: () => import('./stack/rollback.ts') },
       { name: 'services', summary: 'List the services in the stack', load: () => import('./stack/services.ts') },
     ],
   },

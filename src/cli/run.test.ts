@@ -223,10 +223,11 @@ describe('changes', () => {
       { Revision: 11, Since: at, Spec: { ...Spec, Mode: { Global: {} } } },
     ]);
     expect((await daemon.run(['service', 'history', '-q', 'web'])).stdout).toBe('12\n11\n');
+    daemon.on('GET', '/networks', () => []);
     const { stdout } = await daemon.run(['service', 'history', 'web']);
     expect(stdout.split('\n').map((line) => line.replace(/ {2,}/g, '|'))).toEqual([
-      'REVISION|SINCE|IMAGE|REPLICAS|CURRENT',
-      '12|About a minute ago|nginx:1|3|*',
+      'REVISION|SINCE|IMAGE|REPLICAS|CURRENT|BY|OUTCOME|CHANGES',
+      '12|About a minute ago|nginx:1|3|*|deploy.mode: global -> replicated; deploy.replicas: (none) -> 3',
       '11|About a minute ago|nginx:1|global|',
       '',
     ]);
@@ -280,7 +281,7 @@ describe('changes', () => {
     );
   });
 
-  test('waiting ends with an error when the update pauses, and on Ctrl-C without one', async () => {
+  test('waiting ends with an error when the update pauses, and on Ctrl-C with its own code', async () => {
     daemon.on('POST', /\/update$/, () => ({ Warnings: null }));
     daemon.on('GET', '/tasks', () => []);
     const interrupted = await daemon.run(['service', 'scale', 'web=3'], {
@@ -289,7 +290,7 @@ describe('changes', () => {
         return () => clearImmediate(timer);
       },
     });
-    expect(interrupted.code).toBe(0);
+    expect(interrupted.code).toBe(130);
     expect(interrupted.stderr).toContain('Operation continuing in background.');
     daemon.on('GET', /^\/services\/web$/, () =>
       service('web', undefined, { UpdateStatus: { State: 'paused', Message: 'task x failed' } }),
@@ -570,6 +571,8 @@ secrets:
   pw: {file: ./pw.txt}
 `;
 
+  beforeEach(() => void daemon.on('GET', /^\/(secrets|configs)$/, () => []));
+
   test('deploy creates networks and secrets first, then services that refer to them', async () => {
     writeFileSync(join(daemon.dir, 'stack.yml'), file);
     writeFileSync(join(daemon.dir, 'pw.txt'), 'hush');
@@ -578,13 +581,20 @@ secrets:
       .on('POST', '/networks/create', () => ({ status: 201, body: { Id: 'net' } }))
       .on('GET', '/services', () => [])
       .on('POST', '/tscluster/plan/check', () => ({}))
-      .on('GET', '/secrets', () => [{ ...head('sec'), Spec: { Name: 'app_pw' } }])
+      .on('GET', '/secrets', () =>
+        daemon
+          .posts()
+          .filter(({ path }) => path === '/secrets/create')
+          .map(() => ({ ...head('sec'), Spec: { Name: 'app_pw' } })),
+      )
       .on('POST', '/secrets/create', () => ({ status: 201, body: { ID: 'sec' } }))
       .on('POST', '/services/create', () => ({ status: 201, body: { ID: 'svc' } }));
     const result = await daemon.run(['stack', 'deploy', '-d', '--resolve-image', 'never', '-c', 'stack.yml', 'app']);
-    const stdout = 'Creating network app_default\nCreating secret app_pw\nCreating service app_web\n';
+    const summary =
+      '+ network app_default: new\n+ secret app_pw: new\n+ service app_web: new\n3 new, 0 changed, 0 removed, 0 unchanged\n';
+    const stdout = `${summary}Creating network app_default\nCreating secret app_pw\nCreating service app_web\n`;
     expect(result).toEqual({ code: 0, stdout, stderr: '' });
-    const [check, network, secret, created] = daemon.posts();
+    const [, check, network, secret, created] = daemon.posts();
     expect(check?.body).toMatchObject({
       networks: [{ Name: 'app_default' }],
       secrets: [{ Name: 'app_pw' }],
@@ -607,7 +617,10 @@ secrets:
     writeFileSync(join(daemon.dir, 'stack.yml'), 'services: {web: {image: nginx}}');
     const old = { ...service('app_old'), ID: id('o') };
     daemon
-      .on('GET', '/networks', () => [{ Id: 'net', Name: 'app_default' }])
+      .on('GET', '/networks', () => [
+        { Id: 'net', Name: 'app_default', Labels: { 'com.docker.stack.namespace': 'app' } },
+      ])
+      .on('GET', '/services/app_web', () => service('app_web'))
       .on('GET', '/services', () => [service('app_web'), old])
       .on('POST', '/tscluster/plan/check', () => ({}))
       .on('DELETE', /^\/services\//, () => ({}))
@@ -615,7 +628,7 @@ secrets:
     const result = await daemon.run([
       'stack',
       'deploy',
-      '-d',
+      '-dq',
       '--prune',
       '--resolve-image',
       'never',
@@ -637,10 +650,11 @@ secrets:
       .on('GET', '/services', () => [])
       .on('POST', '/tscluster/plan/check', () => ({}))
       .on('POST', '/networks/create', () => fail(400, 'invalid subnet'));
-    expect(await daemon.run(['stack', 'deploy', '-d', '--resolve-image', 'never', '-c', 'stack.yml', 'app'])).toEqual({
+    expect(await daemon.run(['stack', 'deploy', '-dq', '--resolve-image', 'never', '-c', 'stack.yml', 'app'])).toEqual({
       code: 1,
       stdout: 'Creating network app_n\n',
-      stderr: 'failed to create network app_n: Error response from daemon: invalid subnet\n',
+      stderr:
+        'failed to create network app_n: Error response from daemon: invalid subnet\nThe steps before this one are done. The same command again does the rest.\n',
     });
   });
 

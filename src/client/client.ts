@@ -5,7 +5,7 @@
  */
 
 import type { ApiEvent, ApiInfo, ApiVersion } from '../model/messages/api-types.ts';
-import type { PlanRequest } from '../model/messages/control.ts';
+import type { PlanRequest, PlanResult } from '../model/messages/control.ts';
 import type { DoctorReport } from '../model/messages/doctor.ts';
 import type { ClusterUsage } from '../model/messages/usage.ts';
 import { AccessClient } from './access.ts';
@@ -115,8 +115,8 @@ export class Client {
   }
 
   /** Checks a whole stack. Throws the first error that deploying it would cause. Writes nothing. */
-  async checkPlan(plan: PlanRequest): Promise<void> {
-    await this.#http.json('POST', '/tscluster/plan/check', { body: plan });
+  checkPlan(plan: PlanRequest): Promise<PlanResult> {
+    return this.#http.json('POST', '/tscluster/plan/check', { body: plan });
   }
 
   /** Events of nodes, services and tasks. It misses none that happens after `onOpen`. */

@@ -1,5 +1,6 @@
 import type { ApiRevision, ApiService } from '../model/messages/api-types.ts';
 import type { Forecast, ServiceExplanation } from '../model/messages/explain.ts';
+import type { DeployStep } from '../model/service.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { Verb } from '../model/stopped.ts';
 import { authHeader, enc, type Filters, list } from './request.ts';
@@ -9,6 +10,7 @@ export interface ServiceUpdateOptions {
   readonly version: number;
   readonly rollback?: boolean;
   readonly registryAuth?: string;
+  readonly step?: DeployStep;
 }
 
 export class ServicesClient {
@@ -28,8 +30,16 @@ export class ServicesClient {
     });
   }
 
-  create(spec: ServiceSpec, registryAuth?: string): Promise<{ ID: string; Warnings?: string[] | null }> {
-    return this.#http.json('POST', '/services/create', { body: spec, ...authHeader(registryAuth) });
+  create(
+    spec: ServiceSpec,
+    registryAuth?: string,
+    step?: DeployStep,
+  ): Promise<{ ID: string; Warnings?: string[] | null }> {
+    return this.#http.json('POST', '/services/create', {
+      query: { step: step && JSON.stringify(step) },
+      body: spec,
+      ...authHeader(registryAuth),
+    });
   }
 
   update(id: string, spec: ServiceSpec, options: ServiceUpdateOptions): Promise<{ Warnings?: string[] | null }> {
@@ -37,6 +47,7 @@ export class ServicesClient {
       version: options.version,
       registryAuthFrom: 'spec',
       rollback: options.rollback === true ? 'previous' : undefined,
+      step: options.step && JSON.stringify(options.step),
     };
     return this.#http.json('POST', `/services/${enc(id)}/update`, {
       query,
@@ -61,7 +72,7 @@ export class ServicesClient {
 
   rollback(
     id: string,
-    options: { readonly version: number; readonly to: number },
+    options: { readonly version: number; readonly to: number; readonly deploy?: number },
   ): Promise<{ Warnings?: string[] | null }> {
     return this.#http.json('POST', `/tscluster/services/${enc(id)}/rollback`, { query: { ...options } });
   }

@@ -1,5 +1,9 @@
 /** Earlier specs of services, for `service history` and `service rollback`. */
-import type { Revision } from './objects.ts';
+import { sameSpec } from './equal.ts';
+import type { Revision, Service } from './objects.ts';
+import type { Deployed } from './service.ts';
+import type { ServiceMode, ServiceSpec } from './spec.ts';
+import { isPaused, isUpdating } from './update.ts';
 import type { ClusterView } from './view.ts';
 
 /** Earlier specs kept per service. */
@@ -15,4 +19,35 @@ export function revisionsOf(view: ClusterView, serviceId: string): readonly Revi
 
 export function revisionId(serviceId: string, number: number | ''): string {
   return `${serviceId}.${number}`;
+}
+
+export function currentRevision(service: Service): Omit<Revision, 'meta'> {
+  const { id, spec, author, revision: number = 1 } = service;
+  return {
+    id: revisionId(id, number),
+    serviceId: id,
+    number,
+    spec,
+    since: service.revisedAt ?? service.meta.createdAt,
+    outcome: isPaused(service) ? 'paused' : isUpdating(service) ? 'updating' : 'applied',
+    ...(author?.revision === number && { by: author.name }),
+    ...(service.rollbackRevision === number && { isRollback: true }),
+  };
+}
+
+/** A network that was removed appears by its name, which a new network may have taken. */
+export function withPresentNetworks(view: ClusterView, serviceId: string, spec: ServiceSpec): ServiceSpec {
+  const names = new Map(revisionsOf(view, serviceId).flatMap(({ networks = {} }) => Object.entries(networks)));
+  const Networks = spec.TaskTemplate.Networks?.map((use) => {
+    const name = view.get('network', use.Target) === undefined ? names.get(use.Target) : undefined;
+    return name === undefined ? use : { ...use, Target: view.networkByName(name)?.id ?? name };
+  });
+  return Networks === undefined ? spec : { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks } };
+}
+
+/** The size to which the rollback of a deploy returns: it undoes only that deploy's scaling. */
+export function modeBefore(deployed: Deployed | undefined, present: ServiceMode): ServiceMode {
+  return deployed?.Before === undefined || sameSpec(deployed.Before.Mode, deployed.After.Mode)
+    ? present
+    : deployed.Before.Mode;
 }

@@ -1,5 +1,5 @@
 /** A service with its endpoint, the progress of its updates, and its earlier specs. */
-import type { PortConfig, ServiceSpec } from './spec.ts';
+import type { PortConfig, ServiceMode, ServiceSpec } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
 
 export interface Service extends StoreObject {
@@ -13,6 +13,10 @@ export interface Service extends StoreObject {
   readonly revisedAt?: number;
   /** The last revision that a rollback made. */
   readonly rollbackRevision?: number;
+  /** Who made a revision. It may be an earlier one: managers make revisions too. */
+  readonly author?: { readonly revision: number; readonly name: string };
+  /** The last `stack deploy` that changed it. */
+  readonly deployed?: Deployed;
   /** The progress of the running update. */
   readonly updateProgress?: UpdateProgress;
   /**
@@ -36,6 +40,28 @@ export interface Service extends StoreObject {
   readonly stopped?: true;
   /** The `specVersion` that the last `service start` began. Earlier tasks have no successor. */
   readonly startVersion?: number;
+}
+
+export const removedNamesMax = 20;
+
+/** One write of a `stack deploy`, as the client describes it. */
+export interface DeployStep {
+  /** Counts the deploys of the stack. */
+  readonly Number: number;
+  readonly Step: number;
+  /** The service of the next step. Empty: this is the last. */
+  readonly Next: string;
+  /** The services that the deploy removed, up to `removedNamesMax`. */
+  readonly Removed: readonly string[];
+}
+
+export interface Deployed extends DeployStep {
+  /** Ms since the epoch. */
+  readonly At: number;
+  /** With the mode, because scaling makes no revision. */
+  readonly After: { readonly Revision: number; readonly Mode: ServiceMode };
+  /** Absent: the deploy created the service. */
+  readonly Before?: Deployed['After'];
 }
 
 export interface ServiceEndpoint {
@@ -89,6 +115,12 @@ export interface Revision extends StoreObject {
   readonly spec: ServiceSpec;
   /** When it became the service's spec, ms since the epoch. */
   readonly since: number;
+  readonly by?: string;
+  readonly isRollback?: true;
+  /** How far its update had come when it was replaced. */
+  readonly outcome?: 'applied' | 'updating' | 'overtaken' | 'paused' | 'rolled back';
+  /** The names of its networks by id, because they may be removed. */
+  readonly networks?: Readonly<Record<string, string>>;
 }
 
 export interface UpdateStatus {

@@ -84,7 +84,11 @@ export function respecced(
     ...defined({ registryAuth }),
   };
   const goesOn = same && (isUpdating(service) || (isPaused(service) && isMereScaling(service.spec, spec)));
-  if (!goesOn) return { ...next, ...previousOf(service) };
+  // The same spec again, as from a repeated deploy, must not become the one to roll back to.
+  const previous = sameService(service.spec, spec)
+    ? defined({ previousSpec, previousRegistryAuth })
+    : previousOf(service);
+  if (!goesOn) return { ...next, ...previous };
   return {
     ...next,
     ...defined({ previousRegistryAuth, updateStatus, updateProgress }),

@@ -37,10 +37,15 @@ export interface Proposal extends Pick<Task, 'encrypted'> {
   readonly now: number;
 }
 
-export function forecast(view: ClusterView, proposal: Proposal): Forecast {
+/** `index` keeps the forecast tasks, so that a later forecast finds their room taken. */
+export function forecast(
+  view: ClusterView,
+  proposal: Proposal,
+  index = ClusterIndex.of(view.list('node'), view.list('task'), proposal.now),
+): Forecast {
   const world = {
     view,
-    index: ClusterIndex.of(view.list('node'), view.list('task'), proposal.now),
+    index,
     now: proposal.now,
     spec: proposal.spec,
     isExplained: false,
@@ -194,7 +199,7 @@ interface Where {
 /** A task that would be created. */
 function draft({ spec, service, now, encrypted }: Proposal, { slot = 0, nodeId = '', old }: Where): Task {
   return {
-    id: `${nodeId}/${slot}`,
+    id: `${service?.id ?? ''}${nodeId}/${slot}`,
     meta: { version: 0, createdAt: now, updatedAt: now },
     serviceId: service?.id ?? '',
     slot,

@@ -9,7 +9,7 @@ const planBytesMax = 12 * 1024 * 1024;
 /** Our CLI checks a stack before it deploys. Docker's clients send one request after the other. */
 export function planRoutes(app: FastifyInstance, context: ApiContext): void {
   app.post('/tscluster/plan/check', { bodyLimit: planBytesMax }, async (request, reply) => {
-    await manager(context).call('plan.check', decodeBody(request.body, planBody));
-    return context.respond.empty(reply);
+    const result = await manager(context).call('plan.check', decodeBody(request.body, planBody));
+    return context.respond.json(reply, result);
   });
 }

@@ -1,6 +1,6 @@
 /** Services as Docker shows them. A client can post a spec back without changing the service. */
 
-import { defined } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import {
   defaultRestartPolicy,
   defaultStopGrace,
@@ -32,7 +32,7 @@ export function convertService(service: Service, ingressPool: string) {
       Stopped: service.stopped,
       JobStatus: jobStatus && convertJobStatus(jobStatus),
     }),
-    ...(service.endpointError === undefined ? {} : { TsCluster: { EndpointError: service.endpointError } }),
+    ...nonEmpty({ TsCluster: defined({ EndpointError: service.endpointError, Deployed: service.deployed }) }),
   };
 }
 

@@ -1,12 +1,12 @@
 /** Extension: earlier specs of a service, and the rollback to any of them. */
 
-import type { FastifyInstance, FastifyRequest } from 'fastify';
+import type { FastifyInstance } from 'fastify';
+import { defined } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { ApiRevision } from '../../model/messages/api-types.ts';
 import type { Service } from '../../model/objects.ts';
-import { revisionsOf } from '../../model/revisions.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
+import { currentRevision, revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { controlOf } from '../access/rights.ts';
 import { time } from '../common.ts';
@@ -26,26 +26,27 @@ export function serviceHistoryRoutes(app: FastifyInstance, context: ApiContext):
   app.post('/tscluster/services/:id/rollback', async (request, reply) => {
     const control = controlOf(context, request);
     const version = versionParam(request, 'service');
-    const { warnings } = await control.call('service.rollback', { id: pathId(request), version, to: target(request) });
+    const deploy = param(request, 'deploy');
+    const target = {
+      to: count(param(request, 'to'), 'revision'),
+      ...(deploy !== '' && { deploy: count(deploy, 'deploy') }),
+    };
+    const { warnings } = await control.call('service.rollback', { id: pathId(request), version, ...target });
     return respond.json(reply, { Warnings: warnings.length > 0 ? warnings : null });
   });
 }
 
 /** The current spec, then earlier ones, newest first. */
-function history(view: ClusterView, service: Service) {
-  const earlier = [...revisionsOf(view, service.id)].reverse();
-  return [
-    revision({ number: service.revision ?? 1, since: service.revisedAt ?? service.meta.createdAt, spec: service.spec }),
-    ...earlier.map(revision),
-  ];
+function history(view: ClusterView, service: Service): readonly ApiRevision[] {
+  return [currentRevision(service), ...revisionsOf(view, service.id).toReversed()].map((revision) => ({
+    Revision: revision.number,
+    Since: time(revision.since),
+    Spec: convertServiceSpec(maskServiceSpec(withPresentNetworks(view, service.id, revision.spec))),
+    ...defined({ By: revision.by, Outcome: revision.outcome, IsRollback: revision.isRollback }),
+  }));
 }
 
-function revision({ number, since, spec }: { number: number; since: number; spec: ServiceSpec }): ApiRevision {
-  return { Revision: number, Since: time(since), Spec: convertServiceSpec(maskServiceSpec(spec)) };
-}
-
-function target(request: FastifyRequest): number {
-  const text = param(request, 'to');
-  if (!/^[1-9]\d{0,14}$/.test(text)) throw invalid(`invalid revision '${text}'`);
+function count(text: string, what: string): number {
+  if (!/^[1-9]\d{0,14}$/.test(text)) throw invalid(`invalid ${what} '${text}'`);
   return Number(text);
 }

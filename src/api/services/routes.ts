@@ -18,6 +18,7 @@ import { maskService } from '../passwords.ts';
 import { flag, param, pathId, versionParam } from '../query.ts';
 import { serviceSpec } from '../schemas.ts';
 import { convertService, convertServiceWithDefaults, modeName, serviceStatus } from './convert.ts';
+import { deployStep } from './deploy-step.ts';
 
 const filterKeys = new Set(['id', 'name', 'label', 'mode', 'runtime']);
 const serviceJson = memoJson(convertService);
@@ -50,7 +51,11 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
     const spec = decodeBody(request.body, serviceSpec);
     checkLeases(context, spec);
     failedLookups.take(spec.TaskTemplate.ContainerSpec.Image);
-    const { id, warnings } = await control.call('service.create', { spec, ...credentials(request) });
+    const { id, warnings } = await control.call('service.create', {
+      spec,
+      ...credentials(request),
+      ...deployStep(request),
+    });
     return respond.json(reply, { ID: id, Warnings: warnings.length > 0 ? warnings : null }, 201);
   });
 
@@ -73,6 +78,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
       spec: kept ?? spec,
       rollback,
       ...auth,
+      ...deployStep(request),
     });
     const warnings = [
       ...answer.warnings,

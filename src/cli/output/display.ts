@@ -25,18 +25,20 @@ export class Display {
   }
 
   /** Each line has a stable name, by which changes are detected. */
-  show(lines: readonly (readonly [name: string, text: string])[]): void {
+  show(lines: readonly (readonly [name: string, text: string])[], hasHeader = true): void {
     if (this.#quiet) return;
     const changed = lines.filter(([name, text]) => this.#last.get(name) !== text);
     if (changed.length === 0 && lines.length === this.#last.size) return;
     this.#last = new Map(lines);
     if (this.#redraws) this.#redraw(lines.map(([, text]) => text));
-    else for (const [, text] of changed[0] === lines[0] ? lines : changed) this.#ctx.stderr.write(`${text}\n`);
+    else
+      for (const [, text] of hasHeader && changed[0] === lines[0] ? lines : changed)
+        this.#ctx.stderr.write(`${text}\n`);
   }
 
   #redraw(lines: readonly string[]): void {
     const up = this.#drawn === 0 ? '' : `\u001B[${this.#drawn}A\u001B[J`;
-    this.#ctx.stderr.write(Buffer.from(`${up}${lines.map(printableText).join('\n')}\n`));
+    this.#ctx.stderr.write(Buffer.from(`${up}${lines.map((line) => `${printableText(line)}\n`).join('')}`));
     this.#drawn = lines.length;
   }
 }

@@ -5,6 +5,7 @@
 
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
 import { isJobSpec } from '../../model/job.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { isOneShot, serviceProgress } from '../../tasks/progress.ts';
 import { currentTask, isGlobal, type Slot, slotOf, slotsOf } from '../../tasks/slot.ts';
@@ -24,21 +25,38 @@ export interface Progress {
   readonly slots: readonly SlotProgress[];
   readonly converged: boolean;
   readonly job: boolean;
+  /** The slots that are as they should be. */
+  readonly done: number;
+  readonly taskIds: readonly string[];
+  /** One of the tasks has a node. */
+  readonly hasBegun: boolean;
+  /** A task that is to complete runs. */
+  readonly isWorking: boolean;
+  /** A slot has failed, and gets no further task. */
+  readonly isGivenUp: boolean;
 }
 
 /** The current task of a slot. */
 interface Current extends TaskFacts {
+  readonly id: string;
   readonly text: string;
 }
 
 const slotsShownMax = 20;
 const errorWidth = 75;
 
-export function progressOf(service: ApiService, tasks: readonly ApiTask[], nodes: readonly ApiNode[]): Progress {
+/** `mustComplete`: a service that runs once counts as a job. */
+export function progressOf(
+  service: ApiService,
+  tasks: readonly ApiTask[],
+  nodes: readonly ApiNode[],
+  mustComplete = false,
+): Progress {
   const { Spec, JobStatus, UpdateStatus } = service;
   const job = isJobSpec(Spec);
   const isOfThisRun = (task: ApiTask) => (task.JobIteration?.Index ?? 0) === (JobStatus?.JobIteration?.Index ?? 0);
-  const current = currentTasks(tasks.filter(isOfThisRun), nodes).filter(
+  const last = currentTasks(tasks.filter(isOfThisRun), nodes);
+  const current = last.filter(
     (task) => job || isWanted(task) || (isOneShot(Spec) && task.status.state === TaskState.complete),
   );
   const completed = job || isOneShot(Spec) ? count(current, TaskState.complete) : 0;
@@ -49,7 +67,30 @@ export function progressOf(service: ApiService, tasks: readonly ApiTask[], nodes
   const header = job
     ? `job progress: ${done} out of ${total} complete`
     : `overall progress: ${isEmpty ? 'waiting for new tasks' : `${action}${done} out of ${total} tasks`}`;
-  return { header, slots: show(current, total, job ? 0 : 1), converged: done === total && !isEmpty, job };
+  const ends = job || (mustComplete && isOneShot(Spec));
+  const isWorking = ends && running > 0;
+  const isGivenUp =
+    mayGiveUp(Spec) && (isGlobal({ spec: Spec }) || current.length < total || job) && last.some(hasFailed);
+  return {
+    header,
+    slots: show(current, total, job ? 0 : 1),
+    converged: done === total && !isEmpty && !isWorking && !isGivenUp,
+    job: ends,
+    done,
+    taskIds: current.map(({ id }) => id).sort(),
+    hasBegun: current.some(({ status }) => status.state >= TaskState.assigned),
+    isWorking,
+    isGivenUp,
+  };
+}
+
+export function mayGiveUp({ TaskTemplate: { RestartPolicy: policy } }: ServiceSpec): boolean {
+  return policy?.Condition === 'none' || (policy?.MaxAttempts ?? 0) > 0;
+}
+
+/** A successor is written together with the `shutdown` of the task that it follows. */
+function hasFailed({ desired, status: { state } }: Current): boolean {
+  return desired === TaskState.shutdown && (state === TaskState.failed || state === TaskState.rejected);
 }
 
 /** Tasks on lost nodes do not count. */
@@ -57,7 +98,7 @@ function currentTasks(tasks: readonly ApiTask[], nodes: readonly ApiNode[]): rea
   const known = new Map(nodes.map((node) => [node.ID, readNode(node)]));
   const nodeOf = (id: string) => known.get(id);
   const present = tasks
-    .map((task) => ({ ...readTask(task), text: slotText(task) }))
+    .map((task) => ({ ...readTask(task), id: task.ID, text: slotText(task) }))
     .filter((task) => !isLost(task, nodeOf(task.nodeId)));
   return slotsOf(present, nodeOf).flatMap((slot) => currentTask(slot.tasks) ?? []);
 }

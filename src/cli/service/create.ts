@@ -21,7 +21,7 @@ import {
   parsePreference,
   parseUlimit,
 } from './parse-values.ts';
-import { waitForService } from './progress.ts';
+import { waitForServices } from './progress.ts';
 import { resolveConfigs, resolveNetworks, resolveSecrets } from './references.ts';
 import { registryAuth } from './registry-auth.ts';
 
@@ -71,7 +71,7 @@ async function createService(
   const { ID, Warnings } = await client.services.create(spec, auth);
   for (const warning of Warnings ?? []) ctx.stderr.write(`${warning}\n`);
   ctx.stdout.write(`${ID}\n`);
-  if (flags.detach !== true) await waitForService(ctx, ID, { quiet: flags.quiet === true });
+  if (flags.detach !== true) await waitForServices(ctx, [ID], flags);
 }
 
 async function withReferences(ctx: Context, spec: ServiceSpec, flags: CreateFlags): Promise<ServiceSpec> {

@@ -3,6 +3,7 @@
 import type { Command } from 'commander';
 import { bytes, collect, cpus, duration, integer, ratio, uint } from '../options.ts';
 import { addLabelFlags } from './label-flags.ts';
+import { addTimeoutOption } from './progress.ts';
 
 export interface CommonFlags {
   readonly capAdd?: string[];
@@ -32,6 +33,7 @@ export interface CommonFlags {
   readonly maxConcurrent?: number;
   readonly oomScoreAdj?: number;
   readonly quiet?: boolean;
+  readonly timeout?: number;
   readonly readOnly?: boolean;
   readonly replicas?: number;
   readonly replicasMaxPerNode?: number;
@@ -65,6 +67,7 @@ export interface CommonFlags {
 }
 
 export function addCommonFlags(command: Command): void {
+  addTimeoutOption(command);
   addContainerFlags(command);
   addLabelFlags(command);
   addPolicyFlags(command);

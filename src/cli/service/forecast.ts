@@ -1,5 +1,9 @@
+import { printable } from '../../lib/text.ts';
 import type { Forecast } from '../../model/messages/explain.ts';
-import type { Context } from '../context.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { changeText, diffSpecs } from '../../model/spec-diff.ts';
+import { networkNames } from '../../stack/operations.ts';
+import type { Context, Output } from '../context.ts';
 import { forecastText } from '../output/explain.ts';
 
 /** Prints a forecast. The exit code is 1 when a task would find no node. */
@@ -10,4 +14,16 @@ export function showForecast(
   for (const warning of Warnings ?? []) ctx.stderr.write(`${warning}\n`);
   ctx.stdout.write(forecastText(forecast));
   if (forecast.Created.some((task) => task.NodeID === '')) ctx.fail(1);
+}
+
+export async function printChanges(
+  ctx: Context,
+  output: Output,
+  before: ServiceSpec,
+  after: ServiceSpec,
+): Promise<void> {
+  const hasNetworks = [before, after].some(({ TaskTemplate }) => TaskTemplate.Networks !== undefined);
+  const networks = hasNetworks ? await (await ctx.client()).networks.list() : [];
+  for (const change of diffSpecs(before, after, networkNames(networks)))
+    output.write(`${printable(changeText(change))}\n`);
 }

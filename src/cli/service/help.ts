@@ -2,7 +2,10 @@
 import type { Command, Option } from 'commander';
 
 const groups: readonly (readonly [heading: string, flags: RegExp])[] = [
-  ['Service', /^--(name|mode|replicas|label|max-concurrent|image|args|force|rollback$|dry-run|detach|quiet)\b(?!-max)/],
+  [
+    'Service',
+    /^--(name|mode|replicas|label|max-concurrent|image|args|force|rollback$|dry-run|detach|quiet|timeout)\b(?!-max)/,
+  ],
   ['Network', /^--(network|publish|route|endpoint-mode|dns|host(?!name)|drain-delay)/],
   ['Files and storage', /^--(config|secret|mount|read-only|exclusive)/],
   ['Placement and resources', /^--(constraint|placement|replicas-max|limit|reserve|generic|failover-delay)/],

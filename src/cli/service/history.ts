@@ -2,6 +2,8 @@ import type { Command } from 'commander';
 import type { ApiRevision } from '../../client/index.ts';
 import { jobSizeOf, replicasOf } from '../../model/defaults.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
+import { changeText, diffSpecs } from '../../model/spec-diff.ts';
+import { networkNames } from '../../stack/operations.ts';
 import type { Context } from '../context.ts';
 import { formatHelp } from '../options.ts';
 import { type Column, printList } from '../output/table.ts';
@@ -10,6 +12,8 @@ import { ago } from '../output/time.ts';
 
 interface Row extends ApiRevision {
   readonly isCurrent: boolean;
+  /** Since the revision before it. */
+  readonly changes: readonly string[];
 }
 
 export function define(command: Command, ctx: Context): void {
@@ -28,7 +32,11 @@ async function list(ctx: Context, name: string, { format, quiet }: { format?: st
     for (const { Revision } of revisions) ctx.stdout.write(`${Revision}\n`);
     return;
   }
-  const rows = revisions.map((revision, at): Row => ({ ...revision, isCurrent: at === 0 }));
+  const networks = networkNames(await client.networks.list());
+  const rows = revisions.map((revision, at): Row => {
+    const changes = diffSpecs((revisions[at + 1] ?? revision).Spec, revision.Spec, networks);
+    return { ...revision, isCurrent: at === 0, changes: changes.map(changeText) };
+  });
   printList(ctx, columns(ctx.clock.now()), rows, { format });
 }
 
@@ -39,6 +47,9 @@ function columns(now: number): readonly Column<Row>[] {
     column('Image', 'IMAGE', (row) => imageWithoutDigest(row.Spec.TaskTemplate.ContainerSpec.Image)),
     column('Replicas', 'REPLICAS', (row) => replicasText(row.Spec)),
     column('Current', 'CURRENT', (row) => (row.isCurrent ? '*' : '')),
+    column('By', 'BY', (row) => row.By ?? ''),
+    column('Outcome', 'OUTCOME', (row) => `${row.IsRollback ? 'rollback, ' : ''}${row.Outcome ?? ''}`),
+    column('Changes', 'CHANGES', (row) => row.changes.join('; ')),
   ];
 }
 

@@ -1,93 +1,128 @@
 /**
- * Waits until a service is in its desired state, and stays there for the monitor period. Docker's
- * API has no events for task states, so it reads them every 200 ms, like Docker's client, and at
- * once after an event of the service.
+ * Waits for the outcome of changes to services. It reads their tasks every 200 ms, like Docker's
+ * client, and at once after an event of a service.
  */
+
+import type { Command } from 'commander';
 import { ConnectionError } from '../../client/errors.ts';
 import type { ApiService, Client } from '../../client/index.ts';
 import type { Cancel, Clock } from '../../lib/clock.ts';
 import { isKind } from '../../lib/errors.ts';
 import { Signal } from '../../lib/signal.ts';
 import { formatDuration } from '../../model/values/duration.ts';
+import { migrationsOf } from '../../tasks/migration.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
-import { CliError } from '../failure.ts';
+import { CliError, exitCodes } from '../failure.ts';
+import { duration } from '../options.ts';
 import { Display } from '../output/display.ts';
-import { type Progress, progressOf } from './converge.ts';
+import { aftermath } from './aftermath.ts';
+import { Outcome, type Target } from './outcome.ts';
 
 const pollMs = 200;
-const defaultMonitorNanos = 5_000_000_000;
 
 export interface WaitOptions {
-  readonly quiet: boolean;
-  /**
-   * The update was paused before, so a paused state is no failure, and tasks of any version count.
-   */
-  readonly paused?: boolean;
+  readonly quiet?: boolean | undefined;
+  /** Nanoseconds for the whole wait; 0: no limit. Absent: each service's progress deadline. */
+  readonly timeout?: number | undefined;
+  /** Each line names its service. Absent: if there are several. */
+  readonly named?: boolean;
 }
 
-type Outcome = 'done' | 'interrupted';
-
-export async function waitForService(ctx: Context, ref: string, options: WaitOptions): Promise<Outcome> {
-  const waker = new Waker(ctx, await ctx.client());
-  const display = new Display(ctx, options.quiet);
-  try {
-    return await watch(ctx, ref, { waker, display, paused: options.paused === true });
-  } finally {
-    waker.stop();
-  }
+export function addTimeoutOption(command: Command): void {
+  command.option(
+    '--timeout <duration>',
+    'Fail after waiting this long (default: the progress deadline without progress, 0 = no limit)',
+    duration,
+  );
 }
 
-interface Watch {
-  readonly waker: Waker;
-  readonly display: Display;
-  readonly paused: boolean;
-}
-
-async function watch(ctx: Context, ref: string, { waker, display, paused }: Watch): Promise<Outcome> {
+/** Waits for all together. False: not all of them run; the exit code is set, the reason printed. */
+export async function waitForServices(
+  ctx: Context,
+  targets: readonly (string | Target)[],
+  options: WaitOptions,
+): Promise<boolean> {
   const client = await ctx.client();
-  let convergedAt: number | undefined;
-  let rollbackSaid = false;
+  const all: Outcome[] = [];
+  for (const target of targets) {
+    all.push(new Outcome(typeof target === 'string' ? { ref: target } : target, all, options.timeout === undefined));
+  }
+  const named = options.named ?? all.length > 1;
+  const waker = new Waker(ctx, client);
+  await watch(ctx, all, waker, { ...options, named }).finally(() => waker.stop());
+  // Dependencies come first in a stack. The cause of the other failures belongs in the last lines.
+  for (const { verdict, name, service } of all.toReversed()) {
+    if (typeof verdict !== 'object') continue;
+    ctx.fail(exitCodes.failure);
+    ctx.stderr.write(`${named ? `${name}: ` : ''}Error: ${verdict.failure}\n`);
+    // The verdict stands, also if the service or the managers are gone by now.
+    const lines = service === undefined ? [] : await aftermath(client, service).catch(() => []);
+    for (const line of lines) ctx.stderr.write(`${line}\n`);
+  }
+  return all.every(({ verdict }) => verdict === 'done');
+}
+
+async function watch(ctx: Context, all: readonly Outcome[], waker: Waker, options: WaitOptions): Promise<void> {
+  const { timeout = 0, named = false } = options;
+  const display = new Display(ctx, options.quiet === true);
   const tolerance = new OutageTolerance(ctx, display);
-  for (;;) {
-    const seen = await tolerance.read(() => read(client, ref, paused));
-    if (seen === undefined) {
-      if (await waker.wait(outagePollMs)) continue;
-      return 'interrupted';
+  const endsAt = ctx.clock.monotonic() + (timeout / 1e6 || Number.POSITIVE_INFINITY);
+  const open = () => all.filter(({ verdict }) => verdict === undefined);
+  while (open().length > 0) {
+    const news = await tolerance.read(() => lookAt(ctx, open(), named));
+    display.show(
+      all.flatMap((one) => linesOf(one, named)),
+      !named,
+    );
+    for (const line of news ?? []) display.say(line);
+    if (ctx.clock.monotonic() >= endsAt) {
+      for (const one of open())
+        one.fail(`not done within the timeout of ${formatDuration(timeout)}; the cluster keeps trying`);
     }
-    const { service, progress } = seen;
-    if (!paused) checkUpdate(service);
-    if (service.UpdateStatus?.State === 'rollback_started' && !rollbackSaid) {
-      rollbackSaid = true;
-      display.say(`rollback: ${service.UpdateStatus.Message ?? ''}`);
-    }
-    display.show([
-      ['header', progress.header],
-      ...progress.slots.map(({ label, text }) => [label, `${label}: ${text}`] as const),
-    ]);
-    const now = ctx.clock.monotonic();
-    if (!progress.converged) {
-      if (convergedAt !== undefined) display.say('verify: Detected task failure');
-      convergedAt = undefined;
-    } else if (progress.job) {
-      display.say('job complete');
-      return 'done';
-    }
-    const monitorMs = (service.Spec.UpdateConfig?.Monitor || defaultMonitorNanos) / 1e6;
-    if (progress.converged && convergedAt === undefined) {
-      convergedAt = now;
-      display.say(`verify: Waiting ${words(monitorMs)} to verify that tasks are stable...`);
-    }
-    if (convergedAt !== undefined && now - convergedAt >= monitorMs) {
-      display.say(`verify: Service ${ref} converged`);
-      return 'done';
-    }
-    const remaining = convergedAt === undefined ? pollMs : convergedAt + monitorMs - now;
-    if (!(await waker.wait(Math.min(pollMs, remaining)))) {
-      display.say(`Operation continuing in background.\nUse \`tscluster service ps ${ref}\` to check progress.`);
-      return 'interrupted';
+    if (open().length === 0 || (await waker.wait(news === undefined ? outagePollMs : pollMs))) continue;
+    const refs = open().map(({ target }) => target.ref);
+    display.say(
+      `Operation continuing in background.\nUse \`tscluster service ps ${refs.join(' ')}\` to check progress.`,
+    );
+    return ctx.fail(exitCodes.interrupted);
+  }
+}
+
+/** Returns what is new. */
+async function lookAt(ctx: Context, open: readonly Outcome[], named: boolean): Promise<readonly string[]> {
+  const client = await ctx.client();
+  const nodes = await client.nodes.list();
+  const news: string[] = [];
+  for (const one of open) {
+    try {
+      const service = await withHold(client, await client.services.inspect(one.target.ref));
+      const versions = one.target.staysPaused || service.Stopped ? {} : { '_up-to-date': ['true'] };
+      const tasks = await client.tasks.list({ service: [service.ID], ...versions });
+      const lines = one.see({ service, tasks, nodes, now: ctx.clock.monotonic(), date: ctx.clock.now() });
+      news.push(...lines.map((line) => (named ? `${one.name}: ${line}` : line)));
+    } catch (error) {
+      if (!isKind(error, 'not_found')) throw error;
+      one.fail(`service ${one.name} was removed`);
     }
   }
+  return news;
+}
+
+/** Only a list says whether a service waits for a migration. */
+async function withHold(client: Client, service: ApiService): Promise<ApiService> {
+  if (migrationsOf(service.Spec.Labels).length === 0) return service;
+  return (await client.services.list({ id: [service.ID] }, { status: true }))[0] ?? service;
+}
+
+/** Among several services each has one line, so that they fit on a screen. */
+function linesOf({ name, progress, verdict, service }: Outcome, named: boolean): (readonly [string, string])[] {
+  if (progress === undefined || typeof verdict === 'object' || (named && verdict === 'done')) return [];
+  const { header, slots } = progress;
+  if (!named) return [['header', header], ...slots.map(({ label, text }) => [label, `${label}: ${text}`] as const)];
+  const behind =
+    service?.ServiceStatus?.Held?.Message ?? slots.find(({ text }) => text !== 'running' && text !== 'complete')?.text;
+  return [[name, `${name}: ${header}${behind === undefined ? '' : ` (${behind})`}`]];
 }
 
 /** How long reads may keep failing. Long enough for an election or a daemon restart. */
@@ -128,30 +163,6 @@ class OutageTolerance {
   }
 }
 
-async function read(
-  client: Client,
-  ref: string,
-  paused: boolean,
-): Promise<{ service: ApiService; progress: Progress }> {
-  const service = await client.services.inspect(ref);
-  const [tasks, nodes] = await Promise.all([
-    client.tasks.list({ service: [service.ID], ...(paused ? {} : { '_up-to-date': ['true'] }) }),
-    client.nodes.list(),
-  ]);
-  return { service, progress: progressOf(service, tasks, nodes) };
-}
-
-function checkUpdate(service: ApiService): void {
-  const { State, Message } = service.UpdateStatus ?? {};
-  if (State === 'paused') throw new CliError(`Error: service update paused: ${Message ?? ''}`);
-  if (State === 'rollback_paused') throw new CliError(`Error: service rollback paused: ${Message ?? ''}`);
-}
-
-function words(durationMs: number): string {
-  const seconds = durationMs / 1000;
-  return Number.isInteger(seconds) ? `${seconds} second${seconds === 1 ? '' : 's'}` : formatDuration(durationMs * 1e6);
-}
-
 /** Sleeps until the time is over, something happened to a service, or the user pressed Ctrl-C. */
 class Waker {
   readonly #clock: Clock;
@@ -184,18 +195,6 @@ class Waker {
       for await (const _ of client.events({ type: ['service'] }, this.#stop.signal)) this.#changed.notify();
     } catch {
       // Without events, fall back to polling.
-    }
-  }
-}
-
-/** Waits for several services, one after the other. A problem sets the exit code to 1. */
-export async function waitForServices(ctx: Context, refs: readonly string[], options: WaitOptions): Promise<void> {
-  for (const ref of refs) {
-    try {
-      if ((await waitForService(ctx, ref, options)) === 'interrupted') return;
-    } catch (error) {
-      ctx.stderr.write(`${ref}: ${error instanceof CliError ? error.message : describeError(error)}\n`);
-      ctx.fail(1);
     }
   }
 }

@@ -1,12 +1,14 @@
 import type { Command } from 'commander';
+import type { ApiService } from '../../client/index.ts';
 import { isKind } from '../../lib/errors.ts';
+import { isScaled } from '../../model/update.ts';
 import type { Context } from '../context.ts';
 import { uint } from '../options.ts';
-import { waitForService } from './progress.ts';
+import { printChanges } from './forecast.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices } from './progress.ts';
 
-export interface RollbackOptions {
+export interface RollbackOptions extends WaitOptions {
   readonly detach?: boolean;
-  readonly quiet?: boolean;
   /** The number of an earlier spec; absent: the one before the last change. */
   readonly to?: number;
 }
@@ -19,20 +21,32 @@ export function define(command: Command, ctx: Context): void {
     .option('-q, --quiet', 'Suppress progress output')
     .option('--to <revision>', 'Go back to this revision (see "service history") but keep the number of replicas', uint)
     .action((name: string, options: RollbackOptions) => rollback(ctx, name, options));
+  addTimeoutOption(command);
 }
 
 /** Asks for an earlier spec; also behind `service update --rollback`. */
 export async function rollback(ctx: Context, name: string, options: RollbackOptions): Promise<void> {
-  const warnings = await ask(ctx, name, options.to);
+  const { warnings, before } = await ask(ctx, name, options.to);
+  // The rollback is stored. An error here would invite a second one, which undoes the first.
+  if (options.quiet !== true) await sayWhereTo(ctx, before, options.to).catch(() => {});
   for (const warning of warnings) ctx.stderr.write(`${warning}\n`);
   ctx.stdout.write(`${name}\n`);
-  if (options.detach !== true) await waitForService(ctx, name, { quiet: options.quiet === true });
+  if (options.detach !== true) await waitForServices(ctx, [{ ref: name, before }], options);
+}
+
+async function sayWhereTo(ctx: Context, { ID, Spec }: ApiService, to: number | undefined): Promise<void> {
+  const [now, ...earlier] = await (await ctx.client()).services.history(ID);
+  if (now === undefined || earlier[0] === undefined) return;
+  const number = to ?? earlier.find((one) => isScaled(one.Spec, now.Spec))?.Revision;
+  const where = number === earlier[0].Revision ? 'its size before it was scaled' : `revision ${number}`;
+  ctx.stderr.write(`${Spec.Name} returns to ${number === undefined ? 'its previous spec' : where}\n`);
+  await printChanges(ctx, ctx.stderr, earlier[0].Spec, now.Spec);
 }
 
 const attemptsMax = 5;
 
 /** Tries again after a conflict, because managers also write services. */
-async function ask(ctx: Context, name: string, to: number | undefined): Promise<readonly string[]> {
+async function ask(ctx: Context, name: string, to: number | undefined) {
   const client = await ctx.client();
   for (let attempt = 1; ; attempt++) {
     const service = await client.services.inspect(name);
@@ -42,7 +56,7 @@ async function ask(ctx: Context, name: string, to: number | undefined): Promise<
         to === undefined
           ? await client.services.update(service.ID, service.Spec, { version, rollback: true })
           : await client.services.rollback(service.ID, { version, to });
-      return Warnings ?? [];
+      return { warnings: Warnings ?? [], before: service };
     } catch (error) {
       if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;
     }

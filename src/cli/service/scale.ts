@@ -6,7 +6,12 @@ import { parseUint } from '../../stack/values.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
-import { waitForService } from './progress.ts';
+import type { Target as WaitTarget } from './outcome.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices } from './progress.ts';
+
+interface Options extends WaitOptions {
+  readonly detach?: boolean;
+}
 
 interface Target {
   readonly name: string;
@@ -18,9 +23,8 @@ export function define(command: Command, ctx: Context): void {
     .usage('SERVICE=REPLICAS [SERVICE=REPLICAS...]')
     .argument('<targets...>')
     .option('-d, --detach', 'Exit immediately instead of waiting for the service to converge')
-    .action((words: string[], options: { detach?: boolean }) =>
-      scale(ctx, words.map(parseTarget), options.detach === true),
-    );
+    .action((words: string[], options: Options) => scale(ctx, words.map(parseTarget), options));
+  addTimeoutOption(command);
 }
 
 function parseTarget(word: string): Target {
@@ -35,32 +39,31 @@ function parseTarget(word: string): Target {
   }
 }
 
-async function scale(ctx: Context, targets: readonly Target[], detach: boolean): Promise<void> {
+async function scale(ctx: Context, targets: readonly Target[], options: Options): Promise<void> {
   const client = await ctx.client();
-  const scaled: { readonly name: string; readonly paused: boolean }[] = [];
+  const scaled: WaitTarget[] = [];
   for (const target of targets) {
     try {
-      const { warnings, status } = await scaleOne(client, target);
+      const { warnings, before } = await scaleOne(client, target);
+      const status = before.UpdateStatus;
       for (const warning of warnings) ctx.stderr.write(`${warning}\n`);
       ctx.stdout.write(`${target.name} scaled to ${target.count}\n`);
       const paused = status?.State === 'paused' || status?.State === 'rollback_paused';
       if (paused) ctx.stderr.write(`${target.name}: its update stays paused: ${status.Message ?? ''}\n`);
-      scaled.push({ name: target.name, paused });
+      scaled.push({ ref: target.name, before, staysPaused: paused });
     } catch (error) {
       ctx.stderr.write(`${target.name}: ${describeError(error)}\n`);
       ctx.fail(1);
     }
   }
-  if (detach) return;
-  for (const { name, paused } of scaled) await waitForService(ctx, name, { quiet: false, paused });
+  if (options.detach !== true) await waitForServices(ctx, scaled, options);
 }
 
 const attemptsMax = 5;
 
 interface Scaled {
   readonly warnings: readonly string[];
-  /** The update status before the change. */
-  readonly status: ApiService['UpdateStatus'];
+  readonly before: ApiService;
 }
 
 /** Tries again after a conflict. */
@@ -70,7 +73,7 @@ async function scaleOne(client: Client, target: Target): Promise<Scaled> {
     const spec = { ...service.Spec, Mode: scaledMode(service.Spec.Mode, target.count) };
     try {
       const { Warnings } = await client.services.update(service.ID, spec, { version: service.Version.Index });
-      return { warnings: Warnings ?? [], status: service.UpdateStatus };
+      return { warnings: Warnings ?? [], before: service };
     } catch (error) {
       if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;
     }

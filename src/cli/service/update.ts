@@ -16,7 +16,7 @@ import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collect, collectAs, collectLabel } from '../options.ts';
 import { addCommonFlags } from './flags.ts';
-import { showForecast } from './forecast.ts';
+import { printChanges, showForecast } from './forecast.ts';
 import { arrangeFlags } from './help.ts';
 import { parseMount } from './parse-mount.ts';
 import {
@@ -28,7 +28,7 @@ import {
   parsePreference,
   parseUlimit,
 } from './parse-values.ts';
-import { waitForService } from './progress.ts';
+import { waitForServices } from './progress.ts';
 import { resolveConfigs, resolveSecrets } from './references.ts';
 import { registryAuth } from './registry-auth.ts';
 import { rollback } from './rollback.ts';
@@ -86,7 +86,7 @@ async function update(
   if (flags.rollback === true) {
     const others = command.options.filter(
       (option) =>
-        !['--rollback', '--detach', '--quiet', '--host'].includes(option.long ?? '') &&
+        !['--rollback', '--detach', '--quiet', '--timeout', '--host'].includes(option.long ?? '') &&
         command.getOptionValueSource(option.attributeName()) === 'cli',
     );
     if (others.length > 0) throw new CliError('Error: other flags may not be combined with --rollback');
@@ -95,7 +95,10 @@ async function update(
   const client = await ctx.client();
   if (flags.dryRun === true) {
     const service = await client.services.inspect(name);
-    return showForecast(ctx, await client.services.dryRun(await changed(ctx, service, flags), service.ID));
+    const spec = await changed(ctx, service, flags);
+    const answer = await client.services.dryRun(spec, service.ID);
+    await printChanges(ctx, ctx.stdout, service.Spec, spec);
+    return showForecast(ctx, answer);
   }
   const auth =
     flags.withRegistryAuth === true
@@ -104,10 +107,10 @@ async function update(
           flags.image ?? (await client.services.inspect(name)).Spec.TaskTemplate.ContainerSpec.Image,
         )
       : undefined;
-  const warnings = await write(ctx, client, { name, flags, auth });
+  const { warnings, before } = await write(ctx, client, { name, flags, auth });
   for (const warning of warnings) ctx.stderr.write(`${warning}\n`);
   ctx.stdout.write(`${name}\n`);
-  if (flags.detach !== true) await waitForService(ctx, name, { quiet: flags.quiet === true });
+  if (flags.detach !== true) await waitForServices(ctx, [{ ref: name, before }], flags);
 }
 
 const attemptsMax = 5;
@@ -119,7 +122,7 @@ async function write(
   ctx: Context,
   client: Client,
   { name, flags, auth }: { name: string; flags: UpdateFlags; auth: string | undefined },
-): Promise<readonly string[]> {
+) {
   for (let attempt = 1; ; attempt++) {
     const service = await client.services.inspect(name);
     const spec = await changed(ctx, service, flags, auth);
@@ -128,7 +131,7 @@ async function write(
         version: service.Version.Index,
         ...defined({ registryAuth: auth }),
       });
-      return Warnings ?? [];
+      return { warnings: Warnings ?? [], before: service };
     } catch (error) {
       if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;
     }

@@ -446,11 +446,13 @@ describe('service.update', () => {
     ['another image', 2, container({ Image: 'nginx:2' })],
     ['force', 2, template({ ForceUpdate: 1 })],
     ['a published port', 2, ports(tcp)],
-  ])('%s makes spec version %i', async (_, version, given) => {
+  ])('%s makes spec version %i', async (what, version, given) => {
     const { change, service } = await made();
     await change(given);
     expect(service()?.specVersion).toBe(version);
-    expect(service()?.previousSpec?.TaskTemplate.ContainerSpec.Image).toBe('nginx');
+    expect(service()?.previousSpec?.TaskTemplate.ContainerSpec.Image).toBe(
+      what === 'empty fields' ? undefined : 'nginx',
+    );
   });
 
   test('forgets how the update before ended', async () => {
@@ -487,7 +489,9 @@ describe('service.update', () => {
     await control.call('secret.remove', { id: secret.id });
     const version = service()?.meta.version ?? 0;
     const call = control.call('service.update', { id, version, spec: spec(), rollback: true });
-    expect(await refusal(call)).toBe('invalid: secret not found: s');
+    expect(await refusal(call)).toBe(
+      'invalid: service web cannot return to that spec: secret not found: s: use an update instead',
+    );
     expect(view.get('service', id)?.updateStatus).toBeUndefined();
   });
 

@@ -2,29 +2,55 @@
  * The dry run of a whole stack. The same handlers run on a transaction that is never proposed. So a
  * client knows that the cluster accepts the second service before it creates the first.
  */
+
 import { ClusterError, toClusterError } from '../../lib/errors.ts';
-import type { PlannedService, PlanRequest } from '../../model/messages/control.ts';
+import { lookup } from '../../model/lookup.ts';
+import type { CheckedService, PlannedService, PlanRequest } from '../../model/messages/control.ts';
+import { dynamicPorts } from '../../model/network.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
+import { ClusterIndex, forecast } from '../../scheduler/index.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { createNetwork } from './network.ts';
 import { createConfig, createSecret, updateConfig, updateSecret } from './secrets-and-configs.ts';
-import { createService, updateService } from './service.ts';
+import { createService, removeService, updateService } from './service.ts';
 
 export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
   const tx = await openTransaction(options.store);
   const dryRun = { ...options, store: storeOf(options.store, tx) };
+  // One index for all forecasts, so that services which fit only one by one are found out.
+  const index = ClusterIndex.of(tx.list('node'), tx.list('task'), tx.now);
+  for (const name of plan.removedServices ?? []) {
+    const { id } = lookup(tx, 'service', name);
+    for (const task of tx.tasksOfService(id)) index.changeTask(task, undefined);
+    await during(`remove service ${name}`, () => removeService(dryRun, { id }));
+  }
   for (const spec of plan.networks ?? []) {
     if (tx.networkByName(spec.Name) !== undefined) continue;
     await during(`create network ${spec.Name}`, () => createNetwork(dryRun, { spec }));
   }
+  const before = fileIds(tx, plan);
   await checkFiles(dryRun, tx, plan);
-  for (const service of plan.services ?? []) {
-    const action = service.id === undefined ? 'create' : 'update';
-    await during(`${action} service ${service.spec.Name}`, () => checkService(dryRun, tx, service));
+  const after = new Set(fileIds(tx, plan));
+  const services: CheckedService[] = [];
+  for (const planned of plan.services ?? []) {
+    const step = `${planned.id === undefined ? 'create' : 'update'} service ${planned.spec.Name}`;
+    const { id, warnings } = await during(step, () => checkService(dryRun, tx, planned));
+    const service = lookup(tx, 'service', id);
+    const { spec } = service;
+    services.push({ name: spec.Name, warnings, forecast: forecast(tx, { spec, service, now: tx.now }, index) });
   }
-  return {};
+  return { outdated: before.filter((id) => !after.has(id)), services };
 };
+
+/** Other content moves a name to another id. */
+function fileIds(tx: Transaction, { secrets = [], configs = [] }: PlanRequest): readonly string[] {
+  const files = [
+    ...secrets.map(({ Name }) => tx.secretByName(Name)),
+    ...configs.map(({ Name }) => tx.configByName(Name)),
+  ];
+  return files.flatMap((file) => file?.id ?? []);
+}
 
 async function checkFiles(options: ControlApiOptions, tx: Transaction, plan: PlanRequest): Promise<void> {
   for (const spec of plan.secrets ?? []) {
@@ -43,11 +69,21 @@ async function checkFiles(options: ControlApiOptions, tx: Transaction, plan: Pla
   }
 }
 
-function checkService(options: ControlApiOptions, tx: Transaction, { id, spec: named }: PlannedService) {
+async function checkService(options: ControlApiOptions, tx: Transaction, { id, spec: named }: PlannedService) {
   const spec = withIds(tx, named);
   if (id === undefined) return createService(options, { spec });
   const version = tx.get('service', id)?.meta.version ?? 0;
-  return updateService(options, { id, version, spec });
+  const { warnings } = await updateService(options, { id, version, spec });
+  // As the allocator will: of the ports outside the spec, the service keeps the automatic ones.
+  const { meta: _, endpoint, ...draft } = lookup(tx, 'service', id);
+  const automatic = new Set(
+    spec.EndpointSpec?.Ports?.filter((port) => !port.PublishedPort).map((port) => port.TargetPort),
+  );
+  const ports = endpoint?.ports.filter(
+    ({ TargetPort, PublishedPort = 0 }) => automatic.has(TargetPort) && PublishedPort >= dynamicPorts.first,
+  );
+  if (endpoint && ports) tx.update('service', { ...draft, endpoint: { ...endpoint, ports } });
+  return { id, warnings };
 }
 
 /** Objects of the plan have no ids yet. Services refer to them by name. */
@@ -57,10 +93,16 @@ function withIds(tx: Transaction, spec: ServiceSpec): ServiceSpec {
   const container = {
     ...rest,
     ...(Secrets && {
-      Secrets: Secrets.map((use) => ({ ...use, SecretID: tx.secretByName(use.SecretName)?.id ?? '?' })),
+      Secrets: Secrets.map((use) => ({
+        ...use,
+        SecretID: use.SecretID || (tx.secretByName(use.SecretName)?.id ?? '?'),
+      })),
     }),
     ...(Configs && {
-      Configs: Configs.map((use) => ({ ...use, ConfigID: tx.configByName(use.ConfigName)?.id ?? '?' })),
+      Configs: Configs.map((use) => ({
+        ...use,
+        ConfigID: use.ConfigID || (tx.configByName(use.ConfigName)?.id ?? '?'),
+      })),
     }),
   };
   return { ...spec, TaskTemplate: { ...task, ContainerSpec: container } };
@@ -93,9 +135,9 @@ function storeOf(store: Store, tx: Transaction): Store {
   };
 }
 
-async function during(step: string, act: () => Promise<unknown>): Promise<void> {
+async function during<T>(step: string, act: () => Promise<T>): Promise<T> {
   try {
-    await act();
+    return await act();
   } catch (error) {
     const { kind, message } = toClusterError(error);
     throw new ClusterError(kind, `failed to ${step}: ${message}`, { cause: error });

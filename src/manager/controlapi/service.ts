@@ -1,5 +1,5 @@
 import { defined } from '../../lib/defined.ts';
-import { ClusterError, invalid } from '../../lib/errors.ts';
+import { ClusterError, invalid, toClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { socketWarnings } from '../../model/api-socket.ts';
 import { jobStatusAfter } from '../../model/job.ts';
@@ -7,11 +7,11 @@ import { lookup } from '../../model/lookup.ts';
 import type { RegistryAuthUpdate } from '../../model/messages/control.ts';
 import type { Service } from '../../model/objects.ts';
 import { parseRegistryAuth, registryAuthFor } from '../../model/registry-auth.ts';
-import { revisionsOf } from '../../model/revisions.ts';
+import { modeBefore, revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
 import { serviceRules } from '../../model/rules/service.ts';
 import type { ServiceMode, ServiceSpec } from '../../model/spec.ts';
 import { isStopped } from '../../model/stopped.ts';
-import { manualRollbackMessage, respecced, rolledBack } from '../../model/update.ts';
+import { isScaled, manualRollbackMessage, respecced, rolledBack } from '../../model/update.ts';
 import { spreadLevels } from '../../model/values/constraint.ts';
 import { logWarnings } from '../../model/values/log-options.ts';
 import { fixedHostPortsOf } from '../../model/values/ports.ts';
@@ -21,6 +21,7 @@ import { quarantineAddresses } from '../store/quarantine.ts';
 import { dropRevisions, keepRevision } from '../store/revisions.ts';
 import { checkVersion, type Handler } from './context.ts';
 import { inventName, nameTaken } from './names.ts';
+import { recorded } from './records.ts';
 import { resolveReferences } from './references.ts';
 import { shortages } from './shortages.ts';
 
@@ -34,7 +35,7 @@ export const createService: Handler<'service.create'> = async ({ store, random }
     if (tx.serviceByName(name) !== undefined) throw nameTaken('service', name);
     const spec = resolveReferences(tx, given);
     const more = { ...defined({ registryAuth: auth }), ...jobStatusAfter(undefined, spec, tx.now) };
-    tx.create('service', { id, spec, specVersion: 1, ...more });
+    tx.create('service', recorded({ id, spec, specVersion: 1, ...more }, undefined, request, tx.now));
     return { id, warnings: [...updateWarnings(tx, spec), ...tieNotice(tx, spec)] };
   });
 };
@@ -51,7 +52,7 @@ export const updateService: Handler<'service.update'> = async ({ store }, reques
     const spec = resolveReferences(tx, given, service.id);
     const draft = respecced(service, spec, tx.now, auth ?? keptAuth(service, spec, request.registryAuthFrom));
     if (draft.revision !== service.revision) keepRevision(tx, service);
-    tx.update('service', draft);
+    tx.update('service', recorded(draft, service, request, tx.now));
     return { warnings: [...updateWarnings(tx, spec), ...tieNotice(tx, spec, service.spec)] };
   });
 };
@@ -76,27 +77,53 @@ function keptAuth(
 }
 
 export const rollbackService: Handler<'service.rollback'> = async ({ store }, request) =>
-  rollBack(store, request, (tx, service) => revisionOf(tx, service, request.to));
+  rollBack(store, request, (tx, service) =>
+    request.deploy === undefined ? revisionOf(tx, service, request.to) : beforeDeploy(tx, service, request.deploy),
+  );
 
 /**
  * Only the references of the earlier spec are checked, because their objects may be gone by now.
  */
 function rollBack(
   store: Store,
-  request: { readonly id: string; readonly version: number; readonly registryAuth?: string },
+  request: { readonly id: string; readonly version: number; readonly registryAuth?: string; readonly by?: string },
   choose: (tx: Transaction, service: Service) => ServiceSpec,
 ): Promise<{ warnings: string[] }> {
   const auth = givenAuth(request.registryAuth);
   return store.transact((tx) => {
     const service = lookup(tx, 'service', request.id);
     checkVersion(service, request.version);
-    const spec = resolveReferences(tx, choose(tx, service), service.id);
-    keepRevision(tx, service);
+    const spec = restored(tx, service, choose(tx, service));
+    keepRevision(tx, service, !isScaled(service.spec, spec));
     const rollback = { spec, message: manualRollbackMessage, startedAt: tx.now, by: 'user' } as const;
-    const draft = rolledBack(service, rollback, tx.now);
+    const draft = recorded(rolledBack(service, rollback, tx.now), service, { by: request.by }, tx.now);
     tx.update('service', auth === undefined ? draft : { ...draft, registryAuth: auth });
     return { warnings: updateWarnings(tx, spec) };
   });
+}
+
+function restored(tx: Transaction, { id, spec }: Service, earlier: ServiceSpec): ServiceSpec {
+  try {
+    return resolveReferences(tx, withPresentNetworks(tx, id, earlier), id);
+  } catch (error) {
+    const { kind, message } = toClusterError(error);
+    const advice = kind === 'not_found' ? 'create it again' : 'use an update instead';
+    throw new ClusterError(kind, `service ${spec.Name} cannot return to that spec: ${message}: ${advice}`, {
+      cause: error,
+    });
+  }
+}
+
+function beforeDeploy(tx: Transaction, service: Service, number: number): ServiceSpec {
+  const { deployed, spec, revision = 1 } = service;
+  if (deployed?.Number !== number || deployed.Before === undefined) {
+    throw new ClusterError('failed_precondition', `deploy ${number} is not the last that changed service ${spec.Name}`);
+  }
+  const { Revision } = deployed.Before;
+  return {
+    ...(Revision === revision ? spec : revisionOf(tx, service, Revision)),
+    Mode: modeBefore(deployed, spec.Mode),
+  };
 }
 
 function previousOf(_tx: Transaction, { spec, previousSpec }: Service): ServiceSpec {

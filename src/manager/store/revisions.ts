@@ -1,18 +1,18 @@
 /** Keeps the specs that a service had before. */
+import { networksOf } from '../../model/network.ts';
 import type { Service } from '../../model/objects.ts';
-import { revisionId, revisionsMax, revisionsOf } from '../../model/revisions.ts';
+import { currentRevision, revisionsMax, revisionsOf } from '../../model/revisions.ts';
+import { isUpdating } from '../../model/update.ts';
 import type { Transaction } from './port.ts';
 
 /** Saves the current spec as a revision and prunes the oldest. Call before replacing the spec. */
-export function keepRevision(tx: Transaction, service: Service): void {
-  const number = service.revision ?? 1;
-  const since = service.revisedAt ?? service.meta.createdAt;
+export function keepRevision(tx: Transaction, service: Service, isRolledBack = false): void {
+  const names = networksOf(service.spec.TaskTemplate).map((id) => [id, tx.get('network', id)?.spec.Name ?? id]);
   tx.create('revision', {
-    id: revisionId(service.id, number),
-    serviceId: service.id,
-    number,
-    spec: service.spec,
-    since,
+    ...currentRevision(service),
+    ...(isUpdating(service) && { outcome: 'overtaken' }),
+    ...(isRolledBack && { outcome: 'rolled back' }),
+    ...(names.length > 0 && { networks: Object.fromEntries(names) }),
   });
   const kept = revisionsOf(tx, service.id);
   for (const { id } of kept.slice(0, Math.max(0, kept.length - revisionsMax))) tx.remove('revision', id);

@@ -3,6 +3,7 @@
  * `src/api/conformance.ts` holds the converters to them.
  */
 
+import type { Deployed } from '../service.ts';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -47,7 +48,7 @@ export interface ApiService extends ApiObject {
   };
   readonly JobStatus?: { readonly JobIteration?: { readonly Index?: number }; readonly LastExecution?: string };
   /** A tscluster extension. */
-  readonly TsCluster?: { readonly EndpointError?: string };
+  readonly TsCluster?: { readonly EndpointError?: string; readonly Deployed?: Deployed };
 }
 
 /** `/tscluster/services/{id}/history`: the current spec first. */
@@ -55,6 +56,9 @@ export interface ApiRevision {
   readonly Revision: number;
   readonly Since: string;
   readonly Spec: ServiceSpec;
+  readonly By?: string;
+  readonly Outcome?: string;
+  readonly IsRollback?: true;
 }
 
 export interface ApiUpdateStatus {

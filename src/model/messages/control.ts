@@ -9,6 +9,7 @@ import type { ClusterChanges } from '../cluster-spec.ts';
 import type { NetworkState } from '../network.ts';
 import type { ClusterNetwork, NetworkProblem } from '../objects.ts';
 import { type RebalancePlan } from '../rebalancing.ts';
+import type { DeployStep } from '../service.ts';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -40,17 +41,27 @@ interface Creating {
 export interface ControlMethods {
   /** `registryAuth`: see `registry-auth.ts`. */
   'service.create': {
-    request: Creating & { spec: ServiceSpec; registryAuth?: string };
+    request: Creating & { spec: ServiceSpec; registryAuth?: string; step?: DeployStep };
     response: { id: string; warnings: string[] };
   };
   'service.update': {
-    request: { id: string; version: number; spec: ServiceSpec; rollback?: boolean } & RegistryAuthUpdate;
+    request: {
+      id: string;
+      version: number;
+      spec: ServiceSpec;
+      rollback?: boolean;
+      step?: DeployStep;
+    } & RegistryAuthUpdate;
     response: { warnings: string[] };
   };
   /**
    * Returns to an earlier spec by its number, see `service history`. The number of replicas stays.
+   * With `deploy`: to the spec and size before that `stack deploy`.
    */
-  'service.rollback': { request: { id: string; version: number; to: number }; response: { warnings: string[] } };
+  'service.rollback': {
+    request: { id: string; version: number; to: number; deploy?: number };
+    response: { warnings: string[] };
+  };
   /** Checks a create (without `id`) or an update and forecasts its placement. Writes nothing. */
   'service.dryRun': {
     request: { id?: string; spec: ServiceSpec };
@@ -96,7 +107,7 @@ export interface ControlMethods {
    */
   'volume.remove': { request: { name: string; node?: string; force: boolean }; response: Record<string, never> };
   /** Checks each step in this order as if the ones before it were done. Writes nothing. */
-  'plan.check': { request: PlanRequest; response: Record<string, never> };
+  'plan.check': { request: PlanRequest; response: PlanResult };
   'node.update': { request: { id: string; version: number; spec: NodeSpec }; response: Record<string, never> };
   /** Checks an update, or without `spec` a removal, and says what it would do. Writes nothing. */
   'node.dryRun': { request: { id: string; spec?: NodeSpec }; response: NodeForecast };
@@ -163,10 +174,25 @@ export interface RegistryAuthUpdate {
  * these may not exist yet.
  */
 export interface PlanRequest {
+  /** By name. */
+  readonly removedServices?: readonly string[];
   readonly networks?: readonly NetworkSpec[];
   readonly secrets?: readonly SecretSpec[];
   readonly configs?: readonly ConfigSpec[];
   readonly services?: readonly PlannedService[];
+}
+
+/** Empty from an older leader. */
+export interface PlanResult {
+  /** Ids of the secrets and configs that the plan gives other content. */
+  readonly outdated?: readonly string[];
+  readonly services?: readonly CheckedService[];
+}
+
+export interface CheckedService {
+  readonly name: string;
+  readonly warnings: readonly string[];
+  readonly forecast: Forecast;
 }
 
 export interface PlannedService {

@@ -255,7 +255,7 @@ function applyChange(tx: Transaction, service: Service, change: ServiceChange): 
   if (change.kind === 'rollback') {
     const { previousSpec: spec, updateStatus } = service;
     if (spec === undefined) return;
-    keepRevision(tx, service);
+    keepRevision(tx, service, true);
     const startedAt = updateStatus?.startedAt ?? tx.now;
     tx.update('service', rolledBack(service, { spec, message: change.message, startedAt, by: 'failure' }, tx.now));
     return;

@@ -1,0 +1,22 @@
+import type { FastifyRequest } from 'fastify';
+import { invalid } from '../../lib/errors.ts';
+import { list, object, string, unsigned } from '../../model/rules/types.ts';
+import { type DeployStep, removedNamesMax } from '../../model/service.ts';
+import { checkName } from '../../model/values/names.ts';
+import { decodeBody } from '../body.ts';
+import { param } from '../query.ts';
+
+const stepRules = object<DeployStep>(
+  { Number: unsigned, Step: unsigned, Next: string, Removed: list(string) },
+  { zero: { Number: 0, Step: 0, Next: '', Removed: [] } },
+);
+
+/** Extension: the parameter `step`, with which `stack deploy` creates and updates services. */
+export function deployStep(request: FastifyRequest): { readonly step?: DeployStep } {
+  const text = param(request, 'step');
+  if (text === '') return {};
+  const step = decodeBody(Buffer.from(text), stepRules);
+  if (step.Removed.length > removedNamesMax) throw invalid(`step: at most ${removedNamesMax} removed services`);
+  for (const name of [step.Next, ...step.Removed].filter(Boolean)) checkName(name);
+  return { step };
+}

@@ -1,0 +1,179 @@
+/** Decides, from one look at a service after another, what became of a change. No I/O. */
+
+import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
+import { effectiveUpdateConfig } from '../../model/defaults.ts';
+import { sameTaskSpec } from '../../model/equal.ts';
+import { ownLabels } from '../../model/service-labels.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { formatDuration } from '../../model/values/duration.ts';
+import { isAwaited } from '../../stack/last-deploy.ts';
+import { type Progress, progressOf } from './converge.ts';
+
+export interface Target {
+  readonly ref: string;
+  /** The service before the change. A rollback that had begun by then is not this change's. */
+  readonly before?: ApiService;
+  /** What was asked for. Absent: the spec at the first look. */
+  readonly spec?: ServiceSpec;
+  /** The time that its tasks have run already counts towards the monitor period. */
+  readonly isUnchanged?: boolean;
+  /** Its update was paused before and stays so. Tasks of any version count. */
+  readonly staysPaused?: boolean;
+}
+
+export interface Look {
+  readonly service: ApiService;
+  readonly tasks: readonly ApiTask[];
+  readonly nodes: readonly ApiNode[];
+  /** Monotonic, and since the epoch. */
+  readonly now: number;
+  readonly date: number;
+}
+
+/** During an update the leader enforces the same deadline. Its verdict should come first. */
+const leaderSlackMs = 10_000;
+
+export class Outcome {
+  readonly target: Target;
+  /** Undefined while it is open. */
+  verdict: 'done' | { readonly failure: string } | undefined;
+  service: ApiService | undefined;
+  progress: Progress | undefined;
+  asked: ServiceSpec | undefined;
+  /** The services that are waited for together, this one included. */
+  readonly #all: readonly Outcome[];
+  readonly #hasDeadline: boolean;
+  #rollback: string | undefined;
+  #stable: { readonly tasks: string; readonly since: number } | undefined;
+  #mostDone = -1;
+  #progressAt = 0;
+  #workedAt = 0;
+
+  constructor(target: Target, all: readonly Outcome[], hasDeadline: boolean) {
+    this.target = target;
+    this.asked = target.spec;
+    this.#all = all;
+    this.#hasDeadline = hasDeadline;
+  }
+
+  get name(): string {
+    return this.asked?.Name ?? this.target.ref;
+  }
+
+  fail(failure: string): void {
+    this.verdict = { failure: [this.#rollback, failure].filter(Boolean).join('; ') };
+  }
+
+  /** Returns what is new, for the progress display. */
+  see(look: Look): readonly string[] {
+    const { service, tasks, nodes } = look;
+    const isFirst = this.service === undefined;
+    this.service = service;
+    this.asked ??= service.Spec;
+    const mustComplete = isAwaited(
+      this.name,
+      this.#all.map(({ asked }) => asked?.Labels),
+    );
+    const progress = progressOf(service, tasks, nodes, mustComplete);
+    this.progress = progress;
+    const isOther = !sameTaskSpec(this.asked.TaskTemplate, service.Spec.TaskTemplate);
+    const news = this.#noteRollback(service, isOther);
+    const failure = this.#failure(service, progress, isOther);
+    if (failure !== undefined) this.fail(failure);
+    else if (this.#rollback === undefined) news.push(...this.#verify(look, progress, isFirst));
+    if (this.verdict === undefined) this.#checkDeadline(look, progress);
+    return news;
+  }
+
+  #noteRollback({ UpdateStatus: status, PreviousSpec }: ApiService, isOther: boolean): string[] {
+    if (this.#rollback !== undefined || !status?.State?.startsWith('rollback')) return [];
+    const earlier = this.target.before?.UpdateStatus;
+    if (earlier?.State?.startsWith('rollback') && earlier.StartedAt === status.StartedAt) return [];
+    // Only a rollback that a user asked for keeps the spec that it left.
+    if (PreviousSpec !== undefined && !isOther) return [];
+    this.#rollback = `service rolled back${status.State === 'rollback_started' ? `: ${status.Message}` : ''}`;
+    this.#mostDone = -1;
+    return [`rollback: ${status.Message ?? ''}`];
+  }
+
+  #failure(service: ApiService, progress: Progress, isOther: boolean): string | undefined {
+    if (service.Stopped) return undefined;
+    const { State = '', Message = '' } = service.UpdateStatus ?? {};
+    if (State.endsWith('paused') && this.target.staysPaused !== true) {
+      return `service ${State === 'paused' ? 'update' : 'rollback'} paused: ${Message}`;
+    }
+    if (this.#rollback !== undefined) return State === 'rollback_started' ? undefined : '';
+    if (isOther) return 'another change has replaced this one';
+    const held = service.ServiceStatus?.Held;
+    if (held?.HasFailed && !progress.converged) return held.Message;
+    if (progress.converged || isUpdating(service)) return undefined;
+    if (progress.isGivenUp) return 'a task has failed, and its restart policy allows no further attempt';
+    const blocker = this.#dependencies().find(({ verdict }) => typeof verdict === 'object');
+    return blocker && !progress.hasBegun ? `it waits for ${blocker.name}, which has failed` : undefined;
+  }
+
+  /** The same tasks must run for the monitor period. */
+  #verify({ service, tasks, now, date }: Look, progress: Progress, isFirst: boolean): string[] {
+    if (service.Stopped) {
+      if (tasks.some(({ Status }) => ['starting', 'running'].includes(Status.State))) return [];
+      this.verdict = 'done';
+      return [`Service ${this.target.ref} is stopped`];
+    }
+    if (progress.converged && progress.job) {
+      this.verdict = 'done';
+      return ['job complete'];
+    }
+    const news: string[] = [];
+    const ids = progress.taskIds.join();
+    if (this.#stable !== undefined && (!progress.converged || this.#stable.tasks !== ids)) {
+      if (!isUpdating(service)) news.push('verify: Detected task failure');
+      this.#stable = undefined;
+    }
+    if (!progress.converged) return news;
+    const { monitorMs } = configOf(service);
+    if (this.#stable === undefined) {
+      const changedAt = tasks.reduce((last, { Status }) => Math.max(last, Date.parse(Status.Timestamp)), 0);
+      const isProven = isFirst && this.target.isUnchanged === true && date - changedAt >= monitorMs;
+      this.#stable = { tasks: ids, since: isProven ? Number.NEGATIVE_INFINITY : now };
+      if (!isProven) news.push(`verify: Waiting ${words(monitorMs)} to verify that tasks are stable...`);
+    }
+    if (now - this.#stable.since < monitorMs || isUpdating(service) || service.TsCluster?.EndpointError) return news;
+    this.verdict = 'done';
+    return [...news, `verify: Service ${this.target.ref} converged`];
+  }
+
+  /** The deadline counts from the last progress. A job may run for any time, and be waited for. */
+  #checkDeadline({ service, now }: Look, progress: Progress): void {
+    if (progress.done > this.#mostDone) [this.#mostDone, this.#progressAt] = [progress.done, now];
+    for (const other of this.#dependencies()) {
+      this.#progressAt = Math.max(this.#progressAt, other.#progressAt, other.#workedAt);
+    }
+    if (progress.isWorking) this.#workedAt = now;
+    if (progress.isWorking || !this.#hasDeadline) return;
+    const deadlineMs = ownLabels.progressDeadline.read(service.Spec.Labels);
+    const { monitorMs, delayMs } = configOf(service);
+    const slackMs = monitorMs + (isUpdating(service) ? delayMs + leaderSlackMs : 0);
+    if (now - this.#progressAt <= deadlineMs + slackMs) return;
+    this.fail(
+      `no progress within the progress deadline of ${formatDuration(deadlineMs * 1e6)}; the cluster keeps trying`,
+    );
+  }
+
+  #dependencies(): readonly Outcome[] {
+    const wanted = ownLabels.dependsOn.read(this.asked?.Labels);
+    return wanted.flatMap(({ name }) => this.#all.find((other) => other.name === name) ?? []);
+  }
+}
+
+function isUpdating({ UpdateStatus }: ApiService): boolean {
+  return UpdateStatus?.State === 'updating' || UpdateStatus?.State === 'rollback_started';
+}
+
+function configOf({ Spec, UpdateStatus }: ApiService) {
+  return effectiveUpdateConfig(UpdateStatus?.State?.startsWith('rollback') ? Spec.RollbackConfig : Spec.UpdateConfig);
+}
+
+function words(durationMs: number): string {
+  const seconds = durationMs / 1000;
+  return Number.isInteger(seconds) ? `${seconds} second${seconds === 1 ? '' : 's'}` : formatDuration(durationMs * 1e6);
+}

@@ -1,0 +1,154 @@
+/** Carries out the operations of a deploy, one request each. */
+
+import type { ApiService, Client } from '../../client/index.ts';
+import { sleep } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
+import { sameService } from '../../model/equal.ts';
+import { isJobSpec } from '../../model/job.ts';
+import { type DeployStep, removedNamesMax } from '../../model/service.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import { isScaled } from '../../model/update.ts';
+import { lastDeployOf } from '../../stack/last-deploy.ts';
+import { keeping, type Operation, type ServiceOperation, withIds } from '../../stack/operations.ts';
+import type { Context } from '../context.ts';
+import { causeText } from '../describe-error.ts';
+import { CliError } from '../failure.ts';
+import type { Target } from '../service/outcome.ts';
+import { type Deploy, readReferenced } from './plan.ts';
+
+/** Returns the services of the file, to wait for. */
+export async function applyOperations(ctx: Context, { operations, logins }: Deploy): Promise<readonly Target[]> {
+  const client = await ctx.client();
+  const services = operations
+    .filter((one) => one.kind === 'service')
+    .filter((one) => one.action !== 'removed' && !one.isStray);
+  for (const one of operations) {
+    if (one.kind === 'service' ? one.action !== 'removed' : one.action === 'unchanged') continue;
+    await during(ctx, one, () => prepare(client, one));
+  }
+  const known = await readReferenced(client);
+  const steps = stepsOf(operations, services);
+  const targets = new Map<string, Target>();
+  for (const one of services) {
+    const { name, existing: before } = one;
+    const [auth, step] = [logins?.get(name), steps.get(one)];
+    const spec = withIds(one.spec, known);
+    // The same spec stores a new login, and ends the report of a rollback. A job would run again.
+    const isRefreshed =
+      !isJobSpec(spec) && (auth !== undefined || before?.UpdateStatus?.State === 'rollback_completed');
+    if (step !== undefined || isRefreshed) {
+      const expected = targets.get(name)?.spec ?? before?.Spec;
+      const { Warnings } = await during(ctx, one, () =>
+        expected === undefined
+          ? client.services.create(spec, auth, step)
+          : update(client, { spec, expected, auth, step }),
+      );
+      for (const warning of Warnings ?? []) ctx.stderr.write(`${warning}\n`);
+    }
+    targets.set(name, { ref: name, spec, isUnchanged: one.action === 'unchanged', ...defined({ before }) });
+  }
+  return [...targets.values()];
+}
+
+/** Numbers the writes. A deploy that goes on where the last one was cut off counts as that one. */
+function stepsOf(
+  operations: readonly Operation[],
+  services: readonly ServiceOperation[],
+): ReadonlyMap<Operation, DeployStep> {
+  const removed = operations.filter(({ action }) => action === 'removed').map(({ name }) => name);
+  const changed = services.filter(({ action }) => action !== 'unchanged');
+  // If a deploy only removes services, another one keeps its record.
+  const writes =
+    changed.length === 0 && removed.length > 0 ? services.filter(({ spec }) => !isJobSpec(spec)).slice(0, 1) : changed;
+  const last = lastDeployOf(
+    operations.flatMap((one): ApiService | [] => (one.kind === 'service' && one.existing) || []),
+  );
+  const isRetry = ({ existing, changes }: ServiceOperation) =>
+    changes.length === 0 && existing?.TsCluster?.Deployed?.Number === last?.Number;
+  const first = writes.find((one) => !isRetry(one));
+  const goesOn = last !== undefined && removed.length === 0 && (first === undefined || first.name === last.Next);
+  const start = goesOn
+    ? last
+    : { Number: (last?.Number ?? 0) + 1, Step: 0, Removed: removed.slice(0, removedNamesMax) };
+  return new Map(
+    writes.map((one, at) => [
+      one,
+      { Number: start.Number, Step: start.Step + at + 1, Removed: start.Removed, Next: writes[at + 1]?.name ?? '' },
+    ]),
+  );
+}
+
+/** What comes before the services are written. */
+async function prepare(client: Client, one: Operation): Promise<unknown> {
+  if (one.kind === 'network') return client.networks.create({ ...one.spec });
+  if (one.kind === 'service') return client.services.remove(one.existing?.ID ?? one.name);
+  const api = client[`${one.kind}s`];
+  return one.existing ? api.update(one.existing.ID, one.existing.Version.Index, one.spec) : api.create(one.spec);
+}
+
+interface Update {
+  readonly spec: ServiceSpec;
+  /** The spec that the plan was made for. */
+  readonly expected: ServiceSpec;
+  readonly auth: string | undefined;
+  readonly step: DeployStep | undefined;
+}
+
+const attemptsMax = 5;
+
+/** It overwrites no change that the plan did not show, except for scaling. */
+async function update(client: Client, { spec, expected, auth, step }: Update): Promise<{ Warnings?: string[] | null }> {
+  for (let attempt = 1; ; attempt++) {
+    const { ID, Spec, Version } = await client.services.inspect(spec.Name);
+    const wanted = keeping(spec, Spec);
+    if (!isScaled(Spec, expected)) {
+      if (sameService(Spec, wanted)) return {};
+      throw new ClusterError('conflict', 'it has changed since the plan was made, perhaps by another deploy');
+    }
+    try {
+      return await client.services.update(ID, wanted, {
+        version: Version.Index,
+        ...defined({ registryAuth: auth, step }),
+      });
+    } catch (error) {
+      if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;
+    }
+  }
+}
+
+const verbs = {
+  new: ['Creating', 'create'],
+  changed: ['Updating', 'update'],
+  removed: ['Removing', 'remove'],
+  unchanged: ['', 'update'],
+} as const;
+
+/** Announces an operation in Docker's words, and names it in an error. */
+export async function during<T>(ctx: Context, one: Operation, act: () => Promise<T>): Promise<T> {
+  const [doing, verb] = verbs[one.action];
+  const id = one.kind === 'service' && one.action === 'changed' ? ` (id: ${one.existing?.ID})` : '';
+  if (doing !== '') ctx.stdout.write(`${doing} ${one.kind} ${one.name}${id}\n`);
+  try {
+    return await oncePortsAreFree(ctx, act);
+  } catch (error) {
+    throw new CliError(
+      `failed to ${verb} ${one.kind} ${one.name}: ${causeText(error)}\nThe steps before this one are done. The same command again does the rest.`,
+    );
+  }
+}
+
+const portTriesMax = 100;
+const portRetryMs = 100;
+
+/** The leader frees a port a moment after its service has given it up. */
+async function oncePortsAreFree<T>(ctx: Context, act: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await act();
+    } catch (error) {
+      if (!/port '\d+' is already in use/.test(messageOf(error)) || attempt >= portTriesMax) throw error;
+    }
+    await sleep(ctx.clock, portRetryMs);
+  }
+}

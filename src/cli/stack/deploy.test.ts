@@ -1,0 +1,206 @@
+/** Plans, deploys and rollbacks, by this client and the real API on a store in memory. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { TestApi } from '../../api/testing/fake-node.ts';
+import { createClient } from '../../client/index.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import type { World } from '../context.ts';
+import { runCommand } from '../testing/fake-daemon.ts';
+
+async function cluster() {
+  const api = await TestApi.make();
+  const cwd = mkdtempSync(join(tmpdir(), 'tsc-cli-'));
+  await api.app.listen({ path: join(cwd, 'api.sock') });
+  onTestFinished(async () => {
+    await api.app.close();
+    rmSync(cwd, { recursive: true });
+  });
+  const env = { TSCLUSTER_HOST: `unix://${cwd}/api.sock` };
+  const run = (line: string, file: object = {}, world: Partial<World> = {}) =>
+    runCommand(line.split(' '), { env, cwd, stdin: JSON.stringify(file), ...world });
+  const stored = (key: string) => api.node.store.view.serviceByName(`app_${key}`) ?? expect.fail(`no ${key}`);
+  return {
+    api,
+    run,
+    stored,
+    deploy: (file: object, world?: Partial<World>) =>
+      run('stack deploy -d --prune --resolve-image never -c - app', file, world),
+    diff: (file: object, flags = '') => run(`stack diff --prune --resolve-image never -c - ${flags}app`, file),
+    images: (...keys: string[]) => keys.map((key) => stored(key).spec.TaskTemplate.ContainerSpec.Image).join(),
+  };
+}
+
+const both = (image: string, more: object = {}) => ({ services: { a: { image, ...more }, b: { image } } });
+
+/** Runs `act` once the deploy has updated its first service. */
+function inTheMiddle(act: () => Promise<unknown>): Partial<World> {
+  return {
+    async createClient(endpoint) {
+      const client = await createClient(endpoint);
+      const update = client.services.update.bind(client.services);
+      client.services.update = async (...request) => {
+        const answer = await update(...request);
+        client.services.update = update;
+        await act();
+        return answer;
+      };
+      return client;
+    },
+  };
+}
+
+describe('stack diff', () => {
+  test('exits 1 for changes, 0 for none and 2 for errors, and an unchanged deploy writes nothing', async () => {
+    const { diff, deploy, run, stored, api } = await cluster();
+    expect(await diff(both('x:1'))).toMatchObject({ code: 1, stdout: expect.stringContaining('+ service app_a: new') });
+    expect((await run('stack deploy --dry-run -c - app', both('x:1'))).stdout).toContain('3 new');
+    expect([...api.node.store.view.list('service')]).toEqual([]);
+    await deploy(both('x:1'));
+    const before = stored('a');
+    const stdout =
+      '  network app_default: unchanged\n  service app_a: unchanged\n  service app_b: unchanged\n0 new, 0 changed, 0 removed, 3 unchanged\n';
+    expect(await diff(both('x:1'))).toEqual({ code: 0, stdout, stderr: '' });
+    expect(await deploy(both('x:1'))).toEqual({ code: 0, stdout, stderr: '' });
+    expect(stored('a')).toBe(before);
+    const errors = [diff(both('')), diff(both('x:1'), '--format yaml '), diff({}, '--what '), run('stack diff')];
+    expect((await Promise.all(errors)).map(({ code }) => code)).toEqual([2, 2, 2, 2]);
+  });
+
+  test('tells what the file changes from what was set by hand', async () => {
+    const { diff, deploy, run } = await cluster();
+    await deploy(both('x:1', { user: 'me' }));
+    await run('service update -d --failover-delay 1h --replicas 3 app_a');
+    const entries = JSON.parse((await diff(both('x:2'), '--format json ')).stdout);
+    expect(entries[1].Changes).toEqual([
+      { Field: 'image', Old: 'x:1', New: 'x:2', ByHand: false },
+      { Field: 'user', Old: 'me', ByHand: false },
+      { Field: 'deploy.replicas', Old: '3', New: '1', ByHand: true },
+      { Field: 'x-failover-delay', Old: expect.stringMatching(/^1h/), ByHand: true },
+    ]);
+  });
+
+  test('finds services that fit only one by one', async () => {
+    const { diff } = await cluster();
+    const one = { image: 'x:1', ports: [{ target: 80, published: 80, mode: 'host' }] };
+    const { stdout } = await diff({ services: { a: one, b: one } });
+    expect(stdout.match(/would not fit: \S+/g)).toEqual(['would not fit: app_b.1:']);
+  });
+
+  test('says that a network stays as it is, and escapes values', async () => {
+    const { diff, deploy } = await cluster();
+    await deploy(both('x:1'));
+    const { stdout } = await diff({
+      ...both('x:1', { environment: { A: '\u001b[2J\n' } }),
+      networks: { default: { internal: true } },
+    });
+    expect(stdout).toContain('a network cannot change');
+    expect(stdout).not.toContain('\u001b');
+  });
+});
+
+test('a changed secret rolls its users, is never shown, and comes back with a rollback', async () => {
+  const { diff, deploy, run, stored, api } = await cluster();
+  const file = (content: string) => ({ ...both('x:1', { secrets: ['pw'] }), secrets: { pw: { content } } });
+  const content = () =>
+    atob(
+      api.node.store.view.get('secret', stored('a').spec.TaskTemplate.ContainerSpec.Secrets?.[0]?.SecretID ?? '')?.spec
+        .Data ?? '',
+    );
+  await deploy(file('hush-1'));
+  expect((await diff(file('hush-1'))).code).toBe(0);
+  const results = [await diff(file('hush-2'), '--format json '), await deploy(file('hush-2'))];
+  expect(results[1]?.stdout).toContain('~ secret app_pw: changed (rolls app_a)');
+  expect(JSON.stringify(results)).not.toMatch(/hush|aHVz/);
+  expect(content()).toBe('hush-2');
+  expect(await deploy(file('x'.repeat(512_000)))).toMatchObject({
+    code: 1,
+    stdout: '',
+    stderr: expect.stringMatching(/secrets.pw: .*512000/),
+  });
+  await run('stack rollback -d app');
+  expect(content()).toBe('hush-1');
+});
+
+describe('rollback', () => {
+  test('of a service returns to the last different spec, and says which', async () => {
+    const { deploy, run, images } = await cluster();
+    for (const image of ['x:1', 'x:2', 'x:2']) await deploy(both(image));
+    await run('service update -d app_a');
+    expect((await run('service rollback -d app_a')).stderr).toBe('app_a returns to revision 1\nimage: x:2 -> x:1\n');
+    expect(images('a')).toBe('x:1');
+    expect((await run('service history --format {{.By}}|{{.Outcome}}|{{.Changes}} app_a')).stdout).toMatch(
+      /^.+\|rollback, updating\|image: x:2 -> x:1\n.+\|rolled back\|image: x:1 -> x:2\n.+\|applied\|\n$/,
+    );
+    expect((await run('service update --dry-run --user me app_b')).stdout).toMatch(/^user: \(none\) -> me\nDry run/);
+    await run('service scale -d app_b=4');
+    expect((await run('service rollback -d app_b')).stderr).toContain('before it was scaled\ndeploy.replicas: 4 -> 1');
+  });
+
+  test('of a stack undoes the last deploy alone, once, and names the rest', async () => {
+    const { deploy, run, images, stored } = await cluster();
+    const [x1, x2] = [{ image: 'x:1' }, { image: 'x:2' }];
+    const job = { deploy: { mode: 'replicated-job' } };
+    await deploy(both('x:1'));
+    await deploy({ services: { a: x1, b: x2, c: x1, old: x1, job: { ...x1, ...job } } });
+    await deploy({ services: { a: x2, b: x2, c: { ...x1, scale: 3 }, fresh: x1, job: { ...x2, ...job } } });
+    for (const _time of [1, 2]) {
+      const { code, stderr } = await run('stack rollback -d app');
+      expect([code, images('a', 'b', 'job'), stored('c').spec.Mode.Replicated?.Replicas ?? 1]).toEqual([
+        0,
+        'x:1,x:2,x:2',
+        1,
+      ]);
+      for (const text of ['app_old was removed', 'app_fresh is new', 'the job app_job']) expect(stderr).toContain(text);
+    }
+  });
+
+  test.each(['stack rollback -d app', 'service rollback -d app_a'])(
+    '%s names a network that is gone, and works once it is back',
+    async (line) => {
+      const { deploy, run, images } = await cluster();
+      await deploy({ ...both('x:1', { networks: ['n'] }), networks: { n: {} } });
+      await deploy(both('x:2'));
+      await run('network rm app_n');
+      expect(await run(line)).toMatchObject({ code: 1, stderr: expect.stringContaining('network app_n not found') });
+      expect(images('a', 'b')).toBe('x:2,x:2');
+      await run('network create -d overlay app_n');
+      expect([(await run(line)).code, images('a')]).toEqual([0, 'x:1']);
+    },
+  );
+});
+
+describe('in the middle of a deploy', () => {
+  test('an answer is lost: the same command does the rest, and both parts are one deploy', async () => {
+    const { deploy, run, images } = await cluster();
+    await deploy(both('x:1'));
+    const cut = await deploy(
+      both('x:2'),
+      inTheMiddle(() => Promise.reject(new ClusterError('unavailable', 'no leader'))),
+    );
+    expect([cut.code, cut.stderr, images('a', 'b')]).toEqual([
+      1,
+      expect.stringMatching(/app_a: no leader\n.*same command/),
+      'x:2,x:1',
+    ]);
+    expect([(await deploy(both('x:2'))).code, images('a', 'b')]).toEqual([0, 'x:2,x:2']);
+    await run('stack rollback -d app');
+    expect(images('a', 'b')).toBe('x:1,x:1');
+  });
+
+  test('a second deploy is not overwritten', async () => {
+    const { deploy, images } = await cluster();
+    await deploy(both('x:1'));
+    const first = await deploy(
+      both('x:2'),
+      inTheMiddle(() => deploy(both('x:3'))),
+    );
+    expect([first.code, first.stderr, images('a', 'b')]).toEqual([
+      1,
+      expect.stringContaining('another deploy'),
+      'x:3,x:3',
+    ]);
+    expect([(await deploy(both('x:2'))).code, images('a', 'b')]).toEqual([0, 'x:2,x:2']);
+  });
+});

@@ -1,0 +1,176 @@
+/** Reads what a deploy needs to know, and has the leader check its operations. Writes nothing. */
+import type { Command } from 'commander';
+import { pinImage, withDefaultTag } from '../../client/image.ts';
+import type { ApiService, Client } from '../../client/index.ts';
+import { ClusterError, invalid, isKind } from '../../lib/errors.ts';
+import { withImage } from '../../model/image-pin.ts';
+import type { PlanRequest, PlanResult } from '../../model/messages/control.ts';
+import { stackLabel } from '../../model/service-labels.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import type { FieldChange } from '../../model/spec-diff.ts';
+import { imageLabel, type LoadedStack, locatedRefusal, planStack, type StackPlan } from '../../stack/index.ts';
+import { madeByHand } from '../../stack/last-deploy.ts';
+import {
+  networkNames,
+  type Operation,
+  operationsOf,
+  type Referenced,
+  requestOf,
+  withData,
+} from '../../stack/operations.ts';
+import type { Context } from '../context.ts';
+import { CliError } from '../failure.ts';
+import { mayGiveUp, progressOf } from '../service/converge.ts';
+import { registryAuth } from '../service/registry-auth.ts';
+import { addFileOption, type FileOptions, load } from './load.ts';
+
+export interface PlanOptions extends FileOptions {
+  readonly prune?: boolean;
+  readonly resolveImage?: string;
+  readonly withRegistryAuth?: boolean;
+}
+
+export function addPlanOptions(command: Command): void {
+  command.usage('[OPTIONS] STACK').argument('<stack>');
+  addFileOption(command);
+  command
+    .option('--prune', 'Prune services that are no longer referenced')
+    .option('--resolve-image <when>', 'Resolve image digests: "always", "changed" or "never" (default "always")')
+    .option('--with-registry-auth', 'Send registry authentication details to the nodes');
+}
+
+export interface StackSource {
+  readonly stack: string;
+  readonly loaded: LoadedStack;
+  readonly plan: StackPlan;
+}
+
+/** The maps are by the name of a service. */
+export interface Deploy {
+  readonly operations: readonly Operation[];
+  readonly checked: PlanResult;
+  readonly logins?: ReadonlyMap<string, string | undefined>;
+  readonly byHand?: ReadonlyMap<string, readonly FieldChange[]>;
+}
+
+export async function readStack(ctx: Context, stack: string, options: PlanOptions): Promise<StackSource> {
+  if (!['always', 'changed', 'never', undefined].includes(options.resolveImage)) {
+    throw new CliError(`Error: Invalid option ${options.resolveImage} for flag --resolve-image`);
+  }
+  if (stack.trim() === '' || /['"]/.test(stack))
+    throw new CliError(`Error: invalid stack name: ${JSON.stringify(stack)}`);
+  const loaded = await load(ctx, options);
+  return { stack, loaded, plan: await planStack(stack, loaded) };
+}
+
+export async function planDeploy(
+  ctx: Context,
+  { stack, loaded, plan }: StackSource,
+  options: PlanOptions,
+): Promise<Deploy> {
+  const client = await ctx.client();
+  const check = (request: PlanRequest) =>
+    client.checkPlan(request).catch((error: unknown) => {
+      throw locatedRefusal(stack, loaded, error);
+    });
+  await checkManager(client);
+  await checkExternalNetworks(client, plan);
+  const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
+  const known = await readReferenced(client);
+  // Only the leader can compare the content of a secret.
+  const files = { secrets: plan.secrets.map(withData), configs: plan.configs.map(withData) };
+  const { outdated = [] } = files.secrets.length + files.configs.length === 0 ? {} : await check(files);
+  const logins = new Map<string, string | undefined>();
+  for (const { spec } of options.withRegistryAuth === true ? plan.services : []) {
+    logins.set(spec.Name, await registryAuth(ctx, spec.TaskTemplate.ContainerSpec.Image));
+  }
+  const pinned = await inBatches(plan.services, async (service) => {
+    const running = services.find(({ Spec }) => Spec.Name === service.spec.Name)?.Spec;
+    const how = { running, when: options.resolveImage ?? 'always', auth: logins.get(service.spec.Name) };
+    return { ...service, spec: await resolved(ctx, service.spec, how) };
+  });
+  const present = { ...known, services, outdated, failed: await failedForGood(client, services) };
+  const operations = operationsOf({ ...plan, services: pinned }, present, options.prune === true);
+  const checked = await check(requestOf(operations));
+  const byHand = new Map<string, readonly FieldChange[]>();
+  for (const one of operations) {
+    if (one.kind !== 'service' || one.action !== 'changed' || one.existing?.TsCluster?.Deployed === undefined) continue;
+    const history = await client.services.history(one.existing.ID);
+    byHand.set(one.name, madeByHand(one.existing, history, networkNames(known.networks)));
+  }
+  return { operations, checked, logins, byHand };
+}
+
+export async function readReferenced(client: Client): Promise<Referenced> {
+  const [networks, secrets, configs] = await Promise.all([
+    client.networks.list(),
+    client.secrets.list(),
+    client.configs.list(),
+  ]);
+  return { networks, secrets, configs };
+}
+
+const lookupsMax = 10;
+
+async function inBatches<T, R>(items: readonly T[], act: (item: T) => Promise<R>): Promise<readonly R[]> {
+  const results: R[] = [];
+  for (let at = 0; at < items.length; at += lookupsMax) {
+    results.push(...(await Promise.all(items.slice(at, at + lookupsMax).map(act))));
+  }
+  return results;
+}
+
+async function failedForGood(client: Client, services: readonly ApiService[]): Promise<readonly string[]> {
+  const suspects = services.filter(({ Spec }) => mayGiveUp(Spec));
+  const nodes = suspects.length === 0 ? [] : await client.nodes.list();
+  const found = await inBatches(suspects, async (service) => {
+    const tasks = await client.tasks.list({ service: [service.ID], '_up-to-date': ['true'] });
+    return progressOf(service, tasks, nodes).isGivenUp ? [service.ID] : [];
+  });
+  return found.flat();
+}
+
+/** Pins the tag to a digest. With `changed`, an unchanged image keeps its own. */
+async function resolved(
+  ctx: Context,
+  spec: ServiceSpec,
+  { running, when, auth }: { running: ServiceSpec | undefined; when: string; auth: string | undefined },
+): Promise<ServiceSpec> {
+  const written = spec.TaskTemplate.ContainerSpec.Image;
+  if (running?.Labels[imageLabel] === written && when !== 'always') {
+    const { ContainerSpec, Placement } = running.TaskTemplate;
+    return withImage(spec, ContainerSpec.Image, Placement?.Platforms);
+  }
+  const tagged = withImage(spec, withDefaultTag(written));
+  if (when === 'never') return tagged;
+  return pinImage(await ctx.client(), tagged, (text) => ctx.stderr.write(text), auth, running);
+}
+
+async function checkManager(client: Client): Promise<void> {
+  const { Swarm } = await client.info();
+  if (Swarm.ControlAvailable) return;
+  throw new CliError(
+    'Error: this node is not a manager of a cluster. Use "tscluster init" or "tscluster join", or run this command on a manager.',
+  );
+}
+
+async function checkExternalNetworks(client: Client, plan: StackPlan): Promise<void> {
+  for (const name of plan.externalNetworks) {
+    if (['host', 'bridge', 'none'].includes(name)) continue;
+    try {
+      const network = await client.networks.find(name);
+      if (network.Scope !== 'swarm') {
+        throw invalid(
+          `network "${name}" is declared as external, but it is not in the right scope: "${network.Scope}" instead of "swarm"`,
+        );
+      }
+    } catch (error) {
+      if (!isKind(error, 'not_found')) throw error;
+      throw new ClusterError(
+        'not_found',
+        `network "${name}" is declared as external, but could not be found. You need to create a swarm-scoped network before the stack is deployed`,
+        { cause: error },
+      );
+    }
+  }
+}

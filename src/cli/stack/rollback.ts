@@ -1,0 +1,114 @@
+import type { Command } from 'commander';
+import type { ApiService, Client } from '../../client/index.ts';
+import { printable } from '../../lib/text.ts';
+import type { ApiNetwork } from '../../model/messages/api-types.ts';
+import { modeBefore } from '../../model/revisions.ts';
+import { stackLabel } from '../../model/service-labels.ts';
+import { isMigration, lastDeployOf } from '../../stack/last-deploy.ts';
+import { changeOf, requestOf, type ServiceOperation } from '../../stack/operations.ts';
+import { inOrder } from '../../stack/order.ts';
+import type { Context } from '../context.ts';
+import { causeText } from '../describe-error.ts';
+import { CliError } from '../failure.ts';
+import { ago } from '../output/time.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
+import { during } from './apply.ts';
+import { summaryOf, summaryText } from './summary.ts';
+
+interface Options extends WaitOptions {
+  readonly detach?: boolean;
+}
+
+export function define(command: Command, ctx: Context): void {
+  command
+    .usage('[OPTIONS] STACK')
+    .argument('<stack>')
+    .option('-d, --detach', 'Exit immediately instead of waiting for the services to converge')
+    .option('-q, --quiet', 'Suppress progress output')
+    .action((stack: string, options: Options) => rollback(ctx, stack, options));
+  addTimeoutOption(command);
+}
+
+async function rollback(ctx: Context, stack: string, options: Options): Promise<void> {
+  const client = await ctx.client();
+  const operations = await plan(ctx, stack);
+  const checked = await client.checkPlan(requestOf(operations)).catch((error: unknown) => {
+    throw new CliError(
+      `Error: nothing was rolled back: ${causeText(error)}\nRestore what is missing, or deploy the earlier file.`,
+    );
+  });
+  if (options.quiet !== true) ctx.stdout.write(summaryText(summaryOf({ operations, checked })));
+  for (const one of operations.filter(({ action }) => action === 'changed')) {
+    await during(ctx, one, () => undo(client, one));
+  }
+  const targets = operations
+    .filter(({ isInterim }) => !isInterim)
+    .map(({ name, action, existing }) => ({
+      ref: name,
+      isUnchanged: action === 'unchanged',
+      ...(existing && { before: existing }),
+    }));
+  if (options.detach !== true) await waitForServices(ctx, targets, { ...options, named: true });
+}
+
+/** Says what it leaves out. */
+async function plan(ctx: Context, stack: string): Promise<readonly ServiceOperation[]> {
+  const client = await ctx.client();
+  const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
+  if (services.length === 0) throw new CliError(`Nothing found in stack: ${stack}`);
+  const last = lastDeployOf(services);
+  if (last === undefined) {
+    throw new CliError(
+      `Error: stack ${stack} has no record of a "tscluster stack deploy": use "tscluster service rollback"`,
+    );
+  }
+  const when = ago(new Date(last.At).toISOString(), ctx.clock.now()).toLowerCase();
+  ctx.stdout.write(`Undoing deploy ${last.Number} of stack ${printable(stack)}, made ${when}\n`);
+  const cannot = (text: string) => ctx.stderr.write(`Not undone: ${text}\n`);
+  for (const name of last.Removed) cannot(`${name} was removed: deploy the earlier file to get it back`);
+  const networks = await client.networks.list();
+  const operations: ServiceOperation[] = [];
+  for (const service of services) {
+    const { Name } = service.Spec;
+    const record = service.TsCluster?.Deployed;
+    if (record?.Number !== last.Number) {
+      const [current] = await client.services.history(service.ID);
+      if (Date.parse(current?.Since ?? '') > last.At) cannot(`${Name} was changed later, by hand or by another client`);
+    } else if (record.Before === undefined)
+      cannot(`${Name} is new, and stays: "tscluster service rm ${Name}" removes it`);
+    else if (isMigration(service, services))
+      cannot(`what the job ${Name} has done; its earlier version does not run again`);
+    else operations.push(await wayBack(client, service, networks));
+  }
+  if (operations.length === 0) throw new CliError('Error: that deploy changed no service that can be rolled back');
+  return inOrder(operations);
+}
+
+async function wayBack(
+  client: Client,
+  existing: ApiService,
+  networks: readonly ApiNetwork[],
+): Promise<ServiceOperation> {
+  const { ID, Spec, TsCluster: { Deployed: record } = {} } = existing;
+  const history = await client.services.history(ID);
+  const earlier = history.find(({ Revision }) => Revision === record?.Before?.Revision);
+  if (earlier === undefined) {
+    throw new CliError(
+      `Error: nothing was rolled back: ${Spec.Name} has changed too often since: deploy the earlier file`,
+    );
+  }
+  // The history hides passwords, so both sides come from it.
+  const current = { ...existing, Spec: history[0]?.Spec ?? Spec };
+  const operation = changeOf(current, { ...earlier.Spec, Mode: modeBefore(record, Spec.Mode) }, networks);
+  return { ...operation, existing, note: `as in revision ${earlier.Revision}` };
+}
+
+async function undo(client: Client, { name, spec, isInterim, existing }: ServiceOperation): Promise<unknown> {
+  const {
+    ID,
+    Version: { Index: version },
+  } = await client.services.inspect(name);
+  if (isInterim) return client.services.update(ID, spec, { version });
+  const { Number: deploy = 0, Before } = existing?.TsCluster?.Deployed ?? {};
+  return client.services.rollback(ID, { version, to: Before?.Revision ?? 0, deploy });
+}

@@ -1,0 +1,76 @@
+/** The operations of a deploy, for people and as JSON. Neither has a secret's content. Pure. */
+import { defined } from '../../lib/defined.ts';
+import { printable } from '../../lib/text.ts';
+import type { Forecast } from '../../model/messages/explain.ts';
+import { changeText, type FieldChange } from '../../model/spec-diff.ts';
+import type { Operation } from '../../stack/operations.ts';
+import type { Deploy } from './plan.ts';
+
+export interface Entry {
+  readonly Kind: Operation['kind'];
+  readonly Name: string;
+  readonly Action: Operation['action'];
+  readonly Changes: readonly (FieldChange & { readonly ByHand: boolean })[];
+  readonly Note?: string;
+  readonly Tasks?: Forecast;
+  readonly Warnings: readonly string[];
+}
+
+export function summaryOf({ operations, checked, byHand }: Deploy): readonly Entry[] {
+  const shown = operations.filter((one) => !(one.kind === 'service' && one.isInterim));
+  return shown.map(({ kind, name, action, changes, note }) => {
+    const result = kind === 'service' ? checked.services?.findLast((one) => one.name === name) : undefined;
+    const edits = (kind === 'service' && byHand?.get(name)) || [];
+    const users = shown.filter((one) => one.changes.some(({ Field }) => Field === `${kind}s.${name}`));
+    const rolls =
+      action === 'changed' && users.length > 0 ? `rolls ${users.map((one) => one.name).join(', ')}` : undefined;
+    return {
+      Kind: kind,
+      Name: name,
+      Action: action,
+      Changes: changes.map((change) => ({
+        ...change,
+        ByHand: edits.some(({ Field, New }) => Field === change.Field && New === change.Old),
+      })),
+      ...defined({ Note: note ?? rolls, Tasks: result?.forecast }),
+      Warnings: result?.warnings ?? [],
+    };
+  });
+}
+
+const signs = { new: '+', changed: '~', removed: '-', unchanged: ' ' } as const;
+
+export function summaryText(entries: readonly Entry[]): string {
+  const lines = entries.flatMap(({ Kind, Name, Action, Changes, Note, Tasks }) => [
+    `${signs[Action]} ${Kind} ${Name}: ${Action}${Note === undefined ? '' : ` (${Note})`}`,
+    ...Changes.map((change) => `    ${changeText(change)}${change.ByHand ? ' (undoes a change made by hand)' : ''}`),
+    ...(Tasks === undefined ? [] : taskLines(Tasks)),
+  ]);
+  const counts = Object.keys(signs).map(
+    (action) => `${entries.filter(({ Action }) => Action === action).length} ${action}`,
+  );
+  return `${[...lines.map(printable), counts.join(', ')].join('\n')}\n`;
+}
+
+function taskLines({ Created, More, Kept, Replaced, Removed }: Forecast): string[] {
+  const counts = Object.entries({
+    new: Created.length + More - Replaced,
+    restarted: Replaced,
+    kept: Kept,
+    removed: Removed,
+  })
+    .filter(([, count]) => count > 0)
+    .map(([word, count]) => `${count} ${word}`);
+  const placed = Created.filter(({ NodeID }) => NodeID !== '').map(({ Name, Hostname }) => `${Name} on ${Hostname}`);
+  const unplaced = Created.filter(({ NodeID }) => NodeID === '');
+  return [
+    `    tasks: ${counts.join(', ') || 'none'}${placed.length === 0 ? '' : ` (${some(placed)})`}`,
+    ...unplaced.slice(0, 1).map(({ Err }) => `    would not fit: ${some(unplaced.map(({ Name }) => Name))}: ${Err}`),
+  ];
+}
+
+const namesMax = 5;
+
+function some(names: readonly string[]): string {
+  return `${names.slice(0, namesMax).join(', ')}${names.length > namesMax ? ', ...' : ''}`;
+}

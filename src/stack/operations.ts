@@ -1,0 +1,176 @@
+/** A deploy as a list of operations: what the file wants, against what the cluster has. Pure. */
+import type { ApiNetwork, ApiSecret, ApiService } from '../model/messages/api-types.ts';
+import type { PlanRequest } from '../model/messages/control.ts';
+import { stackLabel } from '../model/service-labels.ts';
+import type { NetworkSpec, SecretSpec, ServiceSpec } from '../model/spec.ts';
+import { diffLabels, diffSpecs, type FieldChange } from '../model/spec-diff.ts';
+import type { FilePlan, NetworkPlan, StackPlan } from './convert.ts';
+import { inOrder } from './order.ts';
+
+interface Common {
+  readonly name: string;
+  readonly action: 'new' | 'changed' | 'removed' | 'unchanged';
+  readonly changes: readonly FieldChange[];
+  readonly note?: string;
+}
+
+export interface ServiceOperation extends Common {
+  readonly kind: 'service';
+  /** Objects that the deploy has yet to create are in it by name alone. */
+  readonly spec: ServiceSpec;
+  readonly existing?: ApiService;
+  /** It only frees ports for another service. The service's real operation follows. */
+  readonly isInterim?: boolean;
+  /** The service has left the file, and stays. */
+  readonly isStray?: boolean;
+}
+
+export interface FileOperation extends Common {
+  readonly kind: 'secret' | 'config';
+  readonly spec: SecretSpec;
+  readonly existing?: ApiSecret;
+}
+
+export type Operation =
+  | ServiceOperation
+  | FileOperation
+  | (Common & { readonly kind: 'network'; readonly spec: NetworkSpec });
+
+/** The objects that services refer to. */
+export interface Referenced {
+  readonly networks: readonly ApiNetwork[];
+  readonly secrets: readonly ApiSecret[];
+  readonly configs: readonly ApiSecret[];
+}
+
+export interface Present extends Referenced {
+  /** Those of the stack. */
+  readonly services: readonly ApiService[];
+  /** Ids of the secrets and configs whose content is not the file's. */
+  readonly outdated: readonly string[];
+  /** Ids of the services that have failed for good. */
+  readonly failed: readonly string[];
+}
+
+/** In the order in which they are applied. */
+export function operationsOf(plan: StackPlan, present: Present, prune: boolean): readonly Operation[] {
+  const wanted = new Set(plan.services.map(({ spec }) => spec.Name));
+  const strays = present.services
+    .filter(({ Spec }) => !wanted.has(Spec.Name))
+    .map((existing): ServiceOperation => {
+      const common = { kind: 'service', name: existing.Spec.Name, spec: existing.Spec, existing, changes: [] } as const;
+      if (prune) return { ...common, action: 'removed' };
+      return { ...common, action: 'unchanged', isStray: true, note: 'not in the file: --prune removes it' };
+    });
+  return [
+    ...strays,
+    ...plan.networks.map((network) => networkOperation(network, present)),
+    ...plan.secrets.map((file) => fileOperation('secret', file, present)),
+    ...plan.configs.map((file) => fileOperation('config', file, present)),
+    ...inOrder(plan.services.map(({ spec }) => serviceOperation(spec, present))),
+  ];
+}
+
+function networkOperation({ IPAM, ...plan }: NetworkPlan, { networks }: Present): Operation {
+  const spec = { ...plan, ...(IPAM && { IPAM }), Scope: '', Ingress: false, ConfigOnly: false };
+  const common = { kind: 'network', name: spec.Name, spec, changes: [] } as const;
+  const existing = networks.find(
+    ({ Name, Labels }) => Name === spec.Name && Labels?.[stackLabel] === spec.Labels[stackLabel],
+  );
+  if (existing === undefined) return { ...common, action: 'new' };
+  const note = 'the file has other settings, but a network cannot change: give it another name';
+  return { ...common, action: 'unchanged', ...(!isWithin({ ...plan, IPAM }, existing) && { note }) };
+}
+
+/** Whether `whole` has everything that `part` states. The cluster adds subnets and options. */
+function isWithin(part: unknown, whole: unknown): boolean {
+  if (part === null || part === '') return true;
+  if (typeof part !== 'object') return part === (whole ?? false);
+  if (Array.isArray(part)) return part.every((item) => [whole].flat().some((other) => isWithin(item, other)));
+  return Object.entries(part).every(([key, value]) => isWithin(value, Reflect.get(Object(whole), key)));
+}
+
+export function withData(plan: FilePlan): SecretSpec {
+  return { ...plan, Data: plan.Data ?? '' };
+}
+
+function fileOperation(kind: FileOperation['kind'], plan: FilePlan, present: Present): FileOperation {
+  const common = { kind, name: plan.Name, spec: withData(plan) };
+  const existing = present[`${kind}s`].find(({ Spec }) => Spec.Name === plan.Name);
+  if (existing === undefined) return { ...common, action: 'new', changes: [] };
+  const content = { Field: 'content', Old: `version ${existing.ID.slice(0, 12)}`, New: 'a new version' };
+  const changes = [
+    ...(present.outdated.includes(existing.ID) ? [content] : []),
+    ...diffLabels(existing.Spec.Labels ?? {}, plan.Labels),
+  ];
+  return { ...common, existing, action: changes.length === 0 ? 'unchanged' : 'changed', changes };
+}
+
+function serviceOperation(written: ServiceSpec, present: Present): ServiceOperation {
+  const wanted = withIds(written, present, present.outdated);
+  const existing = present.services.find(({ Spec }) => Spec.Name === written.Name);
+  if (existing === undefined) return { kind: 'service', name: wanted.Name, action: 'new', spec: wanted, changes: [] };
+  const operation = changeOf(existing, keeping(wanted, existing.Spec), present.networks);
+  if (operation.action === 'changed') return operation;
+  if (present.failed.includes(existing.ID)) {
+    const spec = withForceUpdate(operation.spec, (existing.Spec.TaskTemplate.ForceUpdate ?? 0) + 1);
+    return { ...operation, action: 'changed', spec, note: 'it has failed, and runs again' };
+  }
+  const isPaused = existing.UpdateStatus?.State?.endsWith('paused') === true;
+  return isPaused ? { ...operation, action: 'changed', note: 'its paused update resumes' } : operation;
+}
+
+export function changeOf(existing: ApiService, spec: ServiceSpec, networks: readonly ApiNetwork[]): ServiceOperation {
+  const changes = diffSpecs(existing.Spec, spec, networkNames(networks));
+  const action = changes.length === 0 ? 'unchanged' : 'changed';
+  return { kind: 'service', name: spec.Name, action, spec, existing, changes };
+}
+
+export function networkNames(networks: readonly ApiNetwork[]): ReadonlyMap<string, string> {
+  return new Map(networks.map(({ Id, Name }) => [Id, Name]));
+}
+
+/** `wanted` with the parts of the running spec that are not the file's to decide. */
+export function keeping(wanted: ServiceSpec, running: ServiceSpec): ServiceSpec {
+  const restarts = Math.max(wanted.TaskTemplate.ForceUpdate ?? 0, running.TaskTemplate.ForceUpdate ?? 0);
+  return withForceUpdate(wanted, restarts);
+}
+
+function withForceUpdate(spec: ServiceSpec, ForceUpdate: number): ServiceSpec {
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate } };
+}
+
+/** Files refer to objects by name, stored specs by id. An id that `spec` has already stays. */
+export function withIds(spec: ServiceSpec, known: Referenced, outdated: readonly string[] = []): ServiceSpec {
+  const { ContainerSpec: container, Networks } = spec.TaskTemplate;
+  const { Secrets, Configs } = container;
+  const fileId = (files: readonly ApiSecret[], name: string) =>
+    files.find(({ ID, Spec }) => Spec.Name === name && !outdated.includes(ID))?.ID ?? '';
+  const networkId = (name: string) =>
+    known.networks.find(({ Name, Scope }) => Name === name && Scope === 'swarm')?.Id ?? name;
+  const ContainerSpec = {
+    ...container,
+    ...(Secrets && {
+      Secrets: Secrets.map((use) => ({ ...use, SecretID: use.SecretID || fileId(known.secrets, use.SecretName) })),
+    }),
+    ...(Configs && {
+      Configs: Configs.map((use) => ({ ...use, ConfigID: use.ConfigID || fileId(known.configs, use.ConfigName) })),
+    }),
+  };
+  const networks = Networks && { Networks: Networks.map((use) => ({ ...use, Target: networkId(use.Target) })) };
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec, ...networks } };
+}
+
+/** The operations as the leader checks them. */
+export function requestOf(operations: readonly Operation[]): PlanRequest {
+  const writes = operations.filter(({ action }) => action === 'new' || action === 'changed');
+  return {
+    removedServices: operations.filter(({ action }) => action === 'removed').map(({ name }) => name),
+    networks: writes.flatMap((one) => (one.kind === 'network' ? one.spec : [])),
+    secrets: writes.flatMap((one) => (one.kind === 'secret' ? one.spec : [])),
+    configs: writes.flatMap((one) => (one.kind === 'config' ? one.spec : [])),
+    services: writes.flatMap((one) =>
+      one.kind === 'service' ? { ...(one.existing && { id: one.existing.ID }), spec: one.spec } : [],
+    ),
+  };
+}
