@@ -2,12 +2,14 @@
  * `GET /metrics` for Prometheus, on a port of its own that serves nothing else. Like Docker's, it
  * has no authentication. It asks no other node, and does no work before the first scrape.
  */
+
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { ManagerBackend, NodeBackend } from '../model/messages/control.ts';
+import { type RouteAnswers, statusClasses } from '../model/proxy.ts';
 import type { AgentActivity } from '../worker/agent/agent.ts';
 import type { Meter } from '../worker/executor/port.ts';
 import { nodeMetrics, raftMetrics, serviceMetrics, taskMetrics } from './cluster.ts';
@@ -19,6 +21,8 @@ export interface MetricsOptions {
   /** `agent` gives undefined outside a cluster. */
   readonly node: Pick<NodeBackend, 'info' | 'manager'> & { agent(): AgentActivity | undefined };
   readonly meter: Meter;
+  /** Of this node's proxy. */
+  readonly routeAnswers?: () => Promise<RouteAnswers>;
   readonly clock: Clock;
 }
 
@@ -72,6 +76,8 @@ export class MetricsServer {
   async #render(): Promise<Buffer> {
     const { node, clock } = this.#options;
     const parts = [ownMetrics(node), await containerMetrics(node.agent()?.tasks() ?? [], this.#options)];
+    // A proxy that fails is among the node's problems, and must not cost the other metrics.
+    parts.push(answerMetrics((await this.#options.routeAnswers?.().catch(() => undefined)) ?? {}));
     const manager = node.manager();
     if (manager !== undefined) parts.push(raftMetrics(manager, node.info().nodeId));
     if (manager !== undefined && isFresh(manager)) {
@@ -106,6 +112,13 @@ function ownMetrics(node: MetricsOptions['node']): string {
     counter('process_cpu_seconds_total', 'CPU time of the daemon.', (user + system) / 1e6),
     gauge('process_resident_memory_bytes', 'Memory of the daemon.', process.memoryUsage.rss()),
   ].join('');
+}
+
+function answerMetrics(answers: RouteAnswers): string {
+  const samples = Object.entries(answers).flatMap(([route, counts]) =>
+    statusClasses.map((code): Sample => [{ route, code }, counts[code]]),
+  );
+  return counter('tscluster_route_responses_total', "Answers of this node's proxy, by status class.", samples);
 }
 
 /** The old numbers of a manager that is cut off would hide what the others report. */

@@ -5,6 +5,7 @@
  */
 
 import type { ClusterNetwork, NetworkAddresses, NetworkKey, NetworkSubnet, NodeNetwork, Task } from './objects.ts';
+import type { SiteRecord, TrustRecord } from './proxy.ts';
 import type { EndpointSpec, Labels, TaskSpec } from './spec.ts';
 import { addressAt, parseBlock } from './values/ip.ts';
 import { isEncrypted } from './values/network-options.ts';
@@ -58,7 +59,7 @@ export interface NetworkRecord {
 
 /**
  * A task that is assigned to a node and has not ended. Nodes get the tasks on their networks, and
- * the active ones of services with published ports.
+ * the active ones of services with published ports or routes.
  */
 export interface TaskRecord {
   readonly taskId: string;
@@ -87,6 +88,8 @@ export interface ServiceRecord {
   readonly networks: readonly ServiceNetwork[];
   /** Ingress ports. Host-mode ports belong to tasks. */
   readonly ports: readonly IngressPort[];
+  /** The ports of its containers to which routes lead. Absent: none. */
+  readonly routedPorts?: readonly number[];
 }
 
 export interface ServiceNetwork extends NetworkAddresses {
@@ -102,6 +105,9 @@ export interface NetworkState {
   readonly networks: ReadonlyMap<string, NetworkRecord>;
   readonly tasks: ReadonlyMap<string, TaskRecord>;
   readonly services: ReadonlyMap<string, ServiceRecord>;
+  /** By host. Absent unless this is a proxy node and a route exists. */
+  readonly sites?: ReadonlyMap<string, SiteRecord>;
+  readonly trust?: TrustRecord;
 }
 
 export const emptyNetworkState: NetworkState = {
@@ -126,6 +132,10 @@ export interface NetworkSet {
   readonly removedTasks: readonly string[];
   readonly services: readonly ServiceRecord[];
   readonly removedServices: readonly string[];
+  /** These three go to proxy nodes only. */
+  readonly sites?: readonly SiteRecord[];
+  readonly removedSites?: readonly string[];
+  readonly trust?: TrustRecord;
   /**
    * More parts of this set follow, with the same kind and versions. The node applies them together.
    */

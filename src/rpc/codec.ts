@@ -13,6 +13,7 @@ import { groupNodesMax, probedPortsMax } from '../model/messages/doctor.ts';
 import { imageDetailsCharsMax, imagesMax } from '../model/messages/image.ts';
 import { type FromNode, healthResultsMax, processesMax, type ToNode } from '../model/messages/node-stream.ts';
 import { usageStepsMax } from '../model/messages/usage.ts';
+import { statusClasses } from '../model/proxy.ts';
 import { parseAddress } from '../model/values/ip.ts';
 import { anonymousVolumesMax, earlierUsesMax, knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
 import type { Group, IssueRequest, LogsAsk, LogsMessage, RaftJoinRequest } from './port.ts';
@@ -220,6 +221,7 @@ const managerMessages = new Map<unknown, Check>([
       set: shape({
         ...{ self: optional(isRecord), peers: records, networks: records, tasks: records, services: records },
         ...{ removedPeers: texts, removedNetworks: texts, removedTasks: texts, removedServices: texts },
+        ...{ sites: optional(records), removedSites: optional(texts) },
       }),
     }),
   ],
@@ -298,6 +300,7 @@ const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   processes: shape({ processes: list(processInfo, processesMax) }),
   usage: shape({ usages: dictionary((value) => value === null || usage(value)) }),
   rates: shape({ usage: shape({ host: rates, tasks: dictionary(rates), history }) }),
+  answers: shape({ answers: dictionary(shape(Object.fromEntries(statusClasses.map((name) => [name, whole])))) }),
   facts: shape({ facts: nodeFacts }),
   time: shape({ now: number }),
   probed: shape({ result: probeResult }),

@@ -21,8 +21,8 @@ import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import type { Clock } from '../../src/lib/clock.ts';
 import { realClock } from '../../src/lib/real.ts';
 import { mountsIn, mountTable } from '../../src/worker/storage/mount-table.ts';
-import { memoryFolderName } from '../../src/worker/storage/task-files.ts';
 import { type VolumeRequest, Volumes } from '../../src/worker/storage/volumes.ts';
+import { memoryFolderName } from '../../src/worker/system/memory-folder.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'tsc-volumes-'));
 /** Programs that hang are given up a hundred times sooner. */

@@ -3,6 +3,7 @@
  * own daemon, data directory and containerd namespace; one private containerd serves them all. This
  * process sits on the same bridge and plays the world outside. Needs root.
  */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, watch, writeFileSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -13,7 +14,8 @@ import { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { run } from '../../src/cli/run.ts';
 import { realWorld } from '../../src/cli/world.ts';
-import { memoryFolderName } from '../../src/worker/storage/task-files.ts';
+import { proxyFolderName } from '../../src/worker/network/proxy/index.ts';
+import { memoryFolderName } from '../../src/worker/system/memory-folder.ts';
 
 export const projectDir = fileURLToPath(new URL('../..', import.meta.url));
 const tscluster = join(projectDir, 'bin/tscluster');
@@ -204,6 +206,7 @@ export class Host {
    */
   async losePower(): Promise<void> {
     await this.stop('SIGKILL');
+    await removeProxy(this);
     await this.#hosts.loseContainers(this.containerdNamespace);
   }
 
@@ -498,11 +501,18 @@ async function killAll(matches: (command: string) => boolean): Promise<void> {
   await until('processes gone', async () => (ours.some((pid) => matches(commandOf(pid))) ? undefined : true));
 }
 
+async function removeProxy(host: Host): Promise<void> {
+  const folder = proxyFolderName(join(host.dir, 'data/network'));
+  await killAll((command) => command.includes(`/${folder}/`));
+  for (const parent of ['/run', '/dev/shm']) rmSync(join(parent, folder), { recursive: true, force: true });
+}
+
 /**
  * Removes the leftovers of killed daemons and shims: secrets in memory, runc's state, empty
  * cgroups.
  */
 async function removeRemains(host: Host): Promise<void> {
+  await removeProxy(host);
   const folder = memoryFolderName(join(host.dir, 'data/worker'));
   for (const parent of ['/run', '/dev/shm']) rmSync(join(parent, folder), { recursive: true, force: true });
   rmSync(`/run/containerd/runc/${host.containerdNamespace}`, { recursive: true, force: true });

@@ -5,8 +5,10 @@
  * Nodes have no server. The leader asks the node to dial the manager, and the node identifies the
  * stream in `hello`. The manager then sends its request.
  */
+
 import type { ByteStream } from '../../lib/byte-stream.ts';
 import type { LogRead } from '../log-read.ts';
+import type { RouteAnswers } from '../proxy.ts';
 import type { NodeFacts, ProbeResult } from './doctor.ts';
 import type { NodeReply, NodeRequest } from './node-request.ts';
 import type { NodeUsage, UsageQuery } from './usage.ts';
@@ -128,6 +130,8 @@ export type ToNode =
   | { readonly kind: 'stats'; readonly taskIds: readonly string[] }
   /** Answered with `rates`. More of them may follow on the same stream. */
   | { readonly kind: 'queryRates'; readonly query: UsageQuery }
+  /** Answered with `answers`. */
+  | { readonly kind: 'queryAnswers' }
   /** Forwards bytes to a container port, even one bound to the container's loopback. */
   | { readonly kind: 'forward'; readonly taskId: string; readonly port: number }
   /** Answered with `facts`. The node then answers packets of these nodes until the stream ends. */
@@ -154,6 +158,7 @@ export type FromNode =
   /** By task. Null: its container does not run. */
   | { readonly kind: 'usage'; readonly usages: Readonly<Record<string, Usage | null>> }
   | { readonly kind: 'rates'; readonly usage: NodeUsage }
+  | { readonly kind: 'answers'; readonly answers: RouteAnswers }
   | { readonly kind: 'facts'; readonly facts: NodeFacts }
   /** Ms since the epoch. */
   | { readonly kind: 'time'; readonly now: number }

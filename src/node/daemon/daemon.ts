@@ -132,17 +132,18 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
   parts.add(() => api.close());
   parts.add(() => node.stop());
   await node.start();
-  await serve(options, { node, api, meter: runtime.meter, parts, log });
+  await serve(options, { node, api, meter: runtime.meter, network, parts, log });
 }
 
 interface Served extends Pick<Start, 'parts' | 'log'> {
   readonly node: ClusterNode;
   readonly api: ReturnType<typeof createApi>;
   readonly meter: ContainerdExecutor['meter'];
+  readonly network: NetworkDriver;
 }
 
 /** The socket comes last: whoever finds it may use everything. */
-async function serve(options: DaemonOptions, { node, api, meter, parts, log }: Served): Promise<void> {
+async function serve(options: DaemonOptions, { node, api, meter, network, parts, log }: Served): Promise<void> {
   const optional = { isMember: node.info().state !== 'inactive', clock: realClock, log };
   if (options.apiAddr !== undefined) {
     const identity = apiIdentity({ node, clock: realClock, names: () => apiNames(options) });
@@ -150,7 +151,8 @@ async function serve(options: DaemonOptions, { node, api, meter, parts, log }: S
     parts.add(await listenOptionally(options.apiAddr, remote, optional));
   }
   if (options.metricsAddr !== undefined) {
-    const metrics = () => new MetricsServer({ node, meter, clock: realClock });
+    const routeAnswers = async () => network.routeAnswers?.() ?? {};
+    const metrics = () => new MetricsServer({ node, meter, routeAnswers, clock: realClock });
     parts.add(await listenOptionally(options.metricsAddr, metrics, optional));
   }
   await listen(api, options.socket);

@@ -154,7 +154,17 @@ class NodeAgent implements Agent {
     this.#released = new SessionAnswers({ executor, clock, reply, send });
     const running = () => this.tasks().flatMap(({ task, status }) => (status.state === TaskState.running ? task : []));
     this.#usage = executor.meter && new UsageHistory({ meter: executor.meter, clock, running });
-    this.#streams = new ManagerStreams({ executor, history: this.#usage, examiner, reply, dialer, clock, log });
+    const routeAnswers = async () => options.network?.routeAnswers?.() ?? {};
+    this.#streams = new ManagerStreams({
+      routeAnswers,
+      executor,
+      history: this.#usage,
+      examiner,
+      reply,
+      dialer,
+      clock,
+      log,
+    });
     this.#volumes = new VolumeReports({ volumes: executor.volumes, clock, log, send });
     const { images, forwarding } = executor;
     this.#images = images && new ImageCollector({ images, tasks: this.#tasks, clock, log, send });

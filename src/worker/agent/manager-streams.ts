@@ -23,6 +23,7 @@ import {
   type Usage,
 } from '../../model/messages/node-stream.ts';
 import type { UsageQuery } from '../../model/messages/usage.ts';
+import type { RouteAnswers } from '../../model/proxy.ts';
 import type { Dialer, Peer } from '../../rpc/port.ts';
 import type { Examiner } from '../executor/examiner.ts';
 import type { Connection, Execution, Executor } from '../executor/port.ts';
@@ -33,6 +34,7 @@ export interface ManagerStreamsOptions {
   /** Absent: this node has no volumes or images. */
   readonly reply?: (request: NodeRequest) => Promise<NodeReply>;
   readonly history?: UsageHistory | undefined;
+  readonly routeAnswers?: () => Promise<RouteAnswers>;
   /** Absent: this node has no real disk or network to examine. */
   readonly examiner?: Examiner | undefined;
   readonly dialer: Dialer;
@@ -91,6 +93,8 @@ export class ManagerStreams {
     top: (stream, { taskId }) => this.#top(stream, taskId),
     queryHealth: (stream, { taskId }) => this.#health(stream, taskId),
     queryRates: (stream, { query }) => this.#rates(stream, query),
+    queryAnswers: async (stream) =>
+      stream.send({ kind: 'answers', answers: (await this.#options.routeAnswers?.()) ?? {} }),
     examine: (stream, { nodeIds }) => this.#examine(stream, nodeIds),
     request: async (stream, { request }) =>
       stream.send({ kind: 'reply', reply: (await this.#options.reply?.(request)) ?? {} }),

@@ -2,11 +2,13 @@
  * Reassembles network sets and applies them to the driver's state. Unchanged records and maps keep
  * their identity, so the driver can diff by reference.
  */
+
 import { defined } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
 import type { NetworkSet, NetworkState, PeerRecord, SelfRecord } from '../../model/network.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
+import type { TrustRecord } from '../../model/proxy.ts';
 import type { Reader } from '../../model/values/parse.ts';
 import { recordReaders } from '../network/readers.ts';
 
@@ -19,6 +21,9 @@ export class NetworkInbox {
   readonly #networks = new Records('network', 'id', recordReaders.networks);
   readonly #tasks = new Records('task', 'taskId', recordReaders.tasks);
   readonly #services = new Records('service', 'id', recordReaders.services);
+  readonly #sites = new Records('site', 'host', recordReaders.sites);
+  #trust: TrustRecord | undefined;
+  #trustProblem: readonly string[] = [];
 
   /** A new session starts with a full set. Existing records stay until it arrives. */
   reset(): void {
@@ -45,6 +50,7 @@ export class NetworkInbox {
     const self = this.#self;
     if (this.#version === 0) return undefined;
     const peers = this.#peers.snapshot();
+    const sites = this.#sites.snapshot();
     const unreachable = new Set(this.#unreachable().map(({ nodeId }) => nodeId));
     return {
       version: this.#version,
@@ -53,19 +59,22 @@ export class NetworkInbox {
       networks: this.#networks.snapshot(),
       tasks: this.#tasks.snapshot(),
       services: this.#services.snapshot(),
+      ...(sites.size === 0 ? {} : { sites, ...defined({ trust: this.#trust }) }),
     };
   }
 
   /** Reports the invalid records, which are skipped. The others still apply. */
   problems(): readonly NetworkProblem[] {
-    const all = [this.#peers, this.#networks, this.#tasks, this.#services].flatMap((records) => records.problems());
+    const all = [this.#peers, this.#networks, this.#tasks, this.#services, this.#sites].flatMap((records) =>
+      records.problems(),
+    );
     const unreachable = this.#unreachable().map(({ nodeId, underlay }) =>
       leftOut(
         `node ${quote(nodeId)}`,
         `${underlay} is of another address family than this node's own ${this.#self?.underlay}: one of the two must join with another --advertise-addr or --data-path-addr`,
       ),
     );
-    return [...this.#selfProblem, ...all, ...unreachable].map((message) => ({ message }));
+    return [...this.#selfProblem, ...this.#trustProblem, ...all, ...unreachable].map((message) => ({ message }));
   }
 
   /**
@@ -88,6 +97,19 @@ export class NetworkInbox {
     this.#networks.merge({ full, put: all((part) => part.networks), removed: all((part) => part.removedNetworks) });
     this.#tasks.merge({ full, put: all((part) => part.tasks), removed: all((part) => part.removedTasks) });
     this.#services.merge({ full, put: all((part) => part.services), removed: all((part) => part.removedServices) });
+    this.#sites.merge({ full, put: all((part) => part.sites ?? []), removed: all((part) => part.removedSites ?? []) });
+    const trust = parts.find((part) => part.trust !== undefined)?.trust;
+    if (full || trust !== undefined) this.#takeTrust(trust);
+  }
+
+  #takeTrust(received: TrustRecord | undefined): void {
+    this.#trustProblem = [];
+    try {
+      this.#trust = received === undefined ? undefined : recordReaders.trust(received);
+    } catch (error) {
+      this.#trust = undefined;
+      this.#trustProblem = [leftOut('the trusted proxies', error)];
+    }
   }
 
   #takeSelf(received: SelfRecord | undefined): void {

@@ -15,7 +15,7 @@ import {
 import { join } from 'node:path';
 import type { Clock } from '../../lib/clock.ts';
 import type { Watchdog } from '../executor/port.ts';
-import { memoryFolderName } from '../storage/task-files.ts';
+import { memoryFolderName } from '../system/memory-folder.ts';
 import { run } from '../system/run.ts';
 import { cgroupFolder } from './cgroups.ts';
 

@@ -1,16 +1,19 @@
 /**
- * Runs all parts in the order of their dependencies. DNS comes last, because its answers point into
- * the networks.
+ * Runs all parts in the order of their dependencies. DNS and the proxy come last, because they lead
+ * into the networks.
  */
+
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
+import type { RouteAnswers } from '../../model/proxy.ts';
 import { type Desired, type DriverPart, type Failures, type SandboxRecord, without } from './parts.ts';
 
 export interface DriverParts {
   readonly host: DriverPart;
   readonly overlay: DriverPart;
   readonly names: DriverPart;
+  readonly proxy?: DriverPart & { answers(): Promise<RouteAnswers> };
 }
 
 export interface SyncOutcome {
@@ -61,7 +64,7 @@ export class AllParts {
   }
 
   async sync(desired: Desired, full: boolean): Promise<SyncOutcome> {
-    const { host, overlay, names } = this.#parts;
+    const { host, overlay, names, proxy } = this.#parts;
     const problems: NetworkProblem[] = [];
     let hasFailed = false;
     const attempt = async (what: string, part: DriverPart) => {
@@ -75,7 +78,7 @@ export class AllParts {
     };
     await attempt('namespaces of tasks', this.#namespaces);
     await Promise.all([attempt("host's network", host), attempt('overlay networks', overlay)]);
-    await attempt('names', names);
+    await Promise.all([attempt('names', names), proxy && attempt('routes', proxy)]);
     const parts = this.#lastFirst();
     return {
       problems,
@@ -84,9 +87,13 @@ export class AllParts {
     };
   }
 
+  async routeAnswers(): Promise<RouteAnswers> {
+    return this.#parts.proxy?.answers() ?? {};
+  }
+
   async close(): Promise<void> {
-    const { host, overlay, names } = this.#parts;
-    for (const part of [host, overlay, names]) await part.close();
+    const { host, overlay, names, proxy } = this.#parts;
+    for (const part of [host, overlay, names, proxy]) await part?.close();
   }
 
   async destroy(): Promise<void> {
@@ -94,7 +101,7 @@ export class AllParts {
   }
 
   #lastFirst(): readonly DriverPart[] {
-    const { host, overlay, names } = this.#parts;
-    return [names, overlay, host, this.#namespaces];
+    const { host, overlay, names, proxy } = this.#parts;
+    return [proxy, names, overlay, host, this.#namespaces].filter((part) => part !== undefined);
   }
 }

@@ -16,6 +16,7 @@ import type { Random } from '../../lib/random.ts';
 import { SerialQueue, SerialQueues } from '../../lib/serial-queue.ts';
 import { emptyNetworkState, type NetworkState, type SelfRecord } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
+import type { RouteAnswers } from '../../model/proxy.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { contains, parseBlock } from '../../model/values/ip.ts';
 import { AllParts, type DriverParts } from './all-parts.ts';
@@ -31,6 +32,7 @@ import { Namespaces } from './namespaces.ts';
 import type { NetworkDriver, Sandbox, SandboxRequest } from './network-driver.ts';
 import { createOverlayPart } from './overlay/index.ts';
 import { allFailed, type Desired, type Failures, type SandboxRecord } from './parts.ts';
+import { ProxyPart } from './proxy/index.ts';
 import { readRequest } from './readers.ts';
 import { StateFile, type TaskFilePaths } from './records.ts';
 import { Sandboxes } from './sandboxes.ts';
@@ -69,6 +71,7 @@ export function createNetworkDriver(options: NetworkDriverOptions): NetworkDrive
     host: createHostPart({ clock, log: log.part('host'), again }),
     overlay: createOverlayPart({ prefix, clock, log: log.part('overlay') }),
     names: createNamesPart({ ...names, again, ...defined({ command: namesCommand }) }),
+    proxy: new ProxyPart({ stateDir, clock, log: log.part('proxy'), again }),
   }));
 }
 
@@ -91,6 +94,7 @@ class Driver implements NetworkDriver {
   readonly #schedule: SyncSchedule;
   #inPlace: NetworkState | undefined;
   #isBehind = false;
+  #isFromDisk = true;
   #problems: readonly NetworkProblem[] = [];
   readonly #problemHandlers = new Listeners<[problems: readonly NetworkProblem[]]>();
   #isClosed = false;
@@ -144,6 +148,7 @@ class Driver implements NetworkDriver {
 
   async apply(state: NetworkState): Promise<readonly NetworkProblem[]> {
     this.#stateFile.save(state);
+    this.#isFromDisk = false;
     this.#known.set(state);
     await this.#schedule.request(false);
     return this.#problems;
@@ -151,6 +156,10 @@ class Driver implements NetworkDriver {
 
   inPlace(): NetworkState | undefined {
     return this.#inPlace;
+  }
+
+  routeAnswers(): Promise<RouteAnswers> {
+    return this.#parts.routeAnswers();
   }
 
   onProblems(handle: (problems: readonly NetworkProblem[]) => void): void {
@@ -290,7 +299,7 @@ class Driver implements NetworkDriver {
   }
 
   #desired(): Desired {
-    return { sandboxes: this.#sandboxes.inKernel(), state: this.#known.current };
+    return { sandboxes: this.#sandboxes.inKernel(), state: this.#known.current, isFromDisk: this.#isFromDisk };
   }
 }
 

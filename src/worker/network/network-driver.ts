@@ -6,6 +6,7 @@
 
 import type { NetworkState } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
+import type { RouteAnswers } from '../../model/proxy.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { HostPort } from '../../model/values/ports.ts';
 
@@ -63,6 +64,8 @@ export interface NetworkStateDriver {
    * `apply` while a failed sync is retried. Without this method, every `apply` counts as applied.
    */
   inPlace?(): NetworkState | undefined;
+  /** What this node's proxy has answered. */
+  routeAnswers?(): Promise<RouteAnswers>;
   /** Called when problems come or go by themselves, and when `inPlace` catches up. */
   onProblems(handle: (problems: readonly NetworkProblem[]) => void): void;
   /**

@@ -5,6 +5,7 @@
  * - `host/`: the host's namespace, with gateway links, egress, published ports and guards.
  * - `overlay/`: a namespace for each overlay network, and macvlan and ipvlan links.
  * - `dns/`: the names that containers ask 127.0.0.11 for, answered by a process of its own.
+ * - `proxy/`: HAProxy, which serves the routes.
  * - `namespaces.ts`: the network namespaces of tasks.
  */
 import type { NetworkState } from '../../model/network.ts';
@@ -32,6 +33,8 @@ export interface SandboxRecord {
 export interface Desired {
   readonly sandboxes: ReadonlyMap<string, SandboxRecord>;
   readonly state: NetworkState;
+  /** No manager has answered since the start, so the state lacks what is never stored. */
+  readonly isFromDisk?: boolean;
 }
 
 export interface SyncOptions {

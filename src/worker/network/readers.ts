@@ -1,7 +1,8 @@
 /**
  * Validates the driver's input, from managers and from disk. Only validated values reach `ip`,
- * `bridge`, `nft` and `conntrack`. Names are free text, and never reach those tools.
+ * `bridge`, `nft`, `conntrack` and HAProxy. Names are free text, and never reach those tools.
  */
+import { invalid } from '../../lib/errors.ts';
 import type {
   NetworkRecord,
   PeerRecord,
@@ -11,6 +12,8 @@ import type {
   TaskRecord,
 } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkKey, NetworkSubnet } from '../../model/objects.ts';
+import type { SiteRecord, SiteRoute, TrustRecord } from '../../model/proxy.ts';
+import { routeHost, routePath } from '../../model/routes.ts';
 import { vxlanIdMax } from '../../model/values/network-options.ts';
 import {
   address,
@@ -90,10 +93,50 @@ const service = record<ServiceRecord>({
       hostIp: optional(address),
     }),
   ),
+  routedPorts: optional(list(port)),
 });
 
+/** A blank line would end HAProxy's payload. The error does not show the value. */
+const pem: Reader<string> = (value) => {
+  const lines = text(value)
+    .split(/[\r\n]+/)
+    .filter(Boolean);
+  if (lines.every((line) => /^(-----(BEGIN|END) [A-Z ]+-----|[A-Za-z0-9+/=]+)$/.test(line))) return lines.join('\n');
+  throw invalid('the value is not PEM');
+};
+const thumbprint: Reader<string> = (value) => {
+  if (/^[\w-]{43}$/.test(text(value))) return text(value);
+  throw invalid('the value is not a thumbprint');
+};
+const site = record<SiteRecord>({
+  host: routeHost,
+  routes: list(
+    record<SiteRoute>({
+      serviceId: id,
+      path: routePath,
+      port: optional(port),
+      redirect: optional(routeHost),
+      strip: flag,
+      protocol: oneOf('http', 'h2c'),
+      secure: flag,
+      credentials: optional(text), // HAProxy gets only its hash
+    }),
+  ),
+  pem: optional(pem),
+  thumbprint: optional(thumbprint),
+});
+const trust = record<TrustRecord>({ blocks: list(block), proxyProtocol: flag });
+
 /** Keyed by the field names of `NetworkSet`. */
-export const recordReaders = { self, peers: peer, networks: network, tasks: task, services: service };
+export const recordReaders = {
+  self,
+  peers: peer,
+  networks: network,
+  tasks: task,
+  services: service,
+  sites: site,
+  trust,
+};
 
 const hostPorts = list(
   record<HostPort>({

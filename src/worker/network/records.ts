@@ -201,7 +201,7 @@ interface StoredState {
   readonly services: readonly ServiceRecord[];
 }
 
-/** Omits the encryption keys, so that they never reach this file. */
+/** Omits the encryption keys and the sites, so that they never reach this file. */
 export function encodeState(state: NetworkState): string {
   const stored: StoredState = {
     format: 1,

@@ -5,12 +5,12 @@
  * not be seen by a containerd in another mount namespace.
  */
 
-import { createHash } from 'node:crypto';
-import { chmod, chown, lstat, mkdir, readdir, rmdir, statfs, writeFile } from 'node:fs/promises';
+import { chmod, chown, mkdir, readdir, rmdir, writeFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { ClusterError } from '../../lib/errors.ts';
 import type { FileTarget } from '../../model/spec.ts';
 import { isMissing, removeTree } from '../system/files.ts';
+import { isMemory, memoryFolderName, privateDirectory, sharedMemory } from '../system/memory-folder.ts';
 import { run } from '../system/run.ts';
 
 export interface TaskFile {
@@ -26,8 +26,6 @@ export interface FileMount {
   readonly destination: string;
 }
 
-const tmpfsMagic = 0x01021994;
-const ramfsMagic = 0x858458f6;
 const defaultMode = 0o444;
 
 export class TaskFiles {
@@ -104,37 +102,12 @@ function idOf(text: string | undefined, entry: TaskFile): number {
   throw new ClusterError('invalid', `${entry.kind} ${entry.name}: invalid owner "${text ?? ''}"`);
 }
 
-/** The folder on a shared tmpfs that contains a daemon's secrets: one per state directory. */
-export function memoryFolderName(stateDir: string): string {
-  return `tscluster-${createHash('sha256').update(stateDir).digest('hex').slice(0, 16)}`;
-}
-
 async function rootInMemory(stateDir: string): Promise<string> {
-  const name = memoryFolderName(stateDir);
-  for (const parent of ['/run', '/dev/shm']) if (await isMemory(parent)) return join(parent, name);
+  const parent = await sharedMemory();
+  if (parent !== undefined) return join(parent, memoryFolderName(stateDir));
   const mounted = join(stateDir, 'secrets');
   await mkdir(mounted, { recursive: true, mode: 0o700 });
   if (!(await isMemory(mounted)))
     await run('mount', ['-t', 'tmpfs', '-o', 'mode=0700,nosuid,nodev,noexec', 'tmpfs', mounted]);
   return mounted;
-}
-
-async function isMemory(path: string): Promise<boolean> {
-  try {
-    const { type } = await statfs(path);
-    return type === tmpfsMagic || type === ramfsMagic;
-  } catch {
-    return false;
-  }
-}
-
-/** /dev/shm is world-writable, so verify ownership before writing secrets. */
-async function privateDirectory(path: string): Promise<string> {
-  await mkdir(path, { recursive: true, mode: 0o700 });
-  const stats = await lstat(path);
-  if (!stats.isDirectory() || stats.uid !== process.getuid?.()) {
-    throw new ClusterError('permission_denied', `${path} belongs to someone else: secrets cannot be kept there`);
-  }
-  await chmod(path, 0o700);
-  return path;
 }

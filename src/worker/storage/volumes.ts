@@ -15,12 +15,12 @@ import { checkVolumeName } from '../../model/values/volume-options.ts';
 import { isPlainVolume, type VolumeFacts } from '../../model/volume.ts';
 import type { NodeVolumes } from '../executor/port.ts';
 import { namesIn, removeTree } from '../system/files.ts';
+import { memoryFolderName } from '../system/memory-folder.ts';
 import { copyUp } from './copy-up.ts';
 import { FilePrograms } from './file-programs.ts';
 import { isRemote, mountsIn, mountTable } from './mount-table.ts';
 import { PluginVolumes } from './plugin-volumes.ts';
 import { Plugins } from './plugins.ts';
-import { memoryFolderName } from './task-files.ts';
 import { VolumeMounts } from './volume-mounts.ts';
 import {
   checkPlain,

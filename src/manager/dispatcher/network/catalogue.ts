@@ -9,12 +9,21 @@ import type { Node, Task } from '../../../model/objects.ts';
 import { isEncrypted } from '../../../model/values/network-options.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import { isOnNode } from '../../../tasks/task.ts';
-import { isActive, isLastResort, networkRecord, peerRecord, selfRecord, serviceRecord, taskRecord } from './records.ts';
+import {
+  isActive,
+  isExposed,
+  isLastResort,
+  networkRecord,
+  peerRecord,
+  selfRecord,
+  serviceRecord,
+  taskRecord,
+} from './records.ts';
 import { Groups, Tracked } from './tracked.ts';
 
 export interface TrackedTask {
   readonly record: TaskRecord;
-  /** Every node needs it: it is a backend of a published port. */
+  /** Every node needs it: it is a backend of a published port or a route. */
   readonly everywhere: boolean;
 }
 
@@ -149,7 +158,7 @@ export class Catalogue {
     if (!this.services.set(id, record)) return;
     for (const { networkId } of old?.networks ?? []) this.servicesOn.delete(networkId, id);
     for (const { networkId } of record?.networks ?? []) this.servicesOn.add(networkId, id);
-    const published = (record?.ports.length ?? 0) > 0;
+    const published = record !== undefined && isExposed(record);
     if (published === this.servicesEverywhere.has(id)) return;
     if (published) this.servicesEverywhere.add(id);
     else this.servicesEverywhere.delete(id);

@@ -5,11 +5,14 @@
  * records as last sent are kept once for all nodes, and nodes on the same networks share the work
  * of a change.
  */
+
 import { assert } from '../../../lib/assert.ts';
 import type { NetworkSet, SelfRecord, ServiceRecord } from '../../../model/network.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import { Catalogue, type TrackedTask } from './catalogue.ts';
-import { type Contents, emptyContents, type Part, partsOf } from './parts.ts';
+import { type Contents, emptyContents, joined, type Part, partsOf } from './parts.ts';
+import { isExposed } from './records.ts';
+import { SiteFeed } from './sites.ts';
 import { Groups } from './tracked.ts';
 
 export interface Push {
@@ -64,11 +67,13 @@ const nothing: Push = { messages: [], withdrawals: [], deactivated: [], activate
 
 export class NetworkFeed {
   readonly #catalogue: Catalogue;
+  readonly #sites: SiteFeed;
   readonly #recipients = new Map<string, Recipient>();
   #clusterChanged = false;
 
   constructor(view: ClusterView) {
     this.#catalogue = new Catalogue(view);
+    this.#sites = new SiteFeed(view);
   }
 
   /** True when there may be something to push. */
@@ -76,7 +81,8 @@ export class NetworkFeed {
     if (event.table === 'cluster' && JSON.stringify(event.before?.network) !== JSON.stringify(event.after?.network))
       this.#clusterChanged = true;
     this.#catalogue.mark(event);
-    return this.#clusterChanged || this.#catalogue.stale;
+    this.#sites.mark(event);
+    return this.#clusterChanged || this.#catalogue.stale || this.#sites.stale;
   }
 
   /** The version sent last; 0: the node is not connected. */
@@ -107,7 +113,7 @@ export class NetworkFeed {
     }
     for (const id of tasks) contents.tasks.push(...present(catalogue.tasks.get(id)?.record));
     for (const id of services) contents.services.push(...present(catalogue.services.get(id)));
-    const parts = partsOf(contents);
+    const parts = joined(partsOf(contents), this.#sites.register(nodeId));
     return (parts.length === 0 ? [contents] : parts).map((part) => ({
       kind: 'full',
       appliesTo: 0,
@@ -118,16 +124,18 @@ export class NetworkFeed {
 
   unregister(nodeId: string): void {
     this.#recipients.delete(nodeId);
+    this.#sites.unregister(nodeId);
   }
 
   /** What has changed since the last time, for every node. */
   push(): Push {
     const catalogue = this.#catalogue;
-    if (!catalogue.stale && !this.#clusterChanged) return nothing;
+    if (!catalogue.stale && !this.#clusterChanged && !this.#sites.stale) return nothing;
     catalogue.refresh();
     const moved = new Set(catalogue.takeMoved());
     const changed = this.#changed();
     const peerChange = this.#peerChange();
+    const sites = this.#sites.push(this.#recipients);
     /** Caches changes by a node's old and new set of networks. */
     const shared = new Map<string, Change>();
     const messages: Push['messages'][number][] = [];
@@ -138,7 +146,8 @@ export class NetworkFeed {
       const key = [before, recipient.networks].map((networks) => [...networks].toSorted().join(' ')).join();
       const change = shared.get(key) ?? this.#change(before, recipient.networks, changed);
       shared.set(key, change);
-      const parts = peerChange === undefined ? change.parts : this.#withPeers(recipient, change, peerChange);
+      const records = peerChange === undefined ? change.parts : this.#withPeers(recipient, change, peerChange);
+      const parts = joined(records, sites.get(recipient.nodeId));
       if (parts.length === 0) continue;
       const { nodeId, version: appliesTo } = recipient;
       const version = appliesTo + 1;
@@ -210,7 +219,7 @@ export class NetworkFeed {
     }
     for (const id of services.changed()) {
       const states = [services.before(id), services.get(id)].flatMap(present);
-      if (states.some(({ ports }) => ports.length > 0)) changed.services.everywhere.push(id);
+      if (states.some(isExposed)) changed.services.everywhere.push(id);
       for (const { networks } of states) for (const { networkId } of networks) changed.services.on.add(networkId, id);
     }
     return changed;
@@ -257,7 +266,7 @@ function needed(task: TrackedTask | undefined, networks: ReadonlySet<string>): T
 }
 
 function neededService(record: ServiceRecord | undefined, networks: ReadonlySet<string>): ServiceRecord | undefined {
-  if (record === undefined || record.ports.length > 0) return record;
+  if (record === undefined || isExposed(record)) return record;
   return record.networks.some(({ networkId }) => networks.has(networkId)) ? record : undefined;
 }
 

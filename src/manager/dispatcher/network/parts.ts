@@ -1,3 +1,4 @@
+import { defined } from '../../../lib/defined.ts';
 import type {
   NetworkRecord,
   NetworkSet,
@@ -6,6 +7,7 @@ import type {
   ServiceRecord,
   TaskRecord,
 } from '../../../model/network.ts';
+import type { SiteRecord, TrustRecord } from '../../../model/proxy.ts';
 
 /** The contents of one set, before it is cut into messages. */
 export interface Contents {
@@ -43,7 +45,7 @@ function isEmpty({ self, ...lists }: Contents): boolean {
   return self === undefined && Object.values(lists).every((list: readonly unknown[]) => list.length === 0);
 }
 
-export type Part = Contents & Pick<NetworkSet, 'more'>;
+export type Part = Contents & Pick<NetworkSet, 'more' | 'sites' | 'removedSites' | 'trust'>;
 
 /**
  * The contents in parts of bounded size. All but the last say that more follow. No contents: no
@@ -72,6 +74,34 @@ export function partsOf(contents: Contents): readonly Part[] {
     ...(at === 0 && self !== undefined ? { self } : {}),
     ...(at < parts.length - 1 ? { more: true } : {}),
   }));
+}
+
+/** Parts of bounded size for what only proxy nodes get. */
+export function siteParts(
+  all: readonly SiteRecord[],
+  removedSites: readonly string[],
+  trust: TrustRecord | undefined,
+): readonly Part[] {
+  if (all.length === 0 && removedSites.length === 0 && trust === undefined) return [];
+  let sites: SiteRecord[] = [];
+  const parts: Part[] = [{ ...emptyContents(), sites, removedSites, ...defined({ trust }) }];
+  let bytes = charsOf(removedSites);
+  for (const site of all) {
+    if (bytes > partBytesMax) {
+      sites = [];
+      parts.push({ ...emptyContents(), sites });
+      bytes = 0;
+    }
+    bytes += JSON.stringify(site).length;
+    sites.push(site);
+  }
+  return parts;
+}
+
+/** Makes one set of two. */
+export function joined(first: readonly Part[], second: readonly Part[] = []): readonly Part[] {
+  if (second.length === 0) return first;
+  return [...first, ...second].map((part, at, all) => (at < all.length - 1 ? { ...part, more: true } : part));
 }
 
 type Item = string | PeerRecord | NetworkRecord | TaskRecord | ServiceRecord;

@@ -1,4 +1,5 @@
 /** Converts store objects into the records sent to nodes. Unallocated objects have none. Pure. */
+
 import { defined } from '../../../lib/defined.ts';
 import { clusterNetworkOf } from '../../../model/cluster-labels.ts';
 import {
@@ -11,6 +12,7 @@ import {
   type TaskRecord,
 } from '../../../model/network.ts';
 import type { Cluster, Network, Node, Service, Task } from '../../../model/objects.ts';
+import { routesOf } from '../../../model/routing.ts';
 import type { PortConfig } from '../../../model/spec.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { contains, parseAddress, parseBlock } from '../../../model/values/ip.ts';
@@ -58,14 +60,20 @@ export function networkRecord(
   return { id, name: spec.Name, driver, vni, subnets, internal: spec.Internal ?? false, options, ...defined({ keys }) };
 }
 
-/** Undefined: nothing reaches the service by a name or a port. */
+/** Undefined: nothing reaches the service by a name, a port or a route. */
 export function serviceRecord(service: Service): ServiceRecord | undefined {
   const { id, spec, endpoint } = service;
   const networks = serviceNetworks(service);
   const ports = (endpoint?.ports ?? []).flatMap(ingressPort);
-  if (networks.length === 0 && ports.length === 0) return undefined;
+  const routedPorts = [...new Set(routesOf(spec).flatMap(({ port }) => port ?? []))];
+  if (networks.length === 0 && ports.length === 0 && routedPorts.length === 0) return undefined;
   const mode = spec.EndpointSpec?.Mode === 'dnsrr' ? 'dnsrr' : 'vip';
-  return { id, name: spec.Name, mode, networks, ports };
+  return { id, name: spec.Name, mode, networks, ports, ...(routedPorts.length === 0 ? {} : { routedPorts }) };
+}
+
+/** Every node gets such a service, and its active tasks. */
+export function isExposed({ ports, routedPorts }: ServiceRecord): boolean {
+  return ports.length > 0 || routedPorts !== undefined;
 }
 
 /** The networks of its spec, and those on which it still has virtual IPs. */

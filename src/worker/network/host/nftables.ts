@@ -346,12 +346,13 @@ function admitted({ self, desired, links: local, view }: TableInput): readonly s
   return local.flatMap(({ taskId, address }) => {
     const task = desired.state.tasks.get(taskId);
     const service = task === undefined ? undefined : desired.state.services.get(task.serviceId);
-    if (service === undefined || task?.nodeId !== self.nodeId) {
-      return observed.filter((key) => key.startsWith(`${address} . `));
-    }
-    return service.ports
+    const earlier = () => observed.filter((key) => key.startsWith(`${address} . `));
+    if (service === undefined || task?.nodeId !== self.nodeId) return earlier();
+    const published = service.ports
       .filter(({ source }) => source !== 'local')
       .map(({ protocol, target }) => `${address} . ${protocol} . ${target}`);
+    const routed = service.routedPorts?.map((port) => `${address} . tcp . ${port}`);
+    return routed === undefined ? published : [...published, ...routed, ...earlier()];
   });
 }
 

@@ -1,6 +1,7 @@
 /** What a node needs of the host's firewall, and the commands that grant it. Pure. */
 
 import { encryptedPort, type NetworkState, type SelfRecord } from '../../../../model/network.ts';
+import { proxyPorts, routesBlocked } from '../../../../model/proxy.ts';
 import { canonicalAddress } from '../../../../model/values/ip.ts';
 import type { Underlay } from '../../kernel/read.ts';
 import { dnsPort, gatewayAddress, ingressLink, linkPrefix } from '../names.ts';
@@ -36,7 +37,7 @@ export interface Need {
 export const ourLinks = [`${linkPrefix}+`, ingressLink] as const;
 
 export function needsOf(self: SelfRecord, state: NetworkState, underlay: Underlay): readonly Need[] {
-  return [...linkNeeds(self, underlay), ...nodeNeeds(self, state, underlay)];
+  return [...linkNeeds(self, underlay), ...nodeNeeds(self, state, underlay), ...routeNeeds(state, underlay)];
 }
 
 const first = { state: 'new', sourcePort: '50000', cast: 'host' };
@@ -80,6 +81,17 @@ function linkNeeds({ gatewaySubnet }: SelfRecord, { device = 'lo', uplink = devi
       ],
     },
   ];
+}
+
+function routeNeeds({ sites }: NetworkState, { device = 'lo', uplink = device }: Underlay): readonly Need[] {
+  if (sites === undefined) return [];
+  const hasTls = [...sites.values()].some(({ routes }) => routes.some(({ secure }) => secure));
+  return [proxyPorts.http, ...(hasTls ? [proxyPorts.https] : [])].map((port) => ({
+    ...({ kind: 'port', family: 'ipv4', hook: 'input' } as const),
+    what: `tcp/${port}, ${routesBlocked}`,
+    openings: [{ name: 'routes', protocol: 'tcp', port }],
+    packets: [[device, uplink].map((from) => ({ ...first, family: 'ipv4', protocol: 'tcp', from, port: `${port}` }))],
+  }));
 }
 
 function nodeNeeds(self: SelfRecord, state: NetworkState, underlay: Underlay): readonly Need[] {

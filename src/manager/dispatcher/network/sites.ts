@@ -1,0 +1,93 @@
+/** The sites, with their keys and passwords, and which nodes have them: proxy nodes alone. Pure. */
+import { defined } from '../../../lib/defined.ts';
+import type { SiteRecord, SiteRoute, TrustRecord } from '../../../model/proxy.ts';
+import { changesRouting, isProxyNode, type Routing, routingOf } from '../../../model/routing.ts';
+import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
+import { type Part, siteParts } from './parts.ts';
+
+type Sites = ReadonlyMap<string, SiteRecord>;
+const noSites: Sites = new Map();
+
+export class SiteFeed {
+  readonly #view: ClusterView;
+  #sites = noSites;
+  #trust: TrustRecord = { blocks: [], proxyProtocol: false };
+  /** By node. A site that has not changed stays the same object. */
+  readonly #sent = new Map<string, { readonly sites: Sites; readonly trust: TrustRecord }>();
+  #hasChanged = true;
+  readonly #changedNodes = new Set<string>();
+
+  constructor(view: ClusterView) {
+    this.#view = view;
+  }
+
+  get stale(): boolean {
+    return this.#hasChanged || this.#changedNodes.size > 0;
+  }
+
+  mark(event: ChangeEvent): void {
+    if (changesRouting(event)) this.#hasChanged = true;
+    else if (event.table === 'node' && this.#sites.size > 0)
+      this.#changedNodes.add(event.after?.id ?? event.before?.id ?? '');
+  }
+
+  /** What each of these connected nodes has to be sent. */
+  push(connected: ReadonlyMap<string, unknown>): ReadonlyMap<string, readonly Part[]> {
+    const nodeIds = [...(this.#hasChanged ? connected.keys() : this.#changedNodes)];
+    if (this.#hasChanged) this.#refresh();
+    this.#hasChanged = false;
+    this.#changedNodes.clear();
+    return new Map(nodeIds.filter((id) => connected.has(id)).map((id) => [id, this.#news(id)]));
+  }
+
+  /** All that a newly connected node gets. */
+  register(nodeId: string): readonly Part[] {
+    this.unregister(nodeId);
+    return this.#news(nodeId);
+  }
+
+  unregister(nodeId: string): void {
+    this.#sent.delete(nodeId);
+  }
+
+  #refresh(): void {
+    const routing = routingOf(this.#view);
+    this.#sites = new Map(sitesOf(routing).map((site) => [site.host, kept(this.#sites.get(site.host), site)]));
+    this.#trust = kept(this.#trust, { blocks: routing.trustedProxies, proxyProtocol: routing.proxyProtocol });
+  }
+
+  #news(nodeId: string): readonly Part[] {
+    const node = this.#sites.size === 0 ? undefined : this.#view.get('node', nodeId);
+    const isProxy = node !== undefined && isProxyNode(this.#view, node);
+    const sites = isProxy ? this.#sites : noSites;
+    const sent = this.#sent.get(nodeId);
+    if (isProxy) this.#sent.set(nodeId, { sites, trust: this.#trust });
+    else this.#sent.delete(nodeId);
+    return siteParts(
+      [...sites.values()].filter((site) => site !== sent?.sites.get(site.host)),
+      [...(sent?.sites.keys() ?? [])].filter((host) => !sites.has(host)),
+      isProxy && sent?.trust !== this.#trust ? this.#trust : undefined,
+    );
+  }
+}
+
+function kept<T>(old: T | undefined, now: T): T {
+  return old !== undefined && JSON.stringify(old) === JSON.stringify(now) ? old : now;
+}
+
+function sitesOf({ routes, certificates, acme }: Routing): readonly SiteRecord[] {
+  const byHost = new Map<string, SiteRoute[]>();
+  for (const [serviceId, served] of routes) {
+    for (const { host, path, port, redirect, strip, protocol, tls, auth, credentials = '' } of served) {
+      const optional = defined({ port, redirect, credentials: auth === undefined ? undefined : credentials });
+      if (!byHost.has(host)) byHost.set(host, []);
+      byHost.get(host)?.push({ serviceId, path, strip, protocol, secure: tls !== 'off', ...optional });
+    }
+  }
+  const ordered = new Set(acme?.hosts);
+  return [...byHost].map(([host, own]) => {
+    const issued = certificates.get(host);
+    const pem = issued && `${issued.chainPem}\n${issued.keyPem}`;
+    return { host, routes: own, ...defined({ pem, thumbprint: ordered.has(host) ? acme?.thumbprint : undefined }) };
+  });
+}

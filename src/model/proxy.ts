@@ -1,0 +1,51 @@
+/** What proxy nodes get from the leader, and what they report. See design/routes.md. */
+import type { Node } from './objects.ts';
+import type { Route } from './routes.ts';
+
+/** All that a proxy needs for one host. Nodes keep it in memory only. */
+export interface SiteRecord {
+  readonly host: string;
+  readonly routes: readonly SiteRoute[];
+  /** The chain, then the key. */
+  readonly pem?: string;
+  /** Of the ACME account, if the cluster orders this host's certificate. */
+  readonly thumbprint?: string;
+}
+
+export interface SiteRoute extends Pick<Route, 'path' | 'port' | 'redirect' | 'strip' | 'protocol'> {
+  readonly serviceId: string;
+  /** Plain HTTP is redirected to HTTPS. */
+  readonly secure: boolean;
+  /** `USER:PASSWORD` in base64. Empty: nobody may enter. Absent: everybody may. */
+  readonly credentials?: string;
+}
+
+/** The balancers in front of the proxies. */
+export interface TrustRecord {
+  readonly blocks: readonly string[];
+  /** Their connections begin with a PROXY header. */
+  readonly proxyProtocol: boolean;
+}
+
+export const proxyPorts = { http: 80, https: 443 } as const;
+
+export const statusClasses = ['1xx', '2xx', '3xx', '4xx', '5xx'] as const;
+export type AnswerCounts = Readonly<Record<(typeof statusClasses)[number], number>>;
+/** By `routeAddress`, since the proxy started or the route got its service and port. */
+export type RouteAnswers = Readonly<Record<string, AnswerCounts>>;
+
+export function answerCounts(count: (name: keyof AnswerCounts, at: number) => number): AnswerCounts {
+  return Object.fromEntries(statusClasses.map((name, at) => [name, count(name, at)])) as AnswerCounts;
+}
+
+export const proxyProblemPrefix = 'routes: ';
+/** Part of the problem about a firewall that closes the proxy's ports. */
+export const routesBlocked = 'so clients cannot reach the routes on this node';
+
+/** Why the node does not serve all routes. Empty: it reports nothing. */
+export function proxyProblems({ networkProblems = [] }: Pick<Node, 'networkProblems'>): readonly string[] {
+  return networkProblems.flatMap(({ message }) => {
+    if (message.startsWith(proxyProblemPrefix)) return message.slice(proxyProblemPrefix.length);
+    return message.includes(routesBlocked) ? message : [];
+  });
+}

@@ -1,0 +1,77 @@
+/** Gives HAProxy the sites' certificates. One that it refuses affects no other. */
+import type { NetworkState } from '../../../model/network.ts';
+import type { SiteRecord } from '../../../model/proxy.ts';
+import { pathsIn } from './config.ts';
+import { digest } from './plan.ts';
+import type { ProxySocket } from './socket.ts';
+
+export interface SiteCertificate {
+  /** HAProxy's name for it, which changes with the content. A file only while HAProxy starts. */
+  readonly path: string;
+  readonly host: string;
+  readonly pem: string;
+}
+
+/** HAProxy 2.6 never lets go of its first certificate. So that is one for no name. */
+export const placeholderHost = '!*';
+/** A command and its payload must fit HAProxy's buffer. */
+const pemCharsMax = 30_000;
+const digests = new WeakMap<SiteRecord, string>();
+
+export function certificatesOf({ sites }: NetworkState, dir: string): readonly SiteCertificate[] {
+  return [...(sites?.values() ?? [])].flatMap((site) => {
+    const { host, pem } = site;
+    if (pem === undefined) return [];
+    if (!digests.has(site)) digests.set(site, digest(`${host} ${pem}`).slice(0, 32));
+    return { path: `${dir}/${digests.get(site)}.pem`, host, pem };
+  });
+}
+
+/** By path: the hosts of the certificates in use. */
+async function servedCertificates(socket: ProxySocket): Promise<ReadonlyMap<string, string>> {
+  const lines = await socket.list(`show ssl crt-list ${pathsIn(socket.dir).certificates}`);
+  return new Map(lines.map((words) => [words[0] ?? '', words.at(-1) ?? '']));
+}
+
+/** Returns the reasons for refusals by host. Such a host keeps its earlier certificate. */
+export async function syncCertificates(
+  socket: ProxySocket,
+  wanted: readonly SiteCertificate[],
+): Promise<ReadonlyMap<string, string>> {
+  const served = await servedCertificates(socket);
+  const refused = new Map<string, string>();
+  const kept = new Set(wanted.map(({ path }) => path));
+  // A daemon that was killed may have left a transaction open, which blocks all others.
+  const stored = (await socket.list('show ssl cert')).map(([path = '']) => path.replace(/^\*/, ''));
+  await socket.tell(stored.filter((path) => !served.has(path)).flatMap(discard));
+  for (const certificate of wanted.filter(({ path }) => !served.has(path))) {
+    const reason = await add(socket, certificate);
+    if (reason === undefined) continue;
+    refused.set(certificate.host, reason.replaceAll(certificate.path, certificate.host).replaceAll(/\s+/g, ' '));
+    await socket.tell(discard(certificate.path));
+  }
+  const old = [...served].filter(([path, host]) => !kept.has(path) && !refused.has(host) && host !== placeholderHost);
+  const list = pathsIn(socket.dir).certificates;
+  await socket.tell(old.flatMap(([path]) => [`del ssl crt-list ${list} ${path}`, `del ssl cert ${path}`]));
+  return refused;
+}
+
+function discard(path: string): readonly string[] {
+  return [`abort ssl cert ${path}`, `del ssl cert ${path}`];
+}
+
+/** Returns why it failed, if so. */
+async function add(socket: ProxySocket, { path, host, pem }: SiteCertificate): Promise<string | undefined> {
+  if (pem.length > pemCharsMax) return `chain and key have more than ${pemCharsMax} bytes`;
+  const steps = [
+    [`new ssl cert ${path}`, 'New empty'],
+    [`set ssl cert ${path} <<\n${pem}\n`, 'Transaction created'],
+    [`commit ssl cert ${path}`, 'Success!'],
+    [`add ssl crt-list ${pathsIn(socket.dir).certificates} <<\n${path} ${host}\n`, 'Success!'],
+  ] as const;
+  for (const [command, success] of steps) {
+    const said = await socket.ask(command);
+    if (!said.includes(success)) return said;
+  }
+  return undefined;
+}

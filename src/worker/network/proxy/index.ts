@@ -1,0 +1,264 @@
+/** The part of the driver that runs HAProxy while this node has sites. See design/routes.md. */
+import { existsSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { join } from 'node:path';
+import { Backoff } from '../../../lib/backoff.ts';
+import type { Cancel, Clock } from '../../../lib/clock.ts';
+import { ClusterError, messageOf, toClusterError } from '../../../lib/errors.ts';
+import type { Log } from '../../../lib/log.ts';
+import type { NetworkState } from '../../../model/network.ts';
+import type { NetworkProblem } from '../../../model/objects.ts';
+import { proxyPorts, proxyProblemPrefix, type RouteAnswers } from '../../../model/proxy.ts';
+import { removeTree } from '../../system/files.ts';
+import { memoryFolderName, privateDirectory, sharedMemory } from '../../system/memory-folder.ts';
+import type { Desired, DriverPart, Failures, SyncOptions } from '../parts.ts';
+import { certificatesOf, syncCertificates } from './certificates.ts';
+import { configText, type ProxySetup } from './config.ts';
+import { answersOf, changes, cleanUp, digest, needsBackend, nothingObserved, planOf } from './plan.ts';
+import { isProxy, programIdentity, proxyPids, signalProxies, startProxy } from './process.ts';
+import { type ProxyInfo, ProxySocket } from './socket.ts';
+
+export interface ProxyOptions {
+  /** Tells the daemons of one machine apart. Nothing is written there. */
+  readonly stateDir: string;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** Requests a full sync. */
+  readonly again: () => void;
+  /** For tests. */
+  readonly program?: string;
+  readonly setup?: Partial<ProxySetup>;
+}
+
+const watchEveryMs = 1_000;
+/** A process that has run this long was not a failed start. */
+const steadyMs = 60_000;
+/** For the requests under way when this node stops being a proxy. Then its keys are gone. */
+const lastRequestsMs = 10_000;
+/** Syncs in a row without an answer, after which the process counts as hung. */
+const silencesMax = 3;
+const roundsMax = 3;
+const threadsMax = 8;
+
+export function proxyFolderName(stateDir: string): string {
+  return `${memoryFolderName(stateDir)}-proxy`;
+}
+
+export class ProxyPart implements DriverPart {
+  isBehind = false;
+  readonly #options: ProxyOptions;
+  readonly #program: string;
+  readonly #backoff = new Backoff({ firstMs: 1_000, maxMs: 60_000 });
+  #socket: ProxySocket | undefined;
+  #pid: number | undefined;
+  /** Of the program, at the last sync. */
+  #identity = '';
+  #startedAt = 0;
+  #nextStartAt = 0;
+  /** Why the process that should run does not. */
+  #failure: string | undefined;
+  #refused: ReadonlyMap<string, string> = new Map();
+  #applied: NetworkState | undefined;
+  #silences = 0;
+  #cancelWatch: Cancel | undefined;
+  #ending: { readonly pids: readonly number[]; readonly dir: string; readonly cancel: Cancel } | undefined;
+
+  constructor(options: ProxyOptions) {
+    this.#options = options;
+    this.#program = options.program ?? 'haproxy';
+  }
+
+  get needsRetry(): boolean {
+    return this.isBehind;
+  }
+
+  async wire(): Promise<Failures> {
+    return new Map();
+  }
+
+  async unwire(): Promise<void> {}
+
+  async sync(
+    { state, isFromDisk }: Desired,
+    { full }: SyncOptions = { full: true },
+  ): Promise<readonly NetworkProblem[]> {
+    // The disk has no sites. HAProxy keeps what it has until a manager has answered.
+    if (isFromDisk === true) return [];
+    if (!full && this.#applied !== undefined && isSameForProxy(this.#applied, state)) return this.#problems();
+    this.#applied = undefined;
+    try {
+      await (state.sites === undefined ? this.#stop() : this.#serve(state));
+      this.#applied = state;
+      this.isBehind = false;
+      this.#silences = 0;
+      return this.#problems();
+    } catch (error) {
+      // Only a process that runs can still send requests to a task that is about to stop.
+      this.isBehind = (await this.#pids()).length > 0;
+      if (toClusterError(error).kind === 'deadline' && ++this.#silences >= silencesMax) await this.destroy();
+      return [{ message: proxyProblemPrefix + messageOf(error) }];
+    }
+  }
+
+  /** Empty while no proxy runs. */
+  async answers(): Promise<RouteAnswers> {
+    const socket = this.#socket;
+    if (socket === undefined || this.#pid === undefined) return {};
+    return answersOf(await socket.rows('routes'), await socket.counts());
+  }
+
+  async close(): Promise<void> {
+    this.#unwatch();
+    await this.#finishEnding();
+  }
+
+  async destroy(): Promise<void> {
+    await this.#stop();
+    await this.#finishEnding();
+  }
+
+  #problems(): readonly NetworkProblem[] {
+    const refused = [...this.#refused].map(([host, why]) => `HAProxy refuses the certificate of ${host}: ${why}`);
+    const all = this.#failure === undefined ? refused : [this.#failure, ...refused];
+    return all.map((message) => ({ message: proxyProblemPrefix + message }));
+  }
+
+  /** Undefined: this host has no file system in memory. */
+  async #open(): Promise<ProxySocket | undefined> {
+    const { stateDir, clock } = this.#options;
+    const parent = this.#socket === undefined ? await sharedMemory() : undefined;
+    if (parent !== undefined) this.#socket = new ProxySocket(join(parent, proxyFolderName(stateDir)), clock);
+    return this.#socket;
+  }
+
+  async #pids(): Promise<readonly number[]> {
+    return this.#socket === undefined ? [] : proxyPids(this.#socket.dir);
+  }
+
+  async #serve(state: NetworkState): Promise<void> {
+    const socket = await this.#open();
+    if (socket === undefined)
+      throw new ClusterError('failed_precondition', 'keys must not reach a disk: mount a tmpfs on /run');
+    await privateDirectory(socket.dir);
+    this.#watch(socket.dir);
+    const running = await this.#keepRunning(socket, state);
+    this.#pid = running?.pid;
+    if (running === undefined) return;
+    this.#refused = await syncCertificates(socket, certificatesOf(state, socket.dir));
+    await syncRoutes(socket, state);
+  }
+
+  /** Starts a process if there is none, or if its program or configuration is out of date. */
+  async #keepRunning(socket: ProxySocket, state: NetworkState): Promise<ProxyInfo | undefined> {
+    const { clock, log } = this.#options;
+    const setup = { ...hostSetup(socket.dir), ...this.#options.setup };
+    const identity = await programIdentity(this.#program);
+    if (identity !== this.#identity) this.#nextStartAt = 0;
+    this.#identity = identity;
+    const stamp = digest(configText(setup, identity, new Map()));
+    const running = await socket.info();
+    if (running?.stamp === stamp) {
+      if (clock.monotonic() - this.#startedAt >= steadyMs) this.#backoff.reset();
+      this.#failure = undefined;
+      return running;
+    }
+    this.#failure ??= 'HAProxy has ended, and is started again: see "dmesg" for a crash or a lack of memory';
+    if (clock.monotonic() < this.#nextStartAt) return running;
+    // A hand-over leaves out what the running process refuses, since that would fail the start.
+    const all = certificatesOf(state, socket.dir);
+    const refused = running && (await syncCertificates(socket, all));
+    const certificates = all.filter(({ host }) => !refused?.has(host));
+    const plan = planOf(state, nothingObserved, new Map());
+    const start = { program: this.#program, stamp, plan, now: clock.now(), replaces: running?.pid };
+    try {
+      await startProxy(setup, { ...start, certificates }).catch((error: unknown) => {
+        if (running !== undefined || toClusterError(error).kind !== 'invalid') throw error;
+        return startProxy(setup, { ...start, certificates: [] }); // they follow one by one
+      });
+      this.#failure = undefined;
+      log.info(running === undefined ? 'started HAProxy' : 'handed over to a new HAProxy');
+    } catch (error) {
+      this.#failure = `${running === undefined ? '' : 'the earlier HAProxy still serves: '}${messageOf(error)}`;
+    }
+    this.#startedAt = clock.monotonic();
+    this.#nextStartAt = this.#startedAt + this.#backoff.nextMs();
+    return socket.info();
+  }
+
+  /** HAProxy is no child of this process, so nothing tells of its end. */
+  #watch(dir: string): void {
+    const { clock, again } = this.#options;
+    const isDue = async () => {
+      if ((await programIdentity(this.#program)) !== this.#identity) return true;
+      if (this.isBehind) return false;
+      if (this.#pid !== undefined && !(await isProxy(this.#pid, dir))) return true;
+      return (this.#pid === undefined || this.#failure !== undefined) && clock.monotonic() >= this.#nextStartAt;
+    };
+    this.#cancelWatch ??= clock.timer(watchEveryMs, () => {
+      this.#cancelWatch = undefined;
+      this.#watch(dir);
+      void isDue().then((due) => due && this.#cancelWatch !== undefined && again());
+    });
+  }
+
+  #unwatch(): void {
+    this.#cancelWatch?.();
+    this.#cancelWatch = undefined;
+  }
+
+  async #stop(): Promise<void> {
+    this.#unwatch();
+    this.#backoff.reset();
+    this.#nextStartAt = 0;
+    this.#refused = new Map();
+    this.#pid = this.#failure = this.#applied = undefined;
+    const dir = (await this.#open())?.dir;
+    if (dir === undefined || !existsSync(dir)) return;
+    const pids = await this.#pids();
+    await signalProxies(pids, dir, 'SIGUSR1');
+    this.#ending?.cancel();
+    this.#ending = { pids, dir, cancel: this.#options.clock.timer(lastRequestsMs, () => void this.#finishEnding()) };
+    await removeTree(dir);
+  }
+
+  async #finishEnding(): Promise<void> {
+    const ending = this.#ending;
+    this.#ending = undefined;
+    ending?.cancel();
+    if (ending !== undefined) await signalProxies(ending.pids, ending.dir, 'SIGKILL');
+  }
+}
+
+function hostSetup(dir: string): ProxySetup {
+  const addresses = existsSync('/proc/net/if_inet6') ? ['0.0.0.0', '::'] : ['0.0.0.0'];
+  return {
+    dir,
+    addresses,
+    ports: proxyPorts,
+    threads: Math.min(threadsMax, availableParallelism()),
+    silenceMs: 300_000,
+  };
+}
+
+/** Records that have not changed are the same objects. */
+function isSameForProxy(before: NetworkState, after: NetworkState): boolean {
+  if (before.sites !== after.sites) return false;
+  if (after.sites === undefined) return true;
+  if (before.trust !== after.trust || before.peers !== after.peers || before.self !== after.self) return false;
+  const routed = new Set([...after.sites.values()].flatMap(({ routes }) => routes.map(({ serviceId }) => serviceId)));
+  const isIn = (one: NetworkState, other: NetworkState) =>
+    [...one.tasks].every(([id, task]) => !routed.has(task.serviceId) || other.tasks.get(id) === task);
+  return isIn(before, after) && isIn(after, before);
+}
+
+/** Reads, and changes what differs, until nothing does. */
+async function syncRoutes(socket: ProxySocket, state: NetworkState): Promise<void> {
+  for (let round = 0; ; round++) {
+    const observed = await socket.observe();
+    const counts = needsBackend(state, observed) ? await socket.counts() : new Map();
+    const commands = changes(planOf(state, observed, counts), observed, socket.dir);
+    if (commands.length === 0) return void (await socket.tell(cleanUp(state, observed)));
+    const said = await socket.tell(commands);
+    if (round === roundsMax) throw new ClusterError('internal', `HAProxy refuses a change: ${said.split('\n')[0]}`);
+  }
+}

@@ -1,0 +1,109 @@
+/** Starts and ends HAProxy. It runs in a session of its own, and outlives the daemon. */
+import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { ClusterError, messageOf } from '../../../lib/errors.ts';
+import { createAuthority } from '../../../pki/root.ts';
+import { namesIn } from '../../system/files.ts';
+import { privateDirectory } from '../../system/memory-folder.ts';
+import { findProgram } from '../../system/programs.ts';
+import { run } from '../../system/run.ts';
+import { placeholderHost, type SiteCertificate } from './certificates.ts';
+import { configText, mapNames, type ProxySetup, pathsIn } from './config.ts';
+import type { Plan } from './plan.ts';
+
+export interface Start {
+  readonly program: string;
+  readonly stamp: string;
+  readonly plan: Plan;
+  readonly certificates: readonly SiteCertificate[];
+  readonly now: number;
+  /** The process whose ports the new one takes over. It serves on if the new one fails. */
+  readonly replaces: number | undefined;
+}
+
+/** Changes when the package is upgraded. Empty: the program is not installed. */
+export async function programIdentity(program: string): Promise<string> {
+  const file = await stat(findProgram(program) ?? '').catch(() => undefined);
+  return file === undefined ? '' : `${file.ino} ${file.size} ${file.mtimeMs}`;
+}
+
+/**
+ * The process has every route before its first connection. Errors: `failed_precondition` for the
+ * program or a port; `invalid` for the files.
+ */
+export async function startProxy(setup: ProxySetup, start: Start): Promise<void> {
+  const { program, replaces } = start;
+  const { config, socket } = pathsIn(setup.dir);
+  const [, major, minor] = /version (\d+)\.(\d+)/.exec(await run(program, ['-v'])) ?? [];
+  if (Number(major) * 100 + Number(minor) < 206)
+    throw new ClusterError('failed_precondition', `HAProxy ${major}.${minor} is too old: install 2.6 or newer`);
+  try {
+    await writeFiles(setup, start);
+    const handOver = replaces === undefined ? [] : ['-x', socket, '-sf', `${replaces}`];
+    await run(program, ['-D', '-f', config, ...handOver]).catch((error: unknown) => Promise.reject(explain(error)));
+  } finally {
+    await removeKeyFiles(setup.dir);
+  }
+}
+
+async function writeFiles(setup: ProxySetup, { stamp, plan, certificates, now }: Start): Promise<void> {
+  const paths = pathsIn(await privateDirectory(setup.dir));
+  await mkdir(paths.jail, { recursive: true, mode: 0o555 });
+  const write = (path: string, text: string) => writeFile(path, text, { mode: 0o600 });
+  const { certPem, keyPem } = createAuthority(now);
+  const placeholder = { path: `${setup.dir}/placeholder.pem`, host: placeholderHost, pem: `${certPem}\n${keyPem}` };
+  const all = [placeholder, ...certificates];
+  for (const { path, pem } of all) await write(path, `${pem}\n`);
+  await write(paths.certificates, all.map(({ path, host }) => `${path} ${host}\n`).join(''));
+  for (const name of mapNames)
+    await write(paths.map(name), [...plan.maps[name]].map((row) => `${row.join(' ')}\n`).join(''));
+  const servers = new Map<string, string[]>();
+  for (const [fullName, options] of plan.servers) {
+    const [backend = '', name] = fullName.split('/');
+    if (!servers.has(backend)) servers.set(backend, []);
+    servers.get(backend)?.push(`${name} ${options}`);
+  }
+  await write(paths.config, configText(setup, stamp, servers));
+}
+
+async function removeKeyFiles(dir: string): Promise<void> {
+  for (const name of await namesIn(dir)) if (/\.(pem|map)$/.test(name)) await rm(`${dir}/${name}`, { force: true });
+}
+
+/** Leaves out HAProxy's process id, so that the same failure is the same problem. */
+function explain(cause: unknown): ClusterError {
+  const said = messageOf(cause);
+  const port = /Address already in use.*:(\d+)\]/.exec(said)?.[1];
+  if (port === undefined) {
+    const alert = /\[ALERT\][^:]*: (.*)/.exec(said)?.[1] ?? said;
+    return new ClusterError('invalid', `HAProxy does not start: ${alert}`, { cause });
+  }
+  const advice = `stop it ("ss -ltnp" names it), or choose other nodes with "tscluster update --route-nodes"`;
+  return new ClusterError('failed_precondition', `another program has tcp/${port}: ${advice}`, { cause });
+}
+
+export async function isProxy(pid: number, dir: string): Promise<boolean> {
+  const words = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
+  return words.includes(`\0-D\0-f\0${pathsIn(dir).config}\0`);
+}
+
+/** Also those that have handed over, and finish their connections. */
+export async function proxyPids(dir: string): Promise<readonly number[]> {
+  const pids: number[] = [];
+  for (const pid of (await readdir('/proc')).map(Number)) if (pid > 1 && (await isProxy(pid, dir))) pids.push(pid);
+  return pids;
+}
+
+/** After `SIGUSR1` a process frees its ports, and finishes its requests. */
+export async function signalProxies(
+  pids: readonly number[],
+  dir: string,
+  signal: 'SIGUSR1' | 'SIGKILL',
+): Promise<void> {
+  for (const pid of pids) {
+    try {
+      if (await isProxy(pid, dir)) process.kill(pid, signal);
+    } catch {
+      // It has just ended by itself.
+    }
+  }
+}

@@ -1,0 +1,316 @@
+/** Routes on a real HAProxy. */
+import { once } from 'node:events';
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import http2 from 'node:http2';
+import { connect, createServer } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, test } from 'vitest';
+import { emptyNetworkState } from '../../src/model/network.ts';
+import { routesMax } from '../../src/model/routes.ts';
+import { createRequest, generateKey } from '../../src/pki/certificate.ts';
+import { cleanUp } from '../../src/worker/network/proxy/plan.ts';
+import { listen, pemFor, Rig, root, serialOf } from './proxy-rig.ts';
+
+const plain = { secure: false };
+const wrongKey = (host: string) => pemFor(host, generateKey(), createRequest(generateKey()));
+
+describe('requests', () => {
+  test('plain HTTP is redirected, except for challenges', async () => {
+    const rig = await Rig.up();
+    const [token, thumbprint] = ['t'.repeat(43), 'p'.repeat(43)];
+    const www = rig.site('www.test', { port: undefined, redirect: 'a.test' });
+    const guarded = rig.site('guarded.test', { credentials: btoa('a:b') });
+    const sites = [{ ...rig.site('a.test'), thumbprint }, rig.site('own.test'), rig.site('off.test', plain)];
+    expect(await rig.apply([...sites, www, guarded])).toEqual([]);
+    for (const from of ['http://a.test', 'http://www.test', 'https://www.test'])
+      expect(await rig.ask(`${from}/x?y`)).toMatchObject({ status: 308, headers: { location: 'https://a.test/x?y' } });
+    const path = `/.well-known/acme-challenge/${token}`;
+    expect((await rig.ask(`http://a.test${path}`)).body).toBe(`${token}.${thumbprint}`);
+    expect((await rig.echo(`http://own.test${path}`)).url).toBe(path);
+    expect(await rig.status(`http://guarded.test${path}`)).toBe(308);
+    expect(await rig.status('http://off.test')).toBe(200);
+  });
+
+  test('the longest path wins, by whole segments, and an exact host before a wildcard', async () => {
+    const rig = await Rig.up();
+    const routes = [{}, { path: '/api', serviceId: 'api' }, { path: '/api/v2', serviceId: 'api', strip: true }];
+    const sites = [rig.site('a.x.test', ...routes), rig.site('*.x.test', { serviceId: 'any' })];
+    await rig.apply([rig.site('a.x.test')]);
+    await rig.apply(sites, { web: [1], api: [2], any: [3] });
+    for (const [path, task, url = path] of [
+      ['/api', 2],
+      ['/api/x', 2],
+      ['/apiary', 1],
+      ['/a%20b/%C3%A4%2Fc;d?e=../%', 1],
+      ['/api/v2?q', 2, '/?q'],
+      ['/api/v2/x/?q', 2, '/x/?q'],
+    ])
+      expect(await rig.echo(`https://a.x.test${path}`)).toMatchObject({ task, url });
+    expect((await rig.echo('https://a.x.test/api', { headers: { host: 'A.X.test.:443' } })).task).toBe(2);
+    expect((await rig.echo('https://b.x.test/api')).task).toBe(3);
+    expect(await rig.status('http://c.b.x.test')).toBe(404);
+    expect(await rig.status('https://a.x.test', { headers: { host: 'a.x.test/api' } })).toBe(400);
+  });
+
+  test('an unknown host gets 404, an unknown name no handshake, a route without tasks 503', async () => {
+    const rig = await Rig.up();
+    await rig.apply([rig.site('a.test')], {});
+    expect(await rig.status('http://b.test')).toBe(404);
+    for (const servername of ['b.test', ''])
+      await expect(rig.ask('https://a.test', { servername, rejectUnauthorized: false })).rejects.toThrow(/alert/);
+    expect(await rig.status('https://a.test')).toBe(503);
+  });
+
+  test('a password guards its path however that is spelled, and a lost password admits nobody', async () => {
+    const rig = await Rig.up();
+    const credentials = btoa('me:a b;c');
+    await rig.apply([rig.site('a.test', {}, { path: '/admin', credentials }, { path: '/lost', credentials: '' })]);
+    for (const path of ['/admin', '//admin', '/%61dmin/x', '/admin%2Fx', '/admin;x', '/\\admin', '/lost'])
+      for (const auth of [undefined, 'me:no'])
+        expect(await rig.status(`https://a.test${path}`, { auth }), path).toBe(401);
+    for (const path of ['/x/../admin', '/./admin', '/x/%2e%2e/admin', '/x/..;/admin', '/%00/../admin', '/%zz'])
+      expect(await rig.status(`https://a.test${path}`), path).toBe(400);
+    expect(rig.seen).toEqual([]);
+    for (const authorization of [`Basic ${credentials}`, `basic ${credentials}`])
+      expect(await rig.status('https://a.test/admin', { headers: { authorization } })).toBe(200);
+  });
+
+  test('only a trusted proxy can say who the client is', async () => {
+    const rig = await Rig.up();
+    const sites = [rig.site('a.test'), rig.site('off.test', plain)];
+    const names = ['forwarded', 'x-forwarded-for', 'x_forwarded_for', 'x-forwarded-host', 'x-real-ip'];
+    const headers = { ...Object.fromEntries(names.map((name) => [name, '192.0.2.9'])), 'x-forwarded-proto': 'https' };
+    await rig.apply(sites, undefined, { trust: { blocks: ['127.0.0.8/32', '2001:db8::/32'], proxyProtocol: false } });
+    const got = (await rig.echo('http://off.test', { headers, localAddress: '127.0.0.7' })).headers;
+    expect({ ...got, connection: undefined }).toEqual({
+      ...{ host: 'off.test', 'x-forwarded-host': 'off.test', 'x-forwarded-proto': 'http' },
+      ...{ 'x-forwarded-for': '127.0.0.7', 'x-real-ip': '127.0.0.7' },
+    });
+    expect(await rig.status('http://a.test', { headers })).toBe(308);
+    expect((await rig.echo('http://a.test', { headers, localAddress: '127.0.0.8' })).headers).toMatchObject({
+      ...headers,
+      'x-forwarded-for': '192.0.2.9, 127.0.0.8',
+    });
+
+    await rig.apply(sites, undefined, { trust: { blocks: ['127.0.0.8/32'], proxyProtocol: true } });
+    const withHeader = (localAddress: string) => {
+      const socket = connect({ host: '127.0.0.1', port: rig.ports.http, localAddress });
+      socket.write('PROXY TCP4 192.0.2.5 192.0.2.1 5 80\r\nGET / HTTP/1.0\r\nhost: off.test\r\nx-real-ip: x\r\n\r\n');
+      return text(socket);
+    };
+    expect(await withHeader('127.0.0.8')).toContain('"x-real-ip":"192.0.2.5"');
+    expect(await withHeader('127.0.0.7')).toMatch(/^HTTP\/1.1 400/);
+  });
+
+  test('h2c carries the trailers of gRPC', async () => {
+    const rig = await Rig.up();
+    const server = http2.createServer((_, response) => {
+      response.addTrailers({ 'grpc-status': '0' });
+      response.end('x');
+    });
+    await rig.apply([rig.site('a.test')]);
+    await rig.apply([rig.site('a.test', { protocol: 'h2c', port: await listen(server, 0, '127.0.1.1') })]);
+    const client = http2.connect(`https://127.0.0.1:${rig.ports.https}`, { servername: 'a.test', ca: root.certPem });
+    const call = client.request({ ':authority': 'a.test', ':method': 'POST', te: 'trailers' }).end('x').resume();
+    expect((await once(call, 'trailers'))[0]).toMatchObject({ 'grpc-status': '0' });
+    client.destroy();
+  });
+
+  test('a refused connection costs no request, and a POST that was sent is not repeated', async () => {
+    const rig = await Rig.up();
+    const sites = [rig.site('a.test')];
+    const twice = async (url: string, method: string) =>
+      new Set([await rig.status(url, { method }), await rig.status(url, { method })]);
+    await rig.apply(sites, { web: [1, 9] });
+    expect(await twice('https://a.test', 'POST')).toEqual(new Set([200]));
+    await rig.apply(sites, { web: [1, 2] });
+    expect(await twice('https://a.test/crash', 'GET')).toEqual(new Set([200]));
+    expect(await twice('https://a.test/crash', 'POST')).toEqual(new Set([200, 502]));
+    expect(rig.seen.filter((line) => line === 'POST /crash')).toHaveLength(2);
+  });
+
+  test('only silence ends a request, and a WebSocket may be silent for longer', async () => {
+    const rig = await Rig.up(4_000);
+    await rig.apply([rig.site('a.test')]);
+    const webSocket = await rig.webSocket('a.test');
+    const slow = ['/upload', '/stream'].map((path) => rig.request(`https://a.test${path}`, { method: 'POST' }));
+    const bodies = slow.map(async (request) => text((await once(request, 'response'))[0]));
+    const silent = sleep(1_000).then(() => rig.status('https://a.test/silent'));
+    while ((await Promise.race([silent, sleep(100)])) === undefined) for (const request of slow) request.write('.');
+    for (const request of slow) request.end('end');
+    expect(await silent).toBe(504);
+    expect(await Promise.all(bodies)).toEqual([expect.stringContaining('/upload'), expect.stringMatching(/^\.+end$/)]);
+    expect(await webSocket.echoes()).toBe(true);
+  });
+
+  test('answers are counted by route and status class, and a new route begins at zero', async () => {
+    const rig = await Rig.up();
+    const none = { '1xx': 0, '2xx': 0, '3xx': 0, '4xx': 0, '5xx': 0 };
+    await rig.apply([rig.site('a.test', {}, { path: '/x', credentials: '', serviceId: 'none' })]);
+    for (const path of ['/', '/', '/500', '/x']) await rig.ask(`https://a.test${path}`);
+    await rig.ask('http://a.test');
+    const counted = { 'a.test': { ...none, '2xx': 2, '3xx': 1, '5xx': 1 } };
+    await expect.poll(() => rig.part.answers()).toEqual({ ...counted, 'a.test/x': { ...none, '4xx': 1 } });
+    await rig.apply([rig.site('a.test')], { web: [2] });
+    await rig.apply([rig.site('a.test'), rig.site('b.test')]);
+    expect(await rig.part.answers()).toEqual({ ...counted, 'b.test': none });
+  });
+});
+
+describe('changes', () => {
+  test('new tasks, targets, routes and certificates cost no request and no WebSocket', async () => {
+    const rig = await Rig.up();
+    await rig.apply([rig.site('a.test')]);
+    const [pids, webSocket, stop] = [await rig.pids(), await rig.webSocket('a.test'), rig.load('https://a.test')];
+    for (let round = 0; round < 20; round++) {
+      const [serviceId, tasks] = [`s${Math.floor(round / 3)}`, round % 2 === 0 ? [3, 4] : [1, 2]];
+      const site = rig.site('a.test', { serviceId });
+      expect(await rig.apply([site, rig.site(`n${round}.test`)], { [serviceId]: tasks })).toEqual([]);
+      const { serial, body } = await rig.ask('https://a.test');
+      expect(serial).toBe(serialOf(site));
+      expect(tasks).toContain(JSON.parse(body).task);
+    }
+    // What happens two minutes later.
+    const { maps, servers } = await rig.socket.observe();
+    const aged = new Map([...servers].map(([name, server]) => [name, { ...server, seconds: 120 }]));
+    expect(await rig.socket.tell(cleanUp(rig.state, { maps, servers: aged }))).toContain('Server deleted');
+    expect(await stop()).toEqual(['200']);
+    expect(await webSocket.echoes()).toBe(true);
+    expect(await rig.pids()).toEqual(pids);
+    expect(await rig.socket.list('show ssl cert')).toHaveLength(3);
+  });
+
+  test('the sessions of a task end when its node is down', async () => {
+    const rig = await Rig.up();
+    const sites = [rig.site('a.test')];
+    await rig.apply(sites);
+    const webSocket = await rig.webSocket('a.test');
+    await rig.apply(sites, {});
+    expect(await webSocket.echoes()).toBe(true);
+    await rig.apply(sites, {}, { peers: new Map([['n', { ...rig.state.peers.get('n'), down: true }]]) });
+    await webSocket.closed;
+  });
+
+  test('a bad certificate affects no other site, and its own keeps the earlier one', async () => {
+    const rig = await Rig.up();
+    const good = rig.site('a.test');
+    const refused = [expect.stringMatching(/^routes: HAProxy refuses the certificate of a.test: .*key/)];
+    expect(await rig.apply([{ ...good, pem: wrongKey('a.test') }, rig.site('b.test')])).toEqual(refused);
+    expect(await rig.status('https://b.test')).toBe(200);
+    // As a daemon leaves it that is killed between two commands.
+    await rig.socket.ask('new ssl cert half');
+    await rig.socket.ask(`set ssl cert half <<\n${root.certPem.trim()}\n`);
+    expect(await rig.apply([good])).toEqual([]);
+    expect(await rig.apply([{ ...good, pem: wrongKey('a.test') }, rig.site('c.test')])).toEqual(refused);
+    expect((await rig.ask('https://a.test')).serial).toBe(serialOf(good));
+    expect(await rig.status('https://c.test')).toBe(200);
+    await expect(rig.ask('https://b.test')).rejects.toThrow(/alert/);
+  });
+
+  test('as many routes as a cluster may have are replaced at once', async () => {
+    const rig = await Rig.up();
+    for (const name of ['a', 'b']) {
+      const sites = Array.from({ length: routesMax }, (_, at) => rig.site(`${name}${at}.test`, plain));
+      expect(await rig.apply(sites, { web: [name === 'a' ? 1 : 2] })).toEqual([]);
+      expect(Object.keys(await rig.part.answers()).toSorted()).toEqual(sites.map(({ host }) => host).toSorted());
+    }
+    for (const at of [0, 500, routesMax - 1]) expect((await rig.echo(`http://b${at}.test`)).task).toBe(2);
+  });
+});
+
+describe('the process', () => {
+  test('it runs only while there are sites, without root, and no file has a key', async () => {
+    const rig = await Rig.up();
+    await rig.apply([]);
+    expect([await rig.pids(), existsSync(rig.socket.dir)]).toEqual([[], false]);
+    await rig.apply([rig.site('a.test')]);
+    await rig.webSocket('a.test');
+    const [pid] = await rig.pids();
+    expect(readFileSync(`/proc/${pid}/status`, 'utf8')).toMatch(/Uid:(\t65534){4}\n[^]*CapPrm:\t0+\n/);
+    expect(readdirSync(rig.socket.dir)).toEqual(['certificates.list', 'empty', 'haproxy.cfg', 'haproxy.sock']);
+    const upload = rig.request('https://a.test/last', { method: 'POST' });
+    upload.write('.');
+    await expect.poll(() => rig.seen).toContain('POST /last');
+    await rig.apply([]);
+    expect((await once(upload.end(), 'response'))[0].resume().statusCode).toBe(200);
+    await expect.poll(() => rig.tick().then(() => rig.pids())).toEqual([]);
+    expect(existsSync(rig.socket.dir)).toBe(false);
+  });
+
+  test('a new daemon keeps it, and hands over for another configuration or program', async () => {
+    const rig = await Rig.up();
+    await rig.apply([rig.site('a.test')]);
+    const [pids, webSocket, stop] = [await rig.pids(), await rig.webSocket('a.test'), rig.load('https://a.test')];
+    await rig.part.close();
+    rig.startDaemon();
+    await rig.part.sync({ state: emptyNetworkState, sandboxes: new Map(), isFromDisk: true });
+    await rig.apply([rig.site('a.test')], { web: [2] });
+    expect([await rig.pids(), (await rig.echo('https://a.test')).task]).toEqual([pids, 2]);
+
+    await rig.part.close();
+    rig.startDaemon(200_000);
+    expect(await rig.sync()).toEqual([]);
+    const second = (await rig.socket.info())?.pid;
+    expect(pids).not.toContain(second);
+
+    rig.install('[ "$1" = -v ] || { echo broken >&2; exit 1; }');
+    await expect.poll(() => rig.tick().then(() => rig.problems[0])).toMatch(/earlier HAProxy still serves.*broken/);
+    rig.install();
+    await expect.poll(() => rig.tick().then(() => rig.problems)).toEqual([]);
+    expect((await rig.socket.info())?.pid).not.toBe(second);
+    expect(await stop()).toEqual(['200']);
+    expect(await webSocket.echoes()).toBe(true);
+    await rig.part.destroy();
+    await expect.poll(() => rig.pids()).toEqual([]);
+  });
+
+  test('one that dies is started again, each time later', async () => {
+    const rig = await Rig.up();
+    await rig.apply([rig.site('a.test')]);
+    for (const waitMs of [1_000, 2_000, 4_000]) {
+      const diedAt = rig.clock.monotonic();
+      for (const pid of await rig.pids()) process.kill(pid, 'SIGKILL');
+      await expect.poll(() => rig.sync()).toEqual([expect.stringContaining('HAProxy has ended')]);
+      expect(rig.part.isBehind).toBe(false);
+      while (rig.clock.monotonic() < diedAt + waitMs) {
+        expect(await rig.sync()).toHaveLength(1);
+        await rig.tick();
+      }
+      await expect.poll(() => rig.problems).toEqual([]);
+      expect(await rig.status('https://a.test')).toBe(200);
+    }
+  });
+
+  test('one that hangs holds back the acknowledgement, and is then replaced', async () => {
+    const rig = await Rig.up();
+    await rig.apply([rig.site('a.test')]);
+    for (const pid of await rig.pids()) process.kill(pid, 'SIGSTOP');
+    for (let round = 0; round < 3; round++) {
+      const problems = rig.sync();
+      while ((await Promise.race([problems, sleep(50)])) === undefined) await rig.clock.advance(10_000);
+      expect([await problems, rig.part.isBehind]).toEqual([['routes: HAProxy does not answer within 10 s'], true]);
+    }
+    await expect.poll(() => rig.tick().then(() => rig.sync())).toEqual([]);
+    expect(await rig.status('https://a.test')).toBe(200);
+  });
+
+  test('a missing or old HAProxy and a taken port are reported, and hold back nothing', async () => {
+    const rig = await Rig.up();
+    const says = async (words: string) => {
+      expect(await rig.apply([rig.site('a.test')])).toEqual([expect.stringContaining(words)]);
+      expect(rig.part.isBehind).toBe(false);
+    };
+    rmSync(rig.program);
+    await says('haproxy is not installed');
+    rig.install('echo "HAProxy version 2.4.24-0ubuntu0.22.04.1 2023/10/31"');
+    await says('routes: HAProxy 2.4 is too old: install 2.6 or newer');
+    const other = createServer();
+    await listen(other, rig.ports.https);
+    rig.install();
+    await says(`routes: another program has tcp/${rig.ports.https}: stop it`);
+    other.close();
+    await expect.poll(() => rig.tick().then(() => rig.problems)).toEqual([]);
+    expect(await rig.status('https://a.test')).toBe(200);
+  });
+});
