@@ -1,0 +1,88 @@
+/** Routes from a manager's HAProxy to real containers, on its own host and on a worker. */
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { beCalm, formCluster, running } from './cluster.ts';
+import { execute, type Host, Hosts } from './hosts.ts';
+import { serveLocalImages, serveWhoami } from './images.ts';
+import { askRoute, underLoad } from './route-load.ts';
+
+let hosts: Hosts;
+let manager: Host;
+let worker: Host;
+const site = 'web.test';
+const ok = (line: string) => manager.ok(line.split(' '));
+const listeners = async (host: Host) =>
+  (await host.run('ss', ['-Hltnp', 'sport = :80 or sport = :443'])).stdout.match(/"haproxy",pid=\d+/g) ?? [];
+const lostIn = async (work: () => Promise<unknown>) => (await underLoad([manager.address], site, work)).lost;
+
+beforeAll(async () => {
+  hosts = await Hosts.up({ prefix: 'pxa', network: '10.202.50', count: 2 });
+  [manager, worker] = [hosts.host(1), hosts.host(2)];
+  await serveLocalImages(hosts);
+  await serveWhoami(hosts);
+  await manager.start(['--metrics-addr', `${manager.address}:9323`]);
+  await formCluster(hosts, 1);
+  await manager.ok(beCalm);
+  const health = ['--health-cmd', 'wget -qO /dev/null 127.0.0.1', '--health-start-period', '1m'];
+  const flags = '--name web --replicas 2 --health-start-interval 200ms --update-monitor 1s whoami';
+  await manager.ok(['service', 'create', ...health, ...flags.split(' ')]);
+});
+afterAll(() => hosts?.down());
+
+test('the first route starts a proxy on the manager alone, which reaches the tasks of both nodes', async () => {
+  expect(await listeners(manager)).toEqual([]);
+  const names = (await running(manager, 'web')).map(({ id }) => `200 ${id.slice(0, 12)}`);
+  await ok(`service update -d --route-add ${site}:80,tls=internal web`);
+  const ask = async () => (await askRoute(manager.address, site)).slice(0, 16);
+  await expect.poll(async () => [await ask(), await ask()].toSorted()).toEqual(names.toSorted());
+  expect(await listeners(worker)).toEqual([]);
+  const metrics = await (await fetch(`http://${manager.address}:9323/metrics`)).text();
+  expect(metrics).toMatch(/^tscluster_route_responses_total{route="web.test",code="2xx"} [1-9]/m);
+});
+
+test('an update, a scaling, another route and a drain cost no request', async () => {
+  expect(await lostIn(() => ok('service update --force web'))).toEqual([]);
+  expect(await lostIn(() => ok('service scale web=3').then(() => ok('service scale web=2')))).toEqual([]);
+  expect(await lostIn(() => ok('service update --route-add other.test:80,tls=internal web'))).toEqual([]);
+  const drain = async () => {
+    await ok(`node update --availability drain ${manager.name}`);
+    const nodes = async () => (await running(manager, 'web')).map(({ node }) => node);
+    await expect.poll(nodes).toEqual([worker.name, worker.name]);
+  };
+  expect(await lostIn(drain)).toEqual([]);
+});
+
+test('the same proxy serves on while its daemon is killed and comes back', async () => {
+  const before = await listeners(manager);
+  const restart = async () => {
+    await manager.stop('SIGKILL');
+    await manager.start();
+    await ok('service update -d --route-add third.test:80,tls=internal web');
+    await expect.poll(() => askRoute(manager.address, 'third.test')).toMatch(/^200/);
+  };
+  expect(await lostIn(restart)).toEqual([]);
+  expect(await listeners(manager)).toEqual(before);
+});
+
+test('a proxy node says that a firewall closes its ports', async () => {
+  const rules = 'table inet own { chain in { type filter hook input priority 0; tcp dport 443 drop; }; }';
+  await manager.run('nft', [rules]);
+  const warnings = async () => (await manager.cli(['node', 'ls'])).stderr;
+  await expect.poll(warnings).toContain('blocks tcp/443, so clients cannot reach the routes');
+  await manager.run('nft', ['delete table inet own']);
+});
+
+test('the proxy follows --route-nodes, keeps its keys off the disk, and ends with leave', async () => {
+  await ok('update --route-nodes node.role==worker');
+  await expect.poll(() => askRoute(worker.address, site)).toMatch(/^200/);
+  await expect.poll(() => listeners(manager)).toEqual([]);
+  const withKeys = await execute('grep', ['-rlI', '-D', 'skip', 'PRIVATE KEY', `${worker.dir}/data`]);
+  expect(withKeys.stdout).toMatch(/^\S+identity\.json\n$/);
+
+  // Without a manager, the next daemon has no keys.
+  await manager.stop();
+  await worker.stop();
+  await worker.start();
+  expect(await askRoute(worker.address, site)).toMatch(/^200/);
+  await worker.ok(['leave']);
+  await expect.poll(() => listeners(worker)).toEqual([]);
+});
