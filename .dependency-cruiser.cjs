@@ -104,15 +104,19 @@ module.exports = {
       from: { path: '^src/', pathNot: '^src/manager/raft/|^src/node/' },
       to: { path: '^packages/raft-ts/' },
     },
-    ...Object.entries({ kernel: 'host|overlay|dns', host: 'overlay|dns', overlay: 'host|dns', dns: 'overlay' }).map(
-      ([part, others]) => ({
-        name: `network-${part}-stands-alone`,
-        comment: 'the parts of the network driver meet in driver.ts; what they share is in kernel',
-        severity: 'error',
-        from: { path: `^src/worker/network/${part}/`, pathNot: '\\.test\\.ts$|/testing/' },
-        to: { path: `^src/worker/network/(${others})/` },
-      }),
-    ),
+    ...Object.entries({
+      kernel: 'host|overlay|dns|proxy',
+      host: 'overlay|dns|proxy',
+      overlay: 'host|dns|proxy',
+      dns: 'overlay|proxy',
+      proxy: 'host|overlay|dns',
+    }).map(([part, others]) => ({
+      name: `network-${part}-stands-alone`,
+      comment: 'the parts of the network driver meet in driver.ts; what they share is in kernel',
+      severity: 'error',
+      from: { path: `^src/worker/network/${part}/`, pathNot: '\\.test\\.ts$|/testing/' },
+      to: { path: `^src/worker/network/(${others})/` },
+    })),
     {
       name: 'one-home-for-programs',
       comment:

@@ -36,7 +36,7 @@ const more = {
   ],
   sim: ['test/sim/{seeds-*,networks,updates,recovery,failover}.test.ts'],
   contract: [
-    'test/contract/{host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,volume-plugins}.test.ts',
+    'test/contract/{host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy,volume-plugins}.test.ts',
   ],
   e2e: ['test/e2e/!(cluster).test.ts'],
 };
@@ -104,7 +104,7 @@ function withDebian13() {
   const test = {
     ...base.test,
     name: 'more-contract-debian13',
-    include: ['test/contract/{network,programs,host-network,host-network-state,overlay}.test.ts'],
+    include: ['test/contract/{network,programs,host-network,host-network-state,overlay,proxy}.test.ts'],
     env: { PATH: debian13Path() },
     sequence: { groupOrder: 8 },
     ...(existsSync(debian13Root) ? {} : { runner: './test/support/skipped.ts' }),

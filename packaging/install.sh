@@ -66,6 +66,7 @@ uninstall() {
   [ -e "$lib/manifest" ] || fail "tscluster is not installed in $prefix"
   "$lib/removal-note.sh"
   if has_systemd; then systemctl stop tscluster-halt.service tscluster.service; fi
+  "$lib/stop-proxy.sh"
   if command -v systemctl >/dev/null; then systemctl --quiet disable tscluster.service; fi
   remove_files <"$lib/manifest"
   rm -rf "$lib" "$prefix/share/doc/tscluster" /var/cache/tscluster

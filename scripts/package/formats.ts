@@ -91,9 +91,10 @@ function pack({ epochS }: Content, [program = '', ...args]: readonly string[], f
 function control(arch: string, files: Files): string {
   const bytes = Object.values(files).reduce((sum, data) => sum + Buffer.byteLength(data), 0);
   const [depends, recommends] = [new Set<string>(), new Set<string>()];
-  for (const { package: name, use, where } of hostPrograms) {
+  for (const { package: name, use, where, isRecommended } of hostPrograms) {
     // Docker's own package brings containerd and runc. A host that has it keeps it.
-    (where === undefined ? depends : recommends).add(use === 'runtime' ? `${name} | containerd.io` : name);
+    const list = where === undefined && isRecommended !== true ? depends : recommends;
+    list.add(use === 'runtime' ? `${name} | containerd.io` : name);
   }
   return template('debian/control', {
     VERSION: version.replace('-', '~'), // sorts 1.0.0-rc1 before 1.0.0

@@ -39,6 +39,7 @@ export async function tree(prefix: string, { bundles, runtime, epochS }: Content
     [`${lib}/daemon.env`]: defaultSettings(),
     [`${lib}/configure.sh`]: fill('configure.sh'),
     [`${lib}/removal-note.sh`]: fill('removal-note.sh'),
+    [`${lib}/stop-proxy.sh`]: fill('stop-proxy.sh'),
     'lib/systemd/system/tscluster.service': fill('tscluster.service'),
     'lib/systemd/system/tscluster-halt.service': fill('tscluster-halt.service'),
     'share/bash-completion/completions/tscluster': completionScripts.bash,

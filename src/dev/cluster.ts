@@ -2,8 +2,10 @@
  * A whole cluster in this process: real managers, agents and APIs on the embedded runtime, and a
  * network that can be cut.
  */
-import type { IncomingMessage, ServerResponse } from 'node:http';
-import { createServer } from 'node:net';
+
+import { once } from 'node:events';
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { type Clock, deadline } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
@@ -12,8 +14,9 @@ import type { Random } from '../lib/random.ts';
 import type { NodeRole } from '../model/spec.ts';
 import { Cables } from './cables.ts';
 import { DevNode } from './node.ts';
-import { answerFor } from './page.ts';
+import { answerFor, type PageOwner } from './page.ts';
 import { PublishedPorts } from './ports.ts';
+import { usualRoutePort } from './proxy.ts';
 
 export interface DevClusterOptions {
   /** The folder of all the cluster's files. Its path must be short, see `cables.ts`. */
@@ -32,6 +35,8 @@ const unset = { listenAddr: '', advertiseAddr: '', availability: '' };
 
 export class DevCluster {
   readonly nodes: readonly DevNode[];
+  readonly routePort: number;
+  readonly #routes: Server;
   readonly #options: DevClusterOptions;
   readonly #cables: Cables;
   readonly #off = new Set<string>();
@@ -39,7 +44,10 @@ export class DevCluster {
   /** Requests so far, by port. */
   readonly #turns = new Map<number, number>();
 
-  private constructor(options: DevClusterOptions, addresses: readonly string[]) {
+  private constructor(options: DevClusterOptions, addresses: readonly string[], routes: Server) {
+    const { port: routePort } = routes.address() as AddressInfo;
+    this.routePort = routePort;
+    this.#routes = routes.on('request', (request, response) => this.#route(request, response));
     const names = new Map(addresses.map((addr, at) => [addr, `n${at + 1}`]));
     const ports = new PublishedPorts((port, request, response) => this.#answer(port, request, response));
     const { dir, clock, random, logOf, onFatal } = options;
@@ -47,13 +55,13 @@ export class DevCluster {
     this.#cables = new Cables({ dir: join(dir, 'cables'), names, isConnected: (node) => this.#isConnected(node) });
     this.nodes = [...names].map(([addr, name]) => {
       const route = this.#cables.routeOf(name);
-      return new DevNode({ name, dir, addr, route, ports, clock, random, log: logOf(name), onFatal });
+      return new DevNode({ name, dir, addr, route, ports, routePort, clock, random, log: logOf(name), onFatal });
     });
   }
 
   /** Resolves when every node is ready. `dir` must contain `cables` and a folder for each node. */
   static async form(options: DevClusterOptions): Promise<DevCluster> {
-    const cluster = new DevCluster(options, await freeAddresses(options.nodes));
+    const cluster = new DevCluster(options, await freeAddresses(options.nodes), await listenForRoutes());
     try {
       await cluster.#form();
     } catch (error) {
@@ -105,6 +113,8 @@ export class DevCluster {
     this.#cables.changed();
     await Promise.all(this.nodes.map((node) => node.stop()));
     this.#cables.close();
+    this.#routes.close();
+    this.#routes.closeAllConnections();
   }
 
   #node(name: string): DevNode {
@@ -157,13 +167,32 @@ export class DevCluster {
     const connected = this.nodes.filter(({ name }) => this.#isConnected(name));
     const entries = connected.filter(({ name }) => wanted === undefined || name === wanted);
     const targets = new Set(entries.flatMap(({ runtime }) => runtime.targetsOf(port)));
-    const pages = connected.flatMap(({ runtime }) => [...targets].flatMap((taskId) => runtime.page(taskId) ?? []));
+    const pages = this.#pagesOf([...targets]);
     const turn = this.#turns.get(port) ?? 0;
     this.#turns.set(port, turn + 1);
     const page = pages[turn % pages.length];
     if (page === undefined) request.socket.destroy();
     else answerFor(page, request, response);
   }
+
+  /** The first proxy node that can be reached answers. */
+  #route(request: IncomingMessage, response: ServerResponse): void {
+    const exchange = { request, response, pagesOf: (taskIds: readonly string[]) => this.#pagesOf(taskIds) };
+    if (!this.nodes.some(({ name, runtime }) => this.#isConnected(name) && runtime.networks.proxy.answer(exchange)))
+      response.writeHead(404).end('No service has this address.\n');
+  }
+
+  #pagesOf(taskIds: readonly string[]): readonly PageOwner[] {
+    const connected = this.nodes.filter(({ name }) => this.#isConnected(name));
+    return connected.flatMap(({ runtime }) => taskIds.flatMap((taskId) => runtime.page(taskId) ?? []));
+  }
+}
+
+async function listenForRoutes(): Promise<Server> {
+  const server = createServer();
+  const listen = (port: number) => once(server.listen(port, '127.0.0.1'), 'listening');
+  await listen(usualRoutePort).catch(() => listen(0));
+  return server;
 }
 
 /** All ports stay open until the last one is known, so that no two are the same. */

@@ -1,10 +1,13 @@
 /** A node's share of the ingress: the published ports that it listens on, and their backends. */
+
 import type { Cancel, Clock } from '../lib/clock.ts';
 import { messageOf } from '../lib/errors.ts';
 import { emptyNetworkState, type NetworkState } from '../model/network.ts';
 import type { NetworkProblem } from '../model/objects.ts';
+import type { RouteAnswers } from '../model/proxy.ts';
 import type { NetworkStateDriver } from '../worker/network/network-driver.ts';
 import type { PublishedPorts } from './ports.ts';
+import { DevProxy } from './proxy.ts';
 
 export interface MeshOptions {
   readonly clock: Clock;
@@ -19,6 +22,7 @@ export interface MeshOptions {
 const retryMs = 2_000;
 
 export class Mesh implements NetworkStateDriver {
+  readonly proxy = new DevProxy(() => this.#state);
   readonly #options: MeshOptions;
   readonly #listening = new Set<number>();
   #state: NetworkState = emptyNetworkState;
@@ -38,6 +42,10 @@ export class Mesh implements NetworkStateDriver {
 
   onProblems(report: (problems: readonly NetworkProblem[]) => void): void {
     this.#report = report;
+  }
+
+  async routeAnswers(): Promise<RouteAnswers> {
+    return this.proxy.answers();
   }
 
   async destroy(): Promise<void> {

@@ -2,6 +2,7 @@
  * One node of the cluster: `tscluster daemon` with the embedded runtime. The object outlives its
  * daemon.
  */
+
 import { arch, availableParallelism, release, totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { FastifyInstance } from 'fastify';
@@ -12,6 +13,7 @@ import { version } from '../lib/installation.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
 import type { NodeDescription } from '../model/objects.ts';
+import { devRoutePortLabel } from '../model/proxy.ts';
 import { ClusterNode } from '../node/member/cluster-node.ts';
 import type { Route } from '../rpc/port.ts';
 import { createFileTaskDb } from '../worker/agent/task-db-file.ts';
@@ -25,6 +27,7 @@ export interface DevNodeOptions {
   readonly addr: string;
   readonly route: Route;
   readonly ports: PublishedPorts;
+  readonly routePort: number;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -43,7 +46,7 @@ export class DevNode {
     this.#options = options;
     this.name = name;
     this.addr = addr;
-    this.runtime = new EmbeddedRuntime({ clock, random, ports, description: describe(name) });
+    this.runtime = new EmbeddedRuntime({ clock, random, ports, description: describe(options) });
   }
 
   /** The path of the API's socket. */
@@ -103,11 +106,11 @@ export class DevNode {
 const platform = { architecture: { x64: 'x86_64', arm64: 'aarch64' }[arch() as string] ?? arch(), os: 'linux' };
 
 /** Each node is as large as the machine. */
-function describe(hostname: string): NodeDescription {
+function describe({ name: hostname, routePort }: DevNodeOptions): NodeDescription {
   return {
     hostname,
     platform,
     resources: { NanoCPUs: availableParallelism() * 1e9, MemoryBytes: totalmem() },
-    engine: { version, labels: {}, plugins: [{ type: 'Volume', name: 'local' }] },
+    engine: { version, labels: { [devRoutePortLabel]: `${routePort}` }, plugins: [{ type: 'Volume', name: 'local' }] },
   };
 }

@@ -29,6 +29,9 @@ export interface TrustRecord {
 
 export const proxyPorts = { http: 80, https: 443 } as const;
 
+/** An engine label of the nodes of `tscluster dev`: the port of all routes, as plain HTTP. */
+export const devRoutePortLabel = 'tscluster.route-port';
+
 export const statusClasses = ['1xx', '2xx', '3xx', '4xx', '5xx'] as const;
 export type AnswerCounts = Readonly<Record<(typeof statusClasses)[number], number>>;
 /** By `routeAddress`, since the proxy started or the route got its service and port. */

@@ -1,4 +1,5 @@
 /** Routes on a real HAProxy. */
+
 import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import http2 from 'node:http2';
@@ -10,6 +11,7 @@ import { emptyNetworkState } from '../../src/model/network.ts';
 import { routesMax } from '../../src/model/routes.ts';
 import { createRequest, generateKey } from '../../src/pki/certificate.ts';
 import { cleanUp } from '../../src/worker/network/proxy/plan.ts';
+import { must } from '../e2e/hosts.ts';
 import { listen, pemFor, Rig, root, serialOf } from './proxy-rig.ts';
 
 const plain = { secure: false };
@@ -263,6 +265,18 @@ describe('the process', () => {
     expect(await webSocket.echoes()).toBe(true);
     await rig.part.destroy();
     await expect.poll(() => rig.pids()).toEqual([]);
+  });
+
+  test("the package's removal ends it", async () => {
+    const rig = await Rig.up();
+    await rig.apply([rig.site('a.test')]);
+    await rig.part.close();
+    const script = readFileSync(new URL('../../packaging/stop-proxy.sh', import.meta.url), 'utf8');
+    const pattern = rig.socket.dir.replace(/.*\//, '/run/').replace(/[0-9a-f]{16}/, '*');
+    expect(script).toContain(pattern);
+    await must('sh', ['-s'], script.replace(pattern, rig.socket.dir)); // spares this machine's other proxies
+    await expect.poll(() => rig.pids()).toEqual([]);
+    expect(existsSync(rig.socket.dir)).toBe(false);
   });
 
   test('one that dies is started again, each time later', async () => {

@@ -2,9 +2,11 @@
  * The guide on two guests with ufw and a third with firewalld, and what befalls a cluster afterwards.
  * Each test builds the cluster as far as it needs it, so that it also runs alone.
  */
+
 import { createServer } from 'node:http';
 import { afterAll, expect, test } from 'vitest';
 import { nodeTable, running } from '../e2e/cluster.ts';
+import { askRoute } from '../e2e/route-load.ts';
 import {
   bePatient,
   converged,
@@ -110,6 +112,21 @@ test('a restart of the daemons changes nothing', async () => {
   await expectNginx(two, 8080);
   expect(await webPids()).toEqual(before);
   await expectNoWarning(host1);
+});
+
+test('a route answers once ufw admits it, and its proxy outlives a restart of the unit', async () => {
+  await twoNodes();
+  for (const guest of two) await guest.sh('ufw allow 80,443/tcp');
+  await host1.ok(['service', 'update', '--detach', '--route-add', 'web.test:80,tls=internal', 'web']);
+  // nginx signs its refusal of the POST.
+  for (const { address } of two)
+    await eventually(async () => expect(await askRoute(address, 'web.test')).toContain('nginx'));
+  const before = await host2.sh('pgrep -u 65534 -x haproxy');
+  await host2.sh('systemctl restart tscluster');
+  await allReady(two);
+  expect(await host2.sh('pgrep -u 65534 -x haproxy')).toBe(before);
+  await expectNoWarning(host1);
+  await host1.ok(['service', 'update', '--detach', '--route-rm', 'web.test', 'web']);
 });
 
 test('a third guest joins and answers the port, and nothing else changes', async () => {

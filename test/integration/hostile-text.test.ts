@@ -1,9 +1,10 @@
 /**
  * Untrusted text reaches no tool that runs as root. Every string of every message is
  * replaced in turn by texts that would be commands, and each record gets them as names of fields;
- * then we look at what `ip`, `bridge`, `nft`, `conntrack`, the OCI runtime and the container's
- * files are given.
+ * then we look at what `ip`, `bridge`, `nft`, `conntrack`, HAProxy, the OCI runtime and the
+ * container's files are given.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -41,6 +42,8 @@ import { linkOf, wireLink } from '../../src/worker/network/overlay/lan.ts';
 import { networksInUse, planNetwork, remoteEntries } from '../../src/worker/network/overlay/plan.ts';
 import { applyPlan } from '../../src/worker/network/overlay/sync.ts';
 import type { Desired, SandboxRecord } from '../../src/worker/network/parts.ts';
+import { certificatesOf } from '../../src/worker/network/proxy/certificates.ts';
+import { changes, nothingObserved, planOf } from '../../src/worker/network/proxy/plan.ts';
 import { readRequest } from '../../src/worker/network/readers.ts';
 import { decodeState, encodeState, SandboxRecords } from '../../src/worker/network/records.ts';
 import { taskFiles } from '../../src/worker/network/task-files.ts';
@@ -243,6 +246,29 @@ test('managers, state on disk: a record of networks that holds no value is left 
     expect(around(text)).toBe('');
     if (changed.self !== undefined) expect(text).toContain(good.underlay);
     else if (received.self !== undefined) expect(inbox.problems()).not.toEqual([]);
+  }
+});
+
+test('managers: no text of a site adds a word or a command for HAProxy, costs another site, or is stored', () => {
+  const route = { serviceId: 'web', path: '/a', port: 80, strip: true, protocol: 'h2c', secure: true };
+  const pem = '-----BEGIN PRIVATE KEY-----\nAAAA\n\n-----END PRIVATE KEY-----\n';
+  const routes = [{ ...route, redirect: 'b.test', credentials: 'bWU6cHc=' }];
+  const site = { host: 'a.test', routes, pem, thumbprint: 't'.repeat(43) };
+  const sent = { site, trust: { blocks: ['10.9.0.0/16'], proxyProtocol: true }, tasks: records.tasks };
+  const forms = [
+    /^add server b\d+\/[\w.:-]+ [\d.]+:80 weight 1 pool-max-conn \d+ pool-purge-delay \w+ proto h2$/,
+    /^enable server b\d+\/[\w.:-]+$/,
+    /^add map \/run\/\w+\.map \w[\w./-]{0,510} [\w.:/,-]{1,300}((\|[\w.:/,-]{1,300}){6})?$/,
+  ];
+  for (const one of [sent, ...variants(sent)]) {
+    const sites = [one.site, { host: 'good.test', routes: [route] }];
+    const state = stateOf({ ...records, tasks: one.tasks, trust: one.trust, sites }) ?? expect.fail();
+    const commands = changes(planOf(state, nothingObserved, new Map()), nothingObserved, '/run');
+    if (one === sent) expect(commands).toHaveLength(8);
+    expect(commands.filter((command) => !forms.some((form) => form.test(command)))).toEqual([]);
+    expect(commands.join()).toContain(' good.test/a/ ');
+    for (const given of certificatesOf(state, '/run')) expect(given.pem).not.toMatch(/^\n|\n\n|\n$|[^\w\n +/=-]/);
+    expect(encodeState(state)).not.toMatch(/PRIVATE|bWU6cHc/);
   }
 });
 

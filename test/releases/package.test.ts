@@ -69,6 +69,11 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     expect(readFileSync(`${dir}/usr/share/doc/tscluster/copyright`, 'utf8')).toMatch(/==== fastify .*\n\nMIT License/);
   });
 
+  test('recommend HAProxy, and install without it', async () => {
+    expect(await ok('dpkg-deb', '-f', packages[0], 'Recommends')).toContain('haproxy');
+    expect(await ok('dpkg-deb', '-f', packages[0], 'Depends')).not.toContain('haproxy');
+  });
+
   test('refuse to install the .deb where the archive would hide it', async () => {
     await ok('dpkg-deb', '--control', packages[0], `${dir}/control`);
     const preinst = () => execute(`${dir}/control/preinst`, ['install'], { env: { DPKG_ROOT: dir } });

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 
 const folder = fileURLToPath(new URL('../../.cache/debian13', import.meta.url));
 export const debian13Root = join(folder, 'root');
-const packages = 'iproute2 nftables conntrack mount iptables ufw firewalld dbus apparmor';
+const packages = 'iproute2 nftables conntrack mount iptables ufw firewalld dbus apparmor haproxy';
 
 /** The programs that can stand in for the machine's. They see the machine's files. */
 const standIns = {
@@ -20,6 +20,7 @@ const standIns = {
   ss: 'usr/bin',
   nft: 'usr/sbin',
   conntrack: 'usr/sbin',
+  haproxy: 'usr/sbin',
   mount: 'usr/bin',
   umount: 'usr/bin',
 };

@@ -1,10 +1,13 @@
 /** Warnings about expiring certificates, unreachable addresses and problems of whole nodes. */
+import { kindsReadBy } from '../../model/kinds.ts';
 import type { NodeInfo } from '../../model/messages/control.ts';
 import type { NetworkProblem, Node } from '../../model/objects.ts';
+import { routesOf } from '../../model/routing.ts';
 import { scopeOf } from '../../model/values/ip.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { validityOf } from '../../pki/renewal.ts';
 import { hostnameOf } from '../../tasks/name.ts';
+import { isOnNode } from '../../tasks/task.ts';
 
 /**
  * Nodes renew before only this fraction of the lifetime remains, unless they are off or cannot
@@ -34,7 +37,18 @@ export function problemWarnings(
     ...generalProblems(info.hostname, info.networks?.problems),
     ...stored.flatMap((node) => generalProblems(hostnameOf(node), node.networkProblems)),
     ...brakeWarnings(stored),
+    ...(view === undefined ? [] : stored.flatMap((node) => unroutedWarnings(node, view))),
   ];
+}
+
+/** A version that knows no certificates knows no routes either, and admits no proxy. */
+function unroutedWarnings(node: Node, view: ClusterView): readonly string[] {
+  if (kindsReadBy(node).includes('certificate')) return [];
+  const specs = [...view.tasksOfNode(node.id)]
+    .filter(isOnNode)
+    .map((task) => view.get('service', task.serviceId)?.spec);
+  if (!specs.some((spec) => spec !== undefined && routesOf(spec).length > 0)) return [];
+  return [`node ${hostnameOf(node)}: routes do not reach its tasks, because its version knows none: upgrade it`];
 }
 
 function brakeWarnings(nodes: readonly Node[]): readonly string[] {

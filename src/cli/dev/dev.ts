@@ -61,7 +61,7 @@ function commandOf({ env }: Context): string {
   return env['npm_lifecycle_event'] === 'dev' ? 'bin/tscluster' : 'tscluster';
 }
 
-function introduction({ nodes, managers }: DevCluster, command: string): string {
+function introduction({ nodes, managers, routePort }: DevCluster, command: string): string {
   const [first, ...others] = managers;
   const host = `unix://${first?.socket}`;
   const count = nodes.length === 1 ? '1 node' : `${nodes.length} nodes`;
@@ -79,6 +79,7 @@ ${
   docker service create --name web --replicas 3 --publish 8080:80 nginx    # or ${command} service create …
   curl http://localhost:8080/             # one task after the other; http://n2.localhost:8080/ asks n2
   curl -X POST http://localhost:8080/fail # the task that answers ends with exit code 1
+  ${command} service update --route-add web.localhost:80 web    # http://web.localhost:${routePort}/
   ${`${command} dev stop n2`.padEnd(38)}  # it loses power; start n2 brings it back
   ${`${command} dev cut n3`.padEnd(38)}  # its cable is cut; heal n3 repairs it
 

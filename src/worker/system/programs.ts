@@ -26,6 +26,8 @@ export interface Program {
   readonly without: string;
   /** Only needed on hosts where this path exists. */
   readonly where?: string;
+  /** The package installs without it. */
+  readonly isRecommended?: true;
 }
 
 /** Init binaries for `--init`. Static ones come first, because they run in any image. */
@@ -57,7 +59,7 @@ export const programs: readonly Program[] = [
     without: 'connections to tasks that have ended hang until they time out',
   },
   { name: 'modprobe', package: 'kmod', use: 'optional', without: 'virtual IPs of services may not work' },
-  { name: 'haproxy', package: 'haproxy', use: 'optional', without: 'this node serves no routes' },
+  { name: 'haproxy', package: 'haproxy', use: 'optional', without: 'this node serves no routes', isRecommended: true },
   { name: 'rsync', package: 'rsync', use: 'optional', without: 'no volume moves to or from this node' },
   {
     name: 'tini-static',

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { ManagerMessage } from '../../../model/messages/assignment.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
+import { NetworkInbox } from '../../../worker/agent/network-inbox.ts';
 import type { Draft } from '../../store/port.ts';
 import { nodeDraft, rawSession, TestCluster, taskDraft } from '../testing/cluster.ts';
 import { difference, impliedState } from '../testing/implied.ts';
@@ -549,5 +550,73 @@ describe('nodes with agents', () => {
     hosts[1]?.executor.networks?.setProblems([{ message: 'port 80 is taken' }]);
     await cluster.clock.advance(20);
     expect(cluster.store.view.get('node', 'n2')?.networkProblems).toEqual([{ message: 'port 80 is taken' }]);
+  });
+});
+
+describe('routes', () => {
+  const setRole = (cluster: TestCluster, id: string, role: 'manager' | 'worker') =>
+    cluster.change((tx) => tx.update('node', { ...tx.get('node', id), role }));
+  const issued = (keyPem: string) => ({ chainPem: 'C'.repeat(12_000), keyPem, issuer: '', notBefore: 0, notAfter: 1 });
+
+  /** n3 is the proxy node. */
+  async function routed(count: number) {
+    const cluster = await twoTasks({ attachments: [] });
+    const hosts = Array.from({ length: count }, (_, at) => `h${at}.test`);
+    await setRole(cluster, 'n3', 'manager');
+    await cluster.change((tx) => {
+      tx.update('node', { ...tx.get('node', 'n3'), description: { reads: ['certificate'] } });
+      const Labels = { 'tscluster.routes': hosts.map((host) => `${host}:80,tls=internal,auth=staff`).join(' ') };
+      const spec = { Name: 'web', Labels, TaskTemplate: { ContainerSpec: { Image: 'a' } }, Mode: { Global: {} } };
+      tx.create('service', { id: 'web', spec, specVersion: 1 });
+      tx.create('secret', { id: 'staff', spec: { Name: 'staff', Labels: {}, Data: btoa('me:pw') } });
+    });
+    for (const host of hosts)
+      await cluster.change((tx) => tx.create('certificate', { id: `internal:${host}`, host, issued: issued('KEY') }));
+    return { cluster, sessions: await connected(cluster) };
+  }
+
+  function sitesOf({ received }: RawSession) {
+    const inbox = new NetworkInbox();
+    for (const set of networkSets(received)) expect(inbox.add(set)).not.toBe('gap');
+    return inbox.state()?.sites;
+  }
+
+  test('keys and passwords go to a node only while it is a proxy, in parts of bounded size', async () => {
+    const { cluster, sessions } = await routed(100);
+    const [n1, n2, n3] = sessions;
+    expect(sitesOf(n3)?.get('h99.test')).toMatchObject({
+      pem: expect.stringMatching(/\nKEY$/),
+      routes: [{ credentials: btoa('me:pw') }],
+    });
+    await setRole(cluster, 'n3', 'worker');
+    await setRole(cluster, 'n2', 'manager');
+    await cluster.clock.advance(100);
+    expect(sessions.map((session) => sitesOf(session)?.size)).toEqual([undefined, 100, undefined]);
+    for (const set of networkSets([...n2.received, ...n3.received]))
+      expect(JSON.stringify(set).length).toBeLessThan(600_000);
+    expect(JSON.stringify(n1.received)).not.toMatch(new RegExp(`KEY|${btoa('me:pw')}`));
+    expect(networkSets(n1.received)[0]?.services).toMatchObject([{ routedPorts: [80] }]);
+  });
+
+  test('a route whose password is gone stays closed, and only proxies hear of it', async () => {
+    const { cluster, sessions } = await routed(1);
+    const before = sessions.map(({ received }) => networkSets(received).length);
+    await cluster.change((tx) => tx.remove('secret', 'staff'));
+    await cluster.clock.advance(100);
+    expect(sitesOf(sessions[2])?.get('h0.test')?.routes[0]?.credentials).toBe('');
+    expect(sessions.map(({ received }, at) => networkSets(received).length - before[at])).toEqual([0, 0, 1]);
+  });
+
+  test('a task stops only after the proxy has acknowledged', async () => {
+    const { cluster, sessions } = await routed(1);
+    const [n1, n2, n3] = sessions;
+    await stop(cluster);
+    await cluster.clock.runUntilIdle();
+    for (const session of [n1, n2]) acknowledge(session);
+    await pass(cluster, 3, sessions);
+    expect(sentState(n1)).toBe(TaskState.running);
+    acknowledge(n3);
+    await pass(cluster, 2, sessions);
+    expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 });

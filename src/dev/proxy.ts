@@ -1,0 +1,67 @@
+/** Stands in for HAProxy: routes as plain HTTP, to the pages of tasks. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { NetworkState } from '../model/network.ts';
+import { type AnswerCounts, answerCounts, type RouteAnswers, type SiteRoute } from '../model/proxy.ts';
+import { answerFor, type PageOwner } from './page.ts';
+
+/** Only root may listen on port 80. If another program has this one, any free port will do. */
+export const usualRoutePort = 8880;
+
+export interface Exchange {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+  /** The pages of those of the tasks that can be reached. */
+  readonly pagesOf: (taskIds: readonly string[]) => readonly PageOwner[];
+}
+
+export class DevProxy {
+  readonly #state: () => NetworkState;
+  /** A route that has changed is another object. */
+  readonly #counts = new WeakMap<SiteRoute, AnswerCounts>();
+
+  constructor(state: () => NetworkState) {
+    this.#state = state;
+  }
+
+  /** False: this node has no route for the request. */
+  answer(exchange: Exchange): boolean {
+    const { headers, url = '/' } = exchange.request;
+    const host = (headers.host ?? '').toLowerCase().replace(/\.?(:\d+)?$/, '');
+    const longestFirst = (name: string) =>
+      (this.#state().sites?.get(name)?.routes ?? []).toSorted((a, b) => b.path.length - a.path.length);
+    const routes = [host, host.replace(/^[^.]+/, '*')].flatMap(longestFirst);
+    const route = routes.find(({ path }) => `${url.split('?')[0]}/`.startsWith(`${path}/`));
+    if (route === undefined) return false;
+    const before = this.#countsOf(route);
+    this.#serve(route, before['2xx'], exchange);
+    const statusClass = `${Math.floor(exchange.response.statusCode / 100)}xx`;
+    const after = answerCounts((name) => before[name] + Number(name === statusClass));
+    this.#counts.set(route, after);
+    return true;
+  }
+
+  answers(): RouteAnswers {
+    const sites = [...(this.#state().sites?.values() ?? [])];
+    return Object.fromEntries(
+      sites.flatMap(({ host, routes }) => routes.map((route) => [host + route.path, this.#countsOf(route)])),
+    );
+  }
+
+  #countsOf(route: SiteRoute): AnswerCounts {
+    return this.#counts.get(route) ?? answerCounts(() => 0);
+  }
+
+  #serve(route: SiteRoute, turn: number, { request, response, pagesOf }: Exchange): void {
+    const { url = '/', headers, socket } = request;
+    if (route.redirect !== undefined)
+      return void response.writeHead(308, { location: `http://${route.redirect}:${socket.localPort}${url}` }).end();
+    if (route.credentials !== undefined && headers.authorization !== `Basic ${route.credentials}`)
+      return void response.writeHead(401, { 'www-authenticate': 'Basic realm="Restricted"' }).end();
+    const tasks = [...this.#state().tasks.values()].filter((task) => task.active && task.serviceId === route.serviceId);
+    const pages = pagesOf(tasks.map(({ taskId }) => taskId));
+    const page = pages[turn % pages.length];
+    if (page === undefined) return void response.writeHead(503).end('No task of this service runs.\n');
+    if (route.strip) request.url = url.slice(route.path.length).replace(/^\/*/, '/');
+    answerFor(page, request, response);
+  }
+}
