@@ -180,7 +180,7 @@ describe('changes', () => {
     expect(await stop()).toEqual(['200']);
     expect(await webSocket.echoes()).toBe(true);
     expect(await rig.pids()).toEqual(pids);
-    expect(await rig.socket.list('show ssl cert')).toHaveLength(3);
+    expect(await rig.socket.list('show ssl cert')).toHaveLength(2);
   });
 
   test('the sessions of a task end when its node is down', async () => {
@@ -294,6 +294,15 @@ describe('the process', () => {
       await expect.poll(() => rig.problems).toEqual([]);
       expect(await rig.status('https://a.test')).toBe(200);
     }
+  });
+
+  test('one whose folder was deleted is replaced', async () => {
+    const rig = await Rig.up();
+    await rig.apply([rig.site('a.test')]);
+    rmSync(rig.socket.dir, { recursive: true });
+    await rig.apply([rig.site('b.test')]);
+    await expect.poll(() => rig.tick().then(() => rig.problems)).toEqual([]);
+    expect(await rig.status('https://b.test')).toBe(200);
   });
 
   test('one that hangs holds back the acknowledgement, and is then replaced', async () => {

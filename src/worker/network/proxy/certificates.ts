@@ -12,8 +12,6 @@ export interface SiteCertificate {
   readonly pem: string;
 }
 
-/** HAProxy 2.6 never lets go of its first certificate. So that is one for no name. */
-export const placeholderHost = '!*';
 /** A command and its payload must fit HAProxy's buffer. */
 const pemCharsMax = 30_000;
 const digests = new WeakMap<SiteRecord, string>();
@@ -50,7 +48,7 @@ export async function syncCertificates(
     refused.set(certificate.host, reason.replaceAll(certificate.path, certificate.host).replaceAll(/\s+/g, ' '));
     await socket.tell(discard(certificate.path));
   }
-  const old = [...served].filter(([path, host]) => !kept.has(path) && !refused.has(host) && host !== placeholderHost);
+  const old = [...served].filter(([path, host]) => !kept.has(path) && !refused.has(host));
   const list = pathsIn(socket.dir).certificates;
   await socket.tell(old.flatMap(([path]) => [`del ssl crt-list ${list} ${path}`, `del ssl cert ${path}`]));
   return refused;

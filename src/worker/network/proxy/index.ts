@@ -164,12 +164,14 @@ export class ProxyPart implements DriverPart {
     }
     this.#failure ??= 'HAProxy has ended, and is started again: see "dmesg" for a crash or a lack of memory';
     if (clock.monotonic() < this.#nextStartAt) return running;
+    // One whose socket was deleted would keep the ports for ever.
+    if (running === undefined) await signalProxies(await this.#pids(), socket.dir, 'SIGUSR1');
     // A hand-over leaves out what the running process refuses, since that would fail the start.
     const all = certificatesOf(state, socket.dir);
     const refused = running && (await syncCertificates(socket, all));
     const certificates = all.filter(({ host }) => !refused?.has(host));
     const plan = planOf(state, nothingObserved, new Map());
-    const start = { program: this.#program, stamp, plan, now: clock.now(), replaces: running?.pid };
+    const start = { program: this.#program, stamp, plan, replaces: running?.pid };
     try {
       await startProxy(setup, { ...start, certificates }).catch((error: unknown) => {
         if (running !== undefined || toClusterError(error).kind !== 'invalid') throw error;

@@ -1,12 +1,11 @@
 /** Starts and ends HAProxy. It runs in a session of its own, and outlives the daemon. */
 import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
-import { createAuthority } from '../../../pki/root.ts';
 import { namesIn } from '../../system/files.ts';
 import { privateDirectory } from '../../system/memory-folder.ts';
 import { findProgram } from '../../system/programs.ts';
 import { run } from '../../system/run.ts';
-import { placeholderHost, type SiteCertificate } from './certificates.ts';
+import type { SiteCertificate } from './certificates.ts';
 import { configText, mapNames, type ProxySetup, pathsIn } from './config.ts';
 import type { Plan } from './plan.ts';
 
@@ -15,7 +14,6 @@ export interface Start {
   readonly stamp: string;
   readonly plan: Plan;
   readonly certificates: readonly SiteCertificate[];
-  readonly now: number;
   /** The process whose ports the new one takes over. It serves on if the new one fails. */
   readonly replaces: number | undefined;
 }
@@ -45,15 +43,12 @@ export async function startProxy(setup: ProxySetup, start: Start): Promise<void>
   }
 }
 
-async function writeFiles(setup: ProxySetup, { stamp, plan, certificates, now }: Start): Promise<void> {
+async function writeFiles(setup: ProxySetup, { stamp, plan, certificates }: Start): Promise<void> {
   const paths = pathsIn(await privateDirectory(setup.dir));
   await mkdir(paths.jail, { recursive: true, mode: 0o555 });
   const write = (path: string, text: string) => writeFile(path, text, { mode: 0o600 });
-  const { certPem, keyPem } = createAuthority(now);
-  const placeholder = { path: `${setup.dir}/placeholder.pem`, host: placeholderHost, pem: `${certPem}\n${keyPem}` };
-  const all = [placeholder, ...certificates];
-  for (const { path, pem } of all) await write(path, `${pem}\n`);
-  await write(paths.certificates, all.map(({ path, host }) => `${path} ${host}\n`).join(''));
+  for (const { path, pem } of certificates) await write(path, `${pem}\n`);
+  await write(paths.certificates, certificates.map(({ path, host }) => `${path} ${host}\n`).join(''));
   for (const name of mapNames)
     await write(paths.map(name), [...plan.maps[name]].map((row) => `${row.join(' ')}\n`).join(''));
   const servers = new Map<string, string[]>();
