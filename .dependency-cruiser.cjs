@@ -80,6 +80,11 @@ module.exports = {
     only('manager/roles', ['manager/store', 'model', 'lib'], 'loops meet in the store'),
     only('manager/ca', ['manager/store', 'rpc', 'pki', 'model', 'lib'], 'loops meet in the store'),
     only('manager/certificates', ['manager/store', 'pki', 'model', 'lib'], 'the Internet is a port'),
+    only(
+      'manager/images',
+      ['manager/store', 'manager/consensus.ts', 'rpc', 'tasks', 'model', 'lib'],
+      'its disk is a port',
+    ),
     only('manager/logs', ['manager/store', 'rpc', 'tasks', 'model', 'lib'], 'reaches agents through a port'),
     only(
       'manager/raft',

@@ -17,6 +17,7 @@ import { devRoutePortLabel } from '../model/proxy.ts';
 import { ClusterNode } from '../node/member/cluster-node.ts';
 import type { Route } from '../rpc/port.ts';
 import { createFileTaskDb } from '../worker/agent/task-db-file.ts';
+import { FolderBlobs } from './blobs.ts';
 import type { PublishedPorts } from './ports.ts';
 import { EmbeddedRuntime } from './runtime.ts';
 
@@ -46,7 +47,8 @@ export class DevNode {
     this.#options = options;
     this.name = name;
     this.addr = addr;
-    this.runtime = new EmbeddedRuntime({ clock, random, ports, description: describe(options) });
+    const blobs = new FolderBlobs(join(options.dir, name, 'images'));
+    this.runtime = new EmbeddedRuntime({ clock, blobs, random, ports, description: describe(options) });
   }
 
   /** The path of the API's socket. */

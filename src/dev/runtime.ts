@@ -5,6 +5,7 @@
  */
 import { type Clock, sleep } from '../lib/clock.ts';
 import type { Random } from '../lib/random.ts';
+import type { BlobStore } from '../model/blob-store.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../model/messages/assignment.ts';
 import type { ProcessInfo, Usage } from '../model/messages/node-stream.ts';
 import type { NodeDescription } from '../model/objects.ts';
@@ -33,6 +34,7 @@ export interface EmbeddedRuntimeOptions {
   readonly random: Random;
   readonly description: NodeDescription;
   readonly ports: PublishedPorts;
+  readonly blobs?: BlobStore;
 }
 
 /** A simulated health check passes after this time. */
@@ -40,6 +42,7 @@ const healthyMs = 1_000;
 
 export class EmbeddedRuntime implements Executor {
   readonly networks: Mesh;
+  readonly blobs: BlobStore | undefined;
   readonly volumes: MemoryVolumes;
   readonly meter = processMeter(() => this.#containers.running());
   readonly #options: EmbeddedRuntimeOptions;
@@ -51,6 +54,7 @@ export class EmbeddedRuntime implements Executor {
   constructor(options: EmbeddedRuntimeOptions) {
     const { clock, random, description, ports } = options;
     this.#options = options;
+    this.blobs = options.blobs;
     this.#containers = new MemoryExecutor({
       ...{ clock, random, description, networksMs: [0, 0] },
       program: (task, process) => this.#run(task, process),

@@ -12,6 +12,7 @@ import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { Random } from '../lib/random.ts';
 import { SerialQueue } from '../lib/serial-queue.ts';
+import type { BlobStore } from '../model/blob-store.ts';
 import type { ManagerPeer } from '../model/messages/assignment.ts';
 import type { EventSource } from '../model/messages/event.ts';
 import { newUnlockKey } from '../pki/autolock.ts';
@@ -30,6 +31,7 @@ import { createControlApi } from './controlapi/index.ts';
 import { createDispatcher } from './dispatcher/index.ts';
 import { Leases } from './dispatcher/leases.ts';
 import { GroupDiscovery } from './group.ts';
+import { ManagerImages } from './images/index.ts';
 import type { Leadership } from './leadership.ts';
 import { LogBroker } from './logs/index.ts';
 import { NodeStreams } from './node-streams.ts';
@@ -47,6 +49,8 @@ export interface ManagerOptions {
   readonly consensus: Consensus;
   /** Absent in simulations. */
   readonly events?: EventSource;
+  /** Absent: this manager stores no images. */
+  readonly blobs?: BlobStore | undefined;
   readonly dialer: Dialer;
   /** Absent: no certificate is ordered. */
   readonly internet?: Internet | undefined;
@@ -74,6 +78,7 @@ export class Manager {
   readonly #options: ManagerOptions;
   readonly #streams: NodeStreams;
   readonly #broker: LogBroker;
+  readonly #images: ManagerImages | undefined;
   #leadership: Leadership | undefined;
   #loops: readonly LeaderLoop[] = [];
   /** Whether Raft last reported this manager as the leader. */
@@ -95,27 +100,47 @@ export class Manager {
     const { store, clock, random } = options;
     const ask = (nodeId: string, streamId: string) => this.#askForStream(nodeId, streamId);
     const released = new ReleasedAgents(store.view, random, () => options.consensus.isLeader());
-    this.#streams = new NodeStreams({ view: store.view, clock, random, ask, released });
+    const images = options.blobs && this.#imagesOn(options.blobs);
+    this.#images = images;
+    this.#streams = new NodeStreams({ view: store.view, clock, random, ask, released, images });
     this.#broker = new LogBroker({ store, clock, random, open: (id, signal) => this.#streams.openLogs(id, signal) });
     const shared = { ...options, streams: this.#streams, broker: this.#broker, leadership };
     this.service = new PeerApi({ ...shared, store: attributed(store, 'roles'), released });
     const searchingNodes = () => this.service.searchingNodes();
-    this.backend = new Backend({ ...shared, searchingNodes });
+    this.backend = new Backend({ ...shared, searchingNodes, images });
   }
 
   start(): void {
+    this.#images?.start();
     this.#unsubscribe = this.#options.consensus.onLeadership((isLeader) => this.#follow(isLeader));
     this.#follow(this.#options.consensus.isLeader());
   }
 
   /** Resolves when all leader loops have stopped. The caller closes the Raft member. */
   async stop(): Promise<void> {
+    this.#images?.stop();
     this.#unsubscribe();
     this.#follow(false);
     await this.#transitions.idle();
     this.#broker.close();
     this.#streams.close();
     this.backend.close();
+  }
+
+  #imagesOn(blobs: BlobStore): ManagerImages {
+    const { log, consensus } = this.#options;
+    return new ManagerImages({
+      ...this.#options,
+      blobs,
+      log: log.part('images'),
+      call: async (method, request) => {
+        const response = await this.backend.call(method, request);
+        if (consensus.isLeader()) consensus.announceCommit(); // a push waits for the followers
+        return response;
+      },
+      assertFresh: () => this.backend.assertFresh(),
+      openStream: (id) => this.#streams.open(id),
+    });
   }
 
   async #askForStream(id: string, streamId: string): Promise<boolean> {
@@ -220,6 +245,7 @@ export class Manager {
       random,
       log: log.part('dispatcher'),
       managers: () => peersOf(consensus),
+      images: this.#images,
       certificate: () => {
         const cluster = store.view.cluster();
         return cluster === undefined ? undefined : desiredCertificate(cluster.rootCa);

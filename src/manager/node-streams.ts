@@ -14,7 +14,7 @@ import { Semaphore } from '../lib/semaphore.ts';
 import type { Duplex } from '../lib/stream.ts';
 import type { LogChannel } from '../model/log-read.ts';
 import { type NodeReply, type NodeRequest, replyLimitMs } from '../model/messages/node-request.ts';
-import type { FromNode, NodeStream, ToNode } from '../model/messages/node-stream.ts';
+import type { FromNode, ImageRequest, NodeStream, ToNode } from '../model/messages/node-stream.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Identity } from '../rpc/port.ts';
 import { hostnameOf } from '../tasks/name.ts';
@@ -27,6 +27,8 @@ export interface NodeStreamsOptions {
   /** Lets the leader ask the node for a stream. False: the node has no session. */
   readonly ask: (nodeId: string, streamId: string) => Promise<boolean>;
   readonly released?: ReleasedAgents;
+  /** Absent: this manager stores no images. */
+  readonly images?: { serve(stream: NodeStream, request: ImageRequest, nodeId: string): Promise<void> } | undefined;
 }
 
 interface Expected {
@@ -150,6 +152,10 @@ export class NodeStreams {
   async #identify(stream: NodeStream, { nodeId }: Identity): Promise<void> {
     const late = () => new ClusterError('deadline', 'no hello on the stream');
     const { value: hello } = await deadline(this.#options.clock, answerLimitMs, stream.messages().next(), late);
+    if (hello?.kind === 'readBlob' || hello?.kind === 'listCopies') {
+      await this.#options.images?.serve(stream, hello, nodeId);
+      return stream.close();
+    }
     const expected = hello?.kind === 'hello' ? this.#expected.get(hello.id) : undefined;
     if (hello?.kind !== 'hello' || expected?.nodeId !== nodeId)
       throw new ClusterError('not_found', 'no request waits for this stream');

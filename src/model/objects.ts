@@ -5,6 +5,7 @@
  */
 import type { Certificate } from './certificate.ts';
 import type { Cluster } from './cluster.ts';
+import type { Image } from './image.ts';
 import type { Node } from './node.ts';
 import type { Revision, Service } from './service.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, VolumeSpec } from './spec.ts';
@@ -12,6 +13,7 @@ import type { StoreObject } from './store-object.ts';
 import type { Task } from './task.ts';
 
 export type * from './cluster.ts';
+export type { Image } from './image.ts';
 export type * from './node.ts';
 export type * from './service.ts';
 export type * from './store-object.ts';
@@ -96,6 +98,7 @@ export interface Tables {
   readonly access: Access;
   readonly volume: Volume;
   readonly certificate: Certificate;
+  readonly image: Image;
 }
 
 export type TableName = keyof Tables;
@@ -112,4 +115,5 @@ export const tableNames = [
   'access',
   'volume',
   'certificate',
+  'image',
 ] as const satisfies readonly TableName[];

@@ -7,6 +7,7 @@
 import { channels, type Frame } from '../lib/byte-stream.ts';
 import { ClusterError, errorKinds } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
+import { isDigest } from '../model/blob-store.ts';
 import type { LogPart } from '../model/log-read.ts';
 import { type AgentMessage, type ManagerMessage, networkProblemsMax } from '../model/messages/assignment.ts';
 import { groupNodesMax, probedPortsMax } from '../model/messages/doctor.ts';
@@ -181,7 +182,7 @@ const agentMessages: Readonly<Record<AgentMessage['kind'], Check>> = {
   status: shape({ reports: list(shape({ taskId: short, status }), 1000) }),
   networkAck: shape({ version: count, problems: list(networkProblem, networkProblemsMax) }),
   volumes: shape({ volumes: list(shape(knownVolume), knownVolumesMax) }),
-  unusedImages: shape({ names: list(short, imagesMax) }),
+  unusedImages: shape({ names: list(short, imagesMax), copies: optional(list(short, imagesMax)) }),
   reply: shape({ id: short, reply }),
   log: shape({ subscription: text, lines: list(line, 100_000) }),
   logEnd: shape({ subscription: text, error: text }),
@@ -305,6 +306,9 @@ const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   time: shape({ now: number }),
   probed: shape({ result: probeResult }),
   connected: isRecord,
+  readBlob: shape({ image: isDigest, digest: isDigest, offset: total }),
+  blob: shape({ size: total }),
+  listCopies: isRecord,
 };
 const isNodeMessage: Check = (value) => {
   const kind = isRecord(value) ? (value as Fields)['kind'] : undefined;

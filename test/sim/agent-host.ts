@@ -7,6 +7,7 @@ import { applyTaskDbChange, type StoredTask, type TaskDb, type TaskDbChange } fr
 import { MemoryExecutor, memoryDescription } from '../../src/worker/executor/memory.ts';
 import type { Controller, Dependencies, Executor } from '../../src/worker/executor/port.ts';
 import type { NetworkStateDriver } from '../../src/worker/network/network-driver.ts';
+import type { HostBlobs } from './blobs.ts';
 import { NodeIdentity } from './certificates.ts';
 import { HostVolumes } from './data.ts';
 import { createDialer } from './dialer.ts';
@@ -33,6 +34,8 @@ export class AgentHost {
   #recoveredAt = 0;
   /** On disk: the cluster has removed this node. */
   removed = false;
+  /** Absent: this host stores no images. */
+  blobs: HostBlobs | undefined;
   #attempts = 0;
   #process: { readonly clock: ProcessClock; readonly agent: Agent; stopped?: Promise<unknown> } | undefined;
 
@@ -100,6 +103,7 @@ export class AgentHost {
           clock,
         ),
         watchdog: this.#watchdog,
+        blobs: this.blobs?.open(clock),
       },
       network: networks && guardedNetwork(sabotage.network?.(networks, this.name) ?? networks, clock),
       db: this.#disk.open(clock),

@@ -157,6 +157,7 @@ describe('rights', () => {
 
   test('read-only access changes nothing and sees no secret on any route; full access sees the join tokens', async () => {
     world = await World.make();
+    world.api.node.images = { list: async () => [] };
     const ids = await fill(world);
     await runContainer(world.api); // logs and attach need a node that answers
     const [reader, writer] = [await world.give('reader', true), await world.give('writer', false)];

@@ -46,6 +46,8 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'GET /images/json': 'read',
   'GET /images/*': 'read',
   'GET /tscluster/images': 'read',
+  'GET /tscluster/cluster-images': 'read',
+  'DELETE /images/*': 'full',
   'POST /images/prune': 'full',
   'GET /info': 'read',
   'GET /networks': 'read',

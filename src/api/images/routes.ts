@@ -47,6 +47,16 @@ export function imageRoutes(app: FastifyInstance, context: ApiContext): void {
     return respond.json(reply, { ...inspected, ...masked });
   });
 
+  app.get('/tscluster/cluster-images', async (_request, reply) => {
+    manager(context).assertFresh();
+    return respond.json(reply, await manager(context).images.list());
+  });
+
+  app.delete('/images/*', async (request, reply) => {
+    const name = (request.params as Readonly<Record<string, string>>)['*'] ?? '';
+    return respond.json(reply, (await controlOf(context, request).call('image.remove', { name })).removed);
+  });
+
   app.post('/images/prune', async (request, reply) => {
     const filters = parseFilters(param(request, 'filters'), pruneKeys);
     const { images, totalBytes, warnings } = await controlOf(context, request).call('image.prune', {

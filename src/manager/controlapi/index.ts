@@ -19,6 +19,7 @@ import { listImages, pruneImages } from './images.ts';
 import { createNetwork, removeNetwork } from './network.ts';
 import { dryRunNode, openStream, readmitNode, removeNode, updateNode } from './node.ts';
 import { checkPlan } from './plan.ts';
+import { recordImage, removeImage, reportCopies } from './pushed-images.ts';
 import { rebalance } from './rebalance.ts';
 import {
   createConfig,
@@ -55,6 +56,9 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'volume.create': createVolume,
   'volume.list': listVolumes,
   'volume.remove': removeVolume,
+  'image.record': recordImage,
+  'image.report': reportCopies,
+  'image.remove': removeImage,
   'image.list': listImages,
   'image.prune': pruneImages,
   'plan.check': checkPlan,

@@ -5,6 +5,7 @@
  */
 import { assert } from '../../lib/assert.ts';
 import { defined } from '../../lib/defined.ts';
+import type { ImageCopy } from '../../model/image.ts';
 import type {
   AssignedConfig,
   AssignedCredentials,
@@ -46,6 +47,7 @@ interface Contents {
 export class Assignments {
   readonly #nodeId: string;
   readonly #delaysStop: (taskId: string) => boolean;
+  readonly #copyOf: (image: string) => ImageCopy | undefined;
   readonly #sent = new Map<string, Sent>();
   /** By id: how many tasks on the node need it. */
   readonly #secretUses = new Map<string, number>();
@@ -53,9 +55,14 @@ export class Assignments {
   #sequence = 0;
 
   /** `delaysStop`: the task keeps running for now, whatever its desired state. */
-  constructor(nodeId: string, delaysStop: (taskId: string) => boolean = () => false) {
+  constructor(
+    nodeId: string,
+    delaysStop: (taskId: string) => boolean = () => false,
+    copyOf: (image: string) => ImageCopy | undefined = () => undefined,
+  ) {
     this.#nodeId = nodeId;
     this.#delaysStop = delaysStop;
+    this.#copyOf = copyOf;
   }
 
   /** Everything the node should have. */
@@ -95,7 +102,10 @@ export class Assignments {
       this.#sent.set(taskId, after);
       if (after.auth !== (before?.auth ?? '')) contents.credentials.push({ taskId, auth: after.auth });
       if (before === undefined || before.desired !== after.desired)
-        contents.tasks.push(assignedTask({ ...task, spec: completeSpec(view, task) }, after.auth !== ''));
+        contents.tasks.push({
+          ...assignedTask({ ...task, spec: completeSpec(view, task) }, after.auth !== ''),
+          ...defined({ imageCopy: this.#copyOf(task.spec.ContainerSpec.Image) }),
+        });
       this.#use(view, after, contents);
       if (before !== undefined) released.push(before);
     }

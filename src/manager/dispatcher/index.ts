@@ -16,6 +16,7 @@ import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
 import { nodeGraceLabel } from '../../model/cluster-labels.ts';
+import type { ImageCopy } from '../../model/image.ts';
 import type {
   AgentMessage,
   DesiredCertificate,
@@ -58,6 +59,13 @@ export interface DispatcherOptions {
   readonly certificate: () => DesiredCertificate | undefined;
   /** Absent: no exclusive task starts. */
   readonly leases?: Leases;
+  /** Absent: this manager stores no images. */
+  readonly images?:
+    | {
+        copyOf(reference: string): ImageCopy | undefined;
+        spareOf(nodeId: string, owners: readonly string[]): readonly string[];
+      }
+    | undefined;
   readonly limits?: Partial<DispatcherLimits>;
 }
 
@@ -199,7 +207,11 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     const role = store.view.get('node', nodeId)?.role ?? 'worker';
     const heartbeatMs = this.#heartbeats.periodMs(nodeId);
     const sets = this.#networks.register(nodeId);
-    const assignments = new Assignments(nodeId, (taskId) => this.#networks.delaysStop(taskId));
+    const assignments = new Assignments(
+      nodeId,
+      (taskId) => this.#networks.delaysStop(taskId),
+      (image) => this.#options.images?.copyOf(image),
+    );
     const node = new RegisteredNode(session, { assignments, role, heartbeatMs });
     if (description.halting === true) node.halt = 'announced';
     this.#nodes.set(nodeId, node);
@@ -257,10 +269,15 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#writer.write(session.nodeId, { volumes });
   }
 
-  unusedImages(session: Session, names: readonly string[]): void {
+  unusedImages(session: Session, names: readonly string[], owners?: readonly string[]): void {
     this.#admission.charge(session.nodeId); // each reads all services
     const needed = neededImages(this.#options.store.view);
-    session.send({ kind: 'unneededImages', names: names.filter((name) => !needed.has(name)) });
+    const copies = owners && this.#options.images?.spareOf(session.nodeId, owners);
+    session.send({
+      kind: 'unneededImages',
+      names: names.filter((name) => !needed.has(name)),
+      ...(copies && { copies }),
+    });
   }
 
   answered(session: Session): void {

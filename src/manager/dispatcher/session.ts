@@ -23,7 +23,7 @@ export interface SessionEvents {
   status(session: Session, reports: readonly TaskReport[]): void;
   networkAck(session: Session, message: NetworkAck): void;
   volumes(session: Session, volumes: readonly KnownVolume[]): void;
-  unusedImages(session: Session, names: readonly string[]): void;
+  unusedImages(session: Session, names: readonly string[], copies?: readonly string[]): void;
   /** `legacy/asking.ts` has taken the answer itself. */
   answered(session: Session): void;
   closed(session: Session, error: Error | undefined): void;
@@ -130,7 +130,7 @@ export class Session {
       case 'volumes':
         return this.#events.volumes(this, message.volumes);
       case 'unusedImages':
-        return this.#events.unusedImages(this, message.names);
+        return this.#events.unusedImages(this, message.names, message.copies);
       case 'reply':
       case 'log':
       case 'logEnd':

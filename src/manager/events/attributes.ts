@@ -38,6 +38,7 @@ type Change = Exclude<ChangeEvent, { table: 'revision' }>;
 
 function nameOf({ table, before, after }: Change, view: ClusterView): string {
   if (table === 'node') return (after ?? before)?.description?.hostname ?? '';
+  if (table === 'image') return (after ?? before)?.names.at(-1) ?? (after ?? before)?.repository ?? '';
   if (table === 'access') return (after ?? before)?.name ?? '';
   if (table === 'certificate') return (after ?? before)?.host ?? '';
   if (table !== 'task') return (after ?? before)?.spec.Name ?? '';
@@ -56,6 +57,8 @@ function changeAttributes(change: Change, view: ClusterView): Attributes | undef
       return networkAttributes(change);
     case 'service':
       return serviceAttributes(change);
+    case 'image':
+      return change.before?.pushedAt === change.after?.pushedAt ? undefined : {};
     case 'certificate':
       return certificateAttributes(change);
     case 'cluster':

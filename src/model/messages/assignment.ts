@@ -1,5 +1,6 @@
 /** The messages between dispatcher and agent, which the session stream carries. */
 import { defined } from '../../lib/defined.ts';
+import type { ImageCopy } from '../image.ts';
 import type { LeaseGrant, LeaseRequest } from '../lease.ts';
 import type { NetworkSet } from '../network.ts';
 import type { NetworkProblem, NodeCertificate, NodeDescription, Task, TaskStatus } from '../objects.ts';
@@ -33,6 +34,7 @@ export type AssignedTask = Pick<
    * does not fail the task.
    */
   readonly hasCredentials?: true;
+  readonly imageCopy?: ImageCopy;
 };
 
 /**
@@ -126,8 +128,11 @@ export type AgentMessage =
   | { readonly kind: 'networkAck'; readonly version: number; readonly problems: readonly NetworkProblem[] }
   /** Sent after `welcome`, and whenever the node's volumes change. */
   | { readonly kind: 'volumes'; readonly volumes: readonly KnownVolume[] }
-  /** Canonical names of images that the node would remove. The answer is `unneededImages`. */
-  | { readonly kind: 'unusedImages'; readonly names: readonly string[] }
+  /**
+   * Canonical names of images that the node would remove. `copies`: the owners in the blob store of
+   * a former manager. The answer is `unneededImages`.
+   */
+  | { readonly kind: 'unusedImages'; readonly names: readonly string[]; readonly copies?: readonly string[] }
   /** This and the next two are for released nodes only: `legacy/asking.ts`. */
   | { readonly kind: 'reply'; readonly id: string; readonly reply: NodeReply }
   | { readonly kind: 'log'; readonly subscription: string; readonly lines: readonly LogLine[] }
@@ -174,7 +179,7 @@ export type ManagerMessage =
   /** The agent renews its certificate or updates its trusted roots to match. */
   | ({ readonly kind: 'certificate' } & DesiredCertificate)
   /** Those of `unusedImages` that no service needs, in the same order. */
-  | { readonly kind: 'unneededImages'; readonly names: readonly string[] }
+  | { readonly kind: 'unneededImages'; readonly names: readonly string[]; readonly copies?: readonly string[] }
   /** This and the next three are for released nodes only: `legacy/asking.ts`. */
   | { readonly kind: 'request'; readonly id: string; readonly request: NodeRequest }
   | {

@@ -50,6 +50,7 @@ export interface PushedManifest {
  * quorum, and `failed_precondition` while a manager is too old to store images.
  */
 export interface ClusterImages {
+  list(): Promise<readonly ClusterImageRow[]>;
   /** Undefined: this manager lacks the blob. Otherwise the blob stays for at least an hour. */
   blobSize(digest: string): Promise<number | undefined>;
   /** Reads only as fast as the caller does. Errors: `not_found`. */
@@ -85,7 +86,7 @@ export interface ClusterImageRow {
   readonly platforms: readonly string[];
   /** Of one copy, which is not unpacked. */
   readonly sizeBytes: number;
-  /** Of the last push, or the first copy. Ms since the epoch. */
+  /** Of the last push, or the last change of its service. Ms since the epoch. */
   readonly storedAt: number;
   /** Hostnames of the managers that hold it. None: it is lost, unless a node still has it. */
   readonly holders: readonly string[];

@@ -6,6 +6,7 @@
 
 import type { Histogram } from '../../lib/histogram.ts';
 import type { ClusterChanges } from '../cluster-spec.ts';
+import type { ImageSummary } from '../image.ts';
 import type { NetworkState } from '../network.ts';
 import type { ClusterNetwork, NetworkProblem } from '../objects.ts';
 import { type RebalancePlan } from '../rebalancing.ts';
@@ -24,7 +25,7 @@ import type { Verb } from '../stopped.ts';
 import type { ChangeEvent, ClusterView } from '../view.ts';
 import type { VolumeList } from '../volume.ts';
 import type { LogLine, LogQuery } from './assignment.ts';
-import type { ClusterImages } from './cluster-images.ts';
+import type { ClusterImages, RemovedImage } from './cluster-images.ts';
 import type { AuditRecord, EventSource } from './event.ts';
 import type { Forecast, NodeForecast } from './explain.ts';
 import type { ImageList } from './image.ts';
@@ -95,6 +96,18 @@ export interface ControlMethods {
   'volume.create': { request: { spec: VolumeSpec }; response: { name: string } };
   /** Asks the nodes. */
   'volume.list': { request: { withSizes: boolean }; response: VolumeList };
+  /** The manager `nodeId` has received a push. `names` move to it. */
+  'image.record': {
+    request: { image: ImageSummary; repository: string; names: readonly string[]; nodeId: string };
+    response: Record<string, never>;
+  };
+  /** The platforms that a manager has of these pushed images. */
+  'image.report': {
+    request: { nodeId: string; copies: readonly Pick<ImageSummary, 'id' | 'platforms'>[] };
+    response: Record<string, never>;
+  };
+  /** A pushed image, by a name or the start of its digest. */
+  'image.remove': { request: { name: string }; response: { removed: RemovedImage } };
   'image.list': { request: Record<string, never>; response: ImageList };
   /**
    * `all`: imported images too. `until`: only those last used before, ms since the epoch.

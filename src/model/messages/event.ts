@@ -2,7 +2,7 @@
 
 /** Docker's clients get events of these types. The others need a filter that names them. */
 export const dockerEventTypes = ['node', 'service', 'network', 'secret', 'config', 'volume', 'container'] as const;
-export const eventTypes = [...dockerEventTypes, 'task', 'access', 'cluster', 'certificate'] as const;
+export const eventTypes = [...dockerEventTypes, 'task', 'access', 'cluster', 'certificate', 'image'] as const;
 export type EventType = (typeof eventTypes)[number];
 
 export interface ClusterEvent {

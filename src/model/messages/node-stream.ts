@@ -7,6 +7,7 @@
  */
 
 import type { ByteStream } from '../../lib/byte-stream.ts';
+import type { ImageSummary } from '../image.ts';
 import type { LogRead } from '../log-read.ts';
 import type { RouteAnswers } from '../proxy.ts';
 import type { NodeFacts, ProbeResult } from './doctor.ts';
@@ -114,8 +115,27 @@ export interface Usage {
   readonly sentBytes: number;
 }
 
+/** `image`: the digest of the top manifest or index. Answered with `blob`, and then the bytes. */
+export interface BlobRequest {
+  readonly kind: 'readBlob';
+  readonly image: string;
+  readonly digest: string;
+  readonly offset: number;
+}
+
+/** These go both ways. */
+export type BlobMessage = BlobRequest | { readonly kind: 'blob'; readonly size: number };
+
+/** A node may open a stream unasked, with one of these in place of `hello`. */
+export type ImageRequest = BlobRequest | { readonly kind: 'listCopies' };
+
 /** Manager → node: a request first. */
 export type ToNode =
+  | BlobMessage
+  /** The manager has the blob, and sends `blob` when it has a free turn. */
+  | { readonly kind: 'blobQueued' }
+  /** Answers `listCopies`. */
+  | { readonly kind: 'copies'; readonly copies: readonly ImageSummary[] }
   | ExecRequest
   | CopyRequest
   /** Answered with bytes: each `LogPart` is a line of JSON. Another one adds its reads. */
@@ -146,6 +166,8 @@ export type ToNode =
 
 /** Node → manager: `hello` first. */
 export type FromNode =
+  | BlobMessage
+  | ImageRequest
   /** `refusal`: the node has reached its stream limit. It still serves logs and `request`. */
   | { readonly kind: 'hello'; readonly id: string; readonly refusal?: string }
   | { readonly kind: 'reply'; readonly reply: NodeReply }

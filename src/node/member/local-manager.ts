@@ -22,6 +22,7 @@ import { raftRuntime } from '../../manager/raft/runtime.ts';
 import { openRaftStorage, type RaftStorage } from '../../manager/raft/storage.ts';
 import type { Store } from '../../manager/store/port.ts';
 import { MemoryStore } from '../../manager/store/store.ts';
+import type { BlobStore } from '../../model/blob-store.ts';
 import type { ManagerPeer } from '../../model/messages/assignment.ts';
 import type { ManagerBackend } from '../../model/messages/control.ts';
 import type { Cluster } from '../../model/objects.ts';
@@ -44,6 +45,7 @@ export interface LocalManagerOptions {
   readonly nodeId: string;
   readonly clusterId: string;
   readonly dialer: GrpcDialer;
+  readonly blobs?: BlobStore | undefined;
   readonly route?: Route;
   readonly internet?: Internet;
   readonly clock: Clock;
@@ -125,6 +127,7 @@ export class LocalManager {
       store,
       events,
       consensus: raft,
+      blobs: options.blobs,
       internet: options.internet,
       dialer,
       clock,

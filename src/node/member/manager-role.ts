@@ -17,6 +17,7 @@ import type { Internet } from '../../manager/certificates/port.ts';
 import { openAlone } from '../../manager/raft/alone.ts';
 import { joinGroup } from '../../manager/raft/join.ts';
 import type { Store } from '../../manager/store/port.ts';
+import type { BlobStore } from '../../model/blob-store.ts';
 import type { FinalBackup } from '../../model/messages/control.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
 import type { NodeRole } from '../../model/spec.ts';
@@ -37,6 +38,7 @@ export interface ManagerRoleOptions {
   readonly dataDir: string;
   readonly identity: MemberIdentity;
   readonly dialer: GrpcDialer;
+  readonly blobs?: BlobStore | undefined;
   readonly route?: Route;
   readonly internet?: Internet;
   /** Gets a certificate with the role that the managers desire now. */

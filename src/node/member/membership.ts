@@ -106,6 +106,7 @@ export class Membership {
       ...options,
       identity,
       dialer: this.#dialer,
+      blobs: options.worker.executor.blobs,
       renewCertificate: () => this.#certificate.renew(),
       serially,
       ended: this.#end.signal,

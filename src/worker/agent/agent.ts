@@ -40,6 +40,7 @@ import { replyTo } from './node-requests.ts';
 import { NodeTasks } from './node-tasks.ts';
 import { Reporter } from './reporter.ts';
 import { ManagerSession } from './session.ts';
+import { SpareCopies } from './spare-copies.ts';
 import type { TaskDb } from './task-db.ts';
 import { TaskLeases } from './task-leases.ts';
 import { UsageHistory } from './usage-history.ts';
@@ -135,6 +136,7 @@ class NodeAgent implements Agent {
   readonly #tasks: NodeTasks;
   readonly #volumes: VolumeReports;
   readonly #images: ImageCollector | undefined;
+  readonly #copies: SpareCopies | undefined;
   readonly #halt: Halt;
   readonly #inbox = new AssignmentInbox();
   #role: NodeRole | undefined;
@@ -148,7 +150,17 @@ class NodeAgent implements Agent {
     const { clock, random, log, executor, examiner, db, dialer, addr, managers } = options;
     this.#reporter = new Reporter(clock, (error) => log.error('reporting task statuses', { error }));
     this.#leases = new TaskLeases({ watchdog: executor.watchdog, session: () => this.#session, clock, log });
-    this.#tasks = new NodeTasks({ executor, db, reporter: this.#reporter, leases: this.#leases, clock, random, log });
+    const fromManagers = (digest: string) => this.#streams.fetchFrom(this.#session.spread(), digest);
+    this.#tasks = new NodeTasks({
+      executor,
+      fromManagers,
+      db,
+      reporter: this.#reporter,
+      leases: this.#leases,
+      clock,
+      random,
+      log,
+    });
     const send = (message: AgentMessage) => this.#session.send(message);
     const reply = (request: NodeRequest) => replyTo(request, { volumes: executor.volumes, images: this.#images });
     this.#released = new SessionAnswers({ executor, clock, reply, send });
@@ -168,6 +180,7 @@ class NodeAgent implements Agent {
     this.#volumes = new VolumeReports({ volumes: executor.volumes, clock, log, send });
     const { images, forwarding } = executor;
     this.#images = images && new ImageCollector({ images, tasks: this.#tasks, clock, log, send });
+    this.#copies = executor.blobs && new SpareCopies({ blobs: executor.blobs, clock, log, send });
     const others = [this.#images, forwarding, options.managerProblems].filter((source) => source !== undefined);
     this.#networks = new NodeNetworks({ driver: options.network, others, clock, log, send });
     this.#session = new ManagerSession({
@@ -292,6 +305,7 @@ class NodeAgent implements Agent {
     this.#usage?.stop();
     this.#stopWatching?.();
     this.#images?.stop();
+    this.#copies?.stop();
     await this.#bounded(this.#session.stop());
     await this.#reporter.stop();
     await this.#bounded(this.#networks.stop());
@@ -342,10 +356,13 @@ class NodeAgent implements Agent {
       case 'role':
         if (message.role === this.#role) return;
         this.#role = message.role;
+        if (message.role === 'worker') this.#copies?.start();
+        else this.#copies?.stop();
         return this.#options.onRole(message.role);
       case 'certificate':
         return this.#options.onCertificate?.(message);
       case 'unneededImages':
+        if (message.copies !== undefined) return void this.#copies?.release(message.copies);
         return this.#images?.collect(message.names);
       case 'request':
       case 'logOpen':

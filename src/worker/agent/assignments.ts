@@ -55,6 +55,11 @@ export class DependencyStore implements Dependencies {
   readonly #changed = new Signal();
   /** A full set has arrived, so missing dependencies will not come. */
   #complete = false;
+  readonly fromManagers: Dependencies['fromManagers'];
+
+  constructor(fromManagers?: Dependencies['fromManagers']) {
+    this.fromManagers = fromManagers;
+  }
 
   secret(id: string): AssignedSecret | undefined {
     return this.#secrets.get(id);

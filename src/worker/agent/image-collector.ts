@@ -7,6 +7,7 @@ import type { Cancel, Clock } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
+import { freePercent, fullBelowPercent, shortBelowPercent } from '../../model/blob-store.ts';
 import type { AgentMessage, AssignedTask } from '../../model/messages/assignment.ts';
 import { type ImageInventory, imagesMax } from '../../model/messages/image.ts';
 import type { ImageQuestion } from '../../model/messages/node-request.ts';
@@ -27,12 +28,6 @@ export interface ImageCollectorOptions {
 const diskCheckMs = 60_000;
 const ageCheckMs = 3600_000;
 const unusedMsMax = 7 * 24 * 3600_000;
-/** Percentages count of no more than this: a tenth of a large disk is plenty. */
-const diskBytesCounted = 200e9;
-const collectBelowPercent = 15;
-const warnBelowPercent = 10;
-
-const freePercent = (disk: DiskSpace) => (100 * disk.freeBytes) / Math.min(disk.totalBytes, diskBytesCounted);
 
 export class ImageCollector implements ProblemSource {
   readonly #options: ImageCollectorOptions;
@@ -136,13 +131,13 @@ export class ImageCollector implements ProblemSource {
   /** Updates the warnings, and says how much space is left for images. */
   async #checkDisks(): Promise<'short' | 'enough'> {
     const disks = await this.#options.images.disks();
-    const warnings = disks.filter((disk) => freePercent(disk) < warnBelowPercent).map(lowDiskWarning);
+    const warnings = disks.filter((disk) => freePercent(disk) < fullBelowPercent).map(lowDiskWarning);
     if (warnings.join() !== this.#warnings.join()) {
       this.#warnings = warnings;
       for (const warning of warnings) this.#options.log.warn(warning);
       this.#changed();
     }
-    return disks.some((disk) => disk.hasImages && freePercent(disk) < collectBelowPercent) ? 'short' : 'enough';
+    return disks.some((disk) => disk.hasImages && freePercent(disk) < shortBelowPercent) ? 'short' : 'enough';
   }
 }
 

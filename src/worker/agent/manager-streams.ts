@@ -24,13 +24,17 @@ import {
 } from '../../model/messages/node-stream.ts';
 import type { UsageQuery } from '../../model/messages/usage.ts';
 import type { RouteAnswers } from '../../model/proxy.ts';
+import { BlobFetch, sendBlob } from '../../rpc/blobs.ts';
 import type { Dialer, Peer } from '../../rpc/port.ts';
 import type { Examiner } from '../executor/examiner.ts';
 import type { Connection, Execution, Executor } from '../executor/port.ts';
 import type { UsageHistory } from './usage-history.ts';
 
 export interface ManagerStreamsOptions {
-  readonly executor: Pick<Executor, 'exec' | 'processes' | 'usage' | 'connect' | 'copies' | 'healthLogs' | 'logs'>;
+  readonly executor: Pick<
+    Executor,
+    'exec' | 'processes' | 'usage' | 'connect' | 'copies' | 'healthLogs' | 'blobs' | 'logs'
+  >;
   /** Absent: this node has no volumes or images. */
   readonly reply?: (request: NodeRequest) => Promise<NodeReply>;
   readonly history?: UsageHistory | undefined;
@@ -69,7 +73,7 @@ interface SharedConnection {
 }
 
 /** What a stream may begin with. */
-type Kind = Exclude<ToNode['kind'], 'queryTime' | 'probe' | 'resize' | 'detach'>;
+type Kind = Exclude<ToNode['kind'], 'queryTime' | 'probe' | 'resize' | 'detach' | 'blob' | 'blobQueued' | 'copies'>;
 /** The stream ends when its handler does, with the handler's error. */
 type Handler<Request> = (stream: ManagerStream, request: Request) => Promise<void>;
 
@@ -88,6 +92,7 @@ export class ManagerStreams {
     exec: (stream, request) => this.#exec(stream, request),
     copy: (stream, request) => this.#copy(stream, request),
     forward: (stream, request) => this.#forward(stream, request),
+    readBlob: (stream, request) => sendBlob(stream, request, { ...this.#options, blobs: this.#options.executor.blobs }),
     readLogs: (stream, request) => this.#logs(stream, request),
     stats: (stream, request) => this.#stats(stream, request),
     top: (stream, { taskId }) => this.#top(stream, taskId),
@@ -118,6 +123,19 @@ export class ManagerStreams {
     } catch (error) {
       log.warn('opening a stream to a manager', { manager: addr, reason: messageOf(error) });
     }
+  }
+
+  /** On the streams' connections: with one more, a manager might close that of the session. */
+  fetchFrom(addrs: readonly string[], image: string): BlobFetch {
+    const open = async (addr: string) => {
+      const connection = this.#connections.get(addr) ?? this.#dial(addr);
+      const stream: ManagerStream = new ByteStream(connection.peer.openStream());
+      if (stream.ended.aborted) return stream;
+      connection.users += 1;
+      stream.ended.addEventListener('abort', () => this.#release(addr, connection));
+      return stream;
+    };
+    return new BlobFetch(image, [addrs.map((name) => ({ name, open: () => open(name) }))], this.#options.clock);
   }
 
   count(kind: ToNode['kind']): number {

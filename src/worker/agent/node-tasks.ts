@@ -28,6 +28,7 @@ import { TaskWriter } from './task-writer.ts';
 
 export interface NodeTasksOptions {
   readonly executor: Executor;
+  readonly fromManagers?: DependencyStore['fromManagers'];
   /** Closed by `close`. */
   readonly db: TaskDb;
   readonly reporter: Pick<Reporter, 'has' | 'put' | 'forget'>;
@@ -47,7 +48,7 @@ const newsLimitMs = 10_000;
 
 export class NodeTasks {
   readonly #options: NodeTasksOptions;
-  readonly #dependencies = new DependencyStore();
+  readonly #dependencies: DependencyStore;
   readonly #tasks = new Map<string, TaskManager>();
   readonly #preparing = new Semaphore(preparingMax);
   readonly #applying = new SerialQueue();
@@ -61,6 +62,7 @@ export class NodeTasks {
 
   constructor(options: NodeTasksOptions) {
     this.#options = options;
+    this.#dependencies = new DependencyStore(options.fromManagers);
     this.#disk = new TaskWriter(options);
   }
 

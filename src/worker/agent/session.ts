@@ -64,6 +64,7 @@ export class ManagerSession {
    */
   readonly #failures = new Map<string, number>();
   #tries = 0;
+  #dialled = '';
   #logged = '';
   #recoveredAt: number;
   #connection: Connection | undefined;
@@ -94,6 +95,13 @@ export class ManagerSession {
     this.#managers = peers.slice(0, managersMax);
     for (const addr of this.#failures.keys())
       if (!this.#managers.some((peer) => peer.addr === addr)) this.#failures.delete(addr);
+  }
+
+  /** The managers' addresses, for work that any can do: followers at random, then the leader. */
+  spread(): readonly string[] {
+    const rank = (addr: string) => (addr === this.#dialled ? 1 : fraction(this.#options.random));
+    const ranked = this.#managers.map(({ addr }) => ({ addr, rank: rank(addr) }));
+    return ranked.sort((one, other) => one.rank - other.rank).map(({ addr }) => addr);
   }
 
   send(message: AgentMessage): boolean {
@@ -154,6 +162,7 @@ export class ManagerSession {
       const host = await describe();
       if (this.#stopping.signal.aborted) return { end: {}, welcomed: false };
       const description = this.#completed(host); // no await from here until the certificate is shown
+      this.#dialled = manager.addr;
       peer = dialer.dial(manager.addr);
       const opened = (at: number) => this.#opened(at);
       const stream = peer.openSession();

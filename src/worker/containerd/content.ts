@@ -25,7 +25,7 @@ export interface WriteOptions {
 
 const attemptsMax = 6;
 const retryMs = { firstMs: 200, maxMs: 10_000 };
-const inFlightMax = 8;
+export const inFlightMax = 8;
 const readBytesMax = 8 * 1024 * 1024;
 
 export class ContentStore {
@@ -128,14 +128,14 @@ export class ContentStore {
   }
 }
 
-function message(
+export function message(
   fields: Partial<WriteContentRequest> & Pick<WriteContentRequest, 'action' | 'ref'>,
 ): WriteContentRequest {
   return { total: 0, expected: '', offset: 0, data: Buffer.alloc(0), labels: {}, ...fields };
 }
 
 /** The write stream as requests and their replies, which come in order. */
-class Writer {
+export class Writer {
   readonly #call: Exchange<WriteContentRequest, WriteContentResponse>;
   #storedBytes = 0;
   inFlight = 0;
@@ -161,6 +161,12 @@ class Writer {
   async drain(): Promise<number> {
     while (this.inFlight > 0) await this.reply();
     return this.#storedBytes;
+  }
+
+  /** Ends the stream, and waits until containerd has unlocked its ref. Never throws. */
+  async finish(): Promise<void> {
+    this.#call.end();
+    while ((await this.#call.next().catch(() => undefined)) !== undefined) this.inFlight -= 1;
   }
 
   close(): void {

@@ -43,6 +43,7 @@ import { Volumes } from '../storage/volumes.ts';
 import { readOrUndefined } from '../system/files.ts';
 import type { ApiRelay } from './api-relay.ts';
 import { AppArmor } from './apparmor.ts';
+import { ContainerdBlobs } from './blobs.ts';
 import { processIn, removeEmptyCgroup } from './cgroups.ts';
 import { Containerd } from './client.ts';
 import { Commands } from './commands.ts';
@@ -133,6 +134,7 @@ export function createContainerdExecutor(options: ContainerdExecutorOptions): Co
 class ContainerdTaskExecutor implements ContainerdExecutor {
   readonly volumes: Volumes;
   readonly images: StoredImages;
+  readonly blobs: ContainerdBlobs;
   readonly forwarding: LogForwarding;
   readonly watchdog: ShellWatchdog;
   readonly copies: Copies;
@@ -208,6 +210,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
       removeTask: (taskId) => this.#remove(taskId),
     };
     this.images = new StoredImages(this.#context, stateDir);
+    this.blobs = new ContainerdBlobs(this.#containerd, this.images);
     this.#commands = new Commands(this.#context, join(stateDir, 'commands'));
     this.copies = new Copies(this.#context, join(stateDir, 'cp'));
     this.#connections = new Connections(join(stateDir, 'ports'));

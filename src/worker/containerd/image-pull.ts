@@ -1,5 +1,5 @@
 /**
- * One pull of an image: its manifest, config and layers from the registry into containerd,
+ * One pull of an image: its manifest, config and layers from a source into containerd,
  * unpacked.
  */
 
@@ -7,11 +7,13 @@ import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
 import { canonicalName, type ImageReference } from '../../model/values/image-reference.ts';
+import { type BlobFetch, joined } from '../../rpc/blobs.ts';
 import type { RegistryAuth } from '../registry/auth.ts';
 import {
   chainIds,
   choosePlatform,
   type Descriptor,
+  declaredType,
   type ImageConfig,
   type ImagePlatform,
   type Manifest,
@@ -28,16 +30,42 @@ import { addToLease } from './lease.ts';
 export interface ImagePullOptions {
   readonly containerd: Containerd;
   readonly clock: Clock;
-  readonly registry: Registry;
   readonly content: ContentStore;
   readonly layers: Layers;
   readonly platform: ImagePlatform;
   snapshotter(): Promise<string>;
 }
 
+export interface ImageSource {
+  /** Verified. The media type may be empty. */
+  manifest(digest: string, signal: AbortSignal): Promise<{ readonly body: Buffer; readonly mediaType: string }>;
+  blob(blob: Pick<Descriptor, 'digest' | 'size'>, offset: number, signal: AbortSignal): AsyncIterable<Uint8Array>;
+}
+
+export function registrySource(
+  registry: Registry,
+  reference: ImageReference,
+  auth: RegistryAuth | undefined,
+): ImageSource {
+  return {
+    manifest: (digest, signal) => registry.manifest(reference, digest, auth, signal),
+    async *blob({ digest }, offset, signal) {
+      await registry.waitForTurn(reference, auth, signal);
+      yield* registry.blob(reference, digest, offset, auth, signal);
+    },
+  };
+}
+
+export function managersSource(fetch: BlobFetch): ImageSource {
+  return {
+    manifest: async (digest, signal) => ({ body: await fetch.whole({ digest }, signal, joined), mediaType: '' }),
+    blob: (blob, offset, signal) => fetch.read(blob, offset, signal),
+  };
+}
+
 export interface PullRequest {
   readonly reference: ImageReference;
-  readonly auth: RegistryAuth | undefined;
+  readonly source: ImageSource;
   /** Protects content from garbage collection until the image record refers to it. */
   readonly lease: string;
   readonly signal: AbortSignal;
@@ -80,13 +108,10 @@ export class ImagePull {
 
   /** Reads a manifest from the content store, or fetches and stores it. */
   async #fetchManifest(digest: string): Promise<{ manifest: Manifest; descriptor: Descriptor }> {
-    const { registry, content, platform } = this.#options;
-    const { reference, auth, signal } = this.#request;
+    const { content, platform } = this.#options;
+    const { source, signal } = this.#request;
     const present = await content.read(digest);
-    const fetched =
-      present === undefined
-        ? await registry.manifest(reference, digest, auth, signal)
-        : { body: present, mediaType: '' };
+    const fetched = present === undefined ? await source.manifest(digest, signal) : { body: present, mediaType: '' };
     const manifest = parseManifest(fetched.body, fetched.mediaType);
     const labels: Record<string, string> = { ...this.#sourceLabel() };
     if (manifest.kind === 'index') {
@@ -149,14 +174,11 @@ export class ImagePull {
   }
 
   async #store(blob: Blob, body?: Uint8Array, signal = this.#request.signal): Promise<void> {
-    const { registry, content } = this.#options;
-    const { reference, auth, lease } = this.#request;
+    const { content } = this.#options;
+    const { source, lease } = this.#request;
     const { digest, size, kind, labels } = blob;
-    async function* download(offset: number) {
-      await registry.waitForTurn(reference, auth, signal);
-      yield* registry.blob(reference, digest, offset, auth, signal);
-    }
-    const open = (offset: number) => (body === undefined ? download(offset) : once(body.subarray(offset)));
+    const open = (offset: number) =>
+      body === undefined ? source.blob(blob, offset, signal) : once(body.subarray(offset));
     await addToLease(this.#options.containerd, lease, { id: digest, type: 'content' });
     await content.write({ digest, size, ref: `${kind}-${digest}`, labels, open }, { lease, signal });
   }
@@ -177,13 +199,6 @@ export class ImagePull {
     const { registry, repository } = this.#request.reference;
     return { [`containerd.io/distribution.source.${registry.replace(/:\d+$/, '')}`]: repository };
   }
-}
-
-function declaredType(body: Uint8Array, manifest: Manifest): string {
-  const fields = JSON.parse(Buffer.from(body).toString('utf8')) as { mediaType?: unknown };
-  if (typeof fields.mediaType === 'string') return fields.mediaType;
-  const oci = 'application/vnd.oci.image';
-  return manifest.kind === 'index' ? `${oci}.index.v1+json` : `${oci}.manifest.v1+json`;
 }
 
 async function* once(data: Uint8Array): AsyncIterable<Uint8Array> {

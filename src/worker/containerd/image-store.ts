@@ -11,12 +11,15 @@ import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
+import type { ImageCopy } from '../../model/image.ts';
 import {
   canonicalName,
   familiarName,
   type ImageReference,
   parseImageReference,
 } from '../../model/values/image-reference.ts';
+import { fromFirstSource } from '../executor/image-sources.ts';
+import type { Dependencies } from '../executor/port.ts';
 import { credentialsKey, type RegistryAuth } from '../registry/auth.ts';
 import {
   chainIds,
@@ -32,7 +35,7 @@ import type { Containerd } from './client.ts';
 import { ContentStore } from './content.ts';
 import { ImagesService } from './gen/containerd/images.ts';
 import type { Mount } from './gen/containerd/types.ts';
-import { ImagePull, type UnpackedImage } from './image-pull.ts';
+import { ImagePull, type ImageSource, managersSource, registrySource, type UnpackedImage } from './image-pull.ts';
 import { Layers } from './layers.ts';
 import { withLease } from './lease.ts';
 
@@ -55,6 +58,12 @@ export interface ImageStoreOptions {
   readonly log: Log;
   readonly platform: ImagePlatform;
   snapshotter(): Promise<string>;
+}
+
+/** What a task knows of the managers' copy of its image. */
+interface Managers {
+  readonly copy?: ImageCopy | undefined;
+  readonly fetch?: Dependencies['fromManagers'];
 }
 
 interface Pull {
@@ -87,10 +96,15 @@ export class ImageStore {
    * Pulls and unpacks the image if needed. Resolves tags at the registry, falling back to the local
    * image.
    */
-  async ensure(image: string, auth: RegistryAuth | undefined, signal: AbortSignal): Promise<LocalImage> {
+  async ensure(
+    image: string,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+    managers: Managers = {},
+  ): Promise<LocalImage> {
     const reference = parseImageReference(image);
-    const key = `${canonicalName(reference)} ${credentialsKey(auth)}`;
-    const pull = this.#pulls.get(key) ?? this.#begin(key, reference, auth);
+    const key = `${canonicalName(reference)} ${credentialsKey(auth)} ${managers.copy?.digest}`;
+    const pull = this.#pulls.get(key) ?? this.#begin(key, reference, auth, managers);
     pull.waiting += 1;
     try {
       return await abortable(pull.done, signal);
@@ -124,20 +138,40 @@ export class ImageStore {
     return this.#layers.view(chainId, snapshotter, work);
   }
 
-  #begin(key: string, reference: ImageReference, auth: RegistryAuth | undefined): Pull {
+  #begin(key: string, reference: ImageReference, auth: RegistryAuth | undefined, managers: Managers): Pull {
     const controller = new AbortController();
-    const done = this.#ensure(reference, auth, controller.signal);
+    const done = this.#ensure(reference, auth, controller.signal, managers);
     const pull: Pull = { done, controller, waiting: 0 };
     this.#pulls.set(key, pull);
     return pull;
   }
 
-  async #ensure(reference: ImageReference, auth: RegistryAuth | undefined, signal: AbortSignal): Promise<LocalImage> {
+  async #ensure(
+    reference: ImageReference,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+    { copy, fetch }: Managers,
+  ): Promise<LocalImage> {
     await this.#removals.idle();
     const local = await this.#local(reference);
-    if (local !== undefined && reference.digest === local.digest) return local;
-    if (local === undefined) await this.#options.registry.waitForTurn(reference, auth, signal);
-    if (reference.digest !== undefined) return this.#pull(reference, reference.digest, auth, signal);
+    const digest = reference.digest ?? copy?.digest;
+    if (local !== undefined && digest === local.digest) return local;
+    const registry = () => this.#fromRegistry(reference, auth, signal, local);
+    if (digest === undefined || fetch === undefined) return registry();
+    const managers = () => this.#pull(reference, digest, managersSource(fetch(digest)), signal);
+    return fromFirstSource(familiarName(reference), copy, { managers, registry });
+  }
+
+  async #fromRegistry(
+    reference: ImageReference,
+    auth: RegistryAuth | undefined,
+    signal: AbortSignal,
+    local: LocalImage | undefined,
+  ): Promise<LocalImage> {
+    const { registry } = this.#options;
+    const source = registrySource(registry, reference, auth);
+    if (local === undefined) await registry.waitForTurn(reference, auth, signal);
+    if (reference.digest !== undefined) return this.#pull(reference, reference.digest, source, signal);
     let target: Descriptor;
     try {
       target = await this.#resolveQuickly(reference, auth, { signal, impatient: local !== undefined });
@@ -148,7 +182,7 @@ export class ImageStore {
       return local;
     }
     if (local?.digest === target.digest) return local;
-    return this.#pull(reference, target.digest, auth, signal);
+    return this.#pull(reference, target.digest, source, signal);
   }
 
   /** Uses a shorter registry timeout when a local image is available. */
@@ -203,17 +237,18 @@ export class ImageStore {
     return parsed;
   }
 
-  #pull(
+  async #pull(
     reference: ImageReference,
     digest: string,
-    auth: RegistryAuth | undefined,
+    source: ImageSource,
     signal: AbortSignal,
   ): Promise<LocalImage> {
+    signal.throwIfAborted();
     this.#options.log.info('pulling image', { image: familiarName(reference), digest });
     return withLease({ ...this.#options, lingerMs: unfinishedKeptMs }, async (lease) => {
       const parts = { ...this.#options, content: this.#content, layers: this.#layers };
       try {
-        const image = await new ImagePull(parts, { reference, auth, lease, signal }).run(digest);
+        const image = await new ImagePull(parts, { reference, source, lease, signal }).run(digest);
         return { name: canonicalName(reference), digest, ...image };
       } catch (error) {
         throw unavailableImage(reference, error);

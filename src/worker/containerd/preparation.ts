@@ -77,10 +77,11 @@ export class Preparation {
 
   /** Credentials are in memory only. After a restart they come with the first session. */
   async #pull(images: ExecutorContext['images'], signal: AbortSignal): Promise<LocalImage> {
-    const { id, spec, hasCredentials } = this.#task;
+    const { id, spec, hasCredentials, imageCopy } = this.#task;
+    const managers = { copy: imageCopy, fetch: this.#dependencies.fromManagers };
     const auth = this.#dependencies.registryAuth?.(id);
     try {
-      return await images.ensure(spec.ContainerSpec.Image, parseRegistryAuth(auth ?? ''), signal);
+      return await images.ensure(spec.ContainerSpec.Image, parseRegistryAuth(auth ?? ''), signal, managers);
     } catch (error) {
       if (auth !== undefined || hasCredentials !== true || !isKind(error, 'permission_denied')) throw error;
       throw new ClusterError('unavailable', 'waiting for the credentials of the registry', { cause: error });

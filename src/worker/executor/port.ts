@@ -5,6 +5,7 @@
  * so in memory, `executor/contract.ts` is the suite both pass.
  */
 
+import type { BlobStore } from '../../model/blob-store.ts';
 import type {
   AssignedConfig,
   AssignedSecret,
@@ -25,6 +26,7 @@ import type {
 import type { ContainerStatus, NetworkProblem, NodeDescription } from '../../model/objects.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { VolumeFacts } from '../../model/volume.ts';
+import type { BlobFetch } from '../../rpc/blobs.ts';
 
 /**
  * The secrets, configs and registry credentials that this node has now. Controllers read it at
@@ -35,6 +37,8 @@ export interface Dependencies {
   config(id: string): AssignedConfig | undefined;
   /** For the image of one task, see `model/registry-auth.ts`. Absent: there are none. */
   registryAuth?(taskId: string): string | undefined;
+  /** Reads the image with this digest from the managers. Absent: there are none. */
+  readonly fromManagers?: ((digest: string) => BlobFetch) | undefined;
 }
 
 export interface Exit {
@@ -178,6 +182,8 @@ export interface Executor {
   readonly watchdog?: Watchdog;
   /** Absent: it stores no images. */
   readonly images?: NodeImages;
+  /** Absent: a manager on this node keeps no copies of images. */
+  readonly blobs?: BlobStore | undefined;
   /** Absent: it keeps no volumes. */
   readonly volumes?: NodeVolumes;
   /** Log forwarding problems. Absent: this executor does not forward logs. */

@@ -1,0 +1,96 @@
+/** The table `image`: names, and which managers hold a copy. */
+
+import { ClusterError, invalid } from '../../lib/errors.ts';
+import { SerialQueues } from '../../lib/serial-queue.ts';
+import { covers } from '../../model/image.ts';
+import type { Image } from '../../model/objects.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { pushedImage, shortName, usersByDigest, usersByReference } from '../../tasks/cluster-images.ts';
+import type { Handler } from './context.ts';
+
+const pushedMax = 2_000;
+const namesMax = 100;
+
+/** By store. Two new images share no object, so no conflict keeps them from taking one name. */
+const recording = new SerialQueues<ClusterView>();
+
+export const recordImage: Handler<'image.record'> = ({ store }, { image, repository, names, nodeId }) =>
+  recording.run(store.view, () =>
+    store.transact((tx) => {
+      for (const other of [...tx.list('image')]) {
+        const left = other.names.filter((name) => !names.includes(name));
+        if (other.id !== image.id && left.length < other.names.length)
+          tx.update('image', { ...other, names: left, renamedAt: tx.now });
+      }
+      const known = tx.get('image', image.id);
+      const pushed = { repository, pushedAt: tx.now, names: [...new Set([...(known?.names ?? []), ...names])] };
+      if (pushed.names.length > namesMax) throw tooMany(`this image has ${namesMax} names`);
+      if (known === undefined) {
+        if (tx.count('image') >= pushedMax) throw tooMany(`the cluster has ${pushedMax} pushed images`);
+        tx.create('image', { ...image, ...pushed, holders: [nodeId] });
+        return {};
+      }
+      // An index may come again with other platforms.
+      const added = image.platforms.filter((one) => !covers(known, { platforms: [one] }));
+      const others = added.length > 0 ? [] : known.holders.filter((id) => id !== nodeId);
+      tx.update('image', {
+        ...known,
+        ...pushed,
+        platforms: [...known.platforms, ...added],
+        totalBytes: Math.max(known.totalBytes, image.totalBytes),
+        holders: covers(image, known) ? [...others, nodeId] : others,
+      });
+      return {};
+    }),
+  );
+
+export const reportCopies: Handler<'image.report'> = async ({ store }, { nodeId, copies }) => {
+  await store.batch(copies, (tx, copy) => {
+    const image = tx.get('image', copy.id);
+    if (image === undefined || covers(copy, image) === image.holders.includes(nodeId)) return;
+    const others = image.holders.filter((id) => id !== nodeId);
+    tx.update('image', { ...image, holders: covers(copy, image) ? [...others, nodeId] : others });
+  });
+  return {};
+};
+
+/** As in Docker, an image with other names only loses this one. */
+export const removeImage: Handler<'image.remove'> = ({ store }, { name }) =>
+  store.transact((tx) => {
+    const image = pushedImage(tx, name) ?? byDigest(tx, name);
+    const tag = name.includes('@') ? '' : shortName(name);
+    if (image.names.length > 1 && image.names.includes(tag)) {
+      const unpinned = [...usersByReference(tx)].filter(([one]) => !one.includes('@') && shortName(one) === tag);
+      assertUnused(name, [...new Set(unpinned.flatMap(([, services]) => [...services]))]);
+      tx.update('image', { ...image, names: image.names.filter((one) => one !== tag) });
+      return { removed: [{ Untagged: tag }] };
+    }
+    const users = usersByDigest(tx);
+    assertUnused(name, users.get(image.id) ?? []);
+    tx.remove('image', image.id);
+    for (const { digest } of image.platforms)
+      if (tx.get('image', digest)?.names.length === 0 && !users.has(digest)) tx.remove('image', digest);
+    return { removed: [...image.names.map((Untagged) => ({ Untagged })), { Deleted: image.id }] };
+  });
+
+function byDigest(view: ClusterView, name: string): Image {
+  const [, hex] = /^(?:sha256:)?([0-9a-f]{4,64})$/.exec(name) ?? [];
+  const [id = '', second] = hex === undefined ? [] : view.idsByPrefix('image', `sha256:${hex}`, 2);
+  if (second !== undefined) throw invalid(`several images begin with ${name}: give more digits`);
+  const image = view.get('image', id);
+  if (image !== undefined) return image;
+  const advice = 'Only pushed images are removed by name: "tscluster image prune" removes pulled ones';
+  throw new ClusterError('not_found', `No such image: ${name}. ${advice}`);
+}
+
+function assertUnused(name: string, services: readonly string[]): void {
+  if (services.length === 0) return;
+  throw new ClusterError(
+    'conflict',
+    `image ${name} is in use by service ${services.join(', ')}: it stays while a task or a revision in "tscluster service history" names it`,
+  );
+}
+
+function tooMany(what: string): ClusterError {
+  return new ClusterError('failed_precondition', `${what}: remove some with "tscluster image rm"`);
+}

@@ -1,0 +1,206 @@
+/** The images of one manager, whether it leads or not: `design/images.md`. */
+
+import { createHash } from 'node:crypto';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { Signal } from '../../lib/signal.ts';
+import { isDigest } from '../../model/blob-store.ts';
+import { covers, type ImageCopy } from '../../model/image.ts';
+import { assertWritable } from '../../model/kinds.ts';
+import {
+  type ClusterImageRow,
+  type ClusterImages,
+  type ManifestBytes,
+  type ManifestName,
+  PushError,
+  type PushedManifest,
+} from '../../model/messages/cluster-images.ts';
+import type { ImageRequest, NodeStream } from '../../model/messages/node-stream.ts';
+import { familiarName, familiarRepository, parseImageReference } from '../../model/values/image-reference.ts';
+import { digestOf, isOnAll, managersOf, pulledImages, pushedImage } from '../../tasks/cluster-images.ts';
+import { hostnameOf } from '../../tasks/name.ts';
+import { cleanUp } from './cleanup.ts';
+import { contentsOf, manifestOf, readDocument, unlessIncomplete } from './contents.ts';
+import type { ImagesOptions } from './context.ts';
+import { Copies } from './copies.ts';
+import { listImages } from './list.ts';
+import { BlobServer } from './server.ts';
+import { Uploads } from './uploads.ts';
+
+const majorityWaitMs = 20_000;
+
+export class ManagerImages implements ClusterImages {
+  readonly #options: ImagesOptions;
+  readonly #uploads: Uploads;
+  readonly #copies: Copies;
+  readonly #server: BlobServer;
+  readonly #stopped = new AbortController();
+  /** The tasks of a service ask one after the other. */
+  #lastLookup: { readonly key: string; readonly digest: string | undefined } | undefined;
+
+  constructor(options: ImagesOptions) {
+    this.#options = options;
+    this.#uploads = new Uploads(options);
+    this.#server = new BlobServer(options);
+    this.#copies = new Copies(options, async (owners) => {
+      await this.#uploads.expire(owners);
+      if (options.consensus.isLeader()) await cleanUp(options);
+    });
+  }
+
+  start(): void {
+    this.#copies.start();
+  }
+
+  stop(): void {
+    this.#stopped.abort(new ClusterError('unavailable', 'this manager stops'));
+    this.#copies.stop();
+    this.#uploads.close();
+  }
+
+  /** For a task's assignment. Undefined: its node asks the registry first. */
+  copyOf(reference: string): ImageCopy | undefined {
+    const { view } = this.#options.store;
+    const key = `${view.version} ${reference}`;
+    if (this.#lastLookup?.key !== key) this.#lastLookup = { key, digest: digestOf(view, reference) };
+    const { digest } = this.#lastLookup;
+    if (digest === undefined) return undefined;
+    const isPushed = view.get('image', digest) !== undefined;
+    return isPushed || this.#copies.has(digest) ? { digest, isPushed } : undefined;
+  }
+
+  /** The owners in the blob store of a former manager that it may release. */
+  spareOf(nodeId: string, owners: readonly string[]): readonly string[] {
+    const { view } = this.#options.store;
+    const node = view.get('node', nodeId);
+    if (node?.role !== 'worker' || node.spec.Role !== 'worker') return [];
+    const [managers, pulled] = [managersOf(view), pulledImages(view)];
+    return owners.filter((owner) => {
+      const pushed = view.get('image', owner);
+      return pushed === undefined ? !pulled.has(owner) || this.#copies.has(owner) : isOnAll(pushed, managers);
+    });
+  }
+
+  /** Answers a stream that another node has begun. */
+  async serve(stream: NodeStream, request: ImageRequest, nodeId: string): Promise<void> {
+    if (request.kind === 'readBlob') return this.#server.serve(stream, request, nodeId);
+    if (this.#options.store.view.get('node', nodeId)?.role !== 'manager')
+      throw new ClusterError('permission_denied', 'only managers may list the copies of images');
+    stream.send({ kind: 'copies', copies: this.#copies.list() });
+  }
+
+  list(): Promise<readonly ClusterImageRow[]> {
+    return listImages(this.#options, this.#copies.list());
+  }
+
+  async blobSize(digest: string): Promise<number | undefined> {
+    const { blobs } = this.#options;
+    if ((await blobs.size(checked(digest))) === undefined) return undefined;
+    await this.#uploads.hold(digest);
+    return blobs.size(digest);
+  }
+
+  readBlob(digest: string, offset: number): AsyncIterable<Uint8Array> {
+    return this.#options.blobs.read(checked(digest), offset);
+  }
+
+  /** Refuses now what the manifest would be refused for, after all the bytes. */
+  async beginUpload(): Promise<string> {
+    const { store, assertFresh } = this.#options;
+    assertFresh();
+    if (store.view.cluster()?.kinds?.includes('image') !== true) assertWritable(store.view, 'image');
+    return this.#uploads.begin();
+  }
+
+  uploadSize(id: string): number {
+    return this.#uploads.size(id);
+  }
+
+  appendUpload(id: string, bytes: AsyncIterable<Uint8Array>): Promise<number> {
+    return this.#uploads.append(id, bytes);
+  }
+
+  commitUpload(id: string, digest: string): Promise<void> {
+    return this.#uploads.commit(id, digest);
+  }
+
+  abortUpload(id: string): Promise<void> {
+    return this.#uploads.end(id);
+  }
+
+  async putManifest(name: ManifestName, { body }: ManifestBytes, by: string): Promise<PushedManifest> {
+    const { blobs, call, nodeId } = this.#options;
+    const reference = referenceOf(name);
+    const digest = `sha256:${createHash('sha256').update(body).digest('hex')}`;
+    if ((reference.digest ?? digest) !== digest)
+      throw new PushError('DIGEST_INVALID', `the manifest has the digest ${digest}, not ${reference.digest}`);
+    manifestOf(body);
+    await this.#uploads.put(digest, body);
+    const { summary, parts } = await contentsOf(blobs, digest);
+    if (summary.platforms.length === 0) return { digest };
+    await this.#copies.receive(digest, async () => {
+      await blobs.pin(digest, [...parts.keys()]);
+      // A blob that the client has not asked for had no pin so far.
+      const { summary: image } = await contentsOf(blobs, digest);
+      const names = reference.tag === undefined ? [] : [familiarName(reference)];
+      await call('image.record', { image, repository: familiarRepository(reference), names, nodeId, by });
+    });
+    const warning = await this.#awaitMajority(digest);
+    this.#uploads.handOver(parts.keys());
+    return warning === undefined ? { digest } : { digest, warning };
+  }
+
+  /** Clients skip the push of a manifest that they find, so only a whole, recorded image counts. */
+  async getManifest(name: ManifestName): ReturnType<ClusterImages['getManifest']> {
+    const { blobs, store } = this.#options;
+    const reference = referenceOf(name);
+    const image = pushedImage(store.view, familiarName(reference));
+    const digest = reference.digest ?? image?.id;
+    if (digest === undefined) return undefined;
+    const summary = (await contentsOf(blobs, digest).catch(unlessIncomplete))?.summary;
+    if (summary === undefined) return undefined;
+    const isKnown = image ? covers(summary, image) : [...store.view.list('image')].some((one) => covers(one, summary));
+    return isKnown ? { digest, mediaType: summary.mediaType, body: await readDocument(blobs, digest) } : undefined;
+  }
+
+  /** Returns a warning if it takes too long. */
+  async #awaitMajority(digest: string): Promise<string | undefined> {
+    const { store, clock } = this.#options;
+    const warning = () => {
+      const managers = managersOf(store.view);
+      const lacking = managers.filter(({ id }) => store.view.get('image', digest)?.holders.includes(id) !== true);
+      if (2 * lacking.length < managers.length) return undefined;
+      const count = `${managers.length - lacking.length} of ${managers.length}`;
+      return `only ${count} managers hold the image so far: if that lasts, see the log of ${lacking.map(hostnameOf).join(', ')}`;
+    };
+    const changed = new Signal();
+    let isLate = false;
+    const unsubscribe = store.subscribe(() => changed.notify());
+    const cancel = clock.timer(majorityWaitMs, () => {
+      isLate = true;
+      changed.notify();
+    });
+    try {
+      await changed.until(() => isLate || warning() === undefined, AbortSignal.any([this.#stopped.signal]));
+      return warning();
+    } finally {
+      cancel();
+      unsubscribe();
+    }
+  }
+}
+
+function checked(digest: string): string {
+  if (isDigest(digest)) return digest;
+  throw new PushError('DIGEST_INVALID', 'a digest is "sha256:" and 64 hexadecimal digits');
+}
+
+function referenceOf({ repository, reference }: ManifestName) {
+  const text = reference.includes(':') ? `${repository}@${checked(reference)}` : `${repository}:${reference}`;
+  try {
+    const parsed = parseImageReference(text);
+    if ([parsed.tag, parsed.digest].join('') !== reference) throw new Error('invalid reference format');
+    return parsed;
+  } catch (error) {
+    throw new PushError('NAME_INVALID', `${JSON.stringify(text)}: ${messageOf(error)}`);
+  }
+}

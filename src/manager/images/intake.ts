@@ -1,0 +1,60 @@
+/** The one way of bytes onto a manager's disk: it verifies them, and leaves room for Raft's log. */
+
+import { createHash } from 'node:crypto';
+import { type BlobStore, type BlobWriter, freePercent } from '../../model/blob-store.ts';
+import { PushError } from '../../model/messages/cluster-images.ts';
+
+const checkEveryBytes = 4 * 1024 * 1024;
+
+export async function assertRoom(blobs: BlobStore, percent: number, comingBytes = 0): Promise<void> {
+  const { freeBytes, totalBytes } = await blobs.room();
+  if (freePercent({ freeBytes: freeBytes - comingBytes, totalBytes }) >= percent) return;
+  throw new PushError(
+    'DISK_FULL',
+    `the image would leave less than ${percent}% of this manager's disk free: free some space (see "tscluster image ls")`,
+  );
+}
+
+export class Intake {
+  size = 0;
+  readonly #blobs: BlobStore;
+  readonly #owner: string;
+  readonly #freePercent: number;
+  readonly #hash = createHash('sha256');
+  #writer: BlobWriter | undefined;
+  #checkedUpTo = 0;
+
+  constructor(blobs: BlobStore, owner: string, keepFreePercent: number) {
+    this.#blobs = blobs;
+    this.#owner = owner;
+    this.#freePercent = keepFreePercent;
+  }
+
+  async append(bytes: Uint8Array): Promise<void> {
+    if (this.size + bytes.length > this.#checkedUpTo) {
+      await assertRoom(this.#blobs, this.#freePercent, bytes.length + checkEveryBytes);
+      this.#checkedUpTo = this.size + bytes.length + checkEveryBytes;
+    }
+    await (await this.#open()).append(bytes);
+    this.#hash.update(bytes);
+    this.size += bytes.length;
+  }
+
+  /** `pin` runs once the digest is known to be right. */
+  async commit(digest: string, pin?: () => Promise<void>): Promise<void> {
+    const found = `sha256:${this.#hash.digest('hex')}`;
+    if (found !== digest) throw new PushError('DIGEST_INVALID', `the bytes have the digest ${found}, not ${digest}`);
+    await pin?.();
+    await (await this.#open()).commit(digest);
+  }
+
+  /** Frees the bytes, unless they are committed. */
+  async close(): Promise<void> {
+    await this.#writer?.abort();
+  }
+
+  async #open(): Promise<BlobWriter> {
+    this.#writer ??= await this.#blobs.write(this.#owner);
+    return this.#writer;
+  }
+}

@@ -1,0 +1,165 @@
+/** The blobs of pushes that no manifest lists yet. Each goes after an idle hour. */
+
+import { abortable } from '../../lib/abortable.ts';
+import { newId } from '../../lib/ids.ts';
+import { SerialQueues } from '../../lib/serial-queue.ts';
+import { fullBelowPercent, isDigest } from '../../model/blob-store.ts';
+import { PushError } from '../../model/messages/cluster-images.ts';
+import type { ImagesOptions } from './context.ts';
+import { assertRoom, Intake } from './intake.ts';
+
+interface Upload {
+  readonly intake: Intake;
+  readonly ended: AbortController;
+  /** The request that writes to it. */
+  request?: Promise<unknown> | undefined;
+}
+
+const uploadsMax = 16;
+const idleMs = 3600_000;
+/** An upload that is idle so long gives way: interrupted pushes must not block for an hour. */
+const giveWayMs = 60_000;
+
+const holderOf = (digest: string) => `push-${digest.slice('sha256:'.length)}`;
+const unknown = () => new PushError('BLOB_UPLOAD_UNKNOWN', 'this manager has no such upload: push the image again');
+
+export class Uploads {
+  readonly #options: ImagesOptions;
+  /** By id, which is also its owner. */
+  readonly #open = new Map<string, Upload>();
+  /** By owner, monotonic. */
+  readonly #usedAt = new Map<string, number>();
+  readonly #perOwner = new SerialQueues<string>();
+
+  constructor(options: ImagesOptions) {
+    this.#options = options;
+  }
+
+  async begin(): Promise<string> {
+    const { blobs, random } = this.#options;
+    await assertRoom(blobs, fullBelowPercent);
+    while (this.#open.size >= uploadsMax) {
+      const idle = [...this.#open.keys()].find((id) => this.#idleMs(id) >= giveWayMs);
+      if (idle === undefined)
+        throw new PushError('TOOMANYREQUESTS', `this manager has ${uploadsMax} uploads: try again in a minute`);
+      await this.end(idle);
+    }
+    const id = newId(random);
+    this.#open.set(id, { intake: new Intake(blobs, id, fullBelowPercent), ended: new AbortController() });
+    this.#touch(id);
+    return id;
+  }
+
+  size(id: string): number {
+    return this.#get(id).intake.size;
+  }
+
+  async append(id: string, bytes: AsyncIterable<Uint8Array>): Promise<number> {
+    const upload = this.#free(id);
+    const { intake, ended } = upload;
+    const parts = bytes[Symbol.asyncIterator]();
+    let isStoring = false;
+    const copy = async () => {
+      for (;;) {
+        const next = await abortable(parts.next(), ended.signal);
+        if (next.done === true) return;
+        this.#touch(id);
+        isStoring = true;
+        await intake.append(next.value);
+        isStoring = false;
+      }
+    };
+    try {
+      upload.request = copy();
+      await upload.request;
+      return intake.size;
+    } finally {
+      upload.request = undefined;
+      parts.return?.().catch(() => {});
+      // A client can resume after its own failure, but not after one of the disk.
+      if (isStoring) await this.end(id);
+    }
+  }
+
+  async commit(id: string, digest: string): Promise<void> {
+    const upload = this.#free(id);
+    upload.request = upload.intake.commit(digest, () => this.hold(digest));
+    await upload.request.finally(() => this.end(id));
+  }
+
+  async end(id: string): Promise<void> {
+    const upload = this.#open.get(id);
+    if (upload === undefined) return;
+    this.#open.delete(id);
+    upload.ended.abort(unknown());
+    await upload.request?.catch(() => {});
+    await upload.intake.close();
+    void this.#release(id);
+  }
+
+  /** Stores a manifest. It needs no upload, so a push that has come so far is not refused. */
+  async put(digest: string, body: Uint8Array): Promise<void> {
+    const { blobs } = this.#options;
+    await this.hold(digest);
+    await this.#perOwner.run(holderOf(digest), async () => {
+      if ((await blobs.size(digest)) !== undefined) return;
+      const intake = new Intake(blobs, holderOf(digest), fullBelowPercent);
+      try {
+        await intake.append(body);
+        await intake.commit(digest);
+      } finally {
+        await intake.close();
+      }
+    });
+  }
+
+  hold(digest: string): Promise<void> {
+    const owner = holderOf(digest);
+    this.#touch(owner);
+    return this.#perOwner.run(owner, () => this.#options.blobs.pin(owner, [digest]));
+  }
+
+  /** An image keeps these blobs now, so that its removal frees them at once. */
+  handOver(digests: Iterable<string>): void {
+    for (const owner of [...digests].map(holderOf)) if (this.#usedAt.has(owner)) void this.#release(owner);
+  }
+
+  /** `owners`: all that are on the disk. The hour of an earlier daemon's owners begins now. */
+  async expire(owners: readonly string[]): Promise<void> {
+    for (const owner of owners) if (!isDigest(owner) && !this.#usedAt.has(owner)) this.#touch(owner);
+    for (const owner of [...this.#usedAt.keys()])
+      if (this.#idleMs(owner) >= idleMs) await (this.#open.has(owner) ? this.end(owner) : this.#release(owner));
+  }
+
+  close(): void {
+    for (const id of [...this.#open.keys()]) void this.end(id);
+  }
+
+  /** After a failure `expire` finds the owner again. */
+  #release(owner: string): Promise<void> {
+    this.#usedAt.delete(owner);
+    return this.#perOwner.run(owner, () => this.#options.blobs.release(owner)).catch(() => {});
+  }
+
+  #touch(owner: string): void {
+    this.#usedAt.set(owner, this.#options.clock.monotonic());
+  }
+
+  #idleMs(owner: string): number {
+    const now = this.#options.clock.monotonic();
+    return now - (this.#usedAt.get(owner) ?? now);
+  }
+
+  #get(id: string): Upload {
+    const upload = this.#open.get(id);
+    if (upload === undefined) throw unknown();
+    return upload;
+  }
+
+  #free(id: string): Upload {
+    const upload = this.#get(id);
+    if (upload.request !== undefined)
+      throw new PushError('BLOB_UPLOAD_INVALID', 'another request writes to this upload');
+    return upload;
+  }
+}
