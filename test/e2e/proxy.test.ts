@@ -35,6 +35,15 @@ test('the first route starts a proxy on the manager alone, which reaches the tas
   const ask = async () => (await askRoute(manager.address, site)).slice(0, 16);
   await expect.poll(async () => [await ask(), await ask()].toSorted()).toEqual(names.toSorted());
   expect(await listeners(worker)).toEqual([]);
+  const overIpv6 = await manager.run('curl', [
+    '-fsk',
+    '--noproxy',
+    '*',
+    '--resolve',
+    `${site}:443:[::1]`,
+    `https://${site}`,
+  ]);
+  expect(overIpv6.code).toBe(0);
   const metrics = await (await fetch(`http://${manager.address}:9323/metrics`)).text();
   expect(metrics).toMatch(/^tscluster_route_responses_total{route="web.test",code="2xx"} [1-9]/m);
 });
@@ -71,7 +80,7 @@ test('a proxy node says that a firewall closes its ports', async () => {
   await manager.run('nft', ['delete table inet own']);
 });
 
-test('the proxy follows --route-nodes, keeps its keys off the disk, and ends with leave', async () => {
+test('the proxy follows --route-nodes, and keeps its keys off the disk', async () => {
   await ok('update --route-nodes node.role==worker');
   await expect.poll(() => askRoute(worker.address, site)).toMatch(/^200/);
   await expect.poll(() => listeners(manager)).toEqual([]);
@@ -83,6 +92,14 @@ test('the proxy follows --route-nodes, keeps its keys off the disk, and ends wit
   await worker.stop();
   await worker.start();
   expect(await askRoute(worker.address, site)).toMatch(/^200/);
-  await worker.ok(['leave']);
+  await manager.start();
+});
+
+test('the proxy ends when its node is removed, or leaves', async () => {
+  await ok('update --route-nodes node.platform.os==linux');
+  for (const { address } of hosts.hosts) await expect.poll(() => askRoute(address, site)).toMatch(/^200/);
+  await ok(`node rm --force ${worker.name}`);
   await expect.poll(() => listeners(worker)).toEqual([]);
+  await ok('leave --force');
+  await expect.poll(() => listeners(manager)).toEqual([]);
 });

@@ -206,7 +206,10 @@ class NodeAgent implements Agent {
   async start(): Promise<void> {
     const { membership = 'member' } = this.#options;
     this.#isRemoved = membership === 'removed';
-    if (this.#isRemoved) this.#tasks.removeOnly();
+    if (this.#isRemoved) {
+      this.#tasks.removeOnly();
+      this.#options.network?.dropSites?.();
+    }
     await this.#tasks.resume();
     this.#isRunning = true;
     this.#usage?.start();
@@ -264,7 +267,9 @@ class NodeAgent implements Agent {
     await onRemoved().catch((error) => log.error('remembering the removal', { reason: messageOf(error) }));
     await this.#reporter.stop();
     await this.#bounded(this.#networks.stop());
-    if (this.#isRunning) await this.#tasks.removeAll();
+    if (!this.#isRunning) return;
+    this.#options.network?.dropSites?.();
+    await this.#tasks.removeAll();
   }
 
   connected(): boolean {

@@ -162,6 +162,11 @@ class Driver implements NetworkDriver {
     return this.#parts.routeAnswers();
   }
 
+  dropSites(): void {
+    const { sites: _, ...rest } = this.#known.current;
+    void this.apply(rest);
+  }
+
   onProblems(handle: (problems: readonly NetworkProblem[]) => void): void {
     this.#problemHandlers.add(handle);
   }

@@ -66,6 +66,8 @@ export interface NetworkStateDriver {
   inPlace?(): NetworkState | undefined;
   /** What this node's proxy has answered. */
   routeAnswers?(): Promise<RouteAnswers>;
+  /** Ends the proxy, with its keys, because no manager will send another state. */
+  dropSites?(): void;
   /** Called when problems come or go by themselves, and when `inPlace` catches up. */
   onProblems(handle: (problems: readonly NetworkProblem[]) => void): void;
   /**
