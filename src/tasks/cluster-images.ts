@@ -1,10 +1,12 @@
 /** Which images the managers keep, and for how long: `design/images.md`. Pure. */
 
 import { isDigest } from '../model/blob-store.ts';
+import { kindsReadBy } from '../model/kinds.ts';
 import type { Image, Node } from '../model/objects.ts';
 import type { ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { shownImageName } from '../model/values/image-reference.ts';
 import type { ClusterView } from '../model/view.ts';
+import { hostnameOf } from './name.ts';
 
 const dayMs = 24 * 3600_000;
 const namedMs = 7 * dayMs;
@@ -76,10 +78,14 @@ export function expiredImages(view: ClusterView, now: number): readonly Image[] 
   return old.filter(({ id }) => !users.has(id));
 }
 
-export function managersOf(view: ClusterView): readonly Node[] {
-  return [...view.list('node')].filter(({ role }) => role === 'manager');
+export function isOnAll({ holders }: Image, managers: readonly Node[]): boolean {
+  return managers.length > 0 && managers.every(({ id }) => holders.includes(id));
 }
 
-export function isOnAll({ holders }: Image, managers: readonly Node[]): boolean {
-  return managers.every(({ id }) => holders.includes(id));
+export function olderNodeWarnings(view: ClusterView, reference: string): readonly string[] {
+  if (pushedImage(view, reference) === undefined) return [];
+  const older = [...view.list('node')].filter((node) => node.description && !kindsReadBy(node).includes('image'));
+  if (older.length === 0) return [];
+  const names = older.map(hostnameOf).sort().join(', ');
+  return [`older nodes ask a registry for ${reference}, not the managers: upgrade tscluster on ${names}`];
 }

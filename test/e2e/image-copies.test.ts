@@ -1,12 +1,12 @@
 /** Copies of images on real hosts. Each has its own containerd: a shared one shares all blobs. */
 import { randomBytes } from 'node:crypto';
-import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Blob, buildImage, busyboxFiles, type Image, pushImage } from '../fixtures/images.ts';
-import { beCalm, formCluster, running } from './cluster.ts';
+import { beCalm, formCluster, running, taskTable } from './cluster.ts';
 import { type Host, Hosts, must } from './hosts.ts';
 
 const imageOf = (bytes: number) =>
@@ -109,6 +109,10 @@ test('a promoted manager copies all, and a demoted one frees its disk', async ()
   await push(former, unused, 'unused');
   await former.ok(['node', 'promote', 'n2']);
   await expect.poll(() => copies(former), { interval: 300 }).toEqual(['pushed n1,n2', 'pushed n1,n2', 'pulled n1,n2']);
+  // The node asks the follower first, discards its damaged copy, and turns to the leader.
+  writeFileSync(join(contentOf(next), 'blobs', ...unused.layers[1].digest.split(':')), 'damage', { flag: 'r+' });
+  await run('late', 'shop/web:unused', 'n3');
+  expect(await taskTable(former, 'late')).toHaveLength(1);
   await former.ok(['node', 'demote', 'n1']);
   await expect.poll(() => [own, pulled, unused].some((image) => isOnDisk(former, image))).toBe(false);
   await next.ok(['image', 'prune', '--all', '--force']);

@@ -15,6 +15,7 @@ import { isScaled, manualRollbackMessage, respecced, rolledBack } from '../../mo
 import { spreadLevels } from '../../model/values/constraint.ts';
 import { logWarnings } from '../../model/values/log-options.ts';
 import { fixedHostPortsOf } from '../../model/values/ports.ts';
+import { olderNodeWarnings } from '../../tasks/cluster-images.ts';
 import { isDriverKnown, ownDrivers, waitsForData } from '../../tasks/volumes.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import { quarantineAddresses } from '../store/quarantine.ts';
@@ -168,6 +169,7 @@ export function updateWarnings(tx: Transaction, spec: ServiceSpec): string[] {
       ? [`service ${spec.Name} stays stopped until "tscluster service start ${spec.Name}"`]
       : []),
     ...shortages(tx, spec),
+    ...olderNodeWarnings(tx, TaskTemplate.ContainerSpec.Image),
     ...logWarnings(TaskTemplate.LogDriver),
     ...socketWarnings(TaskTemplate.ContainerSpec.Mounts),
     ...volumes.map((driver) => `no node has the volume driver "${driver}": the tasks stay pending`),

@@ -4,6 +4,7 @@ import type { Random } from '../../lib/random.ts';
 import type { BlobStore } from '../../model/blob-store.ts';
 import type { Control } from '../../model/messages/control.ts';
 import type { NodeStream } from '../../model/messages/node-stream.ts';
+import type { Node } from '../../model/objects.ts';
 import type { Dialer } from '../../rpc/port.ts';
 import type { Consensus } from '../consensus.ts';
 import type { Store } from '../store/port.ts';
@@ -22,4 +23,9 @@ export interface ImagesOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
+}
+
+/** The Raft group: the store also lists the managers that were lost before a recovery. */
+export function managersOf({ consensus, store }: ImagesOptions): readonly Node[] {
+  return consensus.members().flatMap(({ nodeId }) => store.view.get('node', nodeId) ?? []);
 }

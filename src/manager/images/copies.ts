@@ -13,6 +13,7 @@ import { covers, type ImageSummary } from '../../model/image.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ChangeEvent } from '../../model/view.ts';
 import { pinnedDigest, pulledImages } from '../../tasks/cluster-images.ts';
+import { cleanUp } from './cleanup.ts';
 import { contentsOf, unlessIncomplete } from './contents.ts';
 import type { ImagesOptions } from './context.ts';
 import { architecturesOf, ImageCopying } from './copy.ts';
@@ -49,12 +50,13 @@ export class Copies {
   /** Undefined: stopped. */
   #unsubscribe: (() => void) | undefined;
 
-  /** `tidy` runs at least once a minute, with the owners that are on the disk. */
-  constructor(options: ImagesOptions, tidy: (owners: readonly string[]) => Promise<void>) {
+  /** `expire` runs at least once a minute, with the owners that are on the disk. */
+  constructor(options: ImagesOptions, expire: (owners: readonly string[]) => Promise<void>) {
     this.#options = options;
     const run = async () => {
       this.#wakeIn(checkMs);
-      await tidy(await this.#reconcile());
+      await this.#reconcile(expire);
+      if (this.#unsubscribe !== undefined && options.consensus.isLeader()) await cleanUp(options);
     };
     this.#loop = new Loop(options.clock, run, (error) => {
       options.log.debug('keeping copies of images', { reason: messageOf(error) });
@@ -131,11 +133,11 @@ export class Copies {
     this.#alarm = { at, cancel: clock.timer(delayMs, ring) };
   }
 
-  async #reconcile(): Promise<readonly string[]> {
+  async #reconcile(expire: (owners: readonly string[]) => Promise<void>): Promise<void> {
     const { blobs, clock } = this.#options;
     const held = this.list();
     const owners = new Set(await blobs.owners());
-    if (this.#unsubscribe === undefined) return [];
+    if (this.#unsubscribe === undefined) return;
     for (const { id } of held) if (!owners.has(id)) this.#forget(id);
     const goals = this.#goals();
     for (const [id, { goal }] of this.#copies) if (goals.get(id) !== goal) this.#forget(id);
@@ -146,9 +148,9 @@ export class Copies {
       if (copy.dueAt <= clock.monotonic()) void this.#complete(id, copy);
       else this.#wakeIn(copy.dueAt - clock.monotonic());
     }
+    await expire([...owners]); // first, because the rest needs a quorum
     await this.#report();
     await this.#release([...owners].filter((owner) => isDigest(owner) && !goals.has(owner)));
-    return [...owners];
   }
 
   #goals(): ReadonlyMap<string, string> {

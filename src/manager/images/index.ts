@@ -16,11 +16,10 @@ import {
 } from '../../model/messages/cluster-images.ts';
 import type { ImageRequest, NodeStream } from '../../model/messages/node-stream.ts';
 import { familiarName, familiarRepository, parseImageReference } from '../../model/values/image-reference.ts';
-import { digestOf, isOnAll, managersOf, pulledImages, pushedImage } from '../../tasks/cluster-images.ts';
+import { digestOf, isOnAll, pulledImages, pushedImage } from '../../tasks/cluster-images.ts';
 import { hostnameOf } from '../../tasks/name.ts';
-import { cleanUp } from './cleanup.ts';
 import { contentsOf, manifestOf, readDocument, unlessIncomplete } from './contents.ts';
-import type { ImagesOptions } from './context.ts';
+import { type ImagesOptions, managersOf } from './context.ts';
 import { Copies } from './copies.ts';
 import { listImages } from './list.ts';
 import { BlobServer } from './server.ts';
@@ -41,10 +40,7 @@ export class ManagerImages implements ClusterImages {
     this.#options = options;
     this.#uploads = new Uploads(options);
     this.#server = new BlobServer(options);
-    this.#copies = new Copies(options, async (owners) => {
-      await this.#uploads.expire(owners);
-      if (options.consensus.isLeader()) await cleanUp(options);
-    });
+    this.#copies = new Copies(options, (owners) => this.#uploads.expire(owners));
   }
 
   start(): void {
@@ -73,7 +69,7 @@ export class ManagerImages implements ClusterImages {
     const { view } = this.#options.store;
     const node = view.get('node', nodeId);
     if (node?.role !== 'worker' || node.spec.Role !== 'worker') return [];
-    const [managers, pulled] = [managersOf(view), pulledImages(view)];
+    const [managers, pulled] = [managersOf(this.#options), pulledImages(view)];
     return owners.filter((owner) => {
       const pushed = view.get('image', owner);
       return pushed === undefined ? !pulled.has(owner) || this.#copies.has(owner) : isOnAll(pushed, managers);
@@ -166,7 +162,7 @@ export class ManagerImages implements ClusterImages {
   async #awaitMajority(digest: string): Promise<string | undefined> {
     const { store, clock } = this.#options;
     const warning = () => {
-      const managers = managersOf(store.view);
+      const managers = managersOf(this.#options);
       const lacking = managers.filter(({ id }) => store.view.get('image', digest)?.holders.includes(id) !== true);
       if (2 * lacking.length < managers.length) return undefined;
       const count = `${managers.length - lacking.length} of ${managers.length}`;

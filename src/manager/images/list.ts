@@ -6,9 +6,9 @@ import { ClusterError } from '../../lib/errors.ts';
 import type { ImageSummary } from '../../model/image.ts';
 import type { ClusterImageRow } from '../../model/messages/cluster-images.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
-import { managersOf, pulledImages, usersByDigest } from '../../tasks/cluster-images.ts';
+import { pulledImages, usersByDigest } from '../../tasks/cluster-images.ts';
 import { hostnameOf } from '../../tasks/name.ts';
-import type { ImagesOptions } from './context.ts';
+import { type ImagesOptions, managersOf } from './context.ts';
 
 const answerLimitMs = 3_000;
 
@@ -19,7 +19,7 @@ export async function listImages(options: ImagesOptions, own: readonly ImageSumm
     (nodeId === options.nodeId ? own : await copiesAt(options, addr)).map((copy) => ({ ...copy, nodeId })),
   );
   const copies = (await Promise.all(answers)).flat();
-  const [managers, users] = [managersOf(view), usersByDigest(view)];
+  const [managers, users] = [managersOf(options), usersByDigest(view)];
   const row = ({ id, platforms, totalBytes }: ImageSummary, holders: readonly string[]) => ({
     digest: id,
     platforms: platforms.map(({ os, architecture, variant }) => [os, architecture, variant].filter(Boolean).join('/')),
