@@ -18,6 +18,9 @@ export interface Start {
   readonly replaces: number | undefined;
 }
 
+/** With less, glibc keeps returning HAProxy's buffers to the kernel, which slows every request. */
+const keptFreeBytes = 16 * 1024 * 1024;
+
 /** Changes when the package is upgraded. Empty: the program is not installed. */
 export async function programIdentity(program: string): Promise<string> {
   const file = await stat(findProgram(program) ?? '').catch(() => undefined);
@@ -37,7 +40,10 @@ export async function startProxy(setup: ProxySetup, start: Start): Promise<void>
   try {
     await writeFiles(setup, start);
     const handOver = replaces === undefined ? [] : ['-x', socket, '-sf', `${replaces}`];
-    await run(program, ['-D', '-f', config, ...handOver]).catch((error: unknown) => Promise.reject(explain(error)));
+    const variables = [`PATH=${process.env['PATH'] ?? ''}`, `MALLOC_TRIM_THRESHOLD_=${keptFreeBytes}`];
+    await run('env', ['-i', ...variables, program, '-D', '-f', config, ...handOver]).catch((error: unknown) =>
+      Promise.reject(explain(error)),
+    );
   } finally {
     await removeKeyFiles(setup.dir);
   }
