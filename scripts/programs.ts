@@ -4,6 +4,7 @@
  * and the system's basic tools. Tests have no other `PATH`, so none passes because of a program
  * that happens to be on this machine.
  */
+
 import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, delimiter, join } from 'node:path';
@@ -12,6 +13,7 @@ import { findProgram, isNeeded, programs } from '../src/worker/system/programs.t
 import { missingRight } from '../test/support/ability.ts';
 import { buildDebian13 } from '../test/support/debian13.ts';
 import { installDockerClient } from '../test/support/docker-client.ts';
+import { installTraefik } from '../test/support/traefik.ts';
 
 const links = fileURLToPath(new URL('../.cache/path', import.meta.url));
 const systemFolders = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
@@ -63,6 +65,8 @@ const missing = wanted.filter((program) => isNeeded(program) && findProgram(prog
 if (missing.length > 0 && missingRight() === undefined)
   install([...new Set(missing.flatMap((program) => program.package.split(' ')))]);
 
+const noTraefik = withPeers ? installTraefik(say) : undefined;
+if (noTraefik !== undefined) say(`Traefik could not be installed, so it is left out: ${noTraefik}`);
 const noDebian13 = withPeers && missingRight() === undefined ? buildDebian13(say) : undefined;
 if (noDebian13 !== undefined) say(`Debian 13 could not be built, so the tests that need it are skipped: ${noDebian13}`);
 const noDocker = withPeers ? installDockerClient(say) : undefined;

@@ -11,6 +11,7 @@ import { hostMemoryMb, sum, totalMs } from '../processes.ts';
 import { containerdAlone, syncRate } from './limits.ts';
 import { rebalance } from './rebalance.ts';
 import { median } from './report.ts';
+import { routeRate, routeUpdates } from './routes.ts';
 import { addressOf, type Ground } from './subject.ts';
 
 /** Case of the targets → figure. */
@@ -27,6 +28,8 @@ export const tests: Readonly<Record<string, Test>> = {
   'update 6': (ground) => update(ground, 6),
   exec,
   rebalance,
+  'route rate': routeRate,
+  'route updates': (ground) => routeUpdates(ground, 50),
   failover: (ground) => failover(ground, 6),
   leader: loseLeader,
   'writes 1': (ground) => writes(ground, 1),

@@ -2,11 +2,12 @@
  * Today's client of Docker, so that tests meet it where the distribution has an older one.
  * `scripts/setup peer` takes it from conda-forge.
  */
+
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { findProgram } from '../../src/worker/system/programs.ts';
+import { installFromConda } from './conda.ts';
 
 const version = '29.5.2';
 const cached = fileURLToPath(new URL(`../../.cache/docker-${version}`, import.meta.url));
@@ -37,19 +38,5 @@ function isNew(path: string | undefined): boolean {
 /** Does nothing if it is there. Returns why it could not be had, if so. */
 export function installDockerClient(say: (text: string) => void): string | undefined {
   if (existsSync(cached) || isNew(findProgram('docker'))) return undefined;
-  const micromamba = findProgram('micromamba');
-  if (micromamba === undefined) return 'micromamba is not on the PATH';
-  say(`installing Docker's client ${version} in .cache`);
-  mkdirSync(dirname(cached), { recursive: true });
-  const draft = mkdtempSync(`${cached}-`);
-  try {
-    const prefix = join(draft, 'prefix');
-    const args = ['create', '-y', '-q', '-p', prefix, '--override-channels', '-c', 'conda-forge'];
-    const { status, stderr, error } = spawnSync(micromamba, [...args, `docker-cli=${version}`], { encoding: 'utf8' });
-    if (status !== 0) return error?.message ?? stderr.slice(-500);
-    renameSync(join(prefix, 'bin/docker'), cached); // it needs only the system's C library
-    return undefined;
-  } finally {
-    rmSync(draft, { recursive: true, force: true });
-  }
+  return installFromConda({ spec: `docker-cli=${version}`, program: 'docker', cached }, say);
 }
