@@ -5,6 +5,7 @@
 import { ClusterError, type ErrorKind, isKind } from '../../lib/errors.ts';
 import { type BlobStore, type BlobWriter, type DiskRoom, freePercent } from '../../model/blob-store.ts';
 import type { NodeImages } from '../executor/port.ts';
+import { noteSpent } from '../system/spent-buffers.ts';
 import type { Containerd } from './client.ts';
 import { inFlightMax, message, Writer } from './content.ts';
 import { ContentService, WriteAction } from './gen/containerd/content.ts';
@@ -43,6 +44,7 @@ export class ContainerdBlobs implements BlobStore {
     for (let offset = from; offset < end; offset += readBytes) {
       const size = Math.min(readBytes, end - offset);
       for await (const { data } of this.#containerd.stream(ContentService.read, { digest, offset, size })) yield data;
+      noteSpent(size);
     }
   }
 

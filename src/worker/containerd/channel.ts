@@ -128,7 +128,8 @@ class Messages {
     const end = prefixBytes + all.readUInt32BE(1);
     const isWhole = all.length >= end;
     this.isTooLarge = end > prefixBytes + messageBytesMax;
-    this.#chunks = [isWhole ? all.subarray(end) : all];
+    // An empty rest would keep the whole buffer until a major collection frees the stream.
+    this.#chunks = all.length === end ? [] : [isWhole ? all.subarray(end) : all];
     this.#bytes -= isWhole ? end : 0;
     this.#neededBytes = isWhole ? prefixBytes : end;
     return isWhole ? all.subarray(prefixBytes, end) : undefined;
