@@ -155,9 +155,10 @@ export class Pools {
     this.addresses.reserve(owner, after.endpoint?.vips ?? []);
     this.ports.reserve(owner, id, portsOf(after));
     const isSame = before?.endpoint === after.endpoint && before?.endpointError === after.endpointError;
-    if (!isSame || before?.spec !== after.spec) this.#backlog.change(causes.service(id));
+    const isRevised = before?.spec !== after.spec || before.specVersion !== after.specVersion;
+    if (!isSame || isRevised) this.#backlog.change(causes.service(id));
     if (isAllocated(after, (networkId) => this.#view.get('network', networkId))) this.#backlog.remove('service', id);
-    else if (before === undefined || before.spec !== after.spec) this.#backlog.add('service', id);
+    else if (isRevised) this.#backlog.add('service', id);
   }
 
   #recordTask(before: Task | undefined, after: Task | undefined): void {
