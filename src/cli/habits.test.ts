@@ -15,7 +15,7 @@ test.each([
   [['swarm'], 'Usage: tscluster [OPTIONS] COMMAND'],
   [['container', 'ls', '-h'], 'Usage: tscluster ps'],
   [['system', 'info', '-h'], 'Usage: tscluster info'],
-  [['kill', 'web.1'], 'Did you mean: tscluster service scale SERVICE=0'],
+  [['kill', 'web.1'], 'Did you mean: tscluster service stop'],
   [['run', 'nginx'], 'Did you mean: tscluster service create'],
   [['compose', 'up'], 'Did you mean: tscluster stack deploy -c FILE STACK'],
 ])('%j leads to the right command', async (line, text) => {

@@ -5,13 +5,13 @@ import { findCommand } from './argv.ts';
 const substitutes: Readonly<Record<string, string>> = {
   compose: 'stack deploy -c FILE STACK',
   images: 'image ls',
-  kill: 'service scale SERVICE=0',
-  restart: 'service update --force',
+  kill: 'service stop',
+  restart: 'service restart',
   rm: 'service rm',
   rmi: 'image prune',
   run: 'service create',
-  start: 'service scale SERVICE=1',
-  stop: 'service scale SERVICE=0',
+  start: 'service start',
+  stop: 'service stop',
 };
 
 const login = 'Logins are those of "docker login": add --with-registry-auth to send one with a service or a stack.';

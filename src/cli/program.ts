@@ -30,6 +30,8 @@ export interface Noun {
 }
 
 const list = ['list'];
+const verb = (name: 'restart' | 'stop' | 'start', of: 'service' | 'stack') => async () =>
+  (await import('./service/verbs.ts')).verbCommand(name, of);
 const remove = ['remove'];
 
 export const topVerbs: readonly TopVerb[] = [
@@ -255,6 +257,11 @@ export const nouns: readonly Noun[] = [
       { name: 'logs', summary: 'Fetch the logs of a service or task', load: () => import('./service/logs.ts') },
       { name: 'ls', aliases: list, summary: 'List services', load: () => import('./service/ls.ts') },
       { name: 'ps', summary: 'List the tasks of one or more services', load: () => import('./service/ps.ts') },
+      {
+        name: 'restart',
+        summary: 'Replace the tasks of services, as an update does',
+        load: verb('restart', 'service'),
+      },
       { name: 'rm', aliases: remove, summary: 'Remove one or more services', load: () => import('./service/rm.ts') },
       {
         name: 'rollback',
@@ -262,6 +269,8 @@ export const nouns: readonly Noun[] = [
         load: () => import('./service/rollback.ts'),
       },
       { name: 'scale', summary: 'Scale one or multiple replicated services', load: () => import('./service/scale.ts') },
+      { name: 'start', summary: 'Start stopped services', load: verb('start', 'service') },
+      { name: 'stop', summary: 'Stop the tasks of services until "start"', load: verb('stop', 'service') },
       {
         name: 'update',
         summary: 'Update a service',
@@ -298,6 +307,7 @@ export const nouns: readonly Noun[] = [
       },
       { name: 'ls', aliases: list, summary: 'List stacks', load: () => import('./stack/ls.ts') },
       { name: 'ps', summary: 'List the tasks in the stack', load: () => import('./stack/ps.ts') },
+      { name: 'restart', summary: 'Restart the services of stacks', load: verb('restart', 'stack') },
       {
         name: 'rm',
         aliases: ['remove', 'down'],
@@ -306,6 +316,8 @@ export const nouns: readonly Noun[] = [
       },
       { name: 'rollback', summary: 'Undo the last deploy of a stack', load: () => import('./stack/rollback.ts') },
       { name: 'services', summary: 'List the services in the stack', load: () => import('./stack/services.ts') },
+      { name: 'start', summary: 'Start the services of stacks', load: verb('start', 'stack') },
+      { name: 'stop', summary: 'Stop the services of stacks', load: verb('stop', 'stack') },
     ],
   },
   {
@@ -396,6 +408,11 @@ export const nouns: readonly Noun[] = [
       },
       { name: 'ls', aliases: list, summary: 'List secrets', load: () => import('./secret/ls.ts') },
       { name: 'rm', aliases: remove, summary: 'Remove one or more secrets', load: () => import('./secret/rm.ts') },
+      {
+        name: 'update',
+        summary: 'Change the content of a secret, and update its services',
+        load: () => import('./secret/update.ts'),
+      },
     ],
   },
   {
@@ -415,6 +432,11 @@ export const nouns: readonly Noun[] = [
       },
       { name: 'ls', aliases: list, summary: 'List configs', load: () => import('./config/ls.ts') },
       { name: 'rm', aliases: remove, summary: 'Remove one or more configs', load: () => import('./config/rm.ts') },
+      {
+        name: 'update',
+        summary: 'Change the content of a config, and update its services',
+        load: () => import('./config/update.ts'),
+      },
     ],
   },
   {

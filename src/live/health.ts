@@ -17,7 +17,8 @@ const updateStatuses: Readonly<Record<string, Status>> = {
   rollback_paused: { level: 'warning', text: 'Rollback paused' },
 };
 
-export function serviceStatus({ mode, running, desired, done, update }: ServiceRow): Status {
+export function serviceStatus({ mode, running, desired, done, update, stopped, blocked }: ServiceRow): Status {
+  if (stopped) return { level: 'idle', text: 'Stopped' };
   if (mode === 'job') {
     if (done >= desired) return { level: 'idle', text: 'Complete' };
     return running > 0 ? { level: 'busy', text: 'Running' } : { level: 'warning', text: 'Incomplete' };
@@ -26,7 +27,7 @@ export function serviceStatus({ mode, running, desired, done, update }: ServiceR
   if (desired === 0) return { level: 'idle', text: 'No tasks' };
   if (done === 0) return { level: 'critical', text: 'Down' };
   const steady: Status = done < desired ? { level: 'warning', text: 'Degraded' } : { level: 'ok', text: 'Running' };
-  return updateStatuses[update?.state ?? ''] ?? steady;
+  return updateStatuses[blocked ? 'paused' : (update?.state ?? '')] ?? steady;
 }
 
 /** `2/3`. For a job it counts completions. */

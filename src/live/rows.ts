@@ -55,6 +55,8 @@ export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): S
       (port) => `${port.PublishedPort ?? '*'}:${port.TargetPort}/${port.Protocol}`,
     ),
     ...defined({ crowded: ServiceStatus?.Crowded }),
+    ...defined({ stopped: service.Stopped }),
+    ...(ServiceStatus?.Held?.HasFailed === true && { blocked: true }),
     canRollBack: service.PreviousSpec !== undefined,
     ...defined({ update: update ?? undefined, dataWarning: data?.DataWaits[0] ?? data?.DataCopies[0] }),
   };

@@ -44,6 +44,9 @@ export interface ServiceRow {
   /** Such as `8080:80/tcp`. */
   readonly ports: readonly string[];
   readonly canRollBack: boolean;
+  readonly stopped?: true;
+  /** Its new spec waits for a migration that has failed. */
+  readonly blocked?: true;
   /** A task waits for its data, or a volume has a second copy: a sentence, with the remedy. */
   readonly dataWarning?: string;
   /** A sentence: one node has all replicas, although another fits. */

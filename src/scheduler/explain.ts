@@ -9,11 +9,13 @@ import type { NodeFit, ServiceExplanation, TaskExplanation } from '../model/mess
 import { encryptionOf, needsAllocation, networksOf } from '../model/network.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
 import { ownLabels } from '../model/service-labels.ts';
+import { isStopped } from '../model/stopped.ts';
 import { isTerminal, stateName, TaskState } from '../model/task-state.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { countTasks } from '../tasks/count.ts';
 import { dataNotes, homeOf } from '../tasks/home.ts';
+import { holdOf } from '../tasks/migration.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
 import { outputField } from '../tasks/output.ts';
@@ -236,7 +238,9 @@ interface Facts {
 }
 
 function findings(view: ClusterView, service: Service, { current, troubled, desired }: Facts): readonly string[] {
-  const found: string[] = [];
+  if (isStopped(service)) return [`it is stopped until "tscluster service start ${service.spec.Name}"`];
+  const hold = holdOf(view, service);
+  const found = hold === undefined ? [] : [`its new tasks wait: ${hold.text}`];
   const { updateStatus } = service;
   if (updateStatus !== undefined && !updateStatus.state.endsWith('completed')) {
     found.push(`update ${updateStatus.state}: ${updateStatus.message}`);

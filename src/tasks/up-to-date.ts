@@ -4,6 +4,7 @@ import { sameEndpoint, sameTaskSpec } from '../model/equal.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
 import { sameHostAccess } from '../model/rules/host.ts';
 import type { ServiceSpec, TaskSpec } from '../model/spec.ts';
+import { TaskState } from '../model/task-state.ts';
 import { isUpdated } from '../model/update.ts';
 import { constraintsMatch, serviceConstraints } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
@@ -14,6 +15,9 @@ type Nodes = Pick<ClusterView, 'get' | 'tasksOfNode'>;
 /** A task of a job is up to date in the execution that it was created for. */
 export function isUpToDate(task: Task, service: Service, view: Nodes): boolean {
   if (service.jobStatus !== undefined) return task.jobIteration === service.jobStatus.iteration;
+  // `service start` gives a slot that had failed another attempt.
+  const hasFailed = task.status.state === TaskState.failed || task.status.state === TaskState.rejected;
+  if (hasFailed && task.specVersion < (service.startVersion ?? 0)) return false;
   return task.specVersion === service.specVersion || meetsSpec(task, service.spec, view);
 }
 

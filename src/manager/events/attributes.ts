@@ -5,6 +5,7 @@ import { replicasOf } from '../../model/defaults.ts';
 import type { ClusterEvent } from '../../model/messages/event.ts';
 import type { Network, Node, Service, Task } from '../../model/objects.ts';
 import { moveText } from '../../model/rebalancing.ts';
+import { isStopped } from '../../model/stopped.ts';
 import { isTerminal, stateName } from '../../model/task-state.ts';
 import type { ChangeEvent, ClusterView, TableEvent } from '../../model/view.ts';
 import { displayName, ownerAttributes } from '../../tasks/name.ts';
@@ -111,6 +112,7 @@ function serviceAttributes({ before, after }: TableEvent<'service'>): Attributes
   if (before === undefined || after === undefined) return attributes;
   const imageOf = ({ spec }: Service) => spec.TaskTemplate.ContainerSpec.Image;
   change(attributes, 'image', imageOf(before), imageOf(after));
+  change(attributes, 'state', isStopped(before) ? 'stopped' : 'started', isStopped(after) ? 'stopped' : 'started');
   change(attributes, 'replicas', String(replicasOf(before.spec)), String(replicasOf(after.spec)));
   const [old, now] = [before.updateStatus, after.updateStatus];
   change(attributes, 'updatestate', old?.state ?? '', now?.state ?? '');

@@ -1,0 +1,50 @@
+/** `secret update` and `config update`. */
+import type { Command } from 'commander';
+import { defined } from '../../lib/defined.ts';
+import { invalid } from '../../lib/errors.ts';
+import type { FileKind } from '../../model/file-versions.ts';
+import { isJobSpec } from '../../model/job.ts';
+import type { Context } from '../context.ts';
+import { readData } from '../read-data.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
+
+export function define(command: Command, ctx: Context): void {
+  defineUpdate(command, ctx, 'secret');
+}
+
+export function defineUpdate(command: Command, ctx: Context, kind: FileKind): void {
+  addTimeoutOption(command);
+  command
+    .usage(`[OPTIONS] ${kind.toUpperCase()} file|-`)
+    .argument('<name>')
+    .argument('<file>')
+    .option('-d, --detach', 'Exit immediately instead of waiting for its services to converge')
+    .option('-q, --quiet', 'Suppress progress output')
+    .action(async (name: string, file: string, options: WaitOptions & { detach?: true }) => {
+      const data = await readData(ctx, file, `a ${kind}`);
+      if (data.length === 0) throw invalid(`the content of ${kind} "${name}" is empty`);
+      const client = await ctx.client();
+      const files = client[`${kind}s`];
+      const { ID, Version, Spec } = await files.inspect(name);
+      const Templating = 'Templating' in Spec ? Spec.Templating : undefined;
+      const kept = { Name: Spec.Name, Labels: Spec.Labels ?? {}, ...defined({ Templating }) };
+      const earlier = await client.services.list();
+      const updated = await files.roll(ID, Version.Index, { ...kept, Data: data.toString('base64') });
+      ctx.stdout.write(`${updated.ID}\n`);
+      for (const service of updated.Services) ctx.stderr.write(`Updating service ${service}\n`);
+      if (options.detach === true) return;
+      // All its users, so that a repeated command waits for what the first one began.
+      const users = earlier.filter(({ Spec: spec }) => {
+        const { Secrets = [], Configs = [] } = spec.TaskTemplate.ContainerSpec;
+        const uses =
+          Secrets.some(({ SecretID }) => SecretID === updated.ID) ||
+          Configs.some(({ ConfigID }) => ConfigID === updated.ID);
+        return (uses || updated.Services.includes(spec.Name)) && !isJobSpec(spec);
+      });
+      await waitForServices(
+        ctx,
+        users.map((before) => ({ ref: before.Spec.Name, before })),
+        options,
+      );
+    });
+}

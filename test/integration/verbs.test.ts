@@ -1,0 +1,282 @@
+/** Versions of secrets, migrations and the everyday verbs: the control API with the leader's loops. */
+import { describe, expect, test } from 'vitest';
+import { silentLog } from '../../src/lib/log.ts';
+import { seededRandom } from '../../src/lib/random.ts';
+import { type ControlApiOptions, createControlApi } from '../../src/manager/controlapi/index.ts';
+import { rests, worldOf } from '../../src/manager/orchestrator/testing/world.ts';
+import { readableKinds } from '../../src/model/kinds.ts';
+import type { Control } from '../../src/model/messages/control.ts';
+import { revisionsMax } from '../../src/model/revisions.ts';
+import { stackLabel } from '../../src/model/service-labels.ts';
+import type { ContainerSpec, ServiceSpec } from '../../src/model/spec.ts';
+import type { Verb } from '../../src/model/stopped.ts';
+import { TaskState } from '../../src/model/task-state.ts';
+import { holdOf } from '../../src/tasks/migration.ts';
+
+const File = { Name: 'pw', UID: '0', GID: '0', Mode: 292 };
+const never = { RestartPolicy: { Condition: 'none' } } as const;
+const job = { Mode: { ReplicatedJob: {} } };
+const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } });
+const image = (Image: string, container: Partial<ContainerSpec> = {}, more = {}) => ({
+  TaskTemplate: { ContainerSpec: { Image, ...container }, ...more },
+});
+const data = { Mounts: [{ Type: 'volume', Source: '{{.Service.Name}}-{{.Task.Slot}}', Target: '/data' }] } as const;
+
+async function cluster() {
+  const world = await worldOf(3);
+  const { store } = world;
+  const { view } = store;
+  await world.cluster(1);
+  const describeNode = (id: string, reads: readonly string[], role: 'worker' | 'manager' = 'worker') =>
+    store.transact((tx) => {
+      const node = tx.get('node', id) ?? expect.fail();
+      tx.update('node', { ...node, role, description: { ...(node.description ?? expect.fail()), reads } });
+    });
+  for (const id of ['n1', 'n2', 'n3']) await describeNode(id, readableKinds());
+  const control = createControlApi({
+    store,
+    random: seededRandom(999),
+    log: silentLog,
+  } as unknown as ControlApiOptions);
+  const call: Control['call'] = (method, request) => control.call(method, request).finally(() => world.settle());
+  const running = (id: string) => world.tasks(id).filter(({ status }) => status.state === TaskState.running);
+  const versionOf = (id: string) => world.get(id)?.meta.version ?? 0;
+  return {
+    ...{ world, view, call, running, describeNode },
+    images: (id: string) => running(id).map(({ spec }) => spec.ContainerSpec.Image),
+    act: (verb: Verb, id: string, of: 'service' | 'stack' = 'service') => call('service.act', { verb, of, id }),
+    update: (id: string, change: Partial<ServiceSpec>, rollback = false) =>
+      call('service.update', {
+        id,
+        version: versionOf(id),
+        spec: { ...(world.get(id) ?? expect.fail()).spec, ...change },
+        rollback,
+      }),
+    async end(id: string, state: TaskState) {
+      await world.report((running(id)[0] ?? expect.fail(`${id} does not run`)).id, state);
+      await world.advance(20_000);
+    },
+  };
+}
+
+describe.each(['secret', 'config'] as const)('a %s', (kind) => {
+  const spec = (text: string) => ({ Name: 'pw', Labels: {}, Data: btoa(text) });
+  const using = (id: string) =>
+    image(
+      'app',
+      kind === 'secret'
+        ? { Secrets: [{ File, SecretID: id, SecretName: 'pw' }] }
+        : { Configs: [{ File, ConfigID: id, ConfigName: 'pw' }] },
+    );
+
+  async function inUse() {
+    const all = await cluster();
+    const { world, view, call, running } = all;
+    const { id: first } = await call(`${kind}.create`, { spec: spec('one') });
+    await world.spec('web', { ...using(first), ...replicas(2), UpdateConfig: { Parallelism: 1, Delay: 10e9 } });
+    const write = (text: string, roll = true) =>
+      call(`${kind}.update`, {
+        id: 'pw',
+        version: view[`${kind}ByName`]('pw')?.meta.version ?? 0,
+        spec: spec(text),
+        roll,
+      });
+    const contents = () =>
+      running('web').map(({ spec: { ContainerSpec: has } }) =>
+        atob(view.get(kind, has.Secrets?.[0]?.SecretID ?? has.Configs?.[0]?.ConfigID ?? '')?.spec.Data ?? ''),
+      );
+    return { ...all, first, write, contents };
+  }
+
+  test('with new content rolls its services by their policy, and a rollback returns to the old', async () => {
+    const { world, write, contents, update } = await inUse();
+    expect((await write('two')).services).toEqual(['web']);
+    expect(contents()).toEqual(['one', 'two']);
+    await world.advance(100_000);
+    expect(contents()).toEqual(['two', 'two']);
+    expect((await write('two')).services).toEqual([]);
+    await update('web', {}, true);
+    await world.advance(100_000);
+    expect(contents()).toEqual(['one', 'one']);
+    await rests(world, 100_000);
+  });
+
+  test('that returns to content which its tasks still have restarts none', async () => {
+    const { write, first, contents } = await inUse();
+    await write('two', false);
+    expect(await write('one')).toEqual({ id: first, services: [] });
+    expect(contents()).toEqual(['one', 'one']);
+  });
+
+  test('keeps the versions of the kept revisions, and no other', async () => {
+    const { world, view, write, call } = await inUse();
+    for (let at = 0; at < revisionsMax + 3; at++) await write(`version ${at}`);
+    await world.advance(100_000);
+    expect(view.count(kind)).toBe(revisionsMax + 1);
+    await call('service.remove', { id: 'web' });
+    await world.stop();
+    await world.start();
+    await world.advance(100_000);
+    expect([...view.list(kind)]).toEqual([view[`${kind}ByName`]('pw')]);
+  });
+
+  test('is in use while any version is, and is removed with all of them', async () => {
+    const { view, write, call } = await inUse();
+    await write('two', false);
+    await expect(call(`${kind}.remove`, { id: 'pw' })).rejects.toThrow('in use by the following service: web');
+    await call('service.remove', { id: 'web' });
+    await call(`${kind}.remove`, { id: 'pw' });
+    expect(view.count(kind)).toBe(0);
+  });
+
+  test('refuses a deploy that another has overtaken', async () => {
+    const { view, write, update, call } = await inUse();
+    const { id = '' } = await write('two', false);
+    await write('three', false);
+    await expect(update('web', using(id))).rejects.toThrow('got new content meanwhile');
+    await expect(
+      call(`${kind}.update`, { id, version: view.get(kind, id)?.meta.version ?? 0, spec: spec('four') }),
+    ).rejects.toThrow('has a newer version');
+  });
+
+  test('stays as it is for content over the limit, and beside an older manager', async () => {
+    const { view, write, describeNode } = await inUse();
+    await expect(write('x'.repeat(1_024_000))).rejects.toThrow(/less than \d+ bytes/);
+    await describeNode('n1', [], 'manager');
+    await expect(write('two')).rejects.toThrow('upgrade tscluster on n1');
+    expect(view.count(kind)).toBe(1);
+  });
+
+  test('with new content does not run a job again', async () => {
+    const { world, write, first, end, running } = await inUse();
+    await world.spec('once', { ...using(first), ...job });
+    await end('once', TaskState.complete);
+    expect((await write('two')).services).toContain('once');
+    expect(running('once')).toEqual([]);
+  });
+});
+
+describe.each([
+  ['job', job],
+  ['service that does not restart', { UpdateConfig: { Parallelism: 1, FailureAction: 'rollback' } }],
+] as const)('a migration that is a %s', (_, mode) => {
+  async function released(order: readonly string[] = ['migrate', 'web']) {
+    const all = await cluster();
+    const { world, update, end, images } = all;
+    await world.spec('web', {
+      ...image('app:1'),
+      Labels: { 'tscluster.depends-on': 'migrate=service_completed_successfully' },
+    });
+    await world.spec('migrate', { ...image('app:1', {}, never), ...mode });
+    await world.advance(10_000);
+    expect(images('web')).toEqual([]);
+    await end('migrate', TaskState.complete);
+    for (const id of order) {
+      await update(id, image('app:2', {}, id === 'web' ? {} : never));
+      await world.advance(1_000);
+    }
+    return { ...all, hold: () => holdOf(all.view, world.get('web') ?? expect.fail()) };
+  }
+
+  test.each(['migrate web', 'web migrate'])(
+    'holds its dependant beyond the progress deadline and an election: %s',
+    async (order) => {
+      const { world, images, end, hold } = await released(order.split(' '));
+      await world.stop();
+      await world.start();
+      await world.advance(3_600_000);
+      expect([images('web'), hold()?.hasFailed]).toEqual([['app:1'], false]);
+      await end('migrate', TaskState.complete);
+      expect([images('web'), world.get('web')?.updateStatus?.state]).toEqual([['app:2'], 'completed']);
+    },
+  );
+
+  test('may succeed at once', async () => {
+    const { world, images, end } = await released();
+    await end('migrate', TaskState.complete);
+    expect([images('web'), images('migrate')]).toEqual([['app:2'], []]);
+    expect(world.get('migrate')?.updateStatus?.state).not.toBe('paused');
+  });
+
+  test('and fails leaves the old code running and restarting, until a later one succeeds', async () => {
+    const { world, images, end, update, hold } = await released();
+    await end('migrate', TaskState.failed);
+    await end('web', TaskState.failed);
+    await update('web', replicas(2));
+    await world.advance(3_600_000);
+    expect([images('web'), hold()?.text]).toEqual([['app:1'], 'service migrate has to complete first, but has failed']);
+    await update('migrate', image('app:3', {}, never));
+    await end('migrate', TaskState.complete);
+    expect(images('web')).toEqual(['app:2', 'app:2']);
+  });
+
+  test('and fails holds neither a rollback nor a restart', async () => {
+    const { world, running, images, end, update, act } = await released();
+    await end('migrate', TaskState.failed);
+    await update('web', {}, true);
+    const [before] = running('web');
+    await act('restart', 'web');
+    await world.advance(20_000);
+    expect(images('web')).toEqual(['app:1']);
+    expect(running('web')[0]?.id).not.toBe(before?.id);
+  });
+
+  test('releases nothing by its own rollback', async () => {
+    const { images, end, update, hold } = await released();
+    await end('migrate', TaskState.failed);
+    await update('migrate', {}, true);
+    await end('migrate', TaskState.complete);
+    expect([images('web'), hold()?.hasFailed]).toEqual([['app:1'], true]);
+  });
+});
+
+describe('stop and start', () => {
+  test.each([
+    ['replicated', replicas(2), 2],
+    ['global', { Mode: { Global: {} } }, 3],
+    ['job', job, 1],
+  ])('a %s service returns with its size and newest spec, whatever its restart policy', async (_, mode, count) => {
+    const { world, act, images, update } = await cluster();
+    await world.spec('web', { ...image('app:1', {}, never), ...mode, EndpointSpec: { Ports: [{ TargetPort: 80 }] } });
+    await act('stop', 'web');
+    expect(images('web')).toEqual([]);
+    await act('start', 'web');
+    expect(images('web')).toHaveLength(count);
+    await act('stop', 'web');
+    expect((await update('web', image('app:2'))).warnings[0]).toContain('stays stopped');
+    await rests(world, 100_000);
+    await world.start();
+    expect(images('web')).toEqual([]);
+    await act('start', 'web');
+    expect(images('web')).toEqual(Array(count).fill('app:2'));
+  });
+
+  test('a database waits for the node with its data', async () => {
+    const { world, act, running } = await cluster();
+    await world.spec('db', image('pg', data));
+    const { nodeId } = running('db')[0] ?? expect.fail();
+    await act('stop', 'db');
+    await world.node(nodeId, { state: 'down' });
+    await world.advance(3_600_000);
+    await act('start', 'db');
+    await act('stop', 'db');
+    await act('start', 'db');
+    expect(running('db')).toEqual([]);
+    await world.node(nodeId);
+    expect(running('db')).toMatchObject([{ nodeId }]);
+  });
+
+  test('no verb of a stack repeats finished work', async () => {
+    const { world, act, running, end } = await cluster();
+    const Labels = { [stackLabel]: 'app' };
+    await world.spec('web', { Labels });
+    await world.spec('job', { Labels, ...job });
+    await world.spec('once', { Labels, ...image('app', {}, never) });
+    for (const id of ['job', 'once']) await end(id, TaskState.complete);
+    expect((await act('restart', 'app', 'stack')).services).toEqual(['web']);
+    await act('stop', 'app', 'stack');
+    await act('start', 'app', 'stack');
+    expect(['web', 'job', 'once'].map((id) => running(id).length)).toEqual([1, 0, 0]);
+    await expect(act('stop', 'ap', 'stack')).rejects.toThrow('nothing found in stack');
+  });
+});
