@@ -23,7 +23,7 @@ module.exports = {
       ['rpc/port.ts', 'manager/store', 'worker/system/files.ts', 'pki', 'model', 'lib'],
       'converts at the doors, so that nothing behind them knows an earlier form',
     ),
-    only('rpc', ['legacy/messages.ts', 'pki', 'model', 'lib'], 'knows peers, not what they do'),
+    only('rpc', ['legacy/messages.ts', 'tasks/name.ts', 'pki', 'model', 'lib'], 'knows peers, not what they do'),
     only('pki', ['model', 'lib'], 'signs what it is given; never reads the store'),
     only('tasks', ['model', 'lib'], 'pure: what a task is, for everyone who asks'),
     only('scheduler', ['tasks', 'model', 'lib'], 'pure: placements are a function of values'),

@@ -34,7 +34,7 @@ const more = {
     'test/releases/{package,npm}.test.ts',
     'test/integration/{clients,crowd,dashboard,demo}.test.ts',
   ],
-  sim: ['test/sim/{seeds-*,images,networks,updates,recovery,failover}.test.ts'],
+  sim: ['test/sim/{seeds-*,images,networks,updates,recovery,failover,schedules}.test.ts'],
   contract: [
     'test/contract/{host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy,volume-plugins}.test.ts',
   ],

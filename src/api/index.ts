@@ -37,6 +37,7 @@ import { apiVersionMax, apiVersionMin, Responder } from './respond.ts';
 import { secretRoutes } from './secrets/routes.ts';
 import { serviceHistoryRoutes } from './services/history.ts';
 import { serviceRoutes } from './services/routes.ts';
+import { scheduleRoutes } from './services/schedule.ts';
 import { verbRoutes } from './services/verbs.ts';
 import { swarmRoutes } from './swarm/routes.ts';
 import { distributionRoutes } from './system/distribution.ts';
@@ -69,6 +70,7 @@ const nouns = [
   nodeRoutes,
   serviceRoutes,
   serviceHistoryRoutes,
+  scheduleRoutes,
   verbRoutes,
   taskRoutes,
   containerRoutes,

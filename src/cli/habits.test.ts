@@ -39,6 +39,7 @@ test('the help has groups and examples', async () => {
     'Placement and resources',
     'Health and restarts',
     'Updates and rollbacks',
+    'Schedules and autoscaling',
     'Registry',
     'Container',
     'Options',

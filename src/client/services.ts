@@ -1,3 +1,5 @@
+import { ClusterError, isKind } from '../lib/errors.ts';
+import { kindsOfLabels } from '../model/label-kinds.ts';
 import type { ApiRevision, ApiService } from '../model/messages/api-types.ts';
 import type { Forecast, ServiceExplanation } from '../model/messages/explain.ts';
 import type { DeployStep } from '../model/service.ts';
@@ -30,11 +32,12 @@ export class ServicesClient {
     });
   }
 
-  create(
+  async create(
     spec: ServiceSpec,
     registryAuth?: string,
     step?: DeployStep,
   ): Promise<{ ID: string; Warnings?: string[] | null }> {
+    await this.checkLabels(spec);
     return this.#http.json('POST', '/services/create', {
       query: { step: step && JSON.stringify(step) },
       body: spec,
@@ -42,7 +45,8 @@ export class ServicesClient {
     });
   }
 
-  update(id: string, spec: ServiceSpec, options: ServiceUpdateOptions): Promise<{ Warnings?: string[] | null }> {
+  async update(id: string, spec: ServiceSpec, options: ServiceUpdateOptions): Promise<{ Warnings?: string[] | null }> {
+    await this.checkLabels(spec);
     const query = {
       version: options.version,
       registryAuthFrom: 'spec',
@@ -60,6 +64,26 @@ export class ServicesClient {
   dryRun(spec: ServiceSpec, id?: string): Promise<{ Warnings?: string[] | null; Forecast: Forecast }> {
     const path = '/tscluster/services/dry-run';
     return this.#http.json('POST', path, { query: { service: id }, body: spec });
+  }
+
+  /** Errors: `failed_precondition` if the daemon is so old that it would ignore a label. */
+  async checkLabels({ Labels }: ServiceSpec): Promise<void> {
+    for (const kind of kindsOfLabels(Labels)) {
+      const known = await this.#http.json<string[]>('GET', '/tscluster/kinds').catch((error: unknown): string[] => {
+        if (isKind(error, 'not_found')) return [];
+        throw error;
+      });
+      if (!known.includes(kind))
+        throw new ClusterError(
+          'failed_precondition',
+          `this daemon does not know "${kind}": upgrade tscluster on all managers`,
+        );
+    }
+  }
+
+  /** Starts a run of a scheduled job now. */
+  startRun(id: string): Promise<{ Iteration: number }> {
+    return this.#http.json('POST', `/tscluster/services/${enc(id)}/runs`);
   }
 
   explain(id: string): Promise<ServiceExplanation> {

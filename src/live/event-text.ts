@@ -7,6 +7,9 @@ type Attributes = Readonly<Record<string, string>>;
 const levels: Readonly<Record<string, Level>> = {
   running: 'ok',
   completed: 'ok',
+  succeeded: 'ok',
+  missed: 'warning',
+  skipped: 'warning',
   paused: 'warning',
   rollback_started: 'warning',
   rollback_paused: 'warning',
@@ -16,7 +19,7 @@ const levels: Readonly<Record<string, Level>> = {
 };
 
 export function describeEvent({ Type, Action = '', Actor: { Attributes = {} } = {} }: ApiEvent): Status {
-  const level = levels[Attributes['state.new'] ?? Attributes['updatestate.new'] ?? ''] ?? 'idle';
+  const level = levels[Attributes['state.new'] ?? Attributes['updatestate.new'] ?? Attributes['run'] ?? ''] ?? 'idle';
   if (Action !== 'update') return { level, text: actionText(Action, Attributes) };
   const parts = Type === 'task' ? taskChanges(Attributes) : changes(Attributes);
   return { level, text: capitalized(parts.filter(Boolean).join(', ') || 'updated') };

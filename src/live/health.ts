@@ -17,8 +17,20 @@ const updateStatuses: Readonly<Record<string, Status>> = {
   rollback_paused: { level: 'warning', text: 'Rollback paused' },
 };
 
-export function serviceStatus({ mode, running, desired, done, update, stopped, blocked }: ServiceRow): Status {
+export function serviceStatus({
+  mode,
+  running,
+  desired,
+  done,
+  update,
+  stopped,
+  blocked,
+  schedule,
+}: ServiceRow): Status {
   if (stopped) return { level: 'idle', text: 'Stopped' };
+  if (schedule?.Problem !== undefined) return { level: 'warning', text: `Run ${schedule.Problem.Outcome}` };
+  if (schedule?.Runs[0]?.Outcome === 'running') return { level: 'busy', text: running > 0 ? 'Running' : 'Starting' };
+  if (schedule !== undefined) return { level: 'idle', text: 'Scheduled' };
   if (mode === 'job') {
     if (done >= desired) return { level: 'idle', text: 'Complete' };
     return running > 0 ? { level: 'busy', text: 'Running' } : { level: 'warning', text: 'Incomplete' };
@@ -67,6 +79,8 @@ export function health({ loaded, error, nodes, services }: ClusterState): Status
     ...finding('warning', hosts('warning'), ['node', 'not answering']),
     ...finding('warning', having('Degraded'), ['service', 'missing tasks']),
     ...finding('warning', having('Update paused', 'Rollback paused'), ['service', 'paused in an update']),
+    ...finding('warning', having('Run failed'), ['job', 'failing']),
+    ...finding('warning', having('Run missed', 'Run skipped'), ['job', 'missing runs']),
     ...finding('warning', having('Incomplete'), ['job', 'incomplete']),
     ...finding('busy', having('Updating', 'Rolling back'), ['service', 'updating']),
   ];

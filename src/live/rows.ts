@@ -2,6 +2,7 @@
 
 import type { ApiNode, ApiService, ApiTask } from '../client/index.ts';
 import { defined } from '../lib/defined.ts';
+import { cpuLimitOf } from '../model/autoscale.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import type { Resources } from '../model/spec.ts';
 import { isOneShot, serviceProgress } from '../tasks/progress.ts';
@@ -57,6 +58,7 @@ export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): S
     ...defined({ crowded: ServiceStatus?.Crowded }),
     ...defined({ stopped: service.Stopped }),
     ...(ServiceStatus?.Held?.HasFailed === true && { blocked: true }),
+    ...defined({ schedule: service.Schedule, cpuLimit: cpuLimitOf(Spec.TaskTemplate) || undefined }),
     canRollBack: service.PreviousSpec !== undefined,
     ...defined({ update: update ?? undefined, dataWarning: data?.DataWaits[0] ?? data?.DataCopies[0] }),
   };
@@ -74,6 +76,7 @@ export function taskRow(task: ApiTask): TaskRow {
     error: task.Status.Err ?? '',
     createdAt: Date.parse(task.CreatedAt),
     since: Date.parse(task.Status.Timestamp),
+    ...defined({ cpuLimit: cpuLimitOf(task.Spec) || undefined }),
     ...defined({ slot: task.Slot, reserved: reserved.cores + reserved.memoryBytes > 0 ? reserved : undefined }),
   };
 }

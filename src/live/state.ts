@@ -1,3 +1,4 @@
+import type { ApiSchedule } from '../model/messages/schedule.ts';
 /**
  * The cluster as the dashboard and `tscluster top` show it. Pure, and it runs in a browser, too.
  * A row that has not changed keeps its identity, so a view can skip it with `===`.
@@ -47,6 +48,9 @@ export interface ServiceRow {
   readonly stopped?: true;
   /** Its new spec waits for a migration that has failed. */
   readonly blocked?: true;
+  readonly schedule?: ApiSchedule;
+  /** Of each task, in cores. */
+  readonly cpuLimit?: number;
   /** A task waits for its data, or a volume has a second copy: a sentence, with the remedy. */
   readonly dataWarning?: string;
   /** A sentence: one node has all replicas, although another fits. */
@@ -73,6 +77,8 @@ export interface TaskRow {
   readonly since: number;
   /** Absent: it reserves nothing. */
   readonly reserved?: Amount;
+  /** In cores. */
+  readonly cpuLimit?: number;
 }
 
 export interface ClusterState {

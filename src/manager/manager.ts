@@ -18,6 +18,7 @@ import type { EventSource } from '../model/messages/event.ts';
 import { newUnlockKey } from '../pki/autolock.ts';
 import { newJoinToken } from '../pki/join-token.ts';
 import type { Dialer, Group } from '../rpc/port.ts';
+import { UsageReader } from '../rpc/usage-reader.ts';
 import { createAllocator } from './allocator/index.ts';
 import { Backend } from './backend.ts';
 import { CertificateAuthority } from './ca/ca.ts';
@@ -35,7 +36,7 @@ import { ManagerImages } from './images/index.ts';
 import type { Leadership } from './leadership.ts';
 import { LogBroker } from './logs/index.ts';
 import { NodeStreams } from './node-streams.ts';
-import { createOrchestrators } from './orchestrator/index.ts';
+import { AutoscaleLoop, createOrchestrators } from './orchestrator/index.ts';
 import { PeerApi } from './peer-api.ts';
 import { createPlacement } from './placement/index.ts';
 import { createRoles } from './roles/loop.ts';
@@ -231,6 +232,17 @@ export class Manager {
     this.#options.log.info('no longer leading');
   }
 
+  #autoscaler(): AutoscaleLoop {
+    const { store, clock, log } = this.#options;
+    const reader = new UsageReader(clock, (id) => this.#streams.openForRequests(id));
+    return new AutoscaleLoop({
+      store: attributed(store, 'autoscaler'),
+      clock,
+      log: log.part('autoscaler'),
+      usageOf: (node) => reader.read(node, { history: false }),
+    });
+  }
+
   #assemble(): Leadership {
     const { store, clock, random, log, consensus, nodeId, dialer } = this.#options;
     const { recoveredAt = 0, onLaterGroup = () => {} } = this.#options;
@@ -264,6 +276,7 @@ export class Manager {
     });
     const newToken = (caPem: string) => newJoinToken(caPem, random);
     const hasSession = (id: string) => dispatcher.hasSession(id);
+    const autoscaler = this.#autoscaler();
     this.#loops = [
       new GroupDiscovery({ view: store.view, consensus, dialer, clock, recoveredAt, onLaterGroup, hasSession }),
       leases,
@@ -276,6 +289,7 @@ export class Manager {
         random,
         log: log.part('orchestrator'),
       }),
+      autoscaler,
       roles,
       new Certificates({ ...this.#options, store: attributed(store, 'ca'), log: log.part('certificates') }),
       new Rotation({ store: attributed(store, 'ca'), newToken, clock, log: log.part('rotation') }),
@@ -290,6 +304,7 @@ export class Manager {
       makeUnlockKey: () => newUnlockKey(random),
       signAccess: (cluster, request) => ca.signAccess(cluster, request),
       changeRoot: changedRoot,
+      scalingOf: (id) => autoscaler.reasonOf(id),
       members: () => consensus.members(),
       sendTo: (id, message) => dispatcher.sendTo(id, message),
       ask: (id, request) => this.#streams.request(id, request),

@@ -62,6 +62,11 @@ export class NodeStreams {
     return this.#counted(nodeId, 'streams');
   }
 
+  /** For the leader's own questions, which must not use up the streams of users. */
+  openForRequests(nodeId: string): Promise<NodeStream> {
+    return this.#counted(nodeId, 'requests');
+  }
+
   async openLogs(nodeId: string, signal: AbortSignal): Promise<LogChannel> {
     return this.#options.released?.openLogs(nodeId) ?? logChannelOn(await this.#counted(nodeId, 'log streams', signal));
   }

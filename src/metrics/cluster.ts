@@ -10,6 +10,7 @@ import { countTasks, type TaskCounts } from '../tasks/count.ts';
 import { dataOf, spareCopies } from '../tasks/home.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { type Failures, failureReasons } from './failures.ts';
+import { jobMetrics } from './jobs.ts';
 import { counter, gauge, histogram, type Sample } from './text.ts';
 
 /** The services after these are summed under a name that no service can have. */
@@ -88,6 +89,7 @@ export async function serviceMetrics(
   return [
     gauge('tscluster_service_replicas_desired', 'Tasks that should run.', desired),
     gauge('tscluster_service_replicas_running', 'Tasks that run.', running),
+    jobMetrics(view),
     counter('tscluster_task_failures_total', 'Tasks that failed, or whose node went down.', failed),
     gauge(
       'tscluster_task_waiting_for_data',

@@ -20,7 +20,7 @@ export async function containerMetrics(
 ): Promise<string> {
   const rows: Row[] = [];
   await new Pace(clock).each(tasks, (task) => void rows.push(...read(meter, task)), readingSteps);
-  const of = (key: Exclude<keyof Row, 'labels'>, divisor = 1) =>
+  const of = (key: Exclude<keyof Row, 'labels' | 'throttling'>, divisor = 1) =>
     rows.map(({ labels, [key]: value }): Sample => [labels, value && value / divisor]);
   return [
     counter('container_cpu_usage_seconds_total', 'CPU time used.', of('cpuNs', 1e9)),

@@ -7,7 +7,9 @@ import { invalid } from '../lib/errors.ts';
 import { routeList } from './routes.ts';
 import { cdiName, deviceRule, deviceUse, runtimeName, securityOption } from './rules/host-values.ts';
 import type { Labels } from './spec.ts';
+import { cronText, timeZone } from './values/calendar.ts';
 import { choice, duration, type Label, type LabelValue, label, list, orEmpty, trueOrFalse } from './values/label.ts';
+import { type ScaleRange, scaleRange } from './values/scale-range.ts';
 
 /** The stack that an object belongs to. */
 export const stackLabel = 'com.docker.stack.namespace';
@@ -26,6 +28,12 @@ function row<T>(name: string, given: Row<T>): Row<T> & Label<T> {
   return { ...given, ...label(name, given.value, given.default) };
 }
 
+/** 0 means no limit. */
+const timeLimit: LabelValue<number> = {
+  form: 'duration',
+  parse: (text, name) => duration().parse(text, name) || Number.POSITIVE_INFINITY,
+};
+
 export const ownLabels = {
   failoverDelay: row<number | undefined>('tscluster.failover-delay', {
     value: duration('24h'),
@@ -36,7 +44,7 @@ export const ownLabels = {
   }),
   // SwarmKit has no limit, so one hanging pull blocks an update.
   progressDeadline: row('tscluster.update.progress-deadline', {
-    value: { form: 'duration', parse: (text, name) => duration().parse(text, name) || Number.POSITIVE_INFINITY },
+    value: timeLimit,
     default: 10 * 60_000,
     flag: '--update-progress-deadline <duration>',
     stackKey: 'x-progress-deadline',
@@ -80,6 +88,48 @@ export const ownLabels = {
     stackKey: 'x-exclusive',
     help: 'Never run two tasks of a replica at once: a node that loses the managers stops its task',
     isOfTask: true,
+  }),
+  schedule: row('tscluster.schedule', {
+    value: { form: 'text', parse: cronText },
+    default: '',
+    flag: '--schedule <cron>',
+    stackKey: 'x-schedule',
+    help: 'Run as a job at these times ("30 3 * * *", "@daily")',
+  }),
+  scheduleZone: row('tscluster.schedule.timezone', {
+    value: { form: 'text', parse: timeZone },
+    default: 'UTC',
+    flag: '--schedule-timezone <zone>',
+    stackKey: 'x-schedule-timezone',
+    help: 'Time zone of the schedule, such as Europe/Berlin (default UTC)',
+  }),
+  runDeadline: row('tscluster.schedule.deadline', {
+    value: { form: 'duration', parse: (text, name) => Math.max(60_000, duration().parse(text, name)) },
+    default: 60 * 60_000,
+    flag: '--schedule-deadline <duration>',
+    stackKey: 'x-schedule-deadline',
+    help: 'Time within which a missed run is made up (default 1h; less than 1m counts as 1m)',
+  }),
+  runOverlap: row('tscluster.schedule.overlap', {
+    value: choice('skip', 'replace'),
+    default: 'skip',
+    flag: '--schedule-overlap <action>',
+    stackKey: 'x-schedule-overlap',
+    help: 'While a run is still going: "skip" the next one (default), or "replace" it',
+  }),
+  runTimeout: row('tscluster.schedule.timeout', {
+    value: timeLimit,
+    default: Number.POSITIVE_INFINITY,
+    flag: '--schedule-timeout <duration>',
+    stackKey: 'x-schedule-timeout',
+    help: 'Time after which a run is stopped and has failed (default 0 = no limit)',
+  }),
+  autoscale: row<ScaleRange | undefined>('tscluster.autoscale', {
+    value: orEmpty<ScaleRange | undefined>({ form: 'text', parse: scaleRange }, undefined),
+    default: undefined,
+    flag: '--autoscale <range>',
+    stackKey: 'x-autoscale',
+    help: 'Let the replicas follow the load (min=2,max=10,cpu=70: per cent of the CPU reservation, or else the limit)',
   }),
   devices: row('tscluster.devices', {
     value: list((text) => (text.startsWith('/') ? deviceUse(text) : cdiName(text))),

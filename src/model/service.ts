@@ -1,4 +1,6 @@
 /** A service with its endpoint, the progress of its updates, and its earlier specs. */
+
+import type { ScheduleStatus } from './runs.ts';
 import type { PortConfig, ServiceMode, ServiceSpec } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
 
@@ -36,6 +38,8 @@ export interface Service extends StoreObject {
   readonly endpointError?: string;
   /** For jobs only. */
   readonly jobStatus?: JobStatus;
+  /** The last change of the replicas by autoscaling. `at`: ms since the epoch. */
+  readonly lastStep?: { readonly at: number; readonly from: number; readonly to: number; readonly reason: string };
   /** No task runs until `service start`. It is not in the spec, so a deploy leaves it alone. */
   readonly stopped?: true;
   /** The `specVersion` that the last `service start` began. Earlier tasks have no successor. */
@@ -91,6 +95,8 @@ export interface JobStatus {
   readonly iteration: number;
   /** When this iteration began, ms since the epoch. */
   readonly lastExecution: number;
+  /** For scheduled jobs only. */
+  readonly schedule?: ScheduleStatus;
 }
 
 export interface UpdateProgress {

@@ -3,6 +3,7 @@
  * them. Pure.
  */
 import { defined } from '../lib/defined.ts';
+import { keepingReplicas } from './autoscale.ts';
 import { type EffectiveUpdateConfig, effectiveUpdateConfig } from './defaults.ts';
 import { sameEndpoint, sameService, sameTaskSpec } from './equal.ts';
 import { isJobSpec, jobStatusAfter } from './job.ts';
@@ -147,7 +148,7 @@ export function rolledBack(service: Service, { spec, message, startedAt, by }: R
   return {
     ...draft,
     ...defined({ registryAuth }),
-    spec,
+    spec: keepingReplicas(spec, service.spec),
     specVersion: service.specVersion + 1,
     rollbackRevision: (service.revision ?? 1) + 1,
     // The update loop does not handle jobs, so nothing would complete the rollback of one.

@@ -270,9 +270,16 @@ const usage = shape({
   ...{ at: timestamp, cpuNs: total, hostCpuNs: total, hostCpus: total, processes: total },
   ...{ memoryBytes: total, inactiveFileBytes: total, memoryLimitBytes: total },
   ...{ readBytes: total, writtenBytes: total, receivedBytes: total, sentBytes: total },
+  throttling: optional(shape({ periods: total, throttledPeriods: total, throttledNs: total })),
 });
 const amount: Check = (value) => typeof value === 'number' && value >= 0 && value < 1e21;
-const rates = shape({ cpus: amount, memoryBytes: amount, receivedBytesPerS: amount, sentBytesPerS: amount });
+const rates = shape({
+  cpus: amount,
+  memoryBytes: amount,
+  receivedBytesPerS: amount,
+  sentBytesPerS: amount,
+  throttled: optional(amount),
+});
 const history = list((value) => value === null || rates(value), usageStepsMax);
 const commands = list(short, 16);
 const networkFacts = shape({

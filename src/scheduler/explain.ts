@@ -5,6 +5,7 @@
 
 import { defined } from '../lib/defined.ts';
 import { effectiveRestartPolicy } from '../model/defaults.ts';
+import { isBetweenRuns } from '../model/job.ts';
 import type { NodeFit, ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
 import { encryptionOf, needsAllocation, networksOf } from '../model/network.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
@@ -262,7 +263,7 @@ function findings(view: ClusterView, service: Service, { current, troubled, desi
   found.push(...waits, ...copies);
   if (service.endpointError !== undefined) found.push(`some addresses or ports are missing: ${service.endpointError}`);
   if (current.length === 0 && desired > 0) found.push('no task has been created yet: is there a leader?');
-  if (current.length === 0 && isGlobal(service)) {
+  if (current.length === 0 && isGlobal(service) && !isBetweenRuns(service)) {
     found.push('no node is ready, active and within the constraints');
   }
   return [...found, ...networkFindings(view, service)];

@@ -1,3 +1,4 @@
+import { hasSchedule } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { ownLabels, type StartCondition } from '../model/service-labels.ts';
 import { TaskState } from '../model/task-state.ts';
@@ -39,8 +40,8 @@ function hasStarted({ status: { state } }: Task): boolean {
   return state >= TaskState.starting && state <= TaskState.failed;
 }
 
-function wantsTasks({ spec: { Mode: mode } }: Service): boolean {
-  return mode.Replicated?.Replicas !== 0;
+function wantsTasks({ spec: { Mode: mode, Labels } }: Service): boolean {
+  return mode.Replicated?.Replicas !== 0 && !hasSchedule(Labels);
 }
 
 function someTask(view: ClusterView, serviceId: string, fits: (task: Task) => boolean): boolean {

@@ -1,8 +1,10 @@
 import { compareStrings } from '../lib/compare.ts';
 import { defined, nonEmpty } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
+import { checkAutoscale } from '../model/autoscale.ts';
 import { securityOption } from '../model/rules/host-values.ts';
 import { serviceRules } from '../model/rules/service.ts';
+import { checkSchedule } from '../model/schedule.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type {
   ConfigReference,
@@ -23,10 +25,12 @@ import type {
   Ulimit,
   UpdateConfig,
 } from '../model/spec.ts';
+import { cronText } from '../model/values/calendar.ts';
 import { parseDuration } from '../model/values/duration.ts';
 import { attachments, publishedPorts } from './attachments.ts';
 import { convertMount, convertTmpfs } from './convert-mount.ts';
 import type { Deploy, FileEntry, FileUse, ServiceEntry, StackFile, UpdateEntry } from './document.ts';
+import { at } from './location.ts';
 import { type ConvertInput, imageLabel, scopedName, stackLabels } from './names.ts';
 import { checkHostIp } from './ports.ts';
 import { routeLabels } from './routes.ts';
@@ -56,12 +60,26 @@ export function convertService(key: string, input: ConvertInput): ServiceSpec {
       [imageLabel]: entry.image ?? '',
     },
     TaskTemplate: taskSpec(key, entry, input),
-    Mode: serviceMode(deploy),
+    Mode: serviceMode('x-schedule' in entry ? { mode: 'replicated-job', ...deploy } : deploy),
     ...defined({ UpdateConfig: update, RollbackConfig: rollback }),
     EndpointSpec: endpoint(entry, input.file),
   };
+  checkLabels(spec, entry);
   serviceRules.check(spec);
   return spec;
+}
+
+/** Checks each label at the key that set it, so that an error has its line. */
+function checkLabels(spec: ServiceSpec, entry: ServiceEntry): void {
+  const pathOf = ({ name, stackKey = '' }: { name: string; stackKey?: string }) => {
+    if (entry.deploy?.labels?.[name] !== undefined) return ['deploy', 'labels', name];
+    return stackKey.startsWith('x-') && stackKey in entry ? [stackKey] : [];
+  };
+  // An unset variable must not turn a scheduled job into one that runs now.
+  if ('x-schedule' in entry) at(['x-schedule'], () => cronText(String(entry['x-schedule'])));
+  for (const label of Object.values(ownLabels)) at(pathOf(label), () => label.parse(spec.Labels));
+  at(pathOf(ownLabels.schedule), () => checkSchedule(spec));
+  at(pathOf(ownLabels.autoscale), () => checkAutoscale(spec));
 }
 
 /** Labels for settings that Docker's spec has no field for. */

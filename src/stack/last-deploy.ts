@@ -1,6 +1,7 @@
 /** What the services of a stack remember of deploys, and what follows from it. Pure. */
 
-import { isJobSpec } from '../model/job.ts';
+import { keepingReplicas } from '../model/autoscale.ts';
+import { hasSchedule, isJobSpec } from '../model/job.ts';
 import type { ApiRevision, ApiService } from '../model/messages/api-types.ts';
 import type { Deployed } from '../model/service.ts';
 import { ownLabels } from '../model/service-labels.ts';
@@ -33,13 +34,13 @@ export function madeByHand(
   });
   // Scaling makes no revision.
   const { Mode } = (since.some(({ IsRollback }) => IsRollback) && Before) || After;
-  return [...edits, ...diffSpecs({ ...Spec, Mode }, Spec)];
+  return [...edits, ...diffSpecs(keepingReplicas({ ...Spec, Mode }, Spec), Spec)];
 }
 
 /** It runs once for each change. Its earlier version would meet the data of the later one. */
 export function isMigration({ Spec }: ApiService, stack: readonly ApiService[]): boolean {
   return (
-    isJobSpec(Spec) ||
+    (isJobSpec(Spec) && !hasSchedule(Spec.Labels)) ||
     isAwaited(
       Spec.Name,
       stack.map((other) => other.Spec.Labels),

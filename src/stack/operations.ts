@@ -1,4 +1,6 @@
 /** A deploy as a list of operations: what the file wants, against what the cluster has. Pure. */
+
+import { keepingReplicas } from '../model/autoscale.ts';
 import type { ApiNetwork, ApiSecret, ApiService } from '../model/messages/api-types.ts';
 import type { PlanRequest } from '../model/messages/control.ts';
 import { stackLabel } from '../model/service-labels.ts';
@@ -133,7 +135,7 @@ export function networkNames(networks: readonly ApiNetwork[]): ReadonlyMap<strin
 /** `wanted` with the parts of the running spec that are not the file's to decide. */
 export function keeping(wanted: ServiceSpec, running: ServiceSpec): ServiceSpec {
   const restarts = Math.max(wanted.TaskTemplate.ForceUpdate ?? 0, running.TaskTemplate.ForceUpdate ?? 0);
-  return withForceUpdate(wanted, restarts);
+  return withForceUpdate(keepingReplicas(wanted, running), restarts);
 }
 
 function withForceUpdate(spec: ServiceSpec, ForceUpdate: number): ServiceSpec {

@@ -49,6 +49,7 @@ function serviceWarnings(entry: ServiceEntry, file: StackFile): string[] {
     ...gpuWarnings(entry),
     ...hostWarnings(entry),
     ...runtimeWarnings(entry),
+    ...cronjobWarnings(entry),
   ];
 }
 
@@ -87,6 +88,13 @@ function hostWarnings({ devices = [], device_cgroup_rules: rules = [], privilege
     ...(ipc === 'host' ? ['ipc'] : []),
   ];
   return words.length === 0 ? [] : [`it runs only on nodes whose daemon has --allow ${words.join(',')}`];
+}
+
+function cronjobWarnings({ deploy }: ServiceEntry): string[] {
+  if (deploy?.labels?.['swarm.cronjob.schedule'] === undefined) return [];
+  return [
+    'its swarm.cronjob labels need swarm-cronjob to run. With x-schedule in place of them and of "replicas: 0", the cluster runs the job itself',
+  ];
 }
 
 function runtimeWarnings({ runtime = '' }: ServiceEntry): string[] {

@@ -1,5 +1,6 @@
 /** How many tasks of a service run, and how many should. Pure. */
 import { jobSizeOf, replicasOf } from '../model/defaults.ts';
+import { isBetweenRuns } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { isStopped } from '../model/stopped.ts';
 import { TaskState } from '../model/task-state.ts';
@@ -27,7 +28,11 @@ export function countTasks(view: ClusterView, service: Service): TaskCounts {
     if (isRunningOn(task, view.get('node', task.nodeId))) running += 1;
     if (fillsSlot(view, task)) filled += 1;
   }
-  return { running, desired: isStopped(service) ? 0 : desiredTasks(service, filled), completed };
+  return {
+    running,
+    desired: isStopped(service) || isBetweenRuns(service) ? 0 : desiredTasks(service, filled),
+    completed,
+  };
 }
 
 /** For a global service this is the number of filled slots, since only eligible nodes have one. */

@@ -4,6 +4,7 @@
  * has run before never waits, so a failed migration keeps no service down. Pure.
  */
 import { sameTaskSpec } from '../model/equal.ts';
+import { hasSchedule } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { Labels, TaskSpec } from '../model/spec.ts';
@@ -58,7 +59,7 @@ export function holdOf(
 }
 
 function holdBy(view: ClusterView, job: Service | undefined, dependant: Service): Hold | undefined {
-  if (job === undefined || job.spec.Mode.Replicated?.Replicas === 0) return undefined;
+  if (job === undefined || hasSchedule(job.spec.Labels) || job.spec.Mode.Replicated?.Replicas === 0) return undefined;
   const text = `service ${job.spec.Name} has to complete first`;
   const never = (why: string) => ({ text: `${text}, but ${why}`, hasFailed: true });
   // The success of the earlier migration does not prepare for the later code.

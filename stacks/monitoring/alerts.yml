@@ -17,6 +17,9 @@ groups:
       - alert: TasksKeepFailing
         expr: max by (service, reason) (increase(tscluster_task_failures_total[15m])) > 3
         annotations: { summary: "Tasks of {{ $labels.service }} keep failing: {{ $labels.reason }}." }
+      - alert: JobRunFailed
+        expr: max by (service, outcome) (increase(tscluster_job_runs_total{outcome=~"failed|missed"}[1d])) > 0
+        annotations: { summary: "A run failed or was missed. Run: tscluster service ps {{ $labels.service }}" }
       - alert: CertificateExpires
         expr: min by (node) (tscluster_certificate_expiry_seconds) / 86400 < 7
         annotations: { summary: "The certificate of {{ $labels.node }} expires within a week." }

@@ -31,3 +31,17 @@ test.skipIf(!releases.every(hasPreviousCommit))('a release becomes a manager onl
   await leader.ok(['node', 'promote', 'n3']);
   await expect.poll(nodes, { interval: 500 }).toEqual(['n1 Ready Leader', 'n2 Ready ', 'n3 Ready Reachable']);
 });
+
+test.skipIf(!releases.every(hasPreviousCommit))('a leader of a release never gets a scheduled job', async () => {
+  const hosts = await Hosts.up({ prefix: 'crb', network: '10.202.81', count: 2 });
+  onTestFinished(() => hosts.down());
+  const old = hosts.host(1);
+  const program = await buildPrevious(join(hosts.dir, releases[1]), releases[1]);
+  await old.startEngine(process.execPath, [program, 'daemon', ...old.daemonFlags]);
+  await formCluster(hosts, 2);
+  for (const host of hosts.hosts) {
+    const { stderr } = await host.cli(['service', 'create', '--no-resolve-image', '--schedule', '@daily', 'busybox']);
+    expect(stderr).toMatch(/"schedule".*upgrade tscluster on/);
+  }
+  expect(await old.ok(['service', 'ls', '-q'])).toBe('');
+});

@@ -23,6 +23,8 @@ export class AgentHost {
   readonly name: string;
   readonly #addr: string;
   readonly executor: MemoryExecutor;
+  /** Set it before the start. Without one the agent samples nothing. */
+  meter: Executor['meter'];
   readonly #world: World;
   readonly #disk: TaskDisk;
   readonly #watchdog: HostWatchdog;
@@ -104,6 +106,7 @@ export class AgentHost {
         ),
         watchdog: this.#watchdog,
         blobs: this.blobs?.open(clock),
+        meter: this.meter,
       },
       network: networks && guardedNetwork(sabotage.network?.(networks, this.name) ?? networks, clock),
       db: this.#disk.open(clock),

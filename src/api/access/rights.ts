@@ -100,6 +100,8 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'POST /tscluster/rebalance': 'full',
   'POST /tscluster/rebalance/dry-run': 'read',
   'POST /tscluster/services/dry-run': 'read',
+  'GET /tscluster/kinds': 'read',
+  'POST /tscluster/services/:id/runs': 'full',
   'GET /tscluster/services/:id/explain': 'read',
   'GET /tscluster/services/:id/history': 'read',
   'POST /tscluster/services/:id/rollback': 'full',

@@ -1,4 +1,7 @@
 /** Converts container usage to the `docker stats` format. Pure. */
+
+import { defined } from '../../lib/defined.ts';
+import { cpuLimitOf } from '../../model/autoscale.ts';
 import type { Usage } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import { containerId } from '../../tasks/container-id.ts';
@@ -15,14 +18,25 @@ export function containerStats(task: Task, usage: Usage | undefined, before: Usa
     preread: before === undefined ? never : time(before.at),
     cpu_stats: cpuStats(usage),
     precpu_stats: cpuStats(before),
+    ...defined({ cpu_limit: cpuLimitOf(task.spec) || undefined }),
     ...(usage === undefined ? { memory_stats: {}, pids_stats: {}, blkio_stats: {} } : otherStats(usage)),
   };
 }
 
 function cpuStats(usage: Usage | undefined) {
   if (usage === undefined) return { cpu_usage: { total_usage: 0 } };
-  const { cpuNs, hostCpuNs, hostCpus } = usage;
-  return { cpu_usage: { total_usage: cpuNs }, system_cpu_usage: hostCpuNs, online_cpus: hostCpus };
+  const { cpuNs, hostCpuNs, hostCpus, throttling } = usage;
+  const throttled = throttling && {
+    periods: throttling.periods,
+    throttled_periods: throttling.throttledPeriods,
+    throttled_time: throttling.throttledNs,
+  };
+  return {
+    cpu_usage: { total_usage: cpuNs },
+    system_cpu_usage: hostCpuNs,
+    online_cpus: hostCpus,
+    ...defined({ throttling_data: throttled }),
+  };
 }
 
 function otherStats(usage: Usage) {

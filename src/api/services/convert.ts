@@ -18,6 +18,7 @@ import { countTasks } from '../../tasks/count.ts';
 import { dataNotes } from '../../tasks/home.ts';
 import { holdOf } from '../../tasks/migration.ts';
 import { head, time } from '../common.ts';
+import { scheduleFields } from './schedule.ts';
 
 /** `ingressPool`: the cluster's. */
 export function convertService(service: Service, ingressPool: string) {
@@ -31,6 +32,7 @@ export function convertService(service: Service, ingressPool: string) {
       UpdateStatus: updateStatus && convertUpdateStatus(updateStatus),
       Stopped: service.stopped,
       JobStatus: jobStatus && convertJobStatus(jobStatus),
+      ...scheduleFields(service),
     }),
     ...nonEmpty({ TsCluster: defined({ EndpointError: service.endpointError, Deployed: service.deployed }) }),
   };

@@ -1,7 +1,10 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { nonEmpty } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
 import { keepingPin, keptPinText } from '../../model/image-pin.ts';
+import { assertWritable } from '../../model/kinds.ts';
+import { kindsOfLabels } from '../../model/label-kinds.ts';
 import { isExclusive } from '../../model/lease.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Service } from '../../model/objects.ts';
@@ -19,6 +22,7 @@ import { flag, param, pathId, versionParam } from '../query.ts';
 import { serviceSpec } from '../schemas.ts';
 import { convertService, convertServiceWithDefaults, modeName, serviceStatus } from './convert.ts';
 import { deployStep } from './deploy-step.ts';
+import { serviceNotes } from './notes.ts';
 
 const filterKeys = new Set(['id', 'name', 'label', 'mode', 'runtime']);
 const serviceJson = memoJson(convertService);
@@ -49,7 +53,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
   app.post('/services/create', async (request, reply) => {
     const control = controlOf(context, request);
     const spec = decodeBody(request.body, serviceSpec);
-    checkLeases(context, spec);
+    checkManagers(context, spec);
     failedLookups.take(spec.TaskTemplate.ContainerSpec.Image);
     const { id, warnings } = await control.call('service.create', {
       spec,
@@ -66,7 +70,7 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
     if (!['', 'none', 'previous'].includes(target)) throw invalid(`unrecognized rollback option ${target}`);
     const rollback = target === 'previous';
     const spec = decodeBody(request.body, serviceSpec);
-    if (!rollback) checkLeases(context, spec);
+    if (!rollback) checkManagers(context, spec);
     const isUnresolved = !rollback && failedLookups.take(spec.TaskTemplate.ContainerSpec.Image);
     const kept = isUnresolved
       ? keepingPin(spec, lookup(freshView(context), 'service', pathId(request)).spec)
@@ -87,6 +91,17 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
     return respond.json(reply, { Warnings: warnings.length > 0 ? warnings : null });
   });
 
+  app.delete('/services/:id', async (request, reply) => {
+    await controlOf(context, request).call('service.remove', { id: pathId(request) });
+    return respond.empty(reply);
+  });
+
+  explainingRoutes(app, context);
+}
+
+function explainingRoutes(app: FastifyInstance, context: ApiContext): void {
+  const { respond } = context;
+
   // This is a separate path, so that an older daemon does not create the service.
   app.post('/tscluster/services/dry-run', async (request, reply) => {
     const control = controlOf(context, request);
@@ -96,15 +111,11 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
     return respond.json(reply, { Warnings: warnings.length > 0 ? warnings : null, Forecast: forecast });
   });
 
-  app.get('/tscluster/services/:id/explain', (request, reply) => {
+  app.get('/tscluster/services/:id/explain', async (request, reply) => {
     const view = freshView(context);
     const service = lookup(view, 'service', pathId(request));
-    return respond.json(reply, explainService(view, service, context.clock.now()));
-  });
-
-  app.delete('/services/:id', async (request, reply) => {
-    await controlOf(context, request).call('service.remove', { id: pathId(request) });
-    return respond.empty(reply);
+    const explanation = explainService(view, service, context.clock.now());
+    return respond.json(reply, { ...explanation, ...nonEmpty({ Notes: await serviceNotes(context, service) }) });
   });
 }
 
@@ -145,7 +156,8 @@ function authSource(request: FastifyRequest): 'spec' | 'previous-spec' {
 }
 
 /** Checked here, because an older leader would accept the label and ignore it. */
-function checkLeases(context: ApiContext, { Labels }: ServiceSpec): void {
+function checkManagers(context: ApiContext, { Labels }: ServiceSpec): void {
+  for (const kind of kindsOfLabels(Labels)) assertWritable(manager(context).view, kind);
   if (!isExclusive(Labels)) return;
   const old = [...manager(context).view.list('node')].filter(
     ({ role, description }) => role === 'manager' && description !== undefined && description.leases !== true,

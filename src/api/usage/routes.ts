@@ -15,14 +15,23 @@ import {
 } from '../../model/messages/usage.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { type ApiContext, freshView } from '../context.ts';
+import { UsageReader } from '../../rpc/usage-reader.ts';
+import { type ApiContext, freshView, manager } from '../context.ts';
 import { flag, param } from '../query.ts';
-import { UsageReader } from './reader.ts';
 
 const requestsMax = 64;
 
+const readers = new WeakMap<ApiContext, UsageReader>();
+
+/** All routes share one reader, and so its bound on streams. */
+export function usageReaderOf(context: ApiContext): UsageReader {
+  const reader = readers.get(context) ?? new UsageReader(context.clock, (id) => manager(context).openStream(id));
+  readers.set(context, reader);
+  return reader;
+}
+
 export function usageRoutes(app: FastifyInstance, context: ApiContext): void {
-  const reader = new UsageReader(context);
+  const reader = usageReaderOf(context);
   let requests = 0;
 
   app.get('/tscluster/usage', async (request, reply) => {

@@ -3,13 +3,14 @@ import type { Client } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
 import { printable } from '../../lib/text.ts';
 import { sortedByName } from '../../live/select.ts';
+import { cpuLimitOf } from '../../model/autoscale.ts';
 import { type UsageRates, usageStepMs } from '../../model/messages/usage.ts';
 import type { Context } from '../context.ts';
 import { refresher } from '../output/refresh.ts';
 import { type Column, type ListOptions, printList } from '../output/table.ts';
 import { nodeName } from '../output/tasks.ts';
 import { humanSize, shortId } from '../output/text.ts';
-import { binarySize, percent } from '../output/usage.ts';
+import { binarySize, optionalPercent, percent } from '../output/usage.ts';
 
 interface Options extends ListOptions {
   readonly kind: 'services' | 'nodes';
@@ -21,6 +22,7 @@ interface Row {
   readonly id: string;
   readonly name: string;
   readonly totalBytes?: number | undefined;
+  readonly cpuLimit?: number | undefined;
   readonly rates?: UsageRates | undefined;
 }
 
@@ -34,7 +36,7 @@ export async function showSums(ctx: Context, names: readonly string[], options: 
     const rows = sortedByName(found).map((row) => ({ ...row, rates: usage[options.kind][row.id] }));
     const warnings = Object.values(usage.unreported).map((why) => `Warning: usage is missing: ${printable(why)}\n`);
     refresh((to) => {
-      printList(to, columnsOf(options), rows, options);
+      printList(to, columnsOf(options, rows), rows, options);
       to.stderr.write(warnings.join(''));
     });
     if (!options.stream) return;
@@ -46,7 +48,11 @@ async function services(client: Client, names: readonly string[]): Promise<Row[]
   const found = await (names.length === 0
     ? client.services.list()
     : Promise.all(names.map((name) => client.services.inspect(name))));
-  return found.map(({ ID, Spec }) => ({ id: ID, name: Spec.Name }));
+  return found.map(({ ID, Spec }) => ({
+    id: ID,
+    name: Spec.Name,
+    cpuLimit: cpuLimitOf(Spec.TaskTemplate) || undefined,
+  }));
 }
 
 async function nodes(client: Client, names: readonly string[]): Promise<Row[]> {
@@ -56,7 +62,8 @@ async function nodes(client: Client, names: readonly string[]): Promise<Row[]> {
   return found.map((one) => ({ id: one.ID, name: nodeName(one), totalBytes: one.Description?.Resources?.MemoryBytes }));
 }
 
-function columnsOf({ kind, trunc }: Options): readonly Column<Row>[] {
+function columnsOf({ kind, trunc }: Options, rows: readonly Row[]): readonly Column<Row>[] {
+  const shown = rows.some(({ cpuLimit }) => cpuLimit !== undefined);
   const measured = (field: string, header: string, text: (rates: UsageRates, row: Row) => string): Column<Row> => ({
     field,
     header,
@@ -71,5 +78,7 @@ function columnsOf({ kind, trunc }: Options): readonly Column<Row>[] {
     measured('MemPerc', 'MEM %', (rates, row) => (row.totalBytes ? percent(rates.memoryBytes / row.totalBytes) : '--')),
     measured('NetIn', 'NET IN', ({ receivedBytesPerS }) => `${humanSize(receivedBytesPerS)}/s`),
     measured('NetOut', 'NET OUT', ({ sentBytesPerS }) => `${humanSize(sentBytesPerS)}/s`),
+    { field: 'CPULimit', header: 'CPU LIMIT / TASK', shown, value: ({ cpuLimit }) => optionalPercent(cpuLimit) },
+    { field: 'Throttled', header: 'THROTTLED', shown, value: ({ rates }) => optionalPercent(rates?.throttled) },
   ];
 }

@@ -7,7 +7,7 @@ import { formatHelp } from '../options.ts';
 import { refresher } from '../output/refresh.ts';
 import { type Column, printList } from '../output/table.ts';
 import { humanSize, naturally, shortId } from '../output/text.ts';
-import { binarySize, percent } from '../output/usage.ts';
+import { binarySize, optionalPercent, percent } from '../output/usage.ts';
 import { showSums } from './stats-sums.ts';
 
 interface Options {
@@ -48,7 +48,8 @@ async function showStats(ctx: Context, names: readonly string[], options: Option
     round = await sample(client, await wanted(), round.found);
     const { found, errors } = round;
     refresh((to) => {
-      printList(to, columnsOf(options.trunc), sorted([...found.values()]), { format: options.format });
+      const rows = sorted([...found.values()]);
+      printList(to, [...columnsOf(options.trunc), ...limitColumns(rows)], rows, { format: options.format });
       for (const error of errors) to.stderr.write(`${error}\n`);
     });
   } while (options.stream && (names.length === 0 || round.found.size > 0));
@@ -98,6 +99,22 @@ function columnsOf(trunc: boolean): readonly Column<ApiStats>[] {
     }),
     column('PIDs', 'PIDS', ({ pids_stats }) => String(pids_stats.current ?? 0)),
   ];
+}
+
+/** They come last and only when needed, so Docker's columns keep their places. */
+function limitColumns(rows: readonly ApiStats[]): readonly Column<ApiStats>[] {
+  const shown = rows.some((one) => one.cpu_limit !== undefined);
+  return [
+    { field: 'CPULimit', header: 'CPU LIMIT', shown, value: (one) => optionalPercent(one.cpu_limit) },
+    { field: 'Throttled', header: 'THROTTLED', shown, value: (one) => optionalPercent(throttledShare(one)) },
+  ];
+}
+
+function throttledShare({ cpu_stats, precpu_stats }: ApiStats): number | undefined {
+  const [now, before] = [cpu_stats.throttling_data, precpu_stats.throttling_data];
+  return (
+    now && before && (now.throttled_periods - before.throttled_periods) / Math.max(1, now.periods - before.periods)
+  );
 }
 
 /** CPU usage in cores. */

@@ -18,7 +18,8 @@ export function serviceText(service: ServiceExplanation, now: number): string {
   const { Name, Mode, Running, Desired, Completed } = service;
   const completed = Mode.endsWith('job') ? `, ${Completed} completed` : '';
   const lines = [`${Name} (${Mode}): ${Running} of ${Desired} running${completed}`];
-  for (const finding of service.Findings) lines.push(`${taskIndent}${asSentence(finding)}`);
+  for (const finding of [...service.Findings, ...(service.Notes ?? [])])
+    lines.push(`${taskIndent}${asSentence(finding)}`);
   const tasks = [...service.Tasks].sort(
     (a, b) => Number(a.WaitsFor === '') - Number(b.WaitsFor === '') || naturally(a.Name, b.Name),
   );

@@ -2,6 +2,7 @@
 
 import type { ApiService } from '../../client/index.ts';
 import { compareStrings } from '../../lib/compare.ts';
+import { scheduleText } from '../../live/schedule.ts';
 import { isJobSpec } from '../../model/job.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { serviceProgress } from '../../tasks/progress.ts';
@@ -21,7 +22,7 @@ export function printServices(ctx: Context, services: readonly ApiService[], opt
     for (const service of sorted) ctx.stdout.write(`${shortId(service.ID)}\n`);
     return;
   }
-  printList(ctx, columns, sorted, { format: options.format });
+  printList(ctx, columnsAt(ctx.clock.now()), sorted, { format: options.format });
   if (options.format === undefined) printDataWarnings(ctx, sorted);
 }
 
@@ -32,11 +33,11 @@ const column = (field: string, header: string, value: (service: ApiService) => u
   value,
 });
 
-const columns: readonly Column<ApiService>[] = [
+const columnsAt = (now: number): readonly Column<ApiService>[] => [
   column('ID', 'ID', (service) => shortId(service.ID)),
   column('Name', 'NAME', (service) => service.Spec.Name),
   column('Mode', 'MODE', modeText),
-  column('Replicas', 'REPLICAS', replicasText),
+  column('Replicas', 'REPLICAS', (service) => replicasText(service, now)),
   column('Image', 'IMAGE', (service) => imageWithoutDigest(service.Spec.TaskTemplate.ContainerSpec.Image)),
   column('Ports', 'PORTS', (service) => portsText(service.Endpoint?.Ports ?? [])),
 ];
@@ -48,12 +49,13 @@ export function modeText(service: ApiService): string {
   return Mode.GlobalJob === undefined ? 'replicated' : 'global job';
 }
 
-function replicasText(service: ApiService): string {
+function replicasText(service: ApiService, now: number): string {
   const {
     RunningTasks: running = 0,
     DesiredTasks: desired = 0,
     CompletedTasks: completed = 0,
   } = service.ServiceStatus ?? {};
+  if (service.Schedule !== undefined) return `${running}/${desired} (${scheduleText(service.Schedule, now)})`;
   const { done, total } = serviceProgress(service.Spec, { running, desired, completed });
   if (isJobSpec(service.Spec)) return `${running}/${desired} (${done}/${total} completed)`;
   const max = service.Spec.TaskTemplate.Placement?.MaxReplicas ?? 0;

@@ -5,6 +5,11 @@ export function percent(share: number): string {
   return `${(share * 100).toFixed(2)}%`;
 }
 
+/** For what only some tasks have: a CPU limit, and throttling. */
+export function optionalPercent(share: number | undefined): string {
+  return share === undefined ? '--' : percent(share);
+}
+
 /** `12.34MiB`. */
 export function binarySize(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];

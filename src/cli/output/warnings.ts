@@ -8,7 +8,8 @@ export function printWarnings(ctx: Context, { Warnings }: { readonly Warnings?: 
 
 /** `services` must come from a list with `status`. */
 export function printDataWarnings(ctx: Context, services: readonly ApiService[]): void {
-  for (const { ServiceStatus } of services) {
+  for (const { Spec, Schedule, ServiceStatus } of services) {
+    if (Schedule?.Problem) printWarnings(ctx, { Warnings: [`job ${Spec.Name}: ${Schedule.Problem.Message}`] });
     const { DataWaits = [], DataCopies = [] } = ServiceStatus?.TsCluster ?? {};
     printWarnings(ctx, { Warnings: [...DataWaits, ...DataCopies] });
   }

@@ -3,6 +3,7 @@
 import { withDefaultTag } from '../../client/image.ts';
 import { defined, nonEmpty } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
+import { ownLabels } from '../../model/service-labels.ts';
 import type {
   ContainerSpec,
   GenericResource,
@@ -85,7 +86,8 @@ export function createSpec(input: CreateInput): ServiceSpec {
 }
 
 function serviceMode(flags: CreateFlags): ServiceMode {
-  const { mode = 'replicated', replicas, maxConcurrent, replicasMaxPerNode } = flags;
+  const isScheduled = ownLabels.schedule.name in flagLabels(flags);
+  const { mode = isScheduled ? 'replicated-job' : 'replicated', replicas, maxConcurrent, replicasMaxPerNode } = flags;
   if (maxConcurrent !== undefined && mode !== 'replicated-job') {
     throw invalid('max-concurrent can only be used with replicated-job mode');
   }

@@ -11,6 +11,7 @@ const groups: readonly (readonly [heading: string, flags: RegExp])[] = [
   ['Placement and resources', /^--(constraint|placement|replicas-max|limit|reserve|generic|failover-delay)/],
   ['Health and restarts', /^--(health|no-healthcheck|restart|stop)/],
   ['Updates and rollbacks', /^--(update|rollback)-/],
+  ['Schedules and autoscaling', /^--(schedule|autoscale)/],
   ['Registry', /^--(no-resolve-image|with-registry-auth)/],
 ];
 const rest = 'Container';

@@ -1,6 +1,7 @@
 /** Decides, from one look at a service after another, what became of a change. No I/O. */
 
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
+import { scheduleText } from '../../live/schedule.ts';
 import { effectiveUpdateConfig } from '../../model/defaults.ts';
 import { sameTaskSpec } from '../../model/equal.ts';
 import { ownLabels } from '../../model/service-labels.ts';
@@ -97,7 +98,7 @@ export class Outcome {
   }
 
   #failure(service: ApiService, progress: Progress, isOther: boolean): string | undefined {
-    if (service.Stopped) return undefined;
+    if (service.Stopped || service.Schedule) return undefined;
     const { State = '', Message = '' } = service.UpdateStatus ?? {};
     if (State.endsWith('paused') && this.target.staysPaused !== true) {
       return `service ${State === 'paused' ? 'update' : 'rollback'} paused: ${Message}`;
@@ -118,6 +119,10 @@ export class Outcome {
       if (tasks.some(({ Status }) => ['starting', 'running'].includes(Status.State))) return [];
       this.verdict = 'done';
       return [`Service ${this.target.ref} is stopped`];
+    }
+    if (service.Schedule) {
+      this.verdict = 'done';
+      return [`job scheduled: ${scheduleText(service.Schedule, date)}`];
     }
     if (progress.converged && progress.job) {
       this.verdict = 'done';

@@ -3,6 +3,7 @@ import type { ApiNode, ApiService, Client, Filters } from '../../client/index.ts
 import type { Context } from '../context.ts';
 import { resolveNode } from '../node/self.ts';
 import { collectFilter, formatHelp } from '../options.ts';
+import { printRuns } from '../output/runs.ts';
 import { nodeName, printTasks, type TaskListOptions } from '../output/tasks.ts';
 import { nameHint } from './name-hint.ts';
 
@@ -30,7 +31,10 @@ async function listTasks(ctx: Context, names: readonly string[], options: Option
     const service = services.map(({ ID }) => ID);
     const [tasks, nodes] = await Promise.all([client.tasks.list({ ...filters, service }), client.nodes.list()]);
     await printTasks(ctx, tasks, { ...options, fullIds: true }, { services, nodes });
-    if (options.quiet !== true && options.format === undefined) printProblems(ctx, services, nodes);
+    if (options.quiet !== true && options.format === undefined) {
+      for (const one of services) printRuns(ctx, one, tasks);
+      printProblems(ctx, services, nodes);
+    }
   }
   for (const name of missing) ctx.stderr.write(`no such service: ${name}${await nameHint(client, name)}\n`);
   if (missing.length > 0) ctx.fail(1);

@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiService, Client } from '../../client/index.ts';
 import { invalid, isKind } from '../../lib/errors.ts';
+import { whatDecides } from '../../model/autoscale.ts';
 import type { ServiceMode } from '../../model/spec.ts';
 import { parseUint } from '../../stack/values.ts';
 import type { Context } from '../context.ts';
@@ -70,6 +71,8 @@ interface Scaled {
 async function scaleOne(client: Client, target: Target): Promise<Scaled> {
   for (let attempt = 1; ; attempt++) {
     const service = await client.services.inspect(target.name);
+    const refusal = whatDecides(service.Spec);
+    if (refusal !== undefined) throw invalid(refusal);
     const spec = { ...service.Spec, Mode: scaledMode(service.Spec.Mode, target.count) };
     try {
       const { Warnings } = await client.services.update(service.ID, spec, { version: service.Version.Index });

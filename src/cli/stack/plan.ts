@@ -74,6 +74,7 @@ export async function planDeploy(
       throw locatedRefusal(stack, loaded, error);
     });
   await checkManager(client);
+  for (const { spec } of plan.services) await client.services.checkLabels(spec);
   await checkExternalNetworks(client, plan);
   const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
   const known = await readReferenced(client);
@@ -125,7 +126,7 @@ async function failedForGood(client: Client, services: readonly ApiService[]): P
   const nodes = suspects.length === 0 ? [] : await client.nodes.list();
   const found = await inBatches(suspects, async (service) => {
     const tasks = await client.tasks.list({ service: [service.ID], '_up-to-date': ['true'] });
-    return progressOf(service, tasks, nodes).isGivenUp ? [service.ID] : [];
+    return !service.Schedule && progressOf(service, tasks, nodes).isGivenUp ? [service.ID] : [];
   });
   return found.flat();
 }

@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiService, Client } from '../../client/index.ts';
 import { printable } from '../../lib/text.ts';
+import { keepingReplicas } from '../../model/autoscale.ts';
 import type { ApiNetwork } from '../../model/messages/api-types.ts';
 import { modeBefore } from '../../model/revisions.ts';
 import { stackLabel } from '../../model/service-labels.ts';
@@ -99,7 +100,11 @@ async function wayBack(
   }
   // The history hides passwords, so both sides come from it.
   const current = { ...existing, Spec: history[0]?.Spec ?? Spec };
-  const operation = changeOf(current, { ...earlier.Spec, Mode: modeBefore(record, Spec.Mode) }, networks);
+  const operation = changeOf(
+    current,
+    keepingReplicas({ ...earlier.Spec, Mode: modeBefore(record, Spec.Mode) }, Spec),
+    networks,
+  );
   return { ...operation, existing, note: `as in revision ${earlier.Revision}` };
 }
 

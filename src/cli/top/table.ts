@@ -4,7 +4,7 @@ import { allocated, groupBy, hasEnded, sortedByName, taskName } from '../../live
 import type { ClusterState } from '../../live/state.ts';
 import type { ClusterUsage, UsageRates } from '../../model/messages/usage.ts';
 import { ago } from '../output/time.ts';
-import { binarySize, percent } from '../output/usage.ts';
+import { binarySize, optionalPercent, percent } from '../output/usage.ts';
 import type { Subject, View } from './view.ts';
 
 export interface Data {
@@ -19,6 +19,7 @@ export interface Row extends Subject {
   /** The status in words. */
   readonly text: string;
   readonly rates: UsageRates | undefined;
+  readonly cpuLimit?: number | undefined;
   /** The cells after those that all tables have. */
   readonly details: readonly string[];
 }
@@ -29,7 +30,7 @@ export interface Table {
 }
 
 export function tableOf({ list, subject, filter, sort }: View, data: Data): Table {
-  const { headers, rows } = subject === undefined ? { services, nodes }[list](data) : tasks(data, subject);
+  const { headers, rows } = withLimits(subject === undefined ? { services, nodes }[list](data) : tasks(data, subject));
   const matches = (row: Row) =>
     [row.name, row.text, ...row.details].join(' ').toLowerCase().includes(filter.toLowerCase());
   const amount = ({ rates }: Row) => (sort === 'name' ? 0 : (rates?.[sort] ?? -1));
@@ -37,6 +38,16 @@ export function tableOf({ list, subject, filter, sort }: View, data: Data): Tabl
   return {
     headers: [marked('NAME', 'name'), 'STATUS', marked('CPU', 'cpus'), marked('MEMORY', 'memoryBytes'), ...headers],
     rows: rows.filter(matches).sort((a, b) => amount(b) - amount(a)),
+  };
+}
+
+/** Two more columns, if a row has a CPU limit. */
+function withLimits({ headers, rows }: Table): Table {
+  if (rows.every(({ cpuLimit }) => cpuLimit === undefined)) return { headers, rows };
+  const cells = ({ cpuLimit, rates }: Row) => [cpuLimit, rates?.throttled].map(optionalPercent);
+  return {
+    headers: headers.toSpliced(1, 0, 'CPU LIMIT', 'THROTTLED'),
+    rows: rows.map((row) => ({ ...row, details: row.details.toSpliced(1, 0, ...cells(row)) })),
   };
 }
 
@@ -49,7 +60,15 @@ function services({ state, usage }: Data): Table {
   const rows = sortedByName(state.services.values()).map((service): Row => {
     const { id, name } = service;
     const details = [replicasText(service), service.image, service.ports.join(', ')];
-    return { kind: 'service', id, name, ...serviceStatus(service), rates: usage?.services[id], details };
+    return {
+      kind: 'service',
+      id,
+      name,
+      ...serviceStatus(service),
+      rates: usage?.services[id],
+      cpuLimit: service.cpuLimit,
+      details,
+    };
   });
   return { headers: ['TASKS', 'IMAGE', 'PORTS'], rows };
 }
@@ -84,7 +103,7 @@ function tasks({ state, usage, now }: Data, subject: Subject): Table {
     const node = state.nodes.get(task.nodeId);
     const details = [node?.name ?? '', ago(new Date(task.since).toJSON(), now), task.error];
     const rates = hasEnded(task) ? undefined : usage?.tasks[id];
-    return { kind: 'task', id, name, ...taskStatus(task, node), rates, details };
+    return { kind: 'task', id, name, ...taskStatus(task, node), rates, cpuLimit: task.cpuLimit, details };
   });
   return { headers: ['NODE', 'SINCE', 'ERROR'], rows };
 }

@@ -32,6 +32,8 @@ export interface ControlApiOptions {
    * tests with one manager.
    */
   readonly members?: () => readonly RaftMemberInfo[];
+  /** The reason for the last decision of autoscaling. */
+  readonly scalingOf?: (serviceId: string) => string;
   /** False when the node has no session. Absent in tests without agents. */
   readonly sendTo?: (nodeId: string, message: ManagerMessage) => boolean;
   /**

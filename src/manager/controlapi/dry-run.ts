@@ -3,13 +3,13 @@
  * nothing.
  */
 import { defined } from '../../lib/defined.ts';
+import { keepingReplicas } from '../../model/autoscale.ts';
 import { lookup } from '../../model/lookup.ts';
-import { serviceRules } from '../../model/rules/service.ts';
 import { forecast } from '../../scheduler/index.ts';
 import type { Handler } from './context.ts';
 import { nameTaken } from './names.ts';
 import { resolveReferences } from './references.ts';
-import { checkImmutable, normal, tieNotice, updateWarnings } from './service.ts';
+import { checkImmutable, checkSpec, normal, tieNotice, updateWarnings } from './service.ts';
 
 const unnamed = 'unnamed';
 
@@ -19,8 +19,8 @@ export const dryRunService: Handler<'service.dryRun'> = ({ store }, request) =>
     const service = request.id === undefined ? undefined : lookup(tx, 'service', request.id);
     if (service !== undefined) checkImmutable(service, given);
     else if (tx.serviceByName(given.Name) !== undefined) throw nameTaken('service', given.Name);
-    serviceRules.check(given);
-    const spec = resolveReferences(tx, given, service?.id);
+    checkSpec(given);
+    const spec = resolveReferences(tx, keepingReplicas(given, service?.spec), service?.id);
     const desired = { spec, now: tx.now, ...defined({ service }) };
     const warnings = [...updateWarnings(tx, spec), ...tieNotice(tx, spec, service?.spec)];
     return { warnings, forecast: forecast(tx, desired) };

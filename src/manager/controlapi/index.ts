@@ -21,6 +21,7 @@ import { dryRunNode, openStream, readmitNode, removeNode, updateNode } from './n
 import { checkPlan } from './plan.ts';
 import { recordImage, removeImage, reportCopies } from './pushed-images.ts';
 import { rebalance } from './rebalance.ts';
+import { startRun } from './schedule.ts';
 import {
   createConfig,
   createSecret,
@@ -42,6 +43,8 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'service.rollback': rollbackService,
   'service.dryRun': dryRunService,
   'service.act': actOnServices,
+  'service.startRun': startRun,
+  'service.scaling': async ({ scalingOf }, { id }) => ({ reason: scalingOf?.(id) ?? '' }),
   'service.remove': removeService,
   'task.move': moveTask,
   'task.rebalance': rebalance,

@@ -2,6 +2,7 @@ import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid, toClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { socketWarnings } from '../../model/api-socket.ts';
+import { keepingReplicas, whatDecides } from '../../model/autoscale.ts';
 import { jobStatusAfter } from '../../model/job.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { RegistryAuthUpdate } from '../../model/messages/control.ts';
@@ -9,6 +10,7 @@ import type { Service } from '../../model/objects.ts';
 import { parseRegistryAuth, registryAuthFor } from '../../model/registry-auth.ts';
 import { modeBefore, revisionsOf, withPresentNetworks } from '../../model/revisions.ts';
 import { serviceRules } from '../../model/rules/service.ts';
+import { checkSchedule } from '../../model/schedule.ts';
 import type { ServiceMode, ServiceSpec } from '../../model/spec.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { isScaled, manualRollbackMessage, respecced, rolledBack } from '../../model/update.ts';
@@ -32,9 +34,9 @@ export const createService: Handler<'service.create'> = async ({ store, random }
   return store.transact((tx) => {
     const name = request.spec.Name || inventName(random, (candidate) => tx.serviceByName(candidate) !== undefined);
     const given = normal({ ...request.spec, Name: name });
-    serviceRules.check(given);
+    checkSpec(given);
     if (tx.serviceByName(name) !== undefined) throw nameTaken('service', name);
-    const spec = resolveReferences(tx, given);
+    const spec = resolveReferences(tx, keepingReplicas(given));
     const more = { ...defined({ registryAuth: auth }), ...jobStatusAfter(undefined, spec, tx.now) };
     tx.create('service', recorded({ id, spec, specVersion: 1, ...more }, undefined, request, tx.now));
     return { id, warnings: [...updateWarnings(tx, spec), ...tieNotice(tx, spec)] };
@@ -49,14 +51,31 @@ export const updateService: Handler<'service.update'> = async ({ store }, reques
     const service = lookup(tx, 'service', request.id);
     checkVersion(service, request.version);
     checkImmutable(service, given);
-    serviceRules.check(given);
-    const spec = resolveReferences(tx, given, service.id);
+    checkSpec(given);
+    const spec = resolveReferences(tx, keepingReplicas(given, service.spec), service.id);
     const draft = respecced(service, spec, tx.now, auth ?? keptAuth(service, spec, request.registryAuthFrom));
     if (draft.revision !== service.revision) keepRevision(tx, service);
     tx.update('service', recorded(draft, service, request, tx.now));
-    return { warnings: [...updateWarnings(tx, spec), ...tieNotice(tx, spec, service.spec)] };
+    return {
+      warnings: [
+        ...updateWarnings(tx, spec),
+        ...tieNotice(tx, spec, service.spec),
+        ...scaleNotice(given, service.spec),
+      ],
+    };
   });
 };
+
+export function checkSpec(spec: ServiceSpec): void {
+  serviceRules.check(spec);
+  checkSchedule(spec);
+}
+
+/** No error: Docker's client sends the same request for a deploy and for `service scale`. */
+function scaleNotice(given: ServiceSpec, present: ServiceSpec): string[] {
+  const [asked, text] = [given.Mode.Replicated?.Replicas, whatDecides(given)];
+  return asked === undefined || asked === present.Mode.Replicated?.Replicas || text === undefined ? [] : [text];
+}
 
 /** Undefined when the header has no credentials. Errors: `invalid`. */
 function givenAuth(header = ''): string | undefined {

@@ -5,6 +5,7 @@ import { replicasOf } from '../../model/defaults.ts';
 import type { ClusterEvent } from '../../model/messages/event.ts';
 import type { Network, Node, Service, Task } from '../../model/objects.ts';
 import { moveText } from '../../model/rebalancing.ts';
+import { lapseText, runText, type ScheduleStatus } from '../../model/runs.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { isTerminal, stateName } from '../../model/task-state.ts';
 import type { ChangeEvent, ClusterView, TableEvent } from '../../model/view.ts';
@@ -117,7 +118,18 @@ function serviceAttributes({ before, after }: TableEvent<'service'>): Attributes
   const [old, now] = [before.updateStatus, after.updateStatus];
   change(attributes, 'updatestate', old?.state ?? '', now?.state ?? '');
   if (now !== undefined && (now.state !== old?.state || now.message !== old.message)) reason(attributes, now.message);
-  return attributes;
+  if (after.lastStep?.at !== before.lastStep?.at) reason(attributes, after.lastStep?.reason ?? '');
+  return { ...attributes, ...runAttributes(before.jobStatus?.schedule, after.jobStatus?.schedule) };
+}
+
+/** One write can start a run and also replace or miss others. `run` names the last news. */
+function runAttributes(before: ScheduleStatus | undefined, after: ScheduleStatus | undefined): Attributes {
+  if (before === undefined || after === undefined) return {};
+  const known = before.runs.map(runText);
+  const runs = after.runs.filter((run) => !known.includes(runText(run)));
+  const lapse = after.lapse?.dueAt === before.lapse?.dueAt ? undefined : after.lapse;
+  const message = [...runs.map(runText), ...(lapse === undefined ? [] : [lapseText(lapse)])].join('; ');
+  return message === '' ? {} : { run: lapse?.outcome ?? runs.at(-1)?.end?.outcome ?? 'started', message };
 }
 
 function nodeAttributes({ before, after }: TableEvent<'node'>): Attributes | undefined {

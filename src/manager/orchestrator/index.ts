@@ -14,9 +14,11 @@ import { OutputsLoop } from './outputs.ts';
 import { ReaperLoop } from './reaper.ts';
 import { RebalanceLoop } from './rebalance.ts';
 import { ReconcileLoop } from './reconcile/loop.ts';
+import { ScheduleLoop } from './schedule/loop.ts';
 import { SweeperLoop } from './sweeper.ts';
 import { UpdateLoop } from './update/loop.ts';
 
+export { AutoscaleLoop } from './autoscale/loop.ts';
 export type { OrchestratorOptions } from './options.ts';
 
 export function createOrchestrators(options: OrchestratorOptions): LeaderLoop[] {
@@ -26,6 +28,7 @@ export function createOrchestrators(options: OrchestratorOptions): LeaderLoop[] 
     new NodesLoop(options),
     new ReaperLoop(options),
     new OutputsLoop(options),
+    new ScheduleLoop(options),
     new SweeperLoop(options),
     followersLoop(options),
     new RebalanceLoop(options),

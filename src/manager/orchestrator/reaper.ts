@@ -32,7 +32,10 @@ const historyDefault = 5;
 export function decideReap(tasks: readonly Task[], service: Service | undefined, limit: number): readonly Task[] {
   const unwanted = tasks.filter((task) => !isOnNode(task) && (service === undefined || !isKept(task)));
   if (service === undefined) return unwanted;
-  const history = tasks.filter(isKept);
+  // The reconciler removes the earlier runs of a scheduled job.
+  const isEarlierRun = ({ jobIteration }: Task) =>
+    service.jobStatus?.schedule !== undefined && jobIteration !== service.jobStatus.iteration;
+  const history = tasks.filter((task) => isKept(task) && !isEarlierRun(task));
   const { maxAttempts } = effectiveRestartPolicy(service.spec.TaskTemplate.RestartPolicy);
   const max = maxAttempts > 0 ? maxAttempts + 1 : limit;
   if (max < 0) return unwanted;

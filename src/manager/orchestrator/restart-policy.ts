@@ -5,8 +5,10 @@
  *
  * Each replacement carries the restart history, which therefore survives a leader change. Pure.
  */
-import { effectiveRestartPolicy } from '../../model/defaults.ts';
+import { type EffectiveRestartPolicy, effectiveRestartPolicy } from '../../model/defaults.ts';
+import { hasSchedule } from '../../model/job.ts';
 import type { Task } from '../../model/objects.ts';
+import { retriesDefault } from '../../model/runs.ts';
 import { TaskState } from '../../model/task-state.ts';
 
 /** After this many quick failures in a row, each restart doubles the delay. */
@@ -20,9 +22,15 @@ const backOffLeastMs = 1_000;
 const healthyRunMs = 10_000;
 const failuresMax = 30;
 
+/** A run that was retried for ever would keep all later ones from starting. */
+function policyOf({ spec, serviceLabels }: Task): EffectiveRestartPolicy {
+  const policy = effectiveRestartPolicy(spec.RestartPolicy);
+  return policy.maxAttempts === 0 && hasSchedule(serviceLabels) ? { ...policy, maxAttempts: retriesDefault } : policy;
+}
+
 /** Whether a task that ended by itself gets a successor. The answer for a task never changes. */
 export function shouldRestart(task: Task): boolean {
-  const policy = effectiveRestartPolicy(task.spec.RestartPolicy);
+  const policy = policyOf(task);
   if (policy.condition === 'none') return false;
   const onlyFailures = policy.condition === 'on-failure' || task.jobIteration !== undefined;
   if (onlyFailures && task.status.state === TaskState.complete) return false;
@@ -79,7 +87,7 @@ export function failuresAfter(task: Task, specVersion: number): number {
 
 /** The restart history of a successor made now. A new spec version starts afresh. */
 export function restartsAfter(task: Task, specVersion: number, now: number): readonly number[] {
-  const { maxAttempts } = effectiveRestartPolicy(task.spec.RestartPolicy);
+  const { maxAttempts } = policyOf(task);
   const past = task.specVersion === specVersion ? task.restarts : [];
   return [...past, now].slice(-Math.max(maxAttempts, 1));
 }

@@ -16,6 +16,7 @@ import type {
   TaskSpec,
 } from '../spec.ts';
 import type { ApiTaskOutput } from './explain.ts';
+import type { ApiSchedule } from './schedule.ts';
 
 export interface ApiObject {
   readonly ID: string;
@@ -46,6 +47,8 @@ export interface ApiService extends ApiObject {
     /** Sentences about tasks that wait for their data, and about second copies of a volume. */
     readonly TsCluster?: { readonly DataWaits: readonly string[]; readonly DataCopies: readonly string[] };
   };
+  /** A tscluster extension, for scheduled jobs. */
+  readonly Schedule?: ApiSchedule;
   readonly JobStatus?: { readonly JobIteration?: { readonly Index?: number }; readonly LastExecution?: string };
   /** A tscluster extension. */
   readonly TsCluster?: { readonly EndpointError?: string; readonly Deployed?: Deployed };
@@ -128,6 +131,8 @@ export interface ApiStats {
   readonly name: string;
   readonly cpu_stats: ApiCpuStats;
   readonly precpu_stats: ApiCpuStats;
+  /** A tscluster extension, in cores. */
+  readonly cpu_limit?: number;
   readonly memory_stats: {
     readonly usage?: number;
     readonly limit?: number;
@@ -144,6 +149,7 @@ export interface ApiCpuStats {
   readonly cpu_usage: { readonly total_usage: number };
   readonly system_cpu_usage?: number;
   readonly online_cpus?: number;
+  readonly throttling_data?: { readonly periods: number; readonly throttled_periods: number };
 }
 
 /** The trusted roots, and the issuer of new certificates. */

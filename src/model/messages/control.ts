@@ -70,6 +70,10 @@ export interface ControlMethods {
   };
   /** Acts on a service, or on those of a stack at once. Answers with the names to wait for. */
   'service.act': { request: { verb: Verb; of: 'service' | 'stack'; id: string }; response: { services: string[] } };
+  /** Starts a run of a scheduled job now. */
+  'service.startRun': { request: { id: string }; response: { iteration: number } };
+  /** The last decision of autoscaling, which only the leader's memory has. Empty: there is none. */
+  'service.scaling': { request: { id: string }; response: { reason: string } };
   'service.remove': { request: { id: string }; response: Record<string, never> };
   /** Sends a slot to another copy of its volume, or to an empty one. `task`: `db.1`, or an id. */
   'task.move': { request: { task: string; node?: string; withoutData: boolean }; response: { hostname: string } };

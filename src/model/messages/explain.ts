@@ -51,6 +51,8 @@ export interface ServiceExplanation {
   readonly Completed: number;
   /** Findings about the service as a whole. Empty: it is in its desired state. */
   readonly Findings: readonly string[];
+  /** About its schedule, autoscaling and CPU limit. Absent: it has none of them. */
+  readonly Notes?: readonly string[];
   /** Tasks that do not run come first. */
   readonly Tasks: readonly TaskExplanation[];
   /** Running tasks that the list leaves out. */

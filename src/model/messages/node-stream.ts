@@ -12,7 +12,7 @@ import type { LogRead } from '../log-read.ts';
 import type { RouteAnswers } from '../proxy.ts';
 import type { NodeFacts, ProbeResult } from './doctor.ts';
 import type { NodeReply, NodeRequest } from './node-request.ts';
-import type { NodeUsage, UsageQuery } from './usage.ts';
+import type { NodeUsage, Throttling, UsageQuery } from './usage.ts';
 
 export interface TerminalSize {
   readonly width: number;
@@ -103,6 +103,7 @@ export interface Usage {
   /** The time of all the host's processors together, busy or idle. */
   readonly hostCpuNs: number;
   readonly hostCpus: number;
+  readonly throttling?: Throttling;
   readonly memoryBytes: number;
   /** Inactive page cache, which the kernel reclaims first. */
   readonly inactiveFileBytes: number;

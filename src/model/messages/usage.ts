@@ -18,6 +18,11 @@ export interface UsageRates {
   readonly memoryBytes: number;
   readonly receivedBytesPerS: number;
   readonly sentBytesPerS: number;
+  /**
+   * The share of the kernel's periods in which the CPU limit stopped the task. A sum has the
+   * highest one. Absent: there is no limit, or the node is older.
+   */
+  readonly throttled?: number;
 }
 
 /** Selects tasks of a node. Without an id it selects all, and the history is that of the host. */
@@ -61,6 +66,7 @@ export function addUsage(a: UsageRates, b: UsageRates): UsageRates {
     memoryBytes: a.memoryBytes + b.memoryBytes,
     receivedBytesPerS: a.receivedBytesPerS + b.receivedBytesPerS,
     sentBytesPerS: a.sentBytesPerS + b.sentBytesPerS,
+    ...((a.throttled ?? b.throttled) === undefined ? {} : { throttled: Math.max(a.throttled ?? 0, b.throttled ?? 0) }),
   };
 }
 
@@ -70,4 +76,11 @@ export function addHistories(histories: readonly NodeUsage['history'][]): NodeUs
     const known = histories.flatMap((history) => history[age] ?? []);
     return known.length === 0 ? null : known.reduce(addUsage, noUsage);
   });
+}
+
+/** Of a container with a CPU limit. The kernel counts only periods in which it had work. */
+export interface Throttling {
+  readonly periods: number;
+  readonly throttledPeriods: number;
+  readonly throttledNs: number;
 }

@@ -6,6 +6,7 @@
  */
 
 import { invalid, unsupported } from '../../lib/errors.ts';
+import { checkAutoscale } from '../autoscale.ts';
 import {
   defaultRestartPolicy,
   defaultUpdateConfig,
@@ -290,6 +291,7 @@ export const serviceRules = object<ServiceSpec>(
   {
     zero: { Name: '', Labels: {}, Mode: {}, TaskTemplate: { ContainerSpec: { Image: '' } } },
     check(spec) {
+      checkAutoscale(spec);
       if (isJobSpec(spec) && spec.UpdateConfig !== undefined) throw invalid('Jobs may not have an update config');
       if (isExclusive(spec.Labels) && [spec.UpdateConfig?.Order, spec.RollbackConfig?.Order].includes('start-first'))
         throw invalid('an exclusive service never runs two tasks in a slot: update and roll it back with stop-first');

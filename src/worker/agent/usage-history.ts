@@ -11,6 +11,7 @@ import {
   addUsage,
   type NodeUsage,
   noUsage,
+  type Throttling,
   type UsageQuery,
   type UsageRates,
   usageStepMs,
@@ -120,10 +121,10 @@ export class UsageHistory {
   }
 }
 
-/** The step, and the four rates. */
-const rowLength = 5;
+/** The step, and the five rates. */
+const rowLength = 6;
 
-/** A ring of samples in 3.6 kB, which the garbage collector does not walk. */
+/** A ring of samples in 4.3 kB, which the garbage collector does not walk. */
 class Series {
   /** Of the last reading. */
   step = 0;
@@ -137,9 +138,12 @@ class Series {
     this.#last = { timeMs, counters };
     if (last === undefined) return;
     // A counter falls when an interface disappears.
-    const rate = (key: keyof Counters) =>
+    const rate = (key: Exclude<keyof Counters, 'throttling'>) =>
       Math.round((Math.max(0, counters[key] - last.counters[key]) * 1_000) / (timeMs - last.timeMs));
     const row = [step, rate('cpuNs') / 1e9, counters.workingSetBytes, rate('receivedBytes'), rate('sentBytes')];
+    const more = (key: keyof Throttling) =>
+      Math.max(0, (counters.throttling?.[key] ?? 0) - (last.counters.throttling?.[key] ?? 0));
+    row.push(counters.throttling === undefined ? Number.NaN : more('throttledPeriods') / Math.max(1, more('periods')));
     this.#rows.set(row, (step % usageStepsMax) * rowLength);
   }
 
@@ -147,6 +151,7 @@ class Series {
   at(step: number): UsageRates | null {
     const cell = (column: number) => this.#rows[(step % usageStepsMax) * rowLength + column] ?? 0;
     if (step < 1 || cell(0) !== step) return null;
-    return { cpus: cell(1), memoryBytes: cell(2), receivedBytesPerS: cell(3), sentBytesPerS: cell(4) };
+    const rates = { cpus: cell(1), memoryBytes: cell(2), receivedBytesPerS: cell(3), sentBytesPerS: cell(4) };
+    return Number.isNaN(cell(5)) ? rates : { ...rates, throttled: cell(5) };
   }
 }

@@ -5,6 +5,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import { availableParallelism, freemem, totalmem } from 'node:os';
 import { type ProcessInfo, processesMax, type Usage } from '../../model/messages/node-stream.ts';
+import type { Throttling } from '../../model/messages/usage.ts';
 import type { Meter } from '../executor/port.ts';
 import { processesIn, processIn, readCgroup } from './cgroups.ts';
 
@@ -80,10 +81,9 @@ export function cgroupMeter(pathOf: (taskId: string) => string): Meter {
       return { ...totals, workingSetBytes: Math.max(0, memoryBytes - inactiveFileBytes) };
     },
     limitsHit(taskId) {
-      const cpu = readCgroup(pathOf(taskId), 'cpu', 'cpu.stat');
       const memory = readCgroup(pathOf(taskId), 'memory', 'memory.oom_control', 'memory.events');
       return {
-        throttledNs: last(cpu, /^throttled_time (\d+)$/gm) + last(cpu, /^throttled_usec (\d+)$/gm) * 1_000,
+        throttledNs: throttlingOf(readCgroup(pathOf(taskId), 'cpu', 'cpu.stat')).throttledNs,
         oomKills: last(memory, /^oom_kill (\d+)$/gm),
       };
     },
@@ -95,11 +95,21 @@ function countersOf(cgroupsPath: string) {
   if (pid === undefined) return undefined;
   const cpu = readCgroup(cgroupsPath, 'cpuacct', 'cpuacct.usage', 'cpu.stat');
   const cpuUs = last(cpu, /^usage_usec (\d+)$/gm);
+  const throttling = throttlingOf(cpuUs > 0 ? cpu : readCgroup(cgroupsPath, 'cpu', 'cpu.stat'));
   return {
     cpuNs: cpuUs > 0 ? cpuUs * 1_000 : Number(cpu) || 0,
     memoryBytes: Number(readCgroup(cgroupsPath, 'memory', 'memory.usage_in_bytes', 'memory.current')),
     inactiveFileBytes: last(readCgroup(cgroupsPath, 'memory', 'memory.stat'), /^(?:total_)?inactive_file (\d+)$/gm),
+    ...(throttling.periods > 0 ? { throttling } : {}),
     ...networkBytes(read(`/proc/${pid}/net/dev`)),
+  };
+}
+
+function throttlingOf(stat: string): Throttling {
+  return {
+    periods: last(stat, /^nr_periods (\d+)$/gm),
+    throttledPeriods: last(stat, /^nr_throttled (\d+)$/gm),
+    throttledNs: last(stat, /^throttled_time (\d+)$/gm) + last(stat, /^throttled_usec (\d+)$/gm) * 1_000,
   };
 }
 

@@ -23,6 +23,7 @@ import type {
   TerminalSize,
   Usage,
 } from '../../model/messages/node-stream.ts';
+import type { Throttling } from '../../model/messages/usage.ts';
 import type { ContainerStatus, NetworkProblem, NodeDescription } from '../../model/objects.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { VolumeFacts } from '../../model/volume.ts';
@@ -234,6 +235,7 @@ export interface Executor {
 /** Totals since the start, except for the memory. */
 export interface Counters {
   readonly cpuNs: number;
+  readonly throttling?: Throttling;
   /** Memory in use, excluding inactive page cache. */
   readonly workingSetBytes: number;
   readonly receivedBytes: number;

@@ -6,6 +6,7 @@
 
 import { jobSizeOf } from '../../../model/defaults.ts';
 import { sameSpec } from '../../../model/equal.ts';
+import { isBetweenRuns } from '../../../model/job.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
 import { isStopped } from '../../../model/stopped.ts';
 import type { ChangeEvent } from '../../../model/view.ts';
@@ -252,6 +253,7 @@ function isSame(one: Service, other: Service): boolean {
   return (
     one.specVersion === other.specVersion &&
     isStopped(one) === isStopped(other) &&
+    isBetweenRuns(one) === isBetweenRuns(other) &&
     one.jobStatus?.iteration === other.jobStatus?.iteration &&
     sameSpec(one.spec, other.spec)
   );

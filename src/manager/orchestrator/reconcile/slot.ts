@@ -7,6 +7,7 @@
 
 import { defined } from '../../../lib/defined.ts';
 import { stopGraceMs } from '../../../model/defaults.ts';
+import { isBetweenRuns } from '../../../model/job.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { ownLabels } from '../../../model/service-labels.ts';
 import { isStopped } from '../../../model/stopped.ts';
@@ -42,18 +43,24 @@ export function decideSlot(tasks: readonly Task[], context: SlotContext, intent:
     (task) => task.nodeId !== '' && !isTerminal(task.status.state) && nodeOf(task.nodeId) === undefined,
   );
   const kept = tasks.filter(isKept);
-  // Tasks from an earlier execution of a job are removed.
   const outdated = kept.filter((task) => task.jobIteration !== service.jobStatus?.iteration);
   const current = kept.filter((task) => !outdated.includes(task));
   const { actions, ...waits } = decide(current, tasks, context, intent);
   return {
     actions: [
       ...orphans.map((task): Action => ({ kind: 'orphan', taskId: task.id })),
-      ...outdated.map((task) => desire(task, TaskState.remove)),
+      ...outdated.flatMap((task) => retire(task, context)),
       ...actions,
     ],
     ...waits,
   };
+}
+
+/** A task of an earlier execution is removed, unless it is the record of a scheduled job's run. */
+function retire(task: Task, context: SlotContext): readonly Action[] {
+  const isRecord = context.service.jobStatus?.schedule?.runs.some(({ iteration }) => iteration === task.jobIteration);
+  if (isRecord !== true) return [desire(task, TaskState.remove)];
+  return isWanted(task) ? [stop(task, context)] : [];
 }
 
 /** The first case that applies decides. `kept`: the tasks that belong to the slot. */
@@ -62,7 +69,7 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
 
   const wanted = kept.filter(isWanted);
   const isDone = isJob(context.service) && kept.some((task) => task.status.state === TaskState.complete);
-  if (intent === 'stop' || isDone || isStopped(context.service)) {
+  if (intent === 'stop' || isDone || isBetweenRuns(context.service) || isStopped(context.service)) {
     // Leave completed tasks alone: they record the job's progress.
     const running = wanted.filter((task) => task.status.state !== TaskState.complete);
     return { actions: running.map((task) => stop(task, context)) };

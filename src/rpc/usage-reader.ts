@@ -2,15 +2,13 @@
  * Asks nodes for their usage. A stream stays open for a while after an answer: clients ask every
  * ten seconds, and each new stream costs a TLS handshake.
  */
-import { type Cancel, deadline } from '../../lib/clock.ts';
-import { ClusterError } from '../../lib/errors.ts';
-import { Semaphore } from '../../lib/semaphore.ts';
-import type { NodeStream } from '../../model/messages/node-stream.ts';
-import type { NodeUsage, UsageQuery } from '../../model/messages/usage.ts';
-import type { Node } from '../../model/objects.ts';
-import { hostnameOf } from '../../tasks/name.ts';
-import { answer } from '../containers/node.ts';
-import { type ApiContext, manager } from '../context.ts';
+import { type Cancel, type Clock, deadline } from '../lib/clock.ts';
+import { ClusterError } from '../lib/errors.ts';
+import { Semaphore } from '../lib/semaphore.ts';
+import type { NodeStream } from '../model/messages/node-stream.ts';
+import type { NodeUsage, UsageQuery } from '../model/messages/usage.ts';
+import type { Node } from '../model/objects.ts';
+import { hostnameOf } from '../tasks/name.ts';
 
 /** With `idleMax`, this leaves 128 of the manager's streams to `exec` and others. */
 const askedMax = 64;
@@ -19,13 +17,15 @@ const idleMs = 30_000;
 const answerLimitMs = 3_000;
 
 export class UsageReader {
-  readonly #context: ApiContext;
+  readonly #clock: Clock;
+  readonly #open: (nodeId: string) => Promise<NodeStream>;
   readonly #asked = new Semaphore(askedMax);
   /** By node. */
   readonly #idle = new Map<string, { readonly stream: NodeStream; readonly forget: Cancel }>();
 
-  constructor(context: ApiContext) {
-    this.#context = context;
+  constructor(clock: Clock, open: (nodeId: string) => Promise<NodeStream>) {
+    this.#clock = clock;
+    this.#open = open;
   }
 
   /** Errors: `unavailable` for a node that is down, `deadline` for a silent one, the node's own. */
@@ -37,13 +37,14 @@ export class UsageReader {
   async #ask(node: Node, query: UsageQuery): Promise<NodeUsage> {
     const idle = this.#idle.get(node.id);
     idle?.forget();
-    const stream = idle?.stream ?? (await manager(this.#context).openStream(node.id));
+    const stream = idle?.stream ?? (await this.#open(node.id));
     const silent = () => new ClusterError('deadline', `node ${hostnameOf(node)} does not answer`);
     try {
       stream.send({ kind: 'queryRates', query });
-      const { usage } = await deadline(this.#context.clock, answerLimitMs, answer(stream, 'rates'), silent);
+      const { value: answer } = await deadline(this.#clock, answerLimitMs, stream.messages().next(), silent);
+      if (answer?.kind !== 'rates') throw new ClusterError('internal', 'the node did not answer with rates');
       this.#keep(node.id, stream);
-      return usage;
+      return answer.usage;
     } catch (error) {
       stream.close();
       throw error;
@@ -52,7 +53,7 @@ export class UsageReader {
 
   #keep(nodeId: string, stream: NodeStream): void {
     if (stream.ended.aborted || this.#idle.has(nodeId) || this.#idle.size >= idleMax) return stream.close();
-    const cancel = this.#context.clock.timer(idleMs, () => stream.close());
+    const cancel = this.#clock.timer(idleMs, () => stream.close());
     const forget = () => {
       cancel();
       stream.ended.removeEventListener('abort', forget);

@@ -1,0 +1,60 @@
+/** Extension: the runs of a scheduled job in a service's document, and their routes. */
+import type { FastifyInstance } from 'fastify';
+import { defined } from '../../lib/defined.ts';
+import { readableKinds } from '../../model/kinds.ts';
+import type { ApiService } from '../../model/messages/api-types.ts';
+import type { ApiRun, ApiSchedule } from '../../model/messages/schedule.ts';
+import type { Service } from '../../model/objects.ts';
+import { lapseText, openRun, type Run, runText, type ScheduleStatus } from '../../model/runs.ts';
+import { nextRunOf } from '../../model/schedule.ts';
+import { controlOf } from '../access/rights.ts';
+import { time } from '../common.ts';
+import type { ApiContext } from '../context.ts';
+import { pathId } from '../query.ts';
+
+export function scheduleRoutes(app: FastifyInstance, context: ApiContext): void {
+  app.post('/tscluster/services/:id/runs', async (request, reply) => {
+    const { iteration } = await controlOf(context, request).call('service.startRun', { id: pathId(request) });
+    return context.respond.json(reply, { Iteration: iteration }, 201);
+  });
+
+  // A client asks before it sends a label that an older daemon would accept and ignore.
+  app.get('/tscluster/kinds', (_, reply) => context.respond.json(reply, readableKinds()));
+}
+
+export function scheduleFields(service: Service): Pick<ApiService, 'Schedule' | 'UpdateStatus'> {
+  const status = service.jobStatus?.schedule;
+  if (status === undefined) return {};
+  const since = time(service.revisedAt ?? service.meta.createdAt);
+  return {
+    Schedule: {
+      ...defined({ Next: optionalTime(nextRunOf(service)), Problem: problemOf(status) }),
+      Runs: status.runs.map(convertRun).reverse(),
+      Counts: status.counts,
+    },
+    // Docker's client waits for a job to complete, unless its update has.
+    UpdateStatus: { State: 'completed', StartedAt: since, CompletedAt: since, Message: 'the job runs on its schedule' },
+  };
+}
+
+function problemOf(status: ScheduleStatus): ApiSchedule['Problem'] {
+  const { lapse, runs } = status;
+  const ended = runs.findLast(({ end }) => end?.outcome === 'failed' || end?.outcome === 'succeeded');
+  if (ended?.end?.outcome === 'failed') return { Outcome: 'failed', Message: runText(ended) };
+  if (lapse === undefined || (lapse.outcome === 'skipped' && openRun(status) === undefined)) return undefined;
+  return { Outcome: lapse.outcome, Message: lapseText(lapse) };
+}
+
+function convertRun({ iteration, dueAt, startedAt, end }: Run): ApiRun {
+  return {
+    Iteration: iteration,
+    StartedAt: time(startedAt),
+    Outcome: end?.outcome ?? 'running',
+    ...defined({ DueAt: optionalTime(dueAt), EndedAt: optionalTime(end?.at) }),
+    ...defined({ ExitCode: end?.exitCode, Reason: end?.reason }),
+  };
+}
+
+function optionalTime(at: number | undefined): string | undefined {
+  return at === undefined ? undefined : time(at);
+}

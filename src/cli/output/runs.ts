@@ -1,0 +1,43 @@
+/** The last runs of scheduled jobs, below the tasks in `service ps`. */
+import type { ApiService } from '../../client/index.ts';
+import { printable } from '../../lib/text.ts';
+import type { ApiTask } from '../../model/messages/api-types.ts';
+import type { ApiRun } from '../../model/messages/schedule.ts';
+import { minuteText } from '../../model/runs.ts';
+import { formatDuration } from '../../model/values/duration.ts';
+import type { Context } from '../context.ts';
+import { renderTable } from './table.ts';
+import { shortId } from './text.ts';
+import { ago } from './time.ts';
+
+const headers = ['RUN', 'DUE', 'STARTED', 'DURATION', 'EXIT CODE', 'LAST TASK', 'OUTCOME'];
+
+export function printRuns(ctx: Context, { ID, Spec, Schedule }: ApiService, tasks: readonly ApiTask[]): void {
+  if (Schedule === undefined) return;
+  const { Next, Runs } = Schedule;
+  const next = Next === undefined ? 'none, it is stopped' : minuteText(Date.parse(Next));
+  ctx.stdout.write(`\nNext run of ${Spec.Name}: ${next}\n`);
+  const own = tasks.filter(({ ServiceID }) => ServiceID === ID);
+  const rows = Runs.map((run) => cellsOf(run, tasksOfRun(own, run).at(-1), ctx.clock.now()));
+  if (rows.length > 0) ctx.stdout.write(renderTable([headers, ...rows]));
+}
+
+/** Oldest first. `tasks`: those of the job. */
+export function tasksOfRun(tasks: readonly ApiTask[], { Iteration }: Pick<ApiRun, 'Iteration'>): readonly ApiTask[] {
+  return tasks
+    .filter(({ JobIteration }) => JobIteration?.Index === Iteration)
+    .sort((a, b) => Date.parse(a.CreatedAt) - Date.parse(b.CreatedAt));
+}
+
+function cellsOf(run: ApiRun, task: ApiTask | undefined, now: number): string[] {
+  const spanMs = (run.EndedAt === undefined ? now : Date.parse(run.EndedAt)) - Date.parse(run.StartedAt);
+  return [
+    String(run.Iteration),
+    run.DueAt === undefined ? 'by hand' : minuteText(Date.parse(run.DueAt)),
+    ago(run.StartedAt, now),
+    formatDuration(Math.max(0, Math.round(spanMs / 1000)) * 1e9),
+    String(run.ExitCode ?? ''),
+    shortId(task?.ID ?? ''),
+    printable(run.Reason ? `${run.Outcome}: ${run.Reason}` : run.Outcome),
+  ];
+}

@@ -1,0 +1,29 @@
+import { ClusterError, invalid } from '../../lib/errors.ts';
+import { jobStatusWith } from '../../model/job.ts';
+import { lookup } from '../../model/lookup.ts';
+import { openRun, withRun } from '../../model/runs.ts';
+import { ownLabels } from '../../model/service-labels.ts';
+import { isStopped } from '../../model/stopped.ts';
+import type { Handler } from './context.ts';
+
+/** The due times stay as they are. */
+export const startRun: Handler<'service.startRun'> = ({ store }, request) =>
+  store.transact((tx) => {
+    const service = lookup(tx, 'service', request.id);
+    const { jobStatus, spec } = service;
+    if (jobStatus?.schedule === undefined) throw invalid(`service ${spec.Name} has no schedule`);
+    if (isStopped(service))
+      throw new ClusterError(
+        'conflict',
+        `job ${spec.Name} is stopped: run "tscluster service start ${spec.Name}" first`,
+      );
+    const going = openRun(jobStatus.schedule);
+    if (going !== undefined && ownLabels.runOverlap.read(spec.Labels) === 'skip') {
+      const advice = 'wait for it, or end it with "service stop" and "service start"';
+      throw new ClusterError('conflict', `run ${going.iteration} of ${spec.Name} is still going: ${advice}`);
+    }
+    const iteration = jobStatus.iteration + 1;
+    const schedule = withRun(jobStatus.schedule, { iteration, startedAt: tx.now });
+    tx.update('service', { ...service, jobStatus: jobStatusWith(jobStatus, schedule) });
+    return { iteration };
+  });

@@ -1,0 +1,80 @@
+/** How many replicas a service needs, by the rules of Kubernetes' horizontal autoscaler. Pure. */
+import { cpuBaseOf, tolerance, within } from '../../../model/autoscale.ts';
+import { replicasOf } from '../../../model/defaults.ts';
+import type { Service, Task } from '../../../model/objects.ts';
+import { isPaused, isUpdating } from '../../../model/update.ts';
+import type { ScaleRange } from '../../../model/values/scale-range.ts';
+import type { ClusterView } from '../../../model/view.ts';
+import { slotsOf } from '../../../tasks/slot.ts';
+import { isLive, isPending } from '../../../tasks/task.ts';
+
+const calmMs = 5 * 60_000;
+/** What a program uses while it starts says nothing about its load. */
+const warmUpMs = 30_000;
+
+export interface Load {
+  /** Of each measured task, in per cent of its reservation or limit. */
+  readonly percents: readonly number[];
+  /** Replicas that no node has room for. They must not keep the number up for ever. */
+  readonly unplaced: number;
+}
+
+/** `at`: monotonic. */
+type Need = { readonly at: number; readonly replicas: number };
+
+export interface Scaling {
+  readonly replicas: number;
+  /** With its figures. */
+  readonly reason: string;
+  /** What the load asked for in the last five minutes. */
+  readonly needs: readonly Need[];
+}
+
+export function loadOf(
+  service: Service,
+  view: ClusterView,
+  { now, cpusOf }: { readonly now: number; readonly cpusOf: (task: Task) => number | undefined },
+): Load {
+  const slots = slotsOf(view.tasksOfService(service.id), (id) => view.get('node', id));
+  const percents = slots.flatMap(({ running }) => {
+    if (running === undefined || now - (running.runningSince ?? 0) < warmUpMs) return [];
+    const [cpus, base] = [cpusOf(running), cpuBaseOf(running.spec)];
+    return cpus === undefined || base === 0 ? [] : [(100 * cpus) / base];
+  });
+  return { percents, unplaced: slots.filter(({ tasks }) => tasks.filter(isLive).every(isPending)).length };
+}
+
+export interface ScalingInput {
+  readonly range: ScaleRange;
+  readonly load: Load;
+  readonly at: number;
+  /** Absent under a new leader, whose calm minutes therefore begin now. */
+  readonly last: Scaling | undefined;
+}
+
+export function decideScaling(service: Service, { range, load, at, last }: ScalingInput): Scaling {
+  const present = replicasOf(service.spec);
+  const [wanted, figures] = needOf(service, range, load);
+  const need = within(range, wanted);
+  const earlier = last?.needs ?? [{ at, replicas: present }];
+  const needs = [...earlier.filter((one) => at - one.at <= calmMs), { at, replicas: need }];
+  const peak = Math.max(...needs.map((one) => one.replicas));
+  const replicas = Math.max(need, Math.min(present, peak));
+  const bound = wanted === need ? '' : `; ${wanted > need ? 'max' : 'min'} is ${need}`;
+  const wait = need < replicas ? `; down to ${need} after five calm minutes` : '';
+  return { replicas, needs, reason: `${figures}${bound}${wait}` };
+}
+
+function needOf(service: Service, { cpu }: ScaleRange, { percents, unplaced }: Load): [number, string] {
+  const present = replicasOf(service.spec);
+  if (isUpdating(service)) return [present, 'an update is in progress'];
+  if (isPaused(service)) return [present, 'an update is paused'];
+  if (percents.length === 0) return [present, 'no task is measured: they are starting, or their nodes are silent'];
+  const sum = Math.round(percents.reduce((all, one) => all + one));
+  const mean = sum / percents.length;
+  const figures = `CPU at ${Math.round(mean)}% in ${percents.length} of ${present} tasks, target ${cpu}%`;
+  // For a step up, tasks without a figure count as idle: they may soon take their share.
+  if (sum / present > cpu * (1 + tolerance)) return [Math.ceil(sum / cpu), figures];
+  if (percents.length + unplaced < present) return [present, `${figures}; the others are starting or silent`];
+  return [mean < cpu * (1 - tolerance) ? Math.ceil(sum / cpu) : present, figures];
+}

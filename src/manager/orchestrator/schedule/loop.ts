@@ -1,0 +1,77 @@
+/** Writes what `decideSchedule` decides: at due times, and when a job or its tasks change. */
+import type { ChangeEvent } from '../../../model/view.ts';
+import { CommitLoop, type Step } from '../../store/commit-loop.ts';
+import type { LeaderLoop, Transaction } from '../../store/port.ts';
+import { Alarms } from '../alarms.ts';
+import type { OrchestratorOptions } from '../options.ts';
+import { decideSchedule } from './decide.ts';
+
+/** Timers notice neither a step of the wall clock nor a lost node, so none is longer than this. */
+const sleepMaxMs = 30_000;
+/** A decision costs as much as this many steps of a `Pace`. */
+const decisionSteps = 50;
+
+export class ScheduleLoop implements LeaderLoop {
+  readonly name = 'schedule';
+  readonly #options: OrchestratorOptions;
+  readonly #loop: CommitLoop;
+  readonly #alarms: Alarms;
+  readonly #marked = new Set<string>();
+
+  constructor(options: OrchestratorOptions) {
+    this.#options = options;
+    this.#loop = new CommitLoop({
+      ...options,
+      doing: 'running scheduled jobs',
+      record: (events) => this.#record(events),
+      markAll: () => {
+        for (const { id } of options.store.view.list('service')) this.#mark(id);
+        return [];
+      },
+      run: () => this.#loop.work(this.#steps(), { write, again: (id) => this.#mark(id) }),
+    });
+    this.#alarms = new Alarms(options.clock, (id) => {
+      this.#mark(id);
+      this.#loop.trigger();
+    });
+  }
+
+  start(): void {
+    this.#loop.start();
+  }
+
+  async stop(): Promise<void> {
+    await this.#loop.stop();
+    this.#alarms.clear();
+  }
+
+  #record(events: readonly ChangeEvent[]): boolean {
+    for (const { table, after } of events) {
+      if (table === 'service' && after !== undefined) this.#mark(after.id);
+      else if (table === 'task' && after?.jobIteration !== undefined) this.#mark(after.serviceId);
+    }
+    return this.#marked.size > 0;
+  }
+
+  #mark(id: string): void {
+    if (this.#options.store.view.get('service', id)?.jobStatus?.schedule !== undefined) this.#marked.add(id);
+  }
+
+  *#steps(): Generator<Step<string>, void> {
+    const { store, clock } = this.#options;
+    for (const id of this.#marked) {
+      this.#marked.delete(id);
+      const service = store.view.get('service', id);
+      const decision = service && decideSchedule(service, store.view, clock.now());
+      this.#alarms.set(id, decision && Math.min(decision.wakeAt, clock.now() + sleepMaxMs));
+      this.#loop.spend(decisionSteps);
+      yield decision?.jobStatus && [id];
+    }
+  }
+}
+
+function write(tx: Transaction, id: string): void {
+  const service = tx.get('service', id);
+  const jobStatus = service && decideSchedule(service, tx, tx.now)?.jobStatus;
+  if (service !== undefined && jobStatus !== undefined) tx.update('service', { ...service, jobStatus });
+}
