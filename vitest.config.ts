@@ -32,9 +32,9 @@ const more = {
     'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',
     'test/releases/{package,npm}.test.ts',
-    'test/integration/{clients,crowd,dashboard,demo}.test.ts',
+    'test/integration/{acme,clients,crowd,dashboard,demo}.test.ts',
   ],
-  sim: ['test/sim/{seeds-*,images,networks,updates,recovery,failover,schedules}.test.ts'],
+  sim: ['test/sim/{seeds-*,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts'],
   contract: [
     'test/contract/{host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy,volume-plugins}.test.ts',
   ],

@@ -5,6 +5,7 @@
 
 import { ClusterError } from '../lib/errors.ts';
 import { type Node, type NodeDescription, tableNames } from './objects.ts';
+import { routesOf } from './routing.ts';
 import { serviceConstraints } from './values/constraint.ts';
 import type { Change, ClusterView } from './view.ts';
 
@@ -20,6 +21,8 @@ export const entryKinds = new Map<string, (change: Change) => boolean>([
     'node.services',
     ({ table, object }) => table === 'service' && serviceConstraints(object?.spec.TaskTemplate.Placement).length > 0,
   ],
+  // An older leader would send the proxies no routes.
+  ['routes', ({ table, object }) => table === 'service' && object !== undefined && routesOf(object.spec).length > 0],
   ['rebalancing', ({ table, object }) => table === 'cluster' && object?.rebalancing !== undefined],
 ]);
 

@@ -59,7 +59,7 @@ export const secretName: Reader<string> = (value) => {
 const fields = {
   host: routeHost,
   path: routePath,
-  port: (value: string) => port(/^\d+$/.test(value) ? Number(value) : value),
+  port: (value: string) => port(/^[1-9]\d*$/.test(value) && Number(value) <= 65_535 ? Number(value) : value),
   redirect: routeHost,
   strip: oneOf('true', 'false'),
   protocol: oneOf('http', 'h2c'),

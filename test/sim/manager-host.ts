@@ -5,6 +5,7 @@
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError, messageOf } from '../../src/lib/errors.ts';
 import { newNode } from '../../src/manager/ca/ca.ts';
+import type { Internet } from '../../src/manager/certificates/port.ts';
 import { Manager } from '../../src/manager/manager.ts';
 import { MembershipGuard } from '../../src/manager/raft/guard.ts';
 import { joinGroup } from '../../src/manager/raft/join.ts';
@@ -48,6 +49,8 @@ const managerToken = `SWMTKN-1-${'0'.repeat(50)}-${'0'.repeat(25)}`;
 const noRoot = { certPem: 'simulated', keyPem: 'simulated' };
 
 export class ManagerHost {
+  /** Absent: its managers order no certificate. */
+  internet: ((clock: ProcessClock) => Internet) | undefined;
   readonly name: string;
   readonly disk: ManagerDisk;
   /** Set where this host also runs containers. */
@@ -139,6 +142,7 @@ export class ManagerHost {
       nodeId: this.name,
       store,
       consensus: raft,
+      internet: this.internet?.(clock),
       dialer: createDialer(this.#world, clock),
       clock,
       random,

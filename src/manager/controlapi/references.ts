@@ -2,21 +2,25 @@
  * Checks a service's references: secrets, configs and networks exist, their files have different
  * targets, the published ports are free, and volume definitions do not conflict.
  */
+
 import { invalid } from '../../lib/errors.ts';
 import { neededVersions } from '../../model/file-versions.ts';
 import type { FileTarget, ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
+import type { Transaction } from '../store/port.ts';
+import { checkRoutes } from './routes.ts';
 import { checkPortsFree, resolveNetworks } from './service-networking.ts';
 import { checkVolumes } from './volumes.ts';
 
 /** Returns the spec with network ids in place of names. `serviceId` is absent for a new service. */
-export function resolveReferences(view: ClusterView, spec: ServiceSpec, serviceId?: string): ServiceSpec {
+export function resolveReferences(view: Transaction, spec: ServiceSpec, serviceId?: string): ServiceSpec {
   const { Secrets: secrets = [], Configs: configs = [] } = spec.TaskTemplate.ContainerSpec;
   const secretFiles = secrets.map(({ SecretID: id, SecretName: name, File: file }) => ({ id, name, file }));
   const configFiles = configs.map(({ ConfigID: id, ConfigName: name, File: file }) => ({ id, name, file }));
   checkFiles(view, 'secret', secretFiles);
   checkFiles(view, 'config', configFiles);
   checkPortsFree(view, spec, serviceId);
+  checkRoutes(view, spec, serviceId);
   checkVolumes(view, spec, serviceId);
   const networks = resolveNetworks(view, spec);
   return networks === undefined ? spec : { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks: networks } };

@@ -18,6 +18,7 @@ import type { Transaction } from '../store/port.ts';
 import { keepRevision } from '../store/revisions.ts';
 import { type ControlApiOptions, checkVersion, type Handler } from './context.ts';
 import { nameTaken } from './names.ts';
+import { checkRouteSecretUnused, checkRouteSecretUpdate } from './routes.ts';
 
 const bytesLimits = { secret: 512_000, config: 1_024_000 };
 
@@ -67,6 +68,7 @@ function update(
     // A return to earlier content must not restart the tasks that still have it.
     const known = versionsOf(tx, kind, spec.Name).find((version) => sameContent(version.spec, spec));
     const id = known?.id ?? newId(random);
+    if (kind === 'secret' && id !== stored.id) checkRouteSecretUpdate(tx, { spec });
     if (id !== stored.id) tx.update(kind, { id: stored.id, spec: stored.spec, replacedAt: tx.now });
     if (known === undefined) tx.create(kind, { id, spec });
     else tx.update(kind, { id, spec });
@@ -100,6 +102,7 @@ function remove(tx: Transaction, kind: FileKind, reference: string): Record<stri
   const found = lookup(tx, kind, reference);
   const versions = found.replacedAt === undefined ? versionsOf(tx, kind, found.spec.Name) : [found];
   checkUnused(kind, found.spec.Name, usersOf(tx, kind, versions));
+  if (kind === 'secret' && found.replacedAt === undefined) checkRouteSecretUnused(tx, found.spec.Name);
   for (const { id } of versions) tx.remove(kind, id);
   return {};
 }

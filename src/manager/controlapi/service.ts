@@ -26,6 +26,7 @@ import { checkVersion, type Handler } from './context.ts';
 import { inventName, nameTaken } from './names.ts';
 import { recorded } from './records.ts';
 import { resolveReferences } from './references.ts';
+import { routeWarnings } from './routes.ts';
 import { shortages } from './shortages.ts';
 
 export const createService: Handler<'service.create'> = async ({ store, random }, request) => {
@@ -188,6 +189,7 @@ export function updateWarnings(tx: Transaction, spec: ServiceSpec): string[] {
       ? [`service ${spec.Name} stays stopped until "tscluster service start ${spec.Name}"`]
       : []),
     ...shortages(tx, spec),
+    ...routeWarnings(tx, spec),
     ...olderNodeWarnings(tx, TaskTemplate.ContainerSpec.Image),
     ...logWarnings(TaskTemplate.LogDriver),
     ...socketWarnings(TaskTemplate.ContainerSpec.Mounts),

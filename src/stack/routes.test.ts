@@ -1,0 +1,71 @@
+import { expect, test } from 'vitest';
+import { convertStack } from './convert.ts';
+import { mergeFiles } from './merge.ts';
+import { parseSource } from './parse.ts';
+
+function labelOf(...texts: string[]): string {
+  const file = mergeFiles(texts.map((text) => parseSource({ name: 'stack.yml', text }, {}, (path) => path)));
+  const { services } = convertStack({ stack: 'st', file, contents: new Map(), environment: {} });
+  return services.at(-1).spec.Labels['tscluster.routes'];
+}
+
+const web = (...routes: string[]) =>
+  `services:\n  web:\n    image: nginx\n    x-routes:\n${routes.map((route) => `      - ${route}\n`).join('')}`;
+
+test("routes become one label, with the stack's names of secrets", () => {
+  const file = web(
+    'Shop.Example.com.:3000',
+    '{ host: shop.example.com, path: /api/, port: 8000, strip: true }',
+    '{ host: www.shop.example.com, redirect: shop.example.com }',
+    '{ host: "*.example.com", port: 80, certificate: wild, auth: staff }',
+    'rpc.internal:50051,protocol=h2c,tls=internal',
+  );
+  expect(labelOf(`${file}secrets: { wild: { external: true }, staff: { content: "a:b" } }`).split(' ')).toEqual([
+    'shop.example.com:3000',
+    'shop.example.com/api:8000,strip=true',
+    'host=www.shop.example.com,redirect=shop.example.com',
+    '*.example.com:80,certificate=wild,auth=st_staff',
+    'rpc.internal:50051,protocol=h2c,tls=internal',
+  ]);
+});
+
+test('a later file replaces the route of the same address', () => {
+  expect(labelOf(web('a.test:80', 'b.test:80'), web('{ host: a.test, port: 81, tls: off }'))).toBe(
+    'b.test:80 a.test:81,tls=off',
+  );
+});
+
+test.each([
+  ['a b.test:80', '"a b.test" is not a host name'],
+  ['a;b.test:80', '"a;b.test" is not a host name'],
+  ['a_b.test:80', '"a_b.test" is not a host name'],
+  ['bücher.test:80', '"bücher.test" is not a host name: write it in Punycode'],
+  ['{ host: "b.test,auth=x", port: 80 }', '"b.test,auth=x" is not a host name'],
+  ['{ host: "b.test\\n", port: 80 }', '"b.test\\n" is not a host name'],
+  ['a.test/x/..:80', '"/x/.." is not a path'],
+  ['a.test/%2e:80', '"/%2e" is not a path'],
+  ['{ host: a.test, path: /1/2/3/4/5, port: 80, strip: true }', '"/1/2/3/4/5" has more'],
+  ['b.test:0', '"0" is not a number from 1 to 65535'],
+  ['b.test', '"b.test": use HOST[/PATH]:PORT'],
+  ['https://b.test:80', 'use HOST[/PATH]:PORT'],
+  ['b.test:80,constructor=x', 'unknown key "constructor"'],
+  ['{ host: b.test, port: 80, strp: true }', 'strp is not allowed: did you mean strip?'],
+  ['{ host: b.test }', 'port or a redirect'],
+  ['{ host: b.test, redirect: b.test }', 'b.test cannot redirect to b.test'],
+  ['{ host: b.test, port: 80, tls: own }', '"own"'],
+  ['{ host: b.test, port: 80, auth: "" }', '"" is not the name of a secret'],
+])('%s is refused with its line', (route, reason) => {
+  expect(() => labelOf(web('a.test:80', route))).toThrow('stack.yml:6: ');
+  expect(() => labelOf(web('a.test:80', route))).toThrow(reason);
+});
+
+test.each([
+  ['    deploy: { mode: replicated-job }', 'route a.test: a job cannot have routes'],
+  ['    network_mode: host', 'route a.test cannot lead to network "host"'],
+  ['    network_mode: none', 'route a.test cannot lead to network "none"'],
+  ['      - a.test/:81', 'route a.test is already in use by this service'],
+  ['      - b.test:80,auth=staff', 'x-routes.1: undefined secret "staff"'],
+  ['  api: { image: x, x-routes: ["a.test/api:80,tls=off"] }', 'all routes of a host need the same'],
+])('a route is refused beside %s', (more, reason) => {
+  expect(() => labelOf(web('a.test:80') + more)).toThrow(reason);
+});
