@@ -36,6 +36,7 @@ import { registryRoutes } from './registry/routes.ts';
 import { apiVersionMax, apiVersionMin, Responder } from './respond.ts';
 import { secretRoutes } from './secrets/routes.ts';
 import { serviceHistoryRoutes } from './services/history.ts';
+import { oneOffRoutes } from './services/one-off.ts';
 import { serviceRoutes } from './services/routes.ts';
 import { scheduleRoutes } from './services/schedule.ts';
 import { verbRoutes } from './services/verbs.ts';
@@ -72,6 +73,7 @@ const nouns = [
   serviceHistoryRoutes,
   scheduleRoutes,
   verbRoutes,
+  oneOffRoutes,
   taskRoutes,
   containerRoutes,
   archiveRoutes,

@@ -268,6 +268,13 @@ export const nouns: readonly Noun[] = [
         summary: "Revert changes to a service's configuration",
         load: () => import('./service/rollback.ts'),
       },
+      {
+        name: 'run',
+        summary: "Run a command once, with a service's image and settings",
+        examples: ['tscluster service run -it web -- sh'],
+        trailingCommand: true,
+        load: () => import('./service/run.ts'),
+      },
       { name: 'scale', summary: 'Scale one or multiple replicated services', load: () => import('./service/scale.ts') },
       { name: 'start', summary: 'Start stopped services', load: verb('start', 'service') },
       { name: 'stop', summary: 'Stop the tasks of services until "start"', load: verb('stop', 'service') },

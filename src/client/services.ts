@@ -2,6 +2,7 @@ import { ClusterError, isKind } from '../lib/errors.ts';
 import { kindsOfLabels } from '../model/label-kinds.ts';
 import type { ApiRevision, ApiService } from '../model/messages/api-types.ts';
 import type { Forecast, ServiceExplanation } from '../model/messages/explain.ts';
+import type { OneOffCommand } from '../model/one-off.ts';
 import type { DeployStep } from '../model/service.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { Verb } from '../model/stopped.ts';
@@ -104,6 +105,11 @@ export class ServicesClient {
   /** Restarts, stops or starts a service, or those of a stack. Returns their names. */
   act(verb: Verb, of: 'service' | 'stack', id: string): Promise<{ Services: string[] }> {
     return this.#http.json('POST', `/tscluster/${of}s/${enc(id)}/${verb}`);
+  }
+
+  /** Creates the temporary service of `service run`. Its task waits for an `exec` of no command. */
+  createOneOff(service: string, body: OneOffCommand): Promise<{ ID: string }> {
+    return this.#http.json('POST', `/tscluster/services/${enc(service)}/one-off`, { body });
   }
 
   async remove(id: string): Promise<void> {

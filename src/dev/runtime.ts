@@ -89,6 +89,10 @@ export class EmbeddedRuntime implements Executor {
     return this.#containers.exec(taskId, options);
   }
 
+  attach(taskId: string, options: ExecOptions, gone: AbortSignal): Promise<Execution> {
+    return this.#containers.attach(taskId, options, gone);
+  }
+
   processes(taskId: string): Promise<readonly ProcessInfo[]> {
     return this.#containers.processes(taskId);
   }

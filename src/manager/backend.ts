@@ -56,6 +56,7 @@ const leaderWaitMs = 5_000;
 const createWaitMs = 12_000;
 const createMethods: ReadonlySet<ControlMethod> = new Set([
   'service.create',
+  'service.oneOff',
   'secret.create',
   'config.create',
   'network.create',

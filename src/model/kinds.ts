@@ -5,6 +5,7 @@
 
 import { ClusterError } from '../lib/errors.ts';
 import { type Node, type NodeDescription, tableNames } from './objects.ts';
+import { isOneOff, oneOffKind } from './one-off.ts';
 import { routesOf } from './routing.ts';
 import { serviceConstraints } from './values/constraint.ts';
 import type { Change, ClusterView } from './view.ts';
@@ -15,6 +16,7 @@ export const entryKinds = new Map<string, (change: Change) => boolean>([
     'secret and config versions',
     ({ table, object }) => (table === 'secret' || table === 'config') && object?.replacedAt !== undefined,
   ],
+  [oneOffKind, ({ table, object }) => table === 'service' && isOneOff(object?.spec.Labels ?? {})],
   ['stopped services', ({ table, object }) => table === 'service' && object?.stopped === true],
   // To an older leader no node meets the constraint, so it would stop the tasks.
   [

@@ -4,6 +4,7 @@
  */
 
 import { invalid } from '../lib/errors.ts';
+import { isOneOff, oneOffLabel } from './one-off.ts';
 import { routeList } from './routes.ts';
 import { cdiName, deviceRule, deviceUse, runtimeName, securityOption } from './rules/host-values.ts';
 import type { Labels } from './spec.ts';
@@ -191,6 +192,7 @@ export const ownLabels = {
 
 /** Errors: `invalid`. */
 export function checkServiceLabels(labels: Labels): void {
+  if (isOneOff(labels)) throw invalid(`label ${oneOffLabel} marks a task of "service run", which can only be removed`);
   for (const { parse } of Object.values(ownLabels)) parse(labels);
 }
 

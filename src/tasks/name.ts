@@ -1,5 +1,6 @@
 /** Names, labels and template variables of a task. Pure. */
 import type { Node, NodeDescription, Task } from '../model/objects.ts';
+import { type Original, originOf } from '../model/one-off.ts';
 import type { Labels, TaskSpec } from '../model/spec.ts';
 import type { TemplateContext } from '../model/values/template.ts';
 import { slotOf } from './slot.ts';
@@ -36,19 +37,26 @@ export function containerLabels(task: Named & { readonly spec: TaskSpec }): Labe
   };
 }
 
+/** The task's own service and slot, or those that a one-off stands in for. */
+export function standsFor(task: Named): Original {
+  const { serviceId, serviceName, serviceLabels } = task;
+  return originOf(serviceLabels) ?? { serviceId, serviceName, serviceLabels, slot: slotOf(task) };
+}
+
 /** The variables available to the task's templates on this node. */
 export function templateContext(
   task: Named,
   { hostname, platform }: Pick<NodeDescription, 'hostname' | 'platform'>,
 ): TemplateContext {
+  const { serviceId, serviceName, serviceLabels, slot } = standsFor(task);
   return {
-    Service: { ID: task.serviceId, Name: task.serviceName, Labels: task.serviceLabels },
+    Service: { ID: serviceId, Name: serviceName, Labels: serviceLabels },
     Node: {
       ID: task.nodeId,
       Hostname: hostname,
       Platform: { Architecture: platform.architecture, OS: platform.os },
     },
-    Task: { ID: task.id, Name: taskName(task), Slot: `${slotOf(task)}` },
+    Task: { ID: task.id, Name: taskName(task), Slot: `${slot}` },
   };
 }
 

@@ -23,6 +23,7 @@ test('a stack runs on it, outlives a node, and nothing is left in the end', asyn
   const runs = () => running(first, 'hello_ticker');
   const before = await until('both tickers', async () => ((await runs()).length === 2 ? runs() : undefined));
   expect(await first.ok(['exec', 'hello_ticker', 'echo', 'hi'])).toBe('hi\n');
+  expect(await first.ok(['service', 'run', '-i', '--entrypoint', 'cat', 'hello_ticker'], 'hi')).toBe('hi');
   expect(await first.ok(['stats', '--no-stream', 'hello_ticker.2'])).toContain('hello_ticker.2.');
   const lost = before.find(({ node }) => node !== 'n1')?.node ?? '';
   expect(await first.ok(['dev', 'stop', lost])).toContain(`${lost} has lost its power`);

@@ -12,6 +12,7 @@ import type { ContainerSpec, ServiceSpec } from '../../src/model/spec.ts';
 import type { Verb } from '../../src/model/stopped.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import { holdOf } from '../../src/tasks/migration.ts';
+import { volumesOf } from '../../src/tasks/volumes.ts';
 
 const File = { Name: 'pw', UID: '0', GID: '0', Mode: 292 };
 const never = { RestartPolicy: { Condition: 'none' } } as const;
@@ -52,6 +53,8 @@ async function cluster() {
         spec: { ...(world.get(id) ?? expect.fail()).spec, ...change },
         rollback,
       }),
+    run: (service: string) =>
+      call('service.oneOff', { service, command: { Args: ['sh'], Tty: false, OpenStdin: false } }),
     async end(id: string, state: TaskState) {
       await world.report((running(id)[0] ?? expect.fail(`${id} does not run`)).id, state);
       await world.advance(20_000);
@@ -278,5 +281,44 @@ describe('stop and start', () => {
     await act('start', 'app', 'stack');
     expect(['web', 'job', 'once'].map((id) => running(id).length)).toEqual([1, 0, 0]);
     await expect(act('stop', 'ap', 'stack')).rejects.toThrow('nothing found in stack');
+  });
+});
+
+describe('a one-off', () => {
+  test('gets the volume and the full node of its slot, and nothing that attracts traffic', async () => {
+    const { world, run, running } = await cluster();
+    const Ports = [{ TargetPort: 80, PublishedPort: 80, PublishMode: 'host' }] as const;
+    const task = image('pg', { ...data, Hostname: 'db' }, { Resources: { Reservations: { MemoryBytes: 7e9 } } });
+    await world.spec('db', { ...task, ...replicas(3), Labels: { 'traefik.enable': 'true' }, EndpointSpec: { Ports } });
+    expect(running('db')).toHaveLength(3);
+    for (const { slot, nodeId } of running('db')) {
+      const own = running((await run(slot === 1 ? 'db' : `db.${slot}`)).id)[0] ?? expect.fail();
+      expect([own.nodeId, volumesOf(own, undefined)[0]?.name]).toEqual([nodeId, `db-${slot}`]);
+      expect(
+        own.endpoint.Ports ?? own.spec.ContainerSpec.Hostname ?? own.serviceLabels['traefik.enable'],
+      ).toBeUndefined();
+    }
+  });
+
+  test('is refused while the node with the data cannot run it', async () => {
+    const { world, run, running, describeNode } = await cluster();
+    await world.spec('db', image('pg', data));
+    const { nodeId } = running('db')[0] ?? expect.fail();
+    await describeNode(nodeId, []);
+    await expect(run('db')).rejects.toThrow('upgrade tscluster there');
+    await world.node(nodeId, { state: 'down' });
+    await expect(run('db')).rejects.toThrow(`on node ${nodeId}, which is down`);
+  });
+
+  test.each(['ends', 'loses its node', 'finds no node'])('is removed by the leader when it %s', async (fate) => {
+    const { world, view, run, running, end } = await cluster();
+    const Constraints = fate === 'finds no node' ? ['node.hostname==none'] : [];
+    await world.spec('web', { ...image('app', {}, { Placement: { Constraints } }), ...replicas(0) });
+    const { id } = await run('web');
+    await world.advance(100_000);
+    if (fate === 'ends') await end(id, TaskState.failed);
+    if (fate === 'loses its node') await world.node((running(id)[0] ?? expect.fail()).nodeId, { state: 'down' });
+    await world.advance(40_000);
+    expect(view.count('service')).toBe(1);
   });
 });

@@ -105,6 +105,7 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'GET /tscluster/services/:id/explain': 'read',
   'GET /tscluster/services/:id/history': 'read',
   'POST /tscluster/services/:id/rollback': 'full',
+  'POST /tscluster/services/:id/one-off': 'full',
   'POST /tscluster/services/:id/restart': 'full',
   'POST /tscluster/services/:id/start': 'full',
   'POST /tscluster/services/:id/stop': 'full',

@@ -60,7 +60,9 @@ export class Exec {
    */
   async run(client: ExecClient, size: TerminalSize | undefined): Promise<void> {
     this.#start(size === undefined ? this.request : { ...this.request, size });
-    client.gone.addEventListener('abort', () => this.#stream.send({ kind: 'detach' }));
+    client.gone.addEventListener('abort', () =>
+      this.request.main === true ? this.close() : this.#stream.send({ kind: 'detach' }),
+    );
     try {
       for await (const { channel, bytes } of this.#stream.chunks()) {
         if (!client.gone.aborted && this.attached.includes(channel)) await client.write(channel, bytes);

@@ -12,6 +12,7 @@ import { writeTo } from '../../lib/write-to.ts';
 import type { CreateExecBody } from '../../model/messages/api-types.ts';
 import type { ExecRequest, TerminalSize } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
+import { isOneOff } from '../../model/one-off.ts';
 import { boolean, list, object, string, unsigned } from '../../model/rules/types.ts';
 import { containerId } from '../../tasks/container-id.ts';
 import { decodeBody } from '../body.ts';
@@ -21,6 +22,7 @@ import { openStream } from '../containers/node.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { frame, streamType } from '../logs/frame.ts';
 import { param, pathId } from '../query.ts';
+import { mainProcessOf, removeOneOff } from '../services/one-off.ts';
 import { hijack, pass } from '../upgrade.ts';
 import { Exec } from './exec.ts';
 
@@ -86,7 +88,8 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
   app.post('/containers/:id/exec', async (request, reply) => {
     const body = decodeBody(request.body, createBody);
     const task = findContainer(freshView(context), pathId(request));
-    if (body.Cmd.length === 0) throw invalid('No exec command specified');
+    const isMain = body.Cmd.length === 0 && isOneOff(task.serviceLabels);
+    if (body.Cmd.length === 0 && !isMain) throw invalid('No exec command specified');
     // No default: clients that watch for other keys themselves must be able to send Ctrl-P.
     const keys = body.DetachKeys === '' ? [] : parseDetachKeys(body.DetachKeys);
     const [oldest] = [...execs.values()].filter(({ exec }) => exec.state === 'exited');
@@ -94,7 +97,8 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
       throw new ClusterError('exhausted', `more than ${execsMax} commands run in containers`);
     const stream = await openStream(context, task);
     const attached = [...(body.AttachStdout ? [channels.output] : []), ...(body.AttachStderr ? [channels.errors] : [])];
-    const exec = new Exec(randomBytes(32).toString('hex'), requestOf(task.id, body), stream, attached);
+    const asked = { ...requestOf(task.id, body), ...(isMain && mainProcessOf(task)) };
+    const exec = new Exec(randomBytes(32).toString('hex'), asked, stream, attached);
     execs.set(exec.id, { exec, task, keys });
     forgetLater(exec);
     return respond.json(reply, { Id: exec.id }, 201);
@@ -109,6 +113,7 @@ export function execRoutes(app: FastifyInstance, context: ApiContext): void {
     void exec.ended.then((hasExited) => {
       if (hasExited) record('exec_die', { execID: exec.id, exitCode: String(exec.exitCode) });
       else record('exec_detach', { execID: exec.id });
+      if (exec.request.main === true) void removeOneOff(context, request, task);
       forgetLater(exec);
     });
     if (!Detach) return attach(exec, { reply, request, keys, size: sizeOf(ConsoleSize) });

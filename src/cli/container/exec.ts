@@ -49,7 +49,7 @@ interface Call {
 export async function execute(ctx: Context, { container, args, options }: Call): Promise<void> {
   const { detach = false, interactive = false, tty = false } = options;
   const input = interactive && !detach;
-  if (tty && input && !ctx.terminal.isTTY) throw new CliError('the input device is not a TTY');
+  checkTerminal(ctx, tty && input);
   const client = await ctx.client();
   const id = await client.containers.createExec(container, {
     ...{ Cmd: args, Env: await environment(ctx, options), Tty: tty, Privileged: options.privileged === true },
@@ -63,6 +63,10 @@ export async function execute(ctx: Context, { container, args, options }: Call):
   const resize = (now: { readonly width: number; readonly height: number }) => client.containers.resizeExec(id, now);
   await relay(ctx, socket, { tty, input, detachKeys: options.detachKeys, resize });
   ctx.fail((await client.containers.inspectExec(id)).ExitCode ?? 0);
+}
+
+export function checkTerminal(ctx: Context, isNeeded: boolean): void {
+  if (isNeeded && !ctx.terminal.isTTY) throw new CliError('the input device is not a TTY');
 }
 
 /** A name without a value takes it from the CLI's environment. */

@@ -35,7 +35,11 @@ export async function relay(ctx: Context, socket: Socket, options: RelayOptions)
   const cancelResize = options.tty ? terminal.onResize(resize) : () => {};
   try {
     const keys = terminal.read(ended.signal);
-    if (options.input) void send(socket, isRaw ? untilDetached(keys, options.detachKeys, detach) : keys);
+    if (options.input)
+      void send(
+        socket,
+        isRaw && options.detachKeys.length > 0 ? untilDetached(keys, options.detachKeys, detach) : keys,
+      );
     else socket.end();
     await receive(ctx, socket, options.tty);
   } catch (error) {

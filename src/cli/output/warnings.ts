@@ -8,6 +8,9 @@ export function printWarnings(ctx: Context, { Warnings }: { readonly Warnings?: 
 
 /** `services` must come from a list with `status`. */
 export function printDataWarnings(ctx: Context, services: readonly ApiService[]): void {
+  printWarnings(ctx, {
+    Warnings: services.flatMap(({ Spec, Stopped }) => (Stopped ? `service ${Spec.Name} is stopped` : [])),
+  });
   for (const { Spec, Schedule, ServiceStatus } of services) {
     if (Schedule?.Problem) printWarnings(ctx, { Warnings: [`job ${Spec.Name}: ${Schedule.Problem.Message}`] });
     const { DataWaits = [], DataCopies = [] } = ServiceStatus?.TsCluster ?? {};

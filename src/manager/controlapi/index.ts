@@ -18,6 +18,7 @@ import { dryRunService } from './dry-run.ts';
 import { listImages, pruneImages } from './images.ts';
 import { createNetwork, removeNetwork } from './network.ts';
 import { dryRunNode, openStream, readmitNode, removeNode, updateNode } from './node.ts';
+import { runOneOff } from './one-off.ts';
 import { checkPlan } from './plan.ts';
 import { recordImage, removeImage, reportCopies } from './pushed-images.ts';
 import { rebalance } from './rebalance.ts';
@@ -42,6 +43,7 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'service.update': updateService,
   'service.rollback': rollbackService,
   'service.dryRun': dryRunService,
+  'service.oneOff': runOneOff,
   'service.act': actOnServices,
   'service.startRun': startRun,
   'service.scaling': async ({ scalingOf }, { id }) => ({ reason: scalingOf?.(id) ?? '' }),
@@ -108,6 +110,7 @@ function isDone<M extends ControlMethod>(
 
 const creates: ReadonlyMap<ControlMethod, TableName> = new Map([
   ['service.create', 'service'],
+  ['service.oneOff', 'service'],
   ['secret.create', 'secret'],
   ['config.create', 'config'],
   ['network.create', 'network'],

@@ -10,6 +10,7 @@ import { type FileKind, sameContent, versionsOf, withVersion } from '../../model
 import { lookup } from '../../model/lookup.ts';
 import type { ControlRequest, FileUpdated } from '../../model/messages/control.ts';
 import type { Config, Secret, Service } from '../../model/objects.ts';
+import { isOneOff } from '../../model/one-off.ts';
 import type { ConfigSpec, SecretSpec } from '../../model/spec.ts';
 import { respecced } from '../../model/update.ts';
 import { checkFileName } from '../../model/values/names.ts';
@@ -73,7 +74,7 @@ function update(
     if (known === undefined) tx.create(kind, { id, spec });
     else tx.update(kind, { id, spec });
     const earlier = versionsOf(tx, kind, spec.Name).filter((version) => version.id !== id);
-    const behind = usersOf(tx, kind, earlier);
+    const behind = usersOf(tx, kind, earlier).filter((service) => !isOneOff(service.spec.Labels));
     for (const service of request.roll === true ? behind : []) {
       const draft = respecced(service, withVersion(service.spec, kind, spec.Name, id), tx.now);
       keepRevision(tx, service);

@@ -6,7 +6,8 @@ import type { Clock } from '../../lib/clock.ts';
 import { isExclusive, type LeaseRequest, leaseWaitMs } from '../../model/lease.ts';
 import type { Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
-import { slotKey, slotOf } from '../../tasks/slot.ts';
+import { standsFor } from '../../tasks/name.ts';
+import { slotKey } from '../../tasks/slot.ts';
 import { isOnNode, isWanted } from '../../tasks/task.ts';
 import type { LeaderLoop, Store } from '../store/port.ts';
 import type { Session } from './session.ts';
@@ -109,5 +110,6 @@ export class Leases implements LeaderLoop {
 
 /** By name, because a service that is removed and created again has the same storage. */
 function keyOf(task: Task): string {
-  return slotKey(task.serviceName, slotOf(task));
+  const { serviceName, slot } = standsFor(task);
+  return slotKey(serviceName, slot);
 }

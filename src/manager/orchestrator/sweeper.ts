@@ -1,12 +1,16 @@
 /**
- * Deletes the versions of secrets and configs that nothing needs. An object goes when two sweeps in
- * a row find it, so a write that was under way at the first one can still keep it.
+ * Deletes the versions of secrets and configs that nothing needs, and one-offs that have ended or
+ * find no node. An object goes when two sweeps in a row find it, so a write that was under way at
+ * the first one can still keep it.
  */
 import { fileKinds, neededVersions } from '../../model/file-versions.ts';
 import type { TableName } from '../../model/objects.ts';
+import { isOneOff } from '../../model/one-off.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
+import { mayRunOn } from '../../tasks/task.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import type { LeaderLoop } from '../store/port.ts';
+import { dropRevisions } from '../store/revisions.ts';
 import type { OrchestratorOptions } from './options.ts';
 
 const sweepMs = 15_000;
@@ -29,7 +33,18 @@ function earlierVersions(view: ClusterView): readonly Candidate[] {
   return found.map((one) => ({ ...one, isNeeded: needed.has(one.id) }));
 }
 
+/** A node ends the task of a one-off that has no client. */
+function oneOffs(view: ClusterView): readonly Candidate[] {
+  return [...view.list('service')]
+    .filter(({ spec }) => isOneOff(spec.Labels))
+    .map(({ id, meta }) => {
+      const isNeeded = [...view.tasksOfService(id)].some((task) => mayRunOn(task, view.get('node', task.nodeId)));
+      return { table: 'service', id, version: meta.version, isNeeded };
+    });
+}
+
 function makesCandidate({ table, after }: ChangeEvent): boolean {
+  if (table === 'service') return after !== undefined && isOneOff(after.spec.Labels);
   return (table === 'secret' || table === 'config') && after?.replacedAt !== undefined;
 }
 
@@ -71,7 +86,7 @@ export class SweeperLoop implements LeaderLoop {
 
   async #sweep(): Promise<void> {
     const { view } = this.#options.store;
-    const candidates = earlierVersions(view);
+    const candidates = [...earlierVersions(view), ...oneOffs(view)];
     const unneeded = candidates.filter(({ isNeeded }) => !isNeeded);
     const due = unneeded.filter(({ id }) => this.#unneeded.has(id));
     this.#hasCandidates = candidates.length > 0;
@@ -81,7 +96,9 @@ export class SweeperLoop implements LeaderLoop {
     this.#schedule();
     await this.#loop.work([due], {
       write: (tx, { table, id, version }) => {
-        if (tx.get(table, id)?.meta.version === version) tx.remove(table, id);
+        if (tx.get(table, id)?.meta.version !== version) return;
+        if (table === 'service') dropRevisions(tx, id);
+        tx.remove(table, id);
       },
     });
   }

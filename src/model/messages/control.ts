@@ -9,6 +9,7 @@ import type { ClusterChanges } from '../cluster-spec.ts';
 import type { ImageSummary } from '../image.ts';
 import type { NetworkState } from '../network.ts';
 import type { ClusterNetwork, NetworkProblem } from '../objects.ts';
+import type { OneOffCommand } from '../one-off.ts';
 import { type RebalancePlan } from '../rebalancing.ts';
 import type { DeployStep } from '../service.ts';
 import type {
@@ -74,6 +75,8 @@ export interface ControlMethods {
   'service.startRun': { request: { id: string }; response: { iteration: number } };
   /** The last decision of autoscaling, which only the leader's memory has. Empty: there is none. */
   'service.scaling': { request: { id: string }; response: { reason: string } };
+  /** `service`: `db`, or a slot such as `db.2`. */
+  'service.oneOff': { request: Creating & { service: string; command: OneOffCommand }; response: { id: string } };
   'service.remove': { request: { id: string }; response: Record<string, never> };
   /** Sends a slot to another copy of its volume, or to an empty one. `task`: `db.1`, or an id. */
   'task.move': { request: { task: string; node?: string; withoutData: boolean }; response: { hostname: string } };

@@ -38,6 +38,8 @@ export interface ExecRequest {
   readonly input: boolean;
   /** False: the command's output is discarded. */
   readonly output: boolean;
+  /** The command is the own process of a one-off task, and ends with the stream. */
+  readonly main?: true;
 }
 
 /** `cp`. The node answers with `pathStat`. A tar archive follows, and `exit` if all went well. */

@@ -33,7 +33,7 @@ import type { UsageHistory } from './usage-history.ts';
 export interface ManagerStreamsOptions {
   readonly executor: Pick<
     Executor,
-    'exec' | 'processes' | 'usage' | 'connect' | 'copies' | 'healthLogs' | 'blobs' | 'logs'
+    'attach' | 'exec' | 'processes' | 'usage' | 'connect' | 'copies' | 'healthLogs' | 'blobs' | 'logs'
   >;
   /** Absent: this node has no volumes or images. */
   readonly reply?: (request: NodeRequest) => Promise<NodeReply>;
@@ -291,7 +291,10 @@ export class ManagerStreams {
   }
 
   async #exec(stream: ManagerStream, request: ExecRequest): Promise<void> {
-    const execution = await this.#options.executor.exec(request.taskId, request);
+    const { executor } = this.#options;
+    const execution = await (request.main === true
+      ? executor.attach(request.taskId, request, stream.ended)
+      : executor.exec(request.taskId, request));
     stream.send({ kind: 'started', pid: execution.pid });
     if (!request.output) this.#detach(stream);
     stream.onMessage((message) => {

@@ -65,7 +65,7 @@ export class Commands {
     request: ExecId,
     { pid, pipes }: { readonly pid: number; readonly pipes: OpenPipes | undefined },
   ): Execution {
-    const { containerd, clock } = this.#context;
+    const { containerd } = this.#context;
     const released = new AbortController();
     const exitCode = containerd.call(TasksService.wait, request, { timeoutMs: 0, signal: released.signal }).then(
       ({ exitStatus }) => exitStatus,
@@ -76,18 +76,9 @@ export class Commands {
       },
     );
     void Promise.allSettled([exitCode, pipes?.ended]).then(() => this.#remove(request, pipes));
-    const output = (pipe: Socket | undefined) => (pipe === undefined ? empty() : outputUntil(exitCode, pipe, clock));
     return {
       pid,
-      stdout: output(pipes?.stdout),
-      stderr: output(pipes?.stderr),
-      exitCode,
-      write: (bytes) => new Promise((resolve) => writeTo(pipes?.stdin, bytes, resolve)),
-      endInput: async () => {
-        await new Promise<void>((resolve) => endOf(pipes?.stdin, resolve));
-        if (pipes?.stdin !== undefined) await containerd.call(TasksService.closeIo, { ...request, stdin: true });
-      },
-      resize: async (size) => void (await containerd.call(TasksService.resizePty, { ...request, ...size })),
+      ...streamsOf(this.#context, request, pipes, exitCode),
       release: () => {
         if (pipes === undefined) return released.abort();
         containerd.call(TasksService.kill, { ...request, signal: sigkill, all: false }).catch(() => {}); // it may have ended
@@ -154,14 +145,35 @@ export class Commands {
   }
 }
 
+/** The input and output of a process. */
+export function streamsOf(
+  { containerd, clock }: ExecutorContext,
+  request: ExecId,
+  pipes: OpenPipes | undefined,
+  exitCode: Promise<number>,
+): Omit<Execution, 'pid' | 'release'> {
+  const output = (pipe: Socket | undefined) => (pipe === undefined ? empty() : outputUntil(exitCode, pipe, clock));
+  return {
+    stdout: output(pipes?.stdout),
+    stderr: output(pipes?.stderr),
+    exitCode,
+    write: (bytes) => new Promise((resolve) => writeTo(pipes?.stdin, bytes, resolve)),
+    endInput: async () => {
+      await new Promise<void>((resolve) => endOf(pipes?.stdin, resolve));
+      if (pipes?.stdin !== undefined) await containerd.call(TasksService.closeIo, { ...request, stdin: true });
+    },
+    resize: async (size) => void (await containerd.call(TasksService.resizePty, { ...request, ...size })),
+  };
+}
+
 interface ExecId {
   readonly containerId: string;
   readonly execId: string;
 }
 
-interface OpenPipes {
+export interface OpenPipes {
   readonly directory: string;
-  readonly paths: Partial<typeof nothing>;
+  readonly paths: typeof nothing;
   readonly stdin: Socket | undefined;
   readonly stdout: Socket;
   /** Undefined with a terminal. */
@@ -174,7 +186,10 @@ interface OpenPipes {
  * Reads the FIFOs through non-blocking sockets, because they have no writer yet. A file stream
  * would see EOF at once or block a pool thread.
  */
-async function openPipes(directory: string, { input, terminal }: ExecOptions): Promise<OpenPipes> {
+export async function openPipes(
+  directory: string,
+  { input, terminal }: Pick<ExecOptions, 'input' | 'terminal'>,
+): Promise<OpenPipes> {
   const [inPath, outPath, errPath] = [join(directory, 'stdin'), join(directory, 'stdout'), join(directory, 'stderr')];
   await makeFolder(directory, 0o700);
   await run('mkfifo', ['-m', '600', inPath, outPath, errPath]);

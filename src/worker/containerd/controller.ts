@@ -8,12 +8,14 @@ import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { stopGraceMs } from '../../model/defaults.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import type { ContainerStatus } from '../../model/objects.ts';
+import { isOneOff } from '../../model/one-off.ts';
 import { hostAccess } from '../../model/rules/host.ts';
 import { taskRules } from '../../model/rules/service.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { logLimits } from '../../model/values/log-options.ts';
 import { hostPortsOf } from '../../model/values/ports.ts';
 import { signalNumber } from '../../model/values/signal.ts';
+import { noClient } from '../executor/foreground.ts';
 import { outcome } from '../executor/outcome.ts';
 import type { Controller, Dependencies, Exit } from '../executor/port.ts';
 import type { TaskLog } from '../logs/task-log.ts';
@@ -22,6 +24,7 @@ import { ContainerHealth } from './container-health.ts';
 import type { ExecutorContext } from './context.ts';
 import { checkAllowed } from './devices.ts';
 import { Status } from './gen/containerd/task.ts';
+import { OneOff } from './one-off.ts';
 import { Preparation, type Prepared } from './preparation.ts';
 import { startsLoggers } from './runtimes.ts';
 import type { ContainerRecord, ExitRecord } from './task-state.ts';
@@ -35,6 +38,7 @@ const lastLinesMs = 250;
 const retryMs = { firstMs: 100, maxMs: 5_000 };
 
 export class ContainerController implements Controller {
+  readonly oneOff: OneOff | undefined;
   readonly #context: ExecutorContext;
   readonly #task: AssignedTask;
   readonly #dependencies: Dependencies;
@@ -55,6 +59,7 @@ export class ContainerController implements Controller {
   constructor(context: ExecutorContext, task: AssignedTask, dependencies: Dependencies) {
     this.#context = context;
     this.#task = task;
+    this.oneOff = isOneOff(task.serviceLabels) ? new OneOff(context, task) : undefined;
     this.#dependencies = dependencies;
     this.#health = new ContainerHealth(context, {
       id: task.id,
@@ -95,7 +100,8 @@ export class ContainerController implements Controller {
       return record?.health === undefined ? undefined : checkEarlyExit(exit);
     }
     checkStillAllowed(this.#context, this.#task);
-    await this.#startProcess();
+    const start = () => this.#startProcess().then(() => this.#pid);
+    await (this.oneOff?.start(signal, { start, shutdown: () => this.shutdown() }) ?? start());
     const healthy = this.#watchHealth();
     const ended = this.#watchExit();
     if (healthy === undefined) return;
@@ -113,11 +119,13 @@ export class ContainerController implements Controller {
     await this.#load();
     if (this.#record === undefined) throw new ClusterError('not_found', `no container of task ${this.#task.id}`);
     checkStillAllowed(this.#context, this.#task);
+    if (this.oneOff?.isOrphan === true) throw noClient();
     void this.#watchHealth();
     return abortable(this.#watchExit(), signal);
   }
 
   async shutdown(): Promise<void> {
+    this.oneOff?.stop();
     if ((await this.#exited()) !== undefined) return;
     await this.#load();
     const { runtime } = this.#context;
@@ -137,6 +145,7 @@ export class ContainerController implements Controller {
   }
 
   async halt(): Promise<Exit | undefined> {
+    this.oneOff?.stop();
     const { runtime, states } = this.#context;
     const { id } = this.#task;
     await this.#load();
@@ -152,6 +161,7 @@ export class ContainerController implements Controller {
   }
 
   async remove(): Promise<void> {
+    this.oneOff?.remove();
     this.#stop.abort(new ClusterError('cancelled', 'the task was removed'));
     await this.#exiting?.catch(() => {});
     this.#context.stopped.removeEventListener('abort', this.#onAgentStop);
@@ -197,6 +207,10 @@ export class ContainerController implements Controller {
     const { id, spec } = this.#task;
     this.#record = record;
     await states.saveContainer(id, record);
+    if (this.oneOff !== undefined) {
+      this.#pid = await runtime.create({ ...container, ...(await this.oneOff.open()) });
+      return;
+    }
     const stdin = spec.ContainerSpec.OpenStdin === true ? await states.openInput(id) : '';
     // A shim that starts a logger gives the container no input, except through a terminal.
     const outputs = await this.log.outputs(startsLoggers(container.runtime) && (stdin === '' || container.terminal));
@@ -285,6 +299,7 @@ export class ContainerController implements Controller {
     const { states, runtime } = this.#context;
     if (this.#record?.halted !== true) await states.saveExit(this.#task.id, exit);
     this.#exit = exit;
+    await this.oneOff?.exited(exitCode);
     // Frees the shim's memory, and ends the container's output.
     await runtime.deleteTask(this.#task.id).catch((error: unknown) => {
       this.#context.log.warn('freeing an ended container', { task: this.#task.id, error: messageOf(error) });

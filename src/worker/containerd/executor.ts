@@ -22,6 +22,7 @@ import type { GenericResource, Labels } from '../../model/spec.ts';
 import { isTerminal } from '../../model/task-state.ts';
 import { type LogLimits, logLimits } from '../../model/values/log-options.ts';
 import { logTarget } from '../../model/values/log-targets.ts';
+import { noOneOff } from '../executor/foreground.ts';
 import type {
   Connection,
   Controller,
@@ -297,6 +298,12 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
 
   exec(taskId: string, options: ExecOptions): Promise<Execution> {
     return this.#commands.start(taskId, options);
+  }
+
+  async attach(taskId: string, options: ExecOptions, gone: AbortSignal): Promise<Execution> {
+    const foreground = this.#controllers.get(taskId)?.oneOff?.foreground;
+    if (foreground === undefined) throw noOneOff(taskId);
+    return foreground.attach(options, gone);
   }
 
   async processes(taskId: string): Promise<readonly ProcessInfo[]> {

@@ -2,6 +2,7 @@
 import { setMaxListeners } from 'node:events';
 import { Signal } from '../../lib/signal.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../../model/messages/assignment.ts';
+import type { Foreground } from './foreground.ts';
 import type { Exit } from './port.ts';
 
 /** A log retains between this many lines and twice as many. */
@@ -14,6 +15,8 @@ export class MemoryContainer {
   state: 'created' | 'running' | 'exited' | 'lost' = 'created';
   pid = 0;
   exit: Exit | undefined;
+  /** For a one-off task. */
+  foreground: Foreground | undefined;
   /** Fires when the state or the log has changed. */
   readonly changed = new Signal();
   #ended = newEnd();

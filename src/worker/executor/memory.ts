@@ -12,8 +12,10 @@ import { stopGraceMs } from '../../model/defaults.ts';
 import type { AssignedTask, LogLine, LogQuery } from '../../model/messages/assignment.ts';
 import type { ProcessInfo, Usage } from '../../model/messages/node-stream.ts';
 import type { ContainerStatus, NodeDescription } from '../../model/objects.ts';
+import { isOneOff } from '../../model/one-off.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { hostPortsOf } from '../../model/values/ports.ts';
+import { Foreground, noOneOff } from './foreground.ts';
 import { startCommand } from './memory-command.ts';
 import { MemoryContainer } from './memory-container.ts';
 import { MemoryNetworks } from './memory-networks.ts';
@@ -109,6 +111,12 @@ export class MemoryExecutor implements Executor {
   async exec(taskId: string, options: ExecOptions): Promise<Execution> {
     const { ended } = this.#running(taskId);
     return startCommand(options, { clock: this.#clock, pid: this.#pid++, ended });
+  }
+
+  async attach(taskId: string, options: ExecOptions, gone: AbortSignal): Promise<Execution> {
+    const foreground = this.#containers.get(taskId)?.foreground;
+    if (foreground === undefined) throw noOneOff(taskId);
+    return foreground.attach(options, gone);
   }
 
   async processes(taskId: string): Promise<readonly ProcessInfo[]> {
@@ -218,6 +226,8 @@ export class MemoryExecutor implements Executor {
     } else if (!this.#containers.has(task.id)) {
       this.#containers.set(task.id, new MemoryContainer(Buffer.from(this.#random.bytes(32)).toString('hex'), task));
     }
+    const container = this.#containers.get(task.id);
+    if (container !== undefined && isOneOff(task.serviceLabels)) container.foreground = new Foreground(this.#clock);
   }
 
   async #start(task: AssignedTask, signal: AbortSignal): Promise<void> {
@@ -226,6 +236,8 @@ export class MemoryExecutor implements Executor {
     if (container === undefined || container.state === 'lost')
       throw new ClusterError('failed_precondition', `task ${task.id} is not prepared`);
     if (container.state !== 'created') return;
+    if (container.foreground !== undefined)
+      return container.foreground.start(signal, async (options) => this.#startOneOff(container, options));
     await this.#take(this.#options.startMs, signal);
     if (container.state !== 'created' || this.#containers.get(task.id) !== container) return;
     this.#starts.set(task.id, this.starts(task.id) + 1);
@@ -235,6 +247,18 @@ export class MemoryExecutor implements Executor {
       write: (text, stream) => this.write(task.id, text, stream),
       exit: (exitCode) => void this.exit(task.id, exitCode),
     });
+  }
+
+  #startOneOff(container: MemoryContainer, options: ExecOptions): Execution {
+    const { id, spec } = container.task;
+    const { Command = [], Args = [] } = spec.ContainerSpec;
+    const pid = this.#pid++;
+    const execution = startCommand(
+      { ...options, args: [...Command, ...Args] },
+      { clock: this.#clock, pid, ended: container.start(pid) },
+    );
+    void execution.exitCode.then((exitCode) => this.exit(id, exitCode));
+    return execution;
   }
 
   async #wait(taskId: string, signal: AbortSignal): Promise<Exit> {
@@ -264,6 +288,7 @@ export class MemoryExecutor implements Executor {
   async #shutdown(taskId: string, graceMs = 0): Promise<void> {
     const container = this.#containers.get(taskId);
     if (container === undefined) return;
+    container.foreground?.cancel();
     if (container.state === 'running') await this.#stopping(graceMs);
     if (container.state === 'running') container.end({ exitCode: 143, at: this.#clock.now() });
     else if (container.state === 'created') container.state = 'exited';

@@ -220,6 +220,8 @@ export interface Executor {
    * message when it cannot start; `not_found` when the container does not run.
    */
   exec(taskId: string, options: ExecOptions): Promise<Execution>;
+  /** Starts the own process of a one-off task, and stops it when `gone` aborts. */
+  attach(taskId: string, options: ExecOptions, gone: AbortSignal): Promise<Execution>;
   /** The processes of a running container. Errors: `not_found` when it does not run. */
   processes(taskId: string): Promise<readonly ProcessInfo[]>;
   /** Errors: `not_found` when the container does not run. */

@@ -1,0 +1,138 @@
+/** `service run`: creates the temporary job (`model/one-off.ts`). */
+import { defined } from '../../lib/defined.ts';
+import { ClusterError, invalid } from '../../lib/errors.ts';
+import { newId } from '../../lib/ids.ts';
+import { jobStatusAfter } from '../../model/job.ts';
+import { kindsReadBy } from '../../model/kinds.ts';
+import { isExclusive } from '../../model/lease.ts';
+import { lookup } from '../../model/lookup.ts';
+import type { Node, Service, Task } from '../../model/objects.ts';
+import { isOneOff, type OneOffCommand, type Original, oneOffKind, oneOffLabel } from '../../model/one-off.ts';
+import { taskRules } from '../../model/rules/service.ts';
+import { ownLabels } from '../../model/service-labels.ts';
+import type { ContainerSpec, Labels, ServiceSpec, TaskSpec } from '../../model/spec.ts';
+import { isStopped } from '../../model/stopped.ts';
+import { TaskState } from '../../model/task-state.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { homeOf, showsHome } from '../../tasks/home.ts';
+import { hostnameOf } from '../../tasks/name.ts';
+import { isGlobal, isJob, type Slot, slotOf, tasksInSlot } from '../../tasks/slot.ts';
+import { isKept, isLive, isRunningOn } from '../../tasks/task.ts';
+import { plainVolumes } from '../../tasks/volumes.ts';
+import type { Handler } from './context.ts';
+
+export const runOneOff: Handler<'service.oneOff'> = (
+  { store, random },
+  { id = newId(random), service: reference, command },
+) =>
+  store.transact((tx) => {
+    const named = reference.includes('.') ? lookup(tx, 'task', reference) : undefined;
+    const service = lookup(tx, 'service', named?.serviceId ?? reference);
+    const { Name, TaskTemplate } = service.spec;
+    if (isOneOff(service.spec.Labels)) throw invalid(`${Name} is a one-off task: name its service`);
+    const slot = named === undefined ? firstSlot(tx, service) : slotOf(named);
+    checkExclusive(tx, service, slot);
+    const spec: ServiceSpec = {
+      Name: `${Name.slice(0, 50)}-run-${id.slice(0, 8)}`,
+      Labels: labelsOf(service, slot),
+      Mode: { ReplicatedJob: {} },
+      EndpointSpec: { Mode: 'dnsrr' },
+      TaskTemplate: taskOf(TaskTemplate, command, constraintsOf(tx, service, slot)),
+    };
+    taskRules.check(spec.TaskTemplate);
+    const more = { ...defined({ registryAuth: service.registryAuth }), ...jobStatusAfter(undefined, spec, tx.now) };
+    tx.create('service', { id, spec, specVersion: 1, ...more });
+    return { id };
+  });
+
+/** Always the lowest number, so that the same command meets the same data. */
+function firstSlot(view: ClusterView, service: Service): Slot {
+  const tasks = [...view.tasksOfService(service.id)].filter(isKept).sort((one, other) => one.slot - other.slot);
+  if (!isGlobal(service)) return tasks[0]?.slot ?? (isJob(service) ? 0 : 1);
+  const task = tasks.find((one) => isRunningOn(one, view.get('node', one.nodeId))) ?? tasks.at(-1);
+  if (task !== undefined) return slotOf(task);
+  throw new ClusterError(
+    'failed_precondition',
+    `global service ${service.spec.Name} has no node: "tscluster service explain" says why`,
+  );
+}
+
+/** The slot's lease keeps the two apart. This only spares the user an endless wait for it. */
+function checkExclusive(view: ClusterView, service: Service, slot: Slot): void {
+  const { Name, Labels } = service.spec;
+  if (!isExclusive(Labels) || isStopped(service) || !tasksInSlot(view, service.id, slot).some(isLive)) return;
+  const advice = `use "tscluster exec", or run "tscluster service stop ${Name}" first`;
+  throw new ClusterError('failed_precondition', `service ${Name} is exclusive, so no second task may run: ${advice}`);
+}
+
+/** Other labels would give it the service's routes, schedule or stack. */
+function labelsOf({ id, spec }: Service, slot: Slot): Labels {
+  const kept = Object.values(ownLabels).flatMap(({ name, isOfTask }) => (isOfTask === true ? name : []));
+  const original: Original = { serviceId: id, serviceName: spec.Name, serviceLabels: spec.Labels, slot };
+  return {
+    ...Object.fromEntries(Object.entries(spec.Labels).filter(([name]) => kept.includes(name))),
+    [ownLabels.sticky.name]: 'false',
+    [ownLabels.drainDelay.name]: '0s',
+    [oneOffLabel]: JSON.stringify(original),
+  };
+}
+
+/** It reserves no CPU or memory, because the service may fill the only node that has its data. */
+function taskOf(task: TaskSpec, command: OneOffCommand, Constraints: readonly string[]): TaskSpec {
+  const { NanoCPUs: _, MemoryBytes: __, ...Reservations } = task.Resources?.Reservations ?? {};
+  return {
+    ...task,
+    ContainerSpec: containerOf(task.ContainerSpec, command),
+    Networks: (task.Networks ?? []).map((network) => ({ ...network, Aliases: [] })),
+    Resources: { ...task.Resources, Reservations },
+    RestartPolicy: { Condition: 'none' },
+    Placement: { ...task.Placement, Constraints },
+  };
+}
+
+/** Other tasks would find it by the hostname, and proxies by the labels. */
+function containerOf(
+  { Hostname: _, Labels: __, ...container }: ContainerSpec,
+  { Args, Entrypoint, Tty, OpenStdin }: OneOffCommand,
+): ContainerSpec {
+  const args = Args.length > 0 ? { Args } : {};
+  const command =
+    Entrypoint === undefined ? args : { Command: Entrypoint === '' ? Args : [Entrypoint, ...Args], Args: [] };
+  return { ...container, ...command, TTY: Tty, OpenStdin, Healthcheck: { Test: ['NONE'] } };
+}
+
+function constraintsOf(view: ClusterView, service: Service, slot: Slot): readonly string[] {
+  // An older node would start the command without its client.
+  const isOlder = (node: Node) => !kindsReadBy(node).includes(oneOffKind);
+  const node = view.get('node', typeof slot === 'string' ? slot : (nodeWithFiles(view, service, slot) ?? ''));
+  if (node === undefined) {
+    const older = [...view.list('node')].filter(isOlder).map(({ id }) => `node.id!=${id}`);
+    return [...(service.spec.TaskTemplate.Placement?.Constraints ?? []), ...older];
+  }
+  const refusal = (why: string) =>
+    new ClusterError(
+      'failed_precondition',
+      `the command needs the files of ${service.spec.Name} on node ${hostnameOf(node)}, ${why}`,
+    );
+  if (node.status.state === 'down') throw refusal('which is down');
+  if (node.spec.Availability !== 'active')
+    throw refusal(`whose availability is ${node.spec.Availability}: make it active`);
+  if (isOlder(node)) throw refusal('whose version cannot run it: upgrade tscluster there');
+  return [`node.id==${node.id}`];
+}
+
+/** The node with the slot's plain volumes or bound folders, if it has any yet. */
+function nodeWithFiles(
+  view: ClusterView,
+  { id: serviceId, meta, spec, specVersion }: Service,
+  slot: number,
+): string | undefined {
+  const next: Task = {
+    ...{ id: '', meta, serviceId, serviceName: spec.Name, serviceLabels: spec.Labels, slot, nodeId: '' },
+    ...{ spec: spec.TaskTemplate, specVersion, endpoint: {}, desired: TaskState.running, restarts: [] },
+    status: { state: TaskState.pending, timestamp: 0, message: '', err: '' },
+  };
+  const binds = next.spec.ContainerSpec.Mounts?.some(({ Type }) => (Type || 'bind') === 'bind') === true;
+  if (!binds && plainVolumes(view, next).length === 0) return undefined;
+  return homeOf(view, next, spec)?.nodeId ?? view.tasksOfSlot(serviceId, slot).findLast(showsHome)?.nodeId;
+}
