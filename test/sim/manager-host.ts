@@ -20,6 +20,7 @@ import { readableKinds } from '../../src/model/kinds.ts';
 import { recordRecovery } from '../../src/node/recovery/recovery.ts';
 import { openBackup } from '../../src/pki/backup.ts';
 import { memoryDescription } from '../../src/worker/executor/memory.ts';
+import type { HostBlobs } from './blobs.ts';
 import { clusterId, createDialer } from './dialer.ts';
 import type { ManagerAgent } from './manager-agent.ts';
 import { ManagerDisk } from './manager-disk.ts';
@@ -53,6 +54,8 @@ export class ManagerHost {
   internet: ((clock: ProcessClock) => Internet) | undefined;
   readonly name: string;
   readonly disk: ManagerDisk;
+  /** Absent: this host stores no images. */
+  blobs: HostBlobs | undefined;
   /** Set where this host also runs containers. */
   agent: ManagerAgent | undefined;
   readonly #world: World;
@@ -142,6 +145,7 @@ export class ManagerHost {
       nodeId: this.name,
       store,
       consensus: raft,
+      blobs: this.blobs?.open(clock),
       internet: this.internet?.(clock),
       dialer: createDialer(this.#world, clock),
       clock,
