@@ -1,4 +1,7 @@
 /** Routes from a manager's HAProxy to real containers, on its own host and on a worker. */
+
+import { spawn } from 'node:child_process';
+import { mkdtempSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { beCalm, formCluster, running } from './cluster.ts';
 import { execute, type Host, Hosts } from './hosts.ts';
@@ -12,6 +15,7 @@ const site = 'web.test';
 const ok = (line: string) => manager.ok(line.split(' '));
 const listeners = async (host: Host) =>
   (await host.run('ss', ['-Hltnp', 'sport = :80 or sport = :443'])).stdout.match(/"haproxy",pid=\d+/g) ?? [];
+const warnings = async () => (await manager.cli(['node', 'ls'])).stderr;
 const lostIn = async (work: () => Promise<unknown>) => (await underLoad([manager.address], site, work)).lost;
 
 beforeAll(async () => {
@@ -75,13 +79,23 @@ test('the same proxy serves on while its daemon is killed and comes back', async
 test('a proxy node says that a firewall closes its ports', async () => {
   const rules = 'table inet own { chain in { type filter hook input priority 0; tcp dport 443 drop; }; }';
   await manager.run('nft', [rules]);
-  const warnings = async () => (await manager.cli(['node', 'ls'])).stderr;
   await expect.poll(warnings).toContain('blocks tcp/443, so clients cannot reach the routes');
   await manager.run('nft', ['delete table inet own']);
 });
 
-test('the proxy follows --route-nodes, and keeps its keys off the disk', async () => {
+test('the proxy follows --route-nodes once its port is free, and keeps its keys off the disk', async () => {
+  const other = spawn('nsenter', [
+    `--net=/run/netns/${worker.namespace}`,
+    'busybox',
+    'httpd',
+    '-f',
+    '-h',
+    mkdtempSync(`${worker.dir}/empty`),
+  ]);
+  await expect.poll(async () => (await worker.run('ss', ['-Hltn', 'sport = :80'])).stdout).not.toBe('');
   await ok('update --route-nodes node.role==worker');
+  await expect.poll(warnings).toContain(`node ${worker.name}: routes: another program has tcp/80`);
+  other.kill();
   await expect.poll(() => askRoute(worker.address, site)).toMatch(/^200/);
   await expect.poll(() => listeners(manager)).toEqual([]);
   const withKeys = await execute('grep', ['-rlI', '-D', 'skip', 'PRIVATE KEY', `${worker.dir}/data`]);
