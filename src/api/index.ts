@@ -40,6 +40,7 @@ import { oneOffRoutes } from './services/one-off.ts';
 import { serviceRoutes } from './services/routes.ts';
 import { scheduleRoutes } from './services/schedule.ts';
 import { verbRoutes } from './services/verbs.ts';
+import { siteRoutes } from './sites/routes.ts';
 import { swarmRoutes } from './swarm/routes.ts';
 import { distributionRoutes } from './system/distribution.ts';
 import { systemRoutes } from './system/routes.ts';
@@ -88,6 +89,7 @@ const nouns = [
   planRoutes,
   recoveryRoutes,
   doctorRoutes,
+  siteRoutes,
   engineRoutes,
   volumeRoutes,
   imageRoutes,

@@ -345,6 +345,15 @@ export const nouns: readonly Noun[] = [
     ],
   },
   {
+    name: 'route',
+    group: 'Services',
+    summary: 'Show the HTTPS addresses of services',
+    verbs: [
+      { name: 'ca', summary: 'Print the root certificate behind "tls: internal"', load: () => import('./route/ca.ts') },
+      { name: 'ls', aliases: list, summary: 'List routes and their certificates', load: () => import('./route/ls.ts') },
+    ],
+  },
+  {
     name: 'network',
     group: 'Services',
     summary: 'Manage networks',

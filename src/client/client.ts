@@ -16,6 +16,7 @@ import { ImagesClient } from './images.ts';
 import { NetworksClient } from './networks.ts';
 import { NodesClient } from './nodes.ts';
 import { enc, type Filters, filterText } from './request.ts';
+import { RoutesClient } from './routes.ts';
 import { SecretsClient } from './secrets.ts';
 import { ServicesClient } from './services.ts';
 import { demultiplex, jsonLines, type LogFrame } from './streams.ts';
@@ -62,6 +63,7 @@ export class Client {
   readonly images: ImagesClient;
   readonly networks: NetworksClient;
   readonly access: AccessClient;
+  readonly routes: RoutesClient;
   readonly #http: Transport;
 
   constructor(address: Address) {
@@ -77,6 +79,7 @@ export class Client {
     this.volumes = new VolumesClient(this.#http);
     this.images = new ImagesClient(this.#http);
     this.networks = new NetworksClient(this.#http);
+    this.routes = new RoutesClient(this.#http);
     this.access = new AccessClient(this.#http);
   }
 
@@ -121,7 +124,11 @@ export class Client {
 
   /** Events of nodes, services and tasks. It misses none that happens after `onOpen`. */
   changes(signal: AbortSignal, onOpen: () => void): AsyncGenerator<ApiEvent> {
-    const call = { query: { filters: filterText({ type: ['node', 'service', 'task'] }) }, signal, onOpen };
+    const call = {
+      query: { filters: filterText({ type: ['node', 'service', 'task', 'certificate'] }) },
+      signal,
+      onOpen,
+    };
     return jsonLines(this.#http.stream('GET', `/v${apiVersion}/events`, call)) as AsyncGenerator<ApiEvent>;
   }
 

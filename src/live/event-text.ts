@@ -20,6 +20,10 @@ const levels: Readonly<Record<string, Level>> = {
 
 export function describeEvent({ Type, Action = '', Actor: { Attributes = {} } = {} }: ApiEvent): Status {
   const level = levels[Attributes['state.new'] ?? Attributes['updatestate.new'] ?? Attributes['run'] ?? ''] ?? 'idle';
+  if (Type === 'certificate' && Action !== 'remove') {
+    const { message = '', err } = Attributes;
+    return { level: message.startsWith('issued') ? 'ok' : 'warning', text: err ?? capitalized(message) };
+  }
   if (Action !== 'update') return { level, text: actionText(Action, Attributes) };
   const parts = Type === 'task' ? taskChanges(Attributes) : changes(Attributes);
   return { level, text: capitalized(parts.filter(Boolean).join(', ') || 'updated') };

@@ -86,7 +86,9 @@ export function health({ loaded, error, nodes, services }: ClusterState): Status
   ];
   const [worst] = findings;
   // A service that is down comes before one that only has a second copy of its volume.
-  const data = [...having('Down', 'Degraded'), ...services.values()].find((one) => one.dataWarning)?.dataWarning;
+  const volume = [...having('Down', 'Degraded'), ...services.values()].find((one) => one.dataWarning)?.dataWarning;
+  const route = [...services.values()].find((one) => one.routeProblem)?.routeProblem;
+  const data = volume ?? (route && `${capitalized(route)}.`);
   if (worst !== undefined) {
     const list = new Intl.ListFormat('en-GB').format(findings.map(({ text }) => text));
     const level = data !== undefined && worst.level === 'busy' ? 'warning' : worst.level;

@@ -53,6 +53,8 @@ export interface ServiceRow {
   readonly cpuLimit?: number;
   /** A task waits for its data, or a volume has a second copy: a sentence, with the remedy. */
   readonly dataWarning?: string;
+  /** Why a route does not work, or soon will not. */
+  readonly routeProblem?: string;
   /** A sentence: one node has all replicas, although another fits. */
   readonly crowded?: string;
   /** The last rolling update. `state` is Docker's: `updating`, `paused`, `rollback_started`, … */

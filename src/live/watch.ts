@@ -125,7 +125,7 @@ class Subscription {
     if (message !== undefined) throw new ClusterError('unavailable', message);
     const stale = this.#mark();
     // The state of a node decides which tasks count as running, in any service.
-    if (Type === 'node' || stale.tasks.size + stale.services.size >= idsMax) stale.all = true;
+    if (Type === 'node' || Type === 'certificate' || stale.tasks.size + stale.services.size >= idsMax) stale.all = true;
     if (stale.all) return;
     if (Type === 'task') stale.tasks.add(ID);
     stale.services.add(Attributes['service.id'] ?? ID);

@@ -12,6 +12,7 @@ import type { ManagerBackend, NodeBackend } from '../model/messages/control.ts';
 import { type RouteAnswers, statusClasses } from '../model/proxy.ts';
 import type { AgentActivity } from '../worker/agent/agent.ts';
 import type { Meter } from '../worker/executor/port.ts';
+import { certificateMetrics } from './certificates.ts';
 import { nodeMetrics, raftMetrics, serviceMetrics, taskMetrics } from './cluster.ts';
 import { containerMetrics } from './containers.ts';
 import { Failures } from './failures.ts';
@@ -83,7 +84,7 @@ export class MetricsServer {
     if (manager !== undefined && isFresh(manager)) {
       const { view } = manager;
       const services = await serviceMetrics(view, { failures: this.#failuresOf(manager), clock });
-      parts.push(services, nodeMetrics(view, clock.now()), taskMetrics(view));
+      parts.push(services, nodeMetrics(view, clock.now()), taskMetrics(view), certificateMetrics(view, clock.now()));
     }
     return Buffer.from(parts.join(''));
   }

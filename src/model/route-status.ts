@@ -1,6 +1,8 @@
 /** Why a route does not work, or soon will not, in words. Pure. */
+
 import { type Certificate, certificateId } from './certificate.ts';
 import type { Service } from './objects.ts';
+import { devRoutePortLabel } from './proxy.ts';
 import { routeSettings } from './route-settings.ts';
 import { type Route, routeAddress, tlsOf } from './routes.ts';
 import { clusterRoutes, credentialsIn, routesOf, type ServiceRoute } from './routing.ts';
@@ -15,6 +17,12 @@ function servedAt(view: ClusterView, address: string): ServiceRoute | undefined 
     served.set(view, { version: view.version, byAddress });
   }
   return served.get(view)?.byAddress.get(address);
+}
+
+/** `tscluster dev` serves every route as plain HTTP on this port. Undefined in other clusters. */
+export function devRoutePort(view: ClusterView): number | undefined {
+  const manager = [...view.list('node')].find(({ role }) => role === 'manager');
+  return Number(manager?.description?.engine.labels?.[devRoutePortLabel]) || undefined;
 }
 
 function recordOf(view: ClusterView, { tls, host }: Route): Certificate | undefined {

@@ -14,14 +14,14 @@ export function hasBrowser(): boolean {
   return executablePath !== '';
 }
 
-export function launchBrowser(): Promise<Browser> {
+export function launchBrowser(flags: readonly string[] = []): Promise<Browser> {
   // Debian's launcher is a script, which needs the ordinary PATH.
   const env = { ...process.env, PATH: '/usr/bin:/bin' };
   return chromium.launch({
     executablePath,
     env,
     timeout: hangMs,
-    args: ['--disable-gpu', '--disable-lcd-text', '--font-render-hinting=none'],
+    args: ['--disable-gpu', '--disable-lcd-text', '--font-render-hinting=none', ...flags],
   });
 }
 

@@ -60,6 +60,8 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'POST /nodes/:id/update': 'full',
   'DELETE /nodes/:id': 'full',
   'GET /plugins': 'read',
+  'GET /tscluster/routes': 'read',
+  'GET /tscluster/routes/ca': 'read',
   'GET /secrets': 'read',
   'GET /secrets/:id': 'read',
   'POST /secrets/create': 'full',

@@ -9,6 +9,8 @@ export interface ClusterFacts {
   readonly members: readonly RaftMemberInfo[];
   /** What `info` says of certificates. */
   readonly certificateWarnings: readonly string[];
+  /** Absent: there is no route. */
+  readonly routeFaults?: readonly string[] | undefined;
   readonly nodes: readonly Examined[];
 }
 

@@ -33,8 +33,16 @@ export function reportOf(facts: ClusterFacts): DoctorReport {
     ...clockFindings(nodes),
     ...nodes.flatMap((one) => [...diskFindings(one, facts), ...reportedFindings(one, packets, manager)]),
     ...packets,
+    ...(facts.routeFaults ?? []).map(
+      (problem): Finding => ({ check: 'routes', problem, remedy: on(manager, 'tscluster route ls') }),
+    ),
   ];
-  return { findings, ...coverageOf(nodes) };
+  const { checked, unchecked } = coverageOf(nodes);
+  return {
+    findings,
+    checked: facts.routeFaults === undefined ? checked : [...checked, 'the certificates of routes'],
+    unchecked,
+  };
 }
 
 function nameIn(nodes: readonly Examined[], nodeId: string): string {

@@ -1,8 +1,10 @@
 /** `GET /tscluster/doctor`, answered with a `DoctorReport`. */
+
 import type { FastifyInstance } from 'fastify';
 import type { DoctorReport } from '../../model/messages/doctor.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { type ApiContext, manager } from '../context.ts';
+import { routeFaults } from '../sites/routes.ts';
 import { certificateWarnings } from '../system/warnings.ts';
 import { examine } from './examine.ts';
 import { middleClock, reportOf } from './report.ts';
@@ -30,6 +32,7 @@ async function diagnose(context: ApiContext): Promise<DoctorReport> {
   return reportOf({
     manager: context.hostname(),
     members: backend.members(),
+    routeFaults: routeFaults(view),
     certificateWarnings: certificateWarnings(view, context.clock.now() + (middleClock(examined)?.aheadMs ?? 0)),
     // A node may have gone down, or found a problem, in the meantime.
     nodes: examined.flatMap((one) => {

@@ -10,6 +10,7 @@ import {
 } from '../../model/defaults.ts';
 import { publishedAddress } from '../../model/network.ts';
 import type { JobStatus, Service, UpdateStatus } from '../../model/objects.ts';
+import { urgentRouteProblems } from '../../model/route-status.ts';
 import type { PortConfig, ServiceMode, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -141,7 +142,7 @@ export function serviceStatus(view: ClusterView, service: Service) {
     RunningTasks: running,
     DesiredTasks: desired,
     CompletedTasks: completed,
-    ...defined({ Crowded: crowding(view, service), Held }),
+    ...defined({ Crowded: crowding(view, service), Held, RouteProblem: urgentRouteProblems(view, service)[0] }),
     ...data,
   };
 }

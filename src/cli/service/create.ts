@@ -6,6 +6,7 @@ import type { ServiceSpec } from '../../model/spec.ts';
 import { parsePublish } from '../../stack/ports.ts';
 import type { Context } from '../context.ts';
 import { collect, collectAs, collectLabel } from '../options.ts';
+import { announceRoutes } from '../route/announce.ts';
 import { type CreateFlags, createSpec } from './create-spec.ts';
 import { readEnvFiles } from './env-file.ts';
 import { addCommonFlags } from './flags.ts';
@@ -71,7 +72,8 @@ async function createService(
   const { ID, Warnings } = await client.services.create(spec, auth);
   for (const warning of Warnings ?? []) ctx.stderr.write(`${warning}\n`);
   ctx.stdout.write(`${ID}\n`);
-  if (flags.detach !== true) await waitForServices(ctx, [ID], flags);
+  if (flags.detach !== true)
+    await announceRoutes(ctx, [{ ...spec, Name: ID }], flags, () => waitForServices(ctx, [ID], flags));
 }
 
 async function withReferences(ctx: Context, spec: ServiceSpec, flags: CreateFlags): Promise<ServiceSpec> {

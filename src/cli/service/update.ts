@@ -15,6 +15,7 @@ import { parsePublish } from '../../stack/ports.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collect, collectAs, collectLabel } from '../options.ts';
+import { announceRoutes } from '../route/announce.ts';
 import { addCommonFlags } from './flags.ts';
 import { printChanges, showForecast } from './forecast.ts';
 import { arrangeFlags } from './help.ts';
@@ -107,10 +108,11 @@ async function update(
           flags.image ?? (await client.services.inspect(name)).Spec.TaskTemplate.ContainerSpec.Image,
         )
       : undefined;
-  const { warnings, before } = await write(ctx, client, { name, flags, auth });
+  const { warnings, before, spec } = await write(ctx, client, { name, flags, auth });
   for (const warning of warnings) ctx.stderr.write(`${warning}\n`);
   ctx.stdout.write(`${name}\n`);
-  if (flags.detach !== true) await waitForServices(ctx, [{ ref: name, before }], flags);
+  const wait = () => waitForServices(ctx, [{ ref: name, before }], flags);
+  if (flags.detach !== true) await announceRoutes(ctx, flags.routeAdd === undefined ? [] : [spec], flags, wait);
 }
 
 const attemptsMax = 5;
@@ -131,7 +133,7 @@ async function write(
         version: service.Version.Index,
         ...defined({ registryAuth: auth }),
       });
-      return { warnings: Warnings ?? [], before: service };
+      return { warnings: Warnings ?? [], before: service, spec };
     } catch (error) {
       if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;
     }

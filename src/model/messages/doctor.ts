@@ -65,6 +65,7 @@ export type Check =
   | 'quorum'
   | 'nodes'
   | 'certificates'
+  | 'routes'
   | 'clock'
   | 'disk'
   | 'sync'

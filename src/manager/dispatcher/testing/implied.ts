@@ -2,10 +2,12 @@
  * Test oracle: the network state that the store implies for a node. It is a naive implementation of
  * `model/network.ts`, independent of the code under test.
  */
+
 import { defined } from '../../../lib/defined.ts';
 import { isRecord } from '../../../lib/record.ts';
 import type { NetworkState } from '../../../model/network.ts';
 import type { NetworkAddresses, Node, Service, Task } from '../../../model/objects.ts';
+import { routesOf } from '../../../model/routing.ts';
 import type { ClusterView } from '../../../model/view.ts';
 
 type Item = Readonly<Record<string, unknown>>;
@@ -28,7 +30,9 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
   );
   const here = new Set(given.filter((task) => task.nodeId === nodeId).flatMap(networksOfTask));
   const services = [...view.list('service')];
-  const published = new Set(services.filter((service) => ingressPorts(service).length > 0).map(({ id }) => id));
+  const published = new Set(
+    services.filter((service) => ingressPorts(service).length + routedPorts(service).length > 0).map(({ id }) => id),
+  );
   const nodeOf = (task: Task) => view.get('node', task.nodeId);
   const isUp = (task: Task) => ['ready', 'disconnected'].includes(nodeOf(task)?.status.state ?? '');
   const serves = (task: Task) => isUp(task) && runs(task, nodeOf(task));
@@ -81,6 +85,7 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
           addresses: vips(service).find((vip) => vip.networkId === networkId)?.addresses ?? [],
           aliases: service.spec.TaskTemplate.Networks?.find(({ Target }) => Target === networkId)?.Aliases ?? [],
         })),
+        ...(routedPorts(service).length > 0 ? { routedPorts: routedPorts(service) } : {}),
         ports: ingressPorts(service).map((port) => ({
           protocol: port.Protocol || 'tcp',
           published: port.PublishedPort,
@@ -139,6 +144,10 @@ function ingressPorts(service: Service) {
   return (service.endpoint?.ports ?? []).filter(
     ({ PublishMode, PublishedPort }) => PublishMode !== 'host' && (PublishedPort ?? 0) > 0,
   );
+}
+
+function routedPorts({ spec }: Service): readonly number[] {
+  return [...new Set(routesOf(spec).flatMap(({ port }) => port ?? []))];
 }
 
 function sorted(value: unknown): string {

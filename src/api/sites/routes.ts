@@ -1,0 +1,103 @@
+/** The routes of services, with their certificates. */
+import type { FastifyInstance } from 'fastify';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import { acmeAccountId, internalRootId } from '../../model/certificate.ts';
+import type { ApiRoute, ApiRoutes } from '../../model/messages/routes.ts';
+import type { Node } from '../../model/objects.ts';
+import { proxyProblems, type RouteAnswers } from '../../model/proxy.ts';
+import { letsEncrypt, routeSettings } from '../../model/route-settings.ts';
+import { devRoutePort, isPending, routeProblem } from '../../model/route-status.ts';
+import { routeAddress, routeUrl } from '../../model/routes.ts';
+import { clusterRoutes, isProxyNode, routesOf, servedCertificate } from '../../model/routing.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { countTasks } from '../../tasks/count.ts';
+import { hostnameOf } from '../../tasks/name.ts';
+import { time } from '../common.ts';
+import { type ApiContext, freshView } from '../context.ts';
+import { flag } from '../query.ts';
+import { readRouteAnswers } from '../route-answers.ts';
+
+const noProxy = 'no node serves routes: none matches --route-nodes of "tscluster update"';
+
+export function siteRoutes(app: FastifyInstance, context: ApiContext): void {
+  app.get('/tscluster/routes', async (request, reply) => {
+    const view = freshView(context);
+    const isUsed = clusterRoutes(view).length > 0;
+    const proxies = proxyNodes(view);
+    const counted = isUsed && flag(request, 'answers') ? await readRouteAnswers(context, proxies) : undefined;
+    const warnings = proxies.flatMap((node) => proxyWarnings(node, counted?.unreported[node.id]));
+    return context.respond.json(reply, {
+      Routes: listRoutes(view, counted?.answers),
+      Proxies: proxies.map((node) => ({ Name: hostnameOf(node), Addr: node.status.addr })),
+      Warnings: isUsed ? [...(proxies.length === 0 ? [noProxy] : []), ...warnings] : [],
+      Acme: acmeOf(view),
+    } satisfies ApiRoutes);
+  });
+
+  app.get('/tscluster/routes/ca', (_request, reply) => {
+    const root = freshView(context).get('certificate', internalRootId)?.issued;
+    if (root === undefined)
+      throw new ClusterError(
+        'not_found',
+        'there is no internal root yet: the first route with "tls: internal" creates it',
+      );
+    return context.respond.json(reply, { Certificate: root.chainPem });
+  });
+}
+
+/** For `doctor`, which tells what nodes report by itself. Undefined: there is no route. */
+export function routeFaults(view: ClusterView): readonly string[] | undefined {
+  const routes = listRoutes(view);
+  if (routes.length === 0) return undefined;
+  return [
+    ...(proxyNodes(view).length === 0 ? [noProxy] : []),
+    ...new Set(routes.flatMap(({ Problem }) => Problem ?? [])),
+  ];
+}
+
+function proxyNodes(view: ClusterView): readonly Node[] {
+  return [...view.list('node')].filter((node) => isProxyNode(view, node));
+}
+
+function proxyWarnings(node: Node, unreported: string | undefined): readonly string[] {
+  const name = `proxy node ${hostnameOf(node)}`;
+  if (node.status.state === 'down') return [`${name} is down`];
+  const problems = proxyProblems(node).map((problem) => `${name}: ${problem}`);
+  return problems.length > 0 || unreported === undefined
+    ? problems
+    : [`the answers of ${name} are not counted: ${unreported}`];
+}
+
+function listRoutes(view: ClusterView, answers: RouteAnswers = {}): readonly ApiRoute[] {
+  const counts = new Map(Object.entries(answers));
+  const devPort = devRoutePort(view);
+  const routed = [...view.list('service')].filter(({ spec }) => routesOf(spec).length > 0);
+  return routed.flatMap((service) => {
+    const { running, desired } = countTasks(view, service);
+    return routesOf(service.spec).map((route) => {
+      const issued = servedCertificate(view, route);
+      return defined({
+        URL: devPort === undefined ? routeUrl(route) : `http://${route.host}:${devPort}${route.path}`,
+        ServiceID: service.id,
+        Service: service.spec.Name,
+        Port: route.port,
+        Redirect: route.redirect,
+        TLS: devPort === undefined ? route.tls : 'off',
+        RunningTasks: running,
+        DesiredTasks: desired,
+        Certificate: issued && { Issuer: issued.issuer, ExpiresAt: time(issued.notAfter) },
+        Pending: isPending(view, route),
+        Problem: routeProblem(view, { service, route })?.text,
+        Answers: counts.get(routeAddress(route)),
+      });
+    });
+  });
+}
+
+function acmeOf(view: ClusterView): ApiRoutes['Acme'] {
+  const directory = routeSettings.acmeDirectory.read(view.cluster()?.spec.Labels);
+  const registration = view.get('certificate', acmeAccountId)?.account?.registration;
+  const known = directory === letsEncrypt ? 'https://letsencrypt.org/repository/' : undefined;
+  return defined({ Directory: directory, Terms: registration?.directory === directory ? registration.terms : known });
+}

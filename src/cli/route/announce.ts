@@ -1,0 +1,79 @@
+/** Tells the URLs of services that a command has just written. */
+import { sleep } from '../../lib/clock.ts';
+import { isKind } from '../../lib/errors.ts';
+import { problemsOf } from '../../live/routes.ts';
+import type { ApiRoute, ApiRoutes } from '../../model/messages/routes.ts';
+import { routesOf } from '../../model/routing.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
+import type { Context } from '../context.ts';
+import { describeError } from '../describe-error.ts';
+import { printWarnings } from '../output/warnings.ts';
+
+const certificateWaitMs = 60_000;
+const pollMs = 500;
+
+interface Options {
+  /** Default: standard error, because scripts read a service's id from standard output. */
+  readonly output?: Context['stdout'];
+  readonly quiet?: boolean | undefined;
+  /** Nanoseconds for the whole wait. */
+  readonly timeout?: number | undefined;
+}
+
+/**
+ * With `waitForTasks` it waits for the tasks, and then for certificates. A missing certificate is a
+ * warning: the services run, and DNS often follows later. A `Name` may be an id.
+ */
+export async function announceRoutes(
+  ctx: Context,
+  specs: readonly Pick<ServiceSpec, 'Name' | 'Labels'>[],
+  options: Options,
+  waitForTasks?: () => Promise<boolean>,
+): Promise<void> {
+  const names = specs.filter((spec) => routesOf(spec).length > 0).map(({ Name }) => Name);
+  if (names.length === 0) return void (await waitForTasks?.());
+  const endsAt = ctx.clock.monotonic() + ((options.timeout ?? 0) / 1e6 || Number.POSITIVE_INFINITY);
+  const say = (line: string) => options.quiet === true || (options.output ?? ctx.stderr).write(`${line}\n`);
+  let seen = await read(ctx, names);
+  const isOrdering = seen.Routes.some(({ TLS, Pending }) => TLS === 'auto' && Pending);
+  if (waitForTasks !== undefined) {
+    if (!(await waitForTasks())) return;
+    const until = Math.min(endsAt, ctx.clock.monotonic() + certificateWaitMs);
+    const isOpen = () => seen.isUnknown === true || seen.Routes.some(({ Pending }) => Pending);
+    seen = await read(ctx, names);
+    if (isOpen()) say('Waiting for certificates');
+    while (isOpen() && ctx.clock.monotonic() < until) {
+      await sleep(ctx.clock, pollMs);
+      seen = await read(ctx, names);
+    }
+  }
+  const { Routes, Acme, Warnings, Proxies = [] } = seen;
+  if (isOrdering && Acme !== undefined)
+    say(`Ordering from ${Acme.Directory} accepts that CA's terms${Acme.Terms === undefined ? '' : `: ${Acme.Terms}`}`);
+  for (const route of Routes) say(`${route.Service}: ${route.URL}${noteOn(route)}`);
+  printWarnings(ctx, { Warnings: [...Warnings, ...problemsOf(Routes)] });
+  if (Proxies.length > 0 && Routes.some(({ TLS, Pending }) => TLS === 'auto' && Pending))
+    say(`The proxy nodes are ${Proxies.map(({ Name, Addr }) => `${Name} (${Addr})`).join(', ')}`);
+}
+
+function noteOn({ TLS, Certificate }: ApiRoute): string {
+  if (TLS === 'internal') return ' (trust the root that "tscluster route ca" prints)';
+  return TLS === 'auto' && Certificate === undefined ? ' (no certificate yet: see "tscluster route ls")' : '';
+}
+
+type Seen = Partial<ApiRoutes> & Pick<ApiRoutes, 'Routes' | 'Warnings'> & { readonly isUnknown?: true };
+
+/** Never fails, because the change is stored. */
+async function read(ctx: Context, names: readonly string[]): Promise<Seen> {
+  try {
+    const all = await (await ctx.client()).routes.list();
+    return {
+      ...all,
+      Routes: all.Routes.filter(({ Service, ServiceID }) => names.includes(Service) || names.includes(ServiceID)),
+    };
+  } catch (error) {
+    if (isKind(error, 'not_found'))
+      return { Routes: [], Warnings: ['this cluster serves no routes: upgrade its managers'] };
+    return { Routes: [], Warnings: [`the routes could not be read: ${describeError(error)}`], isUnknown: true };
+  }
+}

@@ -1,0 +1,38 @@
+import type { Command } from 'commander';
+import { answersText, certificateText, problemsOf } from '../../live/routes.ts';
+import type { ApiRoute } from '../../model/messages/routes.ts';
+import type { Context } from '../context.ts';
+import { formatHelp } from '../options.ts';
+import { type Column, type ListOptions, printList } from '../output/table.ts';
+import { naturally } from '../output/text.ts';
+import { printWarnings } from '../output/warnings.ts';
+
+export function define(command: Command, ctx: Context): void {
+  command
+    .usage('[OPTIONS]')
+    .option('--format <format>', formatHelp)
+    .action(async (options: ListOptions) => {
+      const { Routes, Warnings } = await (await ctx.client()).routes.list({ answers: true });
+      const sorted = Routes.toSorted((a, b) => naturally(a.URL, b.URL));
+      printList(ctx, columns(ctx.clock.now()), sorted, options);
+      if (options.format === undefined) printWarnings(ctx, { Warnings: [...Warnings, ...problemsOf(sorted)] });
+    });
+}
+
+function columns(now: number): Column<ApiRoute>[] {
+  const column = (field: string, value: (route: ApiRoute) => string, shown = true) => ({
+    field,
+    value,
+    shown,
+    header: field.toUpperCase(),
+  });
+  return [
+    column('URL', ({ URL }) => URL),
+    column('Service', ({ Service }) => Service),
+    column('Target', ({ Port, Redirect }) => Redirect ?? `:${Port}`),
+    column('Tasks', (route) => (route.Redirect === undefined ? `${route.RunningTasks}/${route.DesiredTasks}` : '')),
+    column('Answers', answersText),
+    column('Certificate', (route) => certificateText(route, now)),
+    column('Problem', ({ Problem = '' }) => Problem, false),
+  ];
+}

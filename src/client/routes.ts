@@ -1,0 +1,20 @@
+import type { ApiRoutes } from '../model/messages/routes.ts';
+import type { Transport } from './transport.ts';
+
+export class RoutesClient {
+  readonly #http: Transport;
+
+  constructor(http: Transport) {
+    this.#http = http;
+  }
+
+  /** With `answers` the manager asks every proxy node. */
+  list({ answers = false } = {}): Promise<ApiRoutes> {
+    return this.#http.json('GET', '/tscluster/routes', { query: { answers: String(answers) } });
+  }
+
+  /** The root behind `tls: internal`, in PEM. */
+  async ca(): Promise<string> {
+    return (await this.#http.json<{ Certificate: string }>('GET', '/tscluster/routes/ca')).Certificate;
+  }
+}

@@ -1,0 +1,20 @@
+/** A route's facts in words. Pure. */
+import type { ApiRoute } from '../model/messages/routes.ts';
+
+export function certificateText({ TLS, Certificate, Pending, Problem }: ApiRoute, now: number): string {
+  if (Certificate === undefined) return TLS === 'off' ? '' : Pending && Problem === undefined ? 'pending' : 'none';
+  const { Issuer, ExpiresAt } = Certificate;
+  return `${Issuer}, ${Date.parse(ExpiresAt) > now ? 'until' : 'expired on'} ${ExpiresAt.slice(0, 10)}`;
+}
+
+/** `2xx=310 5xx=2`. */
+export function answersText({ Answers }: ApiRoute): string {
+  return Object.entries(Answers ?? {})
+    .flatMap(([name, count]) => (count === 0 ? [] : `${name}=${count}`))
+    .join(' ');
+}
+
+/** The routes of a host share the problem of its certificate. */
+export function problemsOf(routes: readonly ApiRoute[]): readonly string[] {
+  return [...new Set(routes.flatMap(({ Problem }) => Problem ?? []))];
+}

@@ -1,0 +1,31 @@
+/** The answer of `GET /tscluster/routes`. */
+import type { AnswerCounts } from '../proxy.ts';
+import type { Route } from '../routes.ts';
+
+export interface ApiRoutes {
+  readonly Routes: readonly ApiRoute[];
+  /** The nodes that DNS may point to. */
+  readonly Proxies: readonly { readonly Name: string; readonly Addr: string }[];
+  /** Sentences about proxy nodes. */
+  readonly Warnings: readonly string[];
+  readonly Acme: { readonly Directory: string; readonly Terms?: string };
+}
+
+export interface ApiRoute {
+  readonly URL: string;
+  readonly Service: string;
+  readonly ServiceID: string;
+  readonly Port?: number;
+  readonly Redirect?: string;
+  readonly TLS: Route['tls'];
+  readonly RunningTasks: number;
+  readonly DesiredTasks: number;
+  /** The one that is served. */
+  readonly Certificate?: { readonly Issuer: string; readonly ExpiresAt: string };
+  /** The certificate that it asks for is not there yet, and nothing has failed. */
+  readonly Pending: boolean;
+  /** A sentence. */
+  readonly Problem?: string;
+  /** With `?answers=1`: the sums of all proxies. */
+  readonly Answers?: AnswerCounts;
+}

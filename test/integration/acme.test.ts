@@ -1,0 +1,141 @@
+/** The leader's loop against Pebble. A small server stands for the proxies. */
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { realClock } from '../../src/lib/real.ts';
+import type { WebRequest } from '../../src/manager/certificates/port.ts';
+import { routeWorld, thumbprintFor } from '../../src/manager/certificates/testing/world.ts';
+import { internetThrough } from '../../src/node/daemon/internet.ts';
+import { isTrusted } from '../../src/pki/facts.ts';
+import { Outbound } from '../../src/worker/outbound/outbound.ts';
+import { findProgram } from '../../src/worker/system/programs.ts';
+import { startPebble } from '../support/pebble.ts';
+
+describe.skipIf(findProgram('pebble') === undefined)('with Pebble', () => {
+  const loopback = '127.0.0.1';
+  let dir: string;
+  let pebble: Awaited<ReturnType<typeof startPebble>>;
+  let world: Awaited<ReturnType<typeof routeWorld>>;
+  let loop: ReturnType<typeof world.lead>;
+  let aheadMs: number;
+  /** Ten times as fast, so that pauses between steps are short. */
+  const clock = {
+    ...realClock,
+    now: () => Date.now() + Math.round(9 * performance.now()) + aheadMs,
+    timer: (delayMs: number, run: () => void) => realClock.timer(delayMs / 10, run),
+  };
+  /** It is also the host's HTTP proxy, so the leader's check needs no port 80. */
+  const server = createServer(({ url, headers }, response) => {
+    response.end(`${url.split('/').at(-1)}.${thumbprintFor(world.view, headers.host.replace(/:\d+$/, ''))}`);
+  });
+
+  function lead(onAnswer = (_request: WebRequest, _status: number) => {}, SSL_CERT_FILE = pebble.caFile) {
+    const env = { SSL_CERT_FILE, HTTP_PROXY: `http://${loopback}:${server.address().port}` };
+    const real = internetThrough(new Outbound({ clock: realClock, env, lookup: async () => [loopback] }));
+    loop = world.lead({
+      ...real,
+      async send(request, signal) {
+        const answer = await real.send(request, signal);
+        onAnswer(request, answer.status);
+        return answer;
+      },
+    });
+  }
+
+  async function obtain(host: string) {
+    await pebble.point(host, loopback);
+    await world.deploy('web', `${host}:80`);
+    await expect.poll(() => world.served(host) ?? world.problem('web')).toHaveProperty('chainPem');
+    expect(isTrusted(world.served(host).chainPem, pebble.rootPem, Date.now())).toBe(true);
+    return world.served(host);
+  }
+
+  async function leadAt(time: number, ...args: Parameters<typeof lead>) {
+    await loop.stop();
+    aheadMs += time - clock.now();
+    lead(...args);
+  }
+
+  beforeAll(async () => {
+    dir = mkdtempSync(join(tmpdir(), 'tsc-acme-'));
+    await once(server.listen(0, loopback), 'listening');
+    pebble = await startPebble(dir, loopback, server.address().port);
+  });
+  beforeEach(async () => {
+    aheadMs = 0;
+    world = await routeWorld(clock);
+    await world.secret('eab', pebble.externalAccount);
+    await world.set({ 'tscluster.acme-directory': pebble.directory, 'tscluster.acme-eab': 'eab' });
+  });
+  afterEach(() => loop.stop());
+  afterAll(async () => {
+    await pebble?.stop();
+    server.close();
+    rmSync(dir, { recursive: true, force: true });
+  });
+
+  test.each(['sign-me-up', 'order-plz', 'my-order', 'authZ', 'chalZ', 'finalize-order', 'certZ'])(
+    'the next leader gets the one certificate when the answer to /%s is lost',
+    async (path) => {
+      const before = pebble.issued();
+      let deaths = 0;
+      lead(({ url }, status) => {
+        if (url.includes(path) && status < 300 && deaths++ === 0) void loop.stop().then(() => lead());
+      });
+      await obtain(`${'long'.repeat(15)}.${path.toLowerCase()}.test`);
+      await expect.poll(() => [deaths, pebble.issued() - before]).toEqual([1, 1]);
+    },
+  );
+
+  test('a wrong external account is told, and its correction tried at once', async () => {
+    await world.secret('eab', `tester:${'x'.repeat(64)}`);
+    lead();
+    await world.deploy('web', 'eab.test:80');
+    await expect.poll(() => world.problem('web')?.text).toMatch(/the CA answered: .*external account/i);
+    await pebble.point('eab.test', loopback);
+    await world.secret('eab', pebble.externalAccount);
+    await obtain('eab.test');
+  });
+
+  test("a failed validation is told in the CA's words", async () => {
+    lead();
+    await world.deploy('web', 'nowhere.test:80');
+    await expect.poll(() => world.problem('web')?.text).toMatch(/the CA answered: .*nowhere.test.*next attempt/);
+  });
+
+  test('the old certificate serves while the CA cannot be used, and is renewed afterwards', async () => {
+    lead();
+    const first = await obtain('renew.test');
+    await world.set({ 'tscluster.acme-email': 'admin@renew.test' });
+    await leadAt(first.notAfter - 24 * 3600_000, undefined, '');
+    await expect
+      .poll(() => world.problem('web'))
+      .toEqual({ text: expect.stringContaining("add its CA to the system's CAs"), isUrgent: true });
+    expect(world.served('renew.test')).toEqual(first);
+    await leadAt(clock.now() + 3600_000);
+    await expect.poll(() => world.served('renew.test').keyPem).not.toBe(first.keyPem);
+    expect(world.view.get('certificate', 'account').account.registration.email).toBe('admin@renew.test');
+  });
+
+  test("a renewal comes in the CA's window, and names what it replaces", async ({ skip }) => {
+    skip(!pebble.hasRenewalInfo, 'Pebble before 2.6 has no renewal information');
+    lead();
+    const first = await obtain('window.test');
+    const record = () => world.view.get('certificate', 'auto:window.test');
+    await leadAt(record().advice.askAt);
+    await expect.poll(() => record().advice.start).toBeDefined();
+    const { advice, renewAt } = record();
+    expect(advice.start <= renewAt && renewAt <= advice.end).toBe(true);
+    const accepted: string[] = [];
+    await leadAt(
+      renewAt,
+      ({ body }, status) =>
+        status === 201 && accepted.push(Buffer.from(JSON.parse(body).payload, 'base64url').toString()),
+    );
+    await expect.poll(() => record().issued.keyPem).not.toBe(first.keyPem);
+    expect(accepted).toEqual([expect.stringContaining('"replaces"')]);
+  });
+});
