@@ -49,6 +49,8 @@ export const cases: Readonly<Record<string, Case>> = {
     must: peer(0.33),
     should: peer(1 / 5),
   },
+  deploy: { work: 'stack of 10 services, 1 changed, with the wait', unit: 'ms', better: 'less', must: peer(1 / 4) },
+  'deploy unchanged': { work: '… none changed', unit: 'ms', better: 'less', must: fixed(1000) },
   exec: { work: 'docker exec web.1 true', unit: 'ms', better: 'less', must: peer(2) },
   'rebalance lost': {
     work: 'lost while 4 of 6 replicas are rebalanced',

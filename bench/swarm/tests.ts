@@ -8,6 +8,7 @@ import type { ApiConfig, ApiNode, ApiService, ApiTask } from '../../src/client/i
 import { execute, type Host, until } from '../../test/e2e/hosts.ts';
 import { call, get } from '../../test/e2e/truth.ts';
 import { hostMemoryMb, sum, totalMs } from '../processes.ts';
+import { deploy } from './deploy.ts';
 import { containerdAlone, syncRate } from './limits.ts';
 import { rebalance } from './rebalance.ts';
 import { median } from './report.ts';
@@ -26,6 +27,7 @@ export const tests: Readonly<Record<string, Test>> = {
   'create 100': (ground) => create(ground, 100),
   crun: createWithCrun,
   'update 6': (ground) => update(ground, 6),
+  deploy,
   exec,
   rebalance,
   'route rate': routeRate,

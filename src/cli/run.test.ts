@@ -720,7 +720,11 @@ secrets:
       const timer = setImmediate(handle);
       return () => clearImmediate(timer);
     };
-    expect(await daemon.run(['stack', 'rm', '--detach=false', 'app'], { onInterrupt })).toEqual(removed);
+    expect(await daemon.run(['stack', 'rm', '--detach=false', 'app'], { onInterrupt })).toEqual({
+      ...removed,
+      code: 130,
+    });
+    expect((await daemon.run(['stack', 'rm', '--detach=false', '--timeout', '1s', 'app'])).code).toBe(1);
   });
 });
 

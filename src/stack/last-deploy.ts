@@ -1,11 +1,12 @@
 /** What the services of a stack remember of deploys, and what follows from it. Pure. */
 
 import { keepingReplicas } from '../model/autoscale.ts';
+import { sameService } from '../model/equal.ts';
 import { hasSchedule, isJobSpec } from '../model/job.ts';
 import type { ApiRevision, ApiService } from '../model/messages/api-types.ts';
 import type { Deployed } from '../model/service.ts';
 import { ownLabels } from '../model/service-labels.ts';
-import type { Labels } from '../model/spec.ts';
+import type { Labels, ServiceSpec } from '../model/spec.ts';
 import { diffSpecs, type FieldChange } from '../model/spec-diff.ts';
 
 /** The newest record of any of these services. */
@@ -53,4 +54,14 @@ export function isAwaited(service: string, others: readonly (Labels | undefined)
   return others
     .flatMap((labels) => ownLabels.dependsOn.read(labels))
     .some(({ name, condition }) => name === service && condition === 'service_completed_successfully');
+}
+
+/** Whether `spec` is the one that the last deploy gave the service, and that was rolled back. */
+export function isRepeat(
+  { TsCluster }: ApiService,
+  [current, before]: readonly ApiRevision[],
+  spec: ServiceSpec,
+): boolean {
+  if (!current?.IsRollback || before === undefined) return false;
+  return before.Revision === TsCluster?.Deployed?.After.Revision && sameService(before.Spec, spec);
 }

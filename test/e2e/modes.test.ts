@@ -69,7 +69,7 @@ function reaches(service: string, state: string, ask = first): Promise<true> {
 async function predicted(counts: string, ...flags: string[]): Promise<readonly string[]> {
   const text = await first.ok(['service', 'update', '--dry-run', ...flags]);
   expect(text).toContain(counts);
-  const rows = text.split('\n').slice(2).filter(Boolean);
+  const rows = text.slice(text.indexOf('Dry run')).split('\n').slice(2).filter(Boolean);
   return rows.map((row) => row.trim().split(/\s+/).join(' ')).sort();
 }
 

@@ -149,7 +149,7 @@ describe('ca', () => {
     serve([[begun, tlsInfo(one)]]);
     const onInterrupt = (handle: () => void) => (handle(), () => {});
     const { code, stdout, stderr } = await daemon.run(['ca', '--rotate'], { onInterrupt });
-    expect([code, stdout]).toEqual([0, '']);
+    expect([code, stdout]).toEqual([130, '']);
     expect(stderr).toContain('Operation continuing in background.');
   });
 

@@ -5,7 +5,7 @@ import { sleep } from '../../lib/clock.ts';
 import { decodeText } from '../../lib/decode.ts';
 import { defined } from '../../lib/defined.ts';
 import type { Context } from '../context.ts';
-import { CliError } from '../failure.ts';
+import { CliError, exitCodes } from '../failure.ts';
 import { collect, duration } from '../options.ts';
 import { Display } from '../output/display.ts';
 import { readData } from '../read-data.ts';
@@ -129,6 +129,7 @@ async function followed(ctx: Context, client: Client, quiet: boolean): Promise<b
       if (isDone) return true;
       if (isInterrupted) {
         display.say('Operation continuing in background.\nUse `tscluster node ls` to check progress.');
+        ctx.fail(exitCodes.interrupted);
         return false;
       }
       await sleep(ctx.clock, pollMs);

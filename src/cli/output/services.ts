@@ -3,6 +3,7 @@
 import type { ApiService } from '../../client/index.ts';
 import { compareStrings } from '../../lib/compare.ts';
 import { scheduleText } from '../../live/schedule.ts';
+import { updateText } from '../../live/update-text.ts';
 import { isJobSpec } from '../../model/job.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { serviceProgress } from '../../tasks/progress.ts';
@@ -22,7 +23,8 @@ export function printServices(ctx: Context, services: readonly ApiService[], opt
     for (const service of sorted) ctx.stdout.write(`${shortId(service.ID)}\n`);
     return;
   }
-  printList(ctx, columnsAt(ctx.clock.now()), sorted, { format: options.format });
+  const update = sorted.some(updateText) ? [column('Update', 'UPDATE', updateText)] : [];
+  printList(ctx, [...columnsAt(ctx.clock.now()), ...update], sorted, { format: options.format });
   if (options.format === undefined) printDataWarnings(ctx, sorted);
 }
 

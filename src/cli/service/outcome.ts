@@ -34,6 +34,9 @@ export interface Look {
 /** During an update the leader enforces the same deadline. Its verdict should come first. */
 const leaderSlackMs = 10_000;
 
+/** A failure that the first look finds may be that of an earlier attempt, about to be replaced. */
+const reactionMs = 5_000;
+
 export class Outcome {
   readonly target: Target;
   /** Undefined while it is open. */
@@ -49,6 +52,7 @@ export class Outcome {
   #mostDone = -1;
   #progressAt = 0;
   #workedAt = 0;
+  #doubtsUntil = 0;
 
   constructor(target: Target, all: readonly Outcome[], hasDeadline: boolean) {
     this.target = target;
@@ -79,7 +83,9 @@ export class Outcome {
     this.progress = progress;
     const isOther = !sameTaskSpec(this.asked.TaskTemplate, service.Spec.TaskTemplate);
     const news = this.#noteRollback(service, isOther);
-    const failure = this.#failure(service, progress, isOther);
+    if (!progress.isGivenUp) this.#doubtsUntil = 0;
+    else if (isFirst || service.ServiceStatus?.Held) this.#doubtsUntil = look.now + reactionMs;
+    const failure = this.#failure(look, progress, isOther);
     if (failure !== undefined) this.fail(failure);
     else if (this.#rollback === undefined) news.push(...this.#verify(look, progress, isFirst));
     if (this.verdict === undefined) this.#checkDeadline(look, progress);
@@ -97,7 +103,7 @@ export class Outcome {
     return [`rollback: ${status.Message ?? ''}`];
   }
 
-  #failure(service: ApiService, progress: Progress, isOther: boolean): string | undefined {
+  #failure({ service, now }: Look, progress: Progress, isOther: boolean): string | undefined {
     if (service.Stopped || service.Schedule) return undefined;
     const { State = '', Message = '' } = service.UpdateStatus ?? {};
     if (State.endsWith('paused') && this.target.staysPaused !== true) {
@@ -108,7 +114,8 @@ export class Outcome {
     const held = service.ServiceStatus?.Held;
     if (held?.HasFailed && !progress.converged) return held.Message;
     if (progress.converged || isUpdating(service)) return undefined;
-    if (progress.isGivenUp) return 'a task has failed, and its restart policy allows no further attempt';
+    if (progress.isGivenUp && now >= this.#doubtsUntil)
+      return 'a task has failed, and its restart policy allows no further attempt';
     const blocker = this.#dependencies().find(({ verdict }) => typeof verdict === 'object');
     return blocker && !progress.hasBegun ? `it waits for ${blocker.name}, which has failed` : undefined;
   }

@@ -5,7 +5,7 @@ import { sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { sameService } from '../../model/equal.ts';
-import { isJobSpec } from '../../model/job.ts';
+import { hasSchedule, isJobSpec } from '../../model/job.ts';
 import { type DeployStep, removedNamesMax } from '../../model/service.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { isScaled } from '../../model/update.ts';
@@ -18,7 +18,8 @@ import type { Target } from '../service/outcome.ts';
 import { type Deploy, readReferenced } from './plan.ts';
 
 /** Returns the services of the file, to wait for. */
-export async function applyOperations(ctx: Context, { operations, logins }: Deploy): Promise<readonly Target[]> {
+export async function applyOperations(ctx: Context, deploy: Deploy): Promise<readonly Target[]> {
+  const { operations, logins } = deploy;
   const client = await ctx.client();
   const services = operations
     .filter((one) => one.kind === 'service')
@@ -28,7 +29,7 @@ export async function applyOperations(ctx: Context, { operations, logins }: Depl
     await during(ctx, one, () => prepare(client, one));
   }
   const known = await readReferenced(client);
-  const steps = stepsOf(operations, services);
+  const steps = stepsOf(deploy, services);
   const targets = new Map<string, Target>();
   for (const one of services) {
     const { name, existing: before } = one;
@@ -36,7 +37,8 @@ export async function applyOperations(ctx: Context, { operations, logins }: Depl
     const spec = withIds(one.spec, known);
     // The same spec stores a new login, and ends the report of a rollback. A job would run again.
     const isRefreshed =
-      !isJobSpec(spec) && (auth !== undefined || before?.UpdateStatus?.State === 'rollback_completed');
+      (!isJobSpec(spec) || hasSchedule(spec.Labels)) &&
+      (auth !== undefined || before?.UpdateStatus?.State === 'rollback_completed');
     if (step !== undefined || isRefreshed) {
       const expected = targets.get(name)?.spec ?? before?.Spec;
       const { Warnings } = await during(ctx, one, () =>
@@ -51,9 +53,9 @@ export async function applyOperations(ctx: Context, { operations, logins }: Depl
   return [...targets.values()];
 }
 
-/** Numbers the writes. A deploy that goes on where the last one was cut off counts as that one. */
+/** Numbers the writes. A deploy that completes or repeats the last one counts as that one. */
 function stepsOf(
-  operations: readonly Operation[],
+  { operations, repeated }: Deploy,
   services: readonly ServiceOperation[],
 ): ReadonlyMap<Operation, DeployStep> {
   const removed = operations.filter(({ action }) => action === 'removed').map(({ name }) => name);
@@ -64,8 +66,8 @@ function stepsOf(
   const last = lastDeployOf(
     operations.flatMap((one): ApiService | [] => (one.kind === 'service' && one.existing) || []),
   );
-  const isRetry = ({ existing, changes }: ServiceOperation) =>
-    changes.length === 0 && existing?.TsCluster?.Deployed?.Number === last?.Number;
+  const isRetry = ({ name, existing, changes }: ServiceOperation) =>
+    (changes.length === 0 || repeated?.has(name)) && existing?.TsCluster?.Deployed?.Number === last?.Number;
   const first = writes.find((one) => !isRetry(one));
   const goesOn = last !== undefined && removed.length === 0 && (first === undefined || first.name === last.Next);
   const start = goesOn

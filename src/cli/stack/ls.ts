@@ -1,4 +1,6 @@
 import type { Command } from 'commander';
+import type { ApiService } from '../../client/index.ts';
+import { updatesText, updateText } from '../../live/update-text.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { Context } from '../context.ts';
 import { formatHelp } from '../options.ts';
@@ -7,12 +9,12 @@ import { naturally } from '../output/text.ts';
 
 interface Row {
   readonly name: string;
-  readonly services: number;
+  readonly services: readonly ApiService[];
 }
 
 const columns: readonly Column<Row>[] = [
   { field: 'Name', header: 'NAME', shown: true, value: (row) => row.name },
-  { field: 'Services', header: 'SERVICES', shown: true, value: (row) => String(row.services) },
+  { field: 'Services', header: 'SERVICES', shown: true, value: (row) => String(row.services.length) },
 ];
 
 export function define(command: Command, ctx: Context): void {
@@ -20,16 +22,21 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS]')
     .option('--format <format>', formatHelp)
     .action(async (options: { format?: string }) => {
-      const services = await (await ctx.client()).services.list({ label: [stackLabel] });
-      const counts = new Map<string, number>();
-      for (const { Spec } of services) {
-        const stack = Spec.Labels[stackLabel] ?? '';
-        counts.set(stack, (counts.get(stack) ?? 0) + 1);
-      }
-      const rows = [...counts].map(([name, count]) => ({ name, services: count }));
+      const services = await (await ctx.client()).services.list({ label: [stackLabel] }, { status: true });
+      const stackOf = ({ Spec }: ApiService) => Spec.Labels[stackLabel] ?? '';
+      const rows = [...new Set(services.map(stackOf))].map((name) => ({
+        name,
+        services: services.filter((one) => stackOf(one) === name),
+      }));
+      const update: Column<Row> = {
+        field: 'Update',
+        header: 'UPDATE',
+        shown: services.some(updateText),
+        value: (row) => updatesText(row.services),
+      };
       printList(
         ctx,
-        columns,
+        [...columns, update],
         rows.sort((a, b) => naturally(a.name, b.name)),
         options,
       );

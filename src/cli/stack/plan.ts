@@ -1,15 +1,17 @@
 /** Reads what a deploy needs to know, and has the leader check its operations. Writes nothing. */
+
 import type { Command } from 'commander';
 import { pinImage, withDefaultTag } from '../../client/image.ts';
 import type { ApiService, Client } from '../../client/index.ts';
 import { ClusterError, invalid, isKind } from '../../lib/errors.ts';
 import { withImage } from '../../model/image-pin.ts';
+import { hasSchedule, isJobSpec } from '../../model/job.ts';
 import type { PlanRequest, PlanResult } from '../../model/messages/control.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { FieldChange } from '../../model/spec-diff.ts';
 import { imageLabel, type LoadedStack, locatedRefusal, planStack, type StackPlan } from '../../stack/index.ts';
-import { madeByHand } from '../../stack/last-deploy.ts';
+import { isRepeat, madeByHand } from '../../stack/last-deploy.ts';
 import {
   networkNames,
   type Operation,
@@ -50,6 +52,8 @@ export interface Deploy {
   readonly operations: readonly Operation[];
   readonly checked: PlanResult;
   readonly logins?: ReadonlyMap<string, string | undefined>;
+  /** The services that get the spec again from which they were rolled back. */
+  readonly repeated?: ReadonlySet<string>;
   readonly byHand?: ReadonlyMap<string, readonly FieldChange[]>;
 }
 
@@ -75,7 +79,7 @@ export async function planDeploy(
     });
   await checkManager(client);
   for (const { spec } of plan.services) await client.services.checkLabels(spec);
-  await checkExternalNetworks(client, plan);
+  const external = await externalNetworks(client, plan);
   const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
   const known = await readReferenced(client);
   // Only the leader can compare the content of a secret.
@@ -90,16 +94,24 @@ export async function planDeploy(
     const how = { running, when: options.resolveImage ?? 'always', auth: logins.get(service.spec.Name) };
     return { ...service, spec: await resolved(ctx, service.spec, how) };
   });
-  const present = { ...known, services, outdated, failed: await failedForGood(client, services) };
+  const present = {
+    ...known,
+    networks: [...external, ...known.networks],
+    services,
+    outdated,
+    failed: await failedForGood(client, services),
+  };
   const operations = operationsOf({ ...plan, services: pinned }, present, options.prune === true);
   const checked = await check(requestOf(operations));
   const byHand = new Map<string, readonly FieldChange[]>();
+  const repeated = new Set<string>();
   for (const one of operations) {
     if (one.kind !== 'service' || one.action !== 'changed' || one.existing?.TsCluster?.Deployed === undefined) continue;
     const history = await client.services.history(one.existing.ID);
+    if (isRepeat(one.existing, history, one.spec)) repeated.add(one.name);
     byHand.set(one.name, madeByHand(one.existing, history, networkNames(known.networks)));
   }
-  return { operations, checked, logins, byHand };
+  return { operations, checked, logins, byHand, repeated };
 }
 
 export async function readReferenced(client: Client): Promise<Referenced> {
@@ -122,11 +134,16 @@ async function inBatches<T, R>(items: readonly T[], act: (item: T) => Promise<R>
 }
 
 async function failedForGood(client: Client, services: readonly ApiService[]): Promise<readonly string[]> {
-  const suspects = services.filter(({ Spec }) => mayGiveUp(Spec));
+  const suspects = services.filter(
+    ({ Spec, Stopped }) => !Stopped && !hasSchedule(Spec.Labels) && (mayGiveUp(Spec) || isJobSpec(Spec)),
+  );
   const nodes = suspects.length === 0 ? [] : await client.nodes.list();
   const found = await inBatches(suspects, async (service) => {
     const tasks = await client.tasks.list({ service: [service.ID], '_up-to-date': ['true'] });
-    return !service.Schedule && progressOf(service, tasks, nodes).isGivenUp ? [service.ID] : [];
+    const { isGivenUp, job, done, isWorking } = progressOf(service, tasks, nodes);
+    // Only a new run gives a job the login that its image needs.
+    const cannotStart = job && done === 0 && !isWorking && tasks.some(({ Status }) => Status.State === 'rejected');
+    return isGivenUp || cannotStart ? [service.ID] : [];
   });
   return found.flat();
 }
@@ -155,11 +172,14 @@ async function checkManager(client: Client): Promise<void> {
   );
 }
 
-async function checkExternalNetworks(client: Client, plan: StackPlan): Promise<void> {
+/** Under the names that the file uses, which may be the beginnings of ids. */
+async function externalNetworks(client: Client, plan: StackPlan): Promise<Referenced['networks']> {
+  const found = [];
   for (const name of plan.externalNetworks) {
     if (['host', 'bridge', 'none'].includes(name)) continue;
     try {
       const network = await client.networks.find(name);
+      found.push({ ...network, Name: name });
       if (network.Scope !== 'swarm') {
         throw invalid(
           `network "${name}" is declared as external, but it is not in the right scope: "${network.Scope}" instead of "swarm"`,
@@ -174,4 +194,5 @@ async function checkExternalNetworks(client: Client, plan: StackPlan): Promise<v
       );
     }
   }
+  return found;
 }

@@ -6,6 +6,8 @@ import { stackLabel } from '../../model/service-labels.ts';
 import { isTerminal } from '../../model/task-state.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
+import { exitCodes } from '../failure.ts';
+import { duration } from '../options.ts';
 import { readTask } from '../read-task.ts';
 
 export function define(command: Command, ctx: Context): void {
@@ -13,6 +15,7 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS] STACK [STACK...]')
     .argument('<stacks...>')
     .option('-d, --detach', 'Do not wait for stack removal (default true)')
+    .option('--timeout <duration>', 'Fail after waiting this long (default 10m, 0 = no limit)', duration)
     .option('--volumes', 'Remove the volumes of the stack, too, with their files on all nodes')
     .action(async (stacks: string[], options: Options) => {
       for (const stack of stacks) await removeStack(ctx, stack, options);
@@ -21,6 +24,7 @@ export function define(command: Command, ctx: Context): void {
 
 interface Options {
   readonly detach?: boolean;
+  readonly timeout?: number;
   readonly volumes?: boolean;
 }
 
@@ -30,7 +34,11 @@ interface Removal {
   remove(): Promise<void>;
 }
 
-async function removeStack(ctx: Context, stack: string, { detach, volumes = false }: Options): Promise<void> {
+async function removeStack(
+  ctx: Context,
+  stack: string,
+  { detach, timeout = 600e9, volumes = false }: Options,
+): Promise<void> {
   const client = await ctx.client();
   const removals = [...(await find(client, stack)), ...(volumes ? await findVolumes(client, stack) : [])];
   if (removals.length === 0) {
@@ -47,7 +55,7 @@ async function removeStack(ctx: Context, stack: string, { detach, volumes = fals
       ctx.fail(1);
     }
   }
-  if (detach === false) await untilGone(ctx, client, stack);
+  if (detach === false) await untilGone(ctx, client, stack, timeout);
 }
 
 const unusedTriesMax = 60;
@@ -100,13 +108,23 @@ async function findVolumes(client: Client, stack: string): Promise<Removal[]> {
 const pollMs = 200;
 
 /** Waits until no task of the stack runs any more; Ctrl-C stops the waiting, not the removal. */
-async function untilGone(ctx: Context, client: Client, stack: string): Promise<void> {
+async function untilGone(ctx: Context, client: Client, stack: string, timeout: number): Promise<void> {
+  const start = ctx.clock.monotonic();
   const interrupt = new AbortController();
   const cancelInterrupt = ctx.onInterrupt(() => interrupt.abort());
   try {
-    while (await runs(client, stack)) await sleep(ctx.clock, pollMs, interrupt.signal);
+    while (await runs(client, stack)) {
+      if (timeout > 0 && ctx.clock.monotonic() - start >= timeout / 1e6) {
+        ctx.stderr.write(
+          `Error: tasks of ${stack} have not stopped within the timeout: see whether "tscluster node ls" shows a node that is down\n`,
+        );
+        return ctx.fail(exitCodes.failure);
+      }
+      await sleep(ctx.clock, pollMs, interrupt.signal);
+    }
   } catch (error) {
     if (!interrupt.signal.aborted) throw error;
+    ctx.fail(exitCodes.interrupted);
   } finally {
     cancelInterrupt();
   }

@@ -19,6 +19,7 @@ import type { Transaction } from '../store/port.ts';
 import { keepRevision } from '../store/revisions.ts';
 import { type ControlApiOptions, checkVersion, type Handler } from './context.ts';
 import { nameTaken } from './names.ts';
+import { recorded } from './records.ts';
 import { checkRouteSecretUnused, checkRouteSecretUpdate } from './routes.ts';
 
 const bytesLimits = { secret: 512_000, config: 1_024_000 };
@@ -79,7 +80,10 @@ function update(
       const draft = respecced(service, withVersion(service.spec, kind, spec.Name, id), tx.now);
       keepRevision(tx, service);
       // A new password is no reason to run a job again.
-      tx.update('service', { ...draft, ...defined({ jobStatus: service.jobStatus }) });
+      tx.update('service', {
+        ...recorded(draft, service, request, tx.now),
+        ...defined({ jobStatus: service.jobStatus }),
+      });
     }
     return { id, services: behind.map((service) => service.spec.Name) };
   });

@@ -1,4 +1,5 @@
 /** `restart`, `stop` and `start`, of a service or a stack. */
+
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { Service } from '../../model/objects.ts';
@@ -10,12 +11,13 @@ import { isJob } from '../../tasks/slot.ts';
 import type { Transaction } from '../store/port.ts';
 import { keepRevision } from '../store/revisions.ts';
 import type { Handler } from './context.ts';
+import { recorded } from './records.ts';
 
-export const actOnServices: Handler<'service.act'> = ({ store }, { verb, of, id }) =>
+export const actOnServices: Handler<'service.act'> = ({ store }, { verb, of, id, by }) =>
   store.transact((tx) => {
     if (!verbs.includes(verb)) throw invalid(`the leader cannot ${verb} a service: upgrade it`);
     const services = of === 'service' ? [lookup(tx, 'service', id)] : servicesOfStack(tx, id, verb);
-    for (const service of services) act(tx, service, verb);
+    for (const service of services) act(tx, service, verb, by);
     return { services: services.map(({ spec }) => spec.Name) };
   });
 
@@ -27,7 +29,7 @@ function servicesOfStack(tx: Transaction, stack: string, verb: Verb): readonly S
   return services.filter((service) => verb !== 'restart' || isStopped(service) || !runsOnce(service));
 }
 
-function act(tx: Transaction, service: Service, verb: Verb): void {
+function act(tx: Transaction, service: Service, verb: Verb, by: string | undefined): void {
   if (isStopped(service)) {
     if (verb !== 'stop') tx.update('service', started(service));
   } else if (verb === 'stop') {
@@ -36,6 +38,6 @@ function act(tx: Transaction, service: Service, verb: Verb): void {
     const { spec } = service;
     const TaskTemplate = { ...spec.TaskTemplate, ForceUpdate: (spec.TaskTemplate.ForceUpdate ?? 0) + 1 };
     keepRevision(tx, service);
-    tx.update('service', respecced(service, { ...spec, TaskTemplate }, tx.now));
+    tx.update('service', recorded(respecced(service, { ...spec, TaskTemplate }, tx.now), service, { by }, tx.now));
   }
 }

@@ -1,0 +1,19 @@
+import type { ApiService } from '../model/messages/api-types.ts';
+
+const words: Readonly<Record<string, string>> = {
+  paused: 'paused',
+  rollback_started: 'rolling back',
+  rollback_paused: 'rollback paused',
+  rollback_completed: 'rolled back',
+};
+
+/** Empty unless the service's last update went wrong. */
+export function updateText({ UpdateStatus, ServiceStatus }: ApiService): string {
+  return ServiceStatus?.Held?.HasFailed ? 'held by a migration' : (words[UpdateStatus?.State ?? ''] ?? '');
+}
+
+/** `1 paused, 2 rolled back`. */
+export function updatesText(services: readonly ApiService[]): string {
+  const texts = services.map(updateText).filter(Boolean).sort();
+  return [...new Set(texts)].map((text) => `${texts.filter((other) => other === text).length} ${text}`).join(', ');
+}

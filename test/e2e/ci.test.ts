@@ -1,0 +1,43 @@
+/** The CI job of docs/deploying.md on real containers, with a good release and a bad one. */
+import { readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { buildImage, busyboxFiles, pushImage } from '../fixtures/images.ts';
+import { blocksOf, missingLines } from '../support/markdown.ts';
+import { beCalm, formCluster, running } from './cluster.ts';
+import { execute, Hosts, projectDir } from './hosts.ts';
+
+test('the job passes with a good release, and fails with a bad one, whose output it shows', async () => {
+  const hosts = await Hosts.up({ prefix: 'pla', network: '10.202.10', count: 1 });
+  onTestFinished(() => hosts.down());
+  const host = hosts.host(1);
+  const registry = await hosts.startRegistry();
+  hosts.mirrors = [registry];
+  const release = (tag: string, script: string) =>
+    pushImage(
+      registry,
+      `library/shop:${tag}`,
+      buildImage({ files: busyboxFiles(), config: { Cmd: ['sh', '-c', script] } }),
+    );
+  await release('good', 'echo hello > /index.html; exec httpd -f -h /');
+  await release('bad', 'echo FATAL: DATABASE_URL is not set; exit 3');
+  await formCluster(hosts, 1);
+  await host.ok(beCalm);
+  const page = await readFile(join(projectDir, 'docs/deploying.md'), 'utf8');
+  const section = page.slice(page.indexOf('## In scripts and CI'));
+  const [file = '', script = '', goodEnd = '', badEnd = ''] = blocksOf(section).map(({ text }) => text);
+  await writeFile(join(hosts.dir, 'shop.yml'), file);
+  const env = { PATH: `${projectDir}/bin:${process.env['PATH']}`, TSCLUSTER_HOST: `unix://${host.socket}` };
+  const job = (IMAGE: string) => execute('sh', ['-c', `cd ${hosts.dir}\n${script}`], { env: { ...env, IMAGE } });
+
+  const good = await job('shop:good');
+  expect([good.code, missingLines(goodEnd, good.stderr)], good.stderr).toEqual([0, []]);
+  const ids = async () => (await running(host, 'shop_web')).map(({ id }) => id);
+  const before = await ids();
+  const bad = await job('shop:bad');
+  expect([bad.code, missingLines(badEnd, bad.stderr)], bad.stderr).toEqual([1, []]);
+  expect(bad.stdout).toMatch(/image: shop:good@\S+ -> shop:bad@/);
+  expect(await job('shop:good')).toMatchObject({ code: 0, stdout: expect.stringContaining('shop_web: unchanged') });
+  expect(await ids()).toEqual(before);
+  expect((await job('')).code).toBe(1);
+});

@@ -1,0 +1,113 @@
+/** What commands that wait come to, with real managers and the runtime of `tscluster dev`. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
+import { realClock } from '../../src/lib/real.ts';
+import { beCalm, leaderOf } from '../e2e/cluster.ts';
+import { type DevHost, DevHosts } from '../e2e/dev.ts';
+import { until } from '../e2e/hosts.ts';
+
+let dev: DevHosts;
+let host: DevHost;
+
+beforeAll(async () => {
+  dev = await DevHosts.up(3);
+  host = dev.hosts[1] ?? expect.fail();
+  await host.ok(beCalm);
+});
+afterAll(() => dev?.down('SIGKILL'));
+
+const run = (line: string, stdin = '') =>
+  runCommand(line.split(' '), { env: { TSCLUSTER_HOST: `unix://${host.socket}` }, clock: realClock, stdin });
+const deploy = (stack: string, services: object) =>
+  run(`stack deploy --detach=false --prune -c - ${stack}`, JSON.stringify({ services }));
+const quick = { monitor: '200ms' };
+const good = { image: 'x:1', deploy: { update_config: quick, rollback_config: quick } };
+const crash = ['sh', '-c', 'echo FATAL; exit 3'];
+const failure = (pattern: RegExp) => ({ code: 1, stderr: expect.stringMatching(pattern) });
+const passes = async (result: ReturnType<typeof run>) => expect((await result).code, (await result).stderr).toBe(0);
+const exists = (name: string) => until(name, async () => (await run(`service ps -q ${name}`)).stdout || undefined);
+
+describe.concurrent('outcomes', () => {
+  test.each([
+    [
+      'rollback',
+      'rolled back',
+      /rolled back.*\nrollback_a now runs revision \d \(x:1\) in 1 task\n.*exit \(3\).*FATAL\n$/s,
+    ],
+    ['pause', 'paused', /update paused.*\npause_a now runs revision 1 .*FATAL\n$/s],
+  ])('a bad release with the action %s fails, also when it is repeated', async (action, word, end) => {
+    await passes(deploy(action, { a: good, b: good }));
+    const policies = {
+      update_config: { failure_action: action, monitor: '1m', order: 'start-first' },
+      restart_policy: { max_attempts: 9, delay: '1s' },
+    };
+    const bad = { a: { image: 'x:2', command: crash, deploy: policies }, b: { ...good, image: 'x:2' } };
+    for (const _time of [1, 2]) expect(await deploy(action, bad)).toMatchObject(failure(end));
+    expect((await run('service ls')).stdout).toMatch(new RegExp(`${action}_a .* ${word}\n`));
+    expect((await run('stack ls')).stdout).toMatch(new RegExp(`^${action} +2 +1 ${word}\n`, 'm'));
+    await passes(run(`stack rollback ${action}`));
+    expect((await run(`stack services --format {{.Image}} ${action}`)).stdout).toBe('x:1\nx:1\n');
+  });
+
+  test.each([
+    ['job', { mode: 'replicated-job' }],
+    ['once', {}],
+  ])('a failed migration (%s) ends the deploy with its output, and is tried again', async (stack, mode) => {
+    const file = (image: string, command: string[]) => ({
+      app: { ...good, image, depends_on: { migrate: { condition: 'service_completed_successfully' } } },
+      migrate: { image, command, restart: 'no', deploy: mode },
+    });
+    await passes(deploy(stack, file('x:1', ['true'])));
+    expect((await deploy(stack, file('x:1', ['true']))).stdout).toContain('0 changed');
+    const end = failure(/_app now runs revision 1 \(x:1\).*_migrate: Error: .*FATAL\n$/s);
+    expect(await deploy(stack, file('x:2', crash))).toMatchObject(end);
+    expect(await deploy(stack, file('x:2', crash))).toMatchObject({
+      ...end,
+      stdout: expect.stringContaining('runs again'),
+    });
+    await passes(deploy(stack, file('x:3', ['true'])));
+  });
+
+  test.each([
+    ['--mode replicated-job --restart-condition none x false', /no further attempt.*exit \(1\)/s],
+    ['--mode global --restart-max-attempts 1 --restart-delay 1ms x false', /no further attempt/],
+    ['--update-progress-deadline 1s --restart-delay 1ms x false', /progress deadline of 1s/],
+    ['--timeout 1s --reserve-memory 900000G x', /timeout of 1s.*no task runs/s],
+  ])('service create -q %s fails', async (flags, end) => {
+    expect(await run(`service create -q ${flags}`)).toMatchObject(failure(end));
+  });
+
+  test('a second deploy ends the wait of the first', async () => {
+    const first = deploy('twice', { a: { image: 'x:1', deploy: { placement: { constraints: ['node.id==none'] } } } });
+    await exists('twice_a');
+    await passes(deploy('twice', { a: good }));
+    expect(await first).toMatchObject(failure(/another change has replaced this one/));
+  });
+
+  test('ports follow a rename, a move, a swap and its rollback', async () => {
+    const on = (...ports: number[]) => ({ ...good, ports: ports.map((port) => `${port}:80`) });
+    const ports = async () => (await run('stack services --format {{.Ports}} ports')).stdout.match(/\d{5}/g);
+    await passes(deploy('ports', { a: on(), old: on(18971) }));
+    await passes(deploy('ports', { a: on(), b: on(18971) }));
+    await passes(deploy('ports', { a: on(18971), b: on(18972) }));
+    await passes(deploy('ports', { a: on(18972), b: on(18971) }));
+    await expect.poll(ports).toEqual(['18972', '18971']);
+    await passes(run('stack rollback ports'));
+    await expect.poll(ports).toEqual(['18971', '18972']);
+  });
+});
+
+test('the wait outlasts the leader', async () => {
+  const leader = await leaderOf(dev, host);
+  host = dev.hosts.find((one) => one !== leader) ?? expect.fail();
+  const waiting = deploy('led', {
+    a: { ...good, deploy: { ...good.deploy, placement: { constraints: ['node.labels.go==1'] } } },
+  });
+  await exists('led_a');
+  await host.ok(['dev', 'stop', leader.name]);
+  await until(
+    'a new leader',
+    async () => (await run(`node update --label-add go=1 ${host.name}`)).code === 0 || undefined,
+  );
+  await passes(waiting);
+});
