@@ -78,7 +78,7 @@ function shown({ field, text }: Setting): string {
 
 function settingsOf(spec: ServiceSpec, networks: ReadonlyMap<string, string>): readonly Setting[] {
   const {
-    Labels: labels = {},
+    Labels: labels,
     Mode: _,
     TaskTemplate,
     EndpointSpec,

@@ -38,7 +38,7 @@ const both = (image: string, more: object = {}) => ({ services: { a: { image, ..
 function inTheMiddle(act: () => Promise<unknown>): Partial<World> {
   return {
     async createClient(endpoint) {
-      const client = await createClient(endpoint);
+      const client = createClient(endpoint);
       const update = client.services.update.bind(client.services);
       client.services.update = async (...request) => {
         const answer = await update(...request);
