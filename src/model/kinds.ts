@@ -4,6 +4,7 @@
  */
 
 import { ClusterError } from '../lib/errors.ts';
+import { kindsOfLabels, labelKinds } from './label-kinds.ts';
 import { type Node, type NodeDescription, tableNames } from './objects.ts';
 import { isOneOff, oneOffKind } from './one-off.ts';
 import { routesOf } from './routing.ts';
@@ -26,6 +27,13 @@ export const entryKinds = new Map<string, (change: Change) => boolean>([
   // An older leader would send the proxies no routes.
   ['routes', ({ table, object }) => table === 'service' && object !== undefined && routesOf(object.spec).length > 0],
   ['rebalancing', ({ table, object }) => table === 'cluster' && object?.rebalancing !== undefined],
+  ...labelKinds.map(
+    (kind) =>
+      [
+        kind,
+        ({ table, object }: Change) => table === 'service' && kindsOfLabels(object?.spec.Labels).includes(kind),
+      ] as const,
+  ),
 ]);
 
 /** The releases that report nothing. These two lists never change. */

@@ -2,15 +2,11 @@
  * Labels that are kinds (`kinds.ts`): an older leader would run a scheduled job at once, and let a
  * deploy undo autoscaling. Client, API and store each check them, since any of them may be older.
  */
-import { entryKinds } from './kinds.ts';
 import { ownLabels } from './service-labels.ts';
 import type { Labels } from './spec.ts';
 
-const labelKinds = ['schedule', 'autoscale'] as const;
+export const labelKinds = ['schedule', 'autoscale'] as const;
 
 export function kindsOfLabels(labels: Labels | undefined): readonly string[] {
   return labelKinds.filter((kind) => labels?.[ownLabels[kind].name]);
 }
-
-for (const kind of labelKinds)
-  entryKinds.set(kind, ({ table, object }) => table === 'service' && kindsOfLabels(object?.spec.Labels).includes(kind));

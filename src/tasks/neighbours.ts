@@ -3,6 +3,7 @@
  * follower. Pure.
  */
 import type { Service, Task } from '../model/objects.ts';
+import { originOf } from '../model/one-off.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import type { Labels, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
@@ -20,7 +21,7 @@ export interface Neighbour {
 
 export function neighboursOf({ Placement }: TaskSpec, labels: Labels): readonly Neighbour[] {
   return serviceConstraints(Placement).map(({ operator, value }) => {
-    const stack = labels[stackLabel];
+    const stack = (originOf(labels)?.serviceLabels ?? labels)[stackLabel];
     const names = stack === undefined ? [value] : [`${stack}_${value}`, value];
     return { value, names: names.map((name) => name.toLowerCase()), isBeside: operator === '==' };
   });

@@ -6,6 +6,7 @@ import { printable } from '../../lib/text.ts';
 import { checkTerminal, execute } from '../container/exec.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { runJob } from './run-job.ts';
 
 interface Options {
   readonly entrypoint?: string;
@@ -30,9 +31,12 @@ export function define(command: Command, ctx: Context): void {
 }
 
 async function run(ctx: Context, service: string, Args: readonly string[], options: Options): Promise<void> {
-  // The service's own command would start a second server on its files.
-  if (Args.length === 0 && !options.entrypoint)
+  if (Args.length === 0 && !options.entrypoint) {
+    const found = service.includes('.') ? undefined : await (await ctx.client()).services.inspect(service);
+    if (found?.Schedule && !options.interactive && !options.tty) return runJob(ctx, found);
+    // The service's own command would start a second server on its files.
     throw new CliError(`Error: name a command: tscluster service run ${service} -- COMMAND`);
+  }
   const [Tty, OpenStdin] = [options.tty === true, options.interactive === true];
   checkTerminal(ctx, Tty && OpenStdin);
   const { services } = await ctx.client();

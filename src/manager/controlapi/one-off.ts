@@ -16,6 +16,7 @@ import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { homeOf, showsHome } from '../../tasks/home.ts';
 import { hostnameOf } from '../../tasks/name.ts';
+import { followedBy } from '../../tasks/neighbours.ts';
 import { isGlobal, isJob, type Slot, slotOf, tasksInSlot } from '../../tasks/slot.ts';
 import { isKept, isLive, isRunningOn } from '../../tasks/task.ts';
 import { plainVolumes } from '../../tasks/volumes.ts';
@@ -127,6 +128,8 @@ function nodeWithFiles(
   { id: serviceId, meta, spec, specVersion }: Service,
   slot: number,
 ): string | undefined {
+  // The service that it follows may have moved since its last task.
+  if (followedBy(spec).length > 0 && !ownLabels.sticky.read(spec.Labels)) return undefined;
   const next: Task = {
     ...{ id: '', meta, serviceId, serviceName: spec.Name, serviceLabels: spec.Labels, slot, nodeId: '' },
     ...{ spec: spec.TaskTemplate, specVersion, endpoint: {}, desired: TaskState.running, restarts: [] },

@@ -1,0 +1,44 @@
+/** `service run` of a scheduled job: a run like the others, which goes on when the user leaves. */
+import type { ApiService } from '../../client/index.ts';
+import { sleep } from '../../lib/clock.ts';
+import { printable } from '../../lib/text.ts';
+import { TaskState } from '../../model/task-state.ts';
+import { showContainerLogs } from '../container/logs.ts';
+import type { Context } from '../context.ts';
+import { describeError } from '../describe-error.ts';
+import { tasksOfRun } from '../output/runs.ts';
+import { readTask } from '../read-task.ts';
+
+const pollMs = 250;
+
+/** Shows the output of its tasks, one after the other, and exits with the run's code. */
+export async function runJob(ctx: Context, { ID, Spec }: ApiService): Promise<void> {
+  const client = await ctx.client();
+  const { Iteration } = await client.services.startRun(ID);
+  const say = (text: string) => void ctx.stderr.write(`run ${Iteration} of ${Spec.Name} ${printable(text)}\n`);
+  const show = (id: string) =>
+    showContainerLogs(ctx, id, { follow: true }).catch((error: unknown) =>
+      say(`lacks output: ${describeError(error)}`),
+    );
+  const seen = new Set<string>();
+  const isNew = (text = '') => text !== '' && !seen.has(text) && Boolean(seen.add(text));
+  for (;;) {
+    const run = (await client.services.inspect(ID)).Schedule?.Runs.find((one) => one.Iteration === Iteration);
+    for (const task of tasksOfRun(await client.tasks.list({ service: [ID] }), { Iteration })) {
+      const { Err } = task.Status;
+      const container = task.Status.ContainerStatus?.ContainerID ?? '';
+      if (readTask(task).status.state < TaskState.running) {
+        if (isNew(Err)) say(`waits: ${Err}`);
+      } else if (isNew(container) && (await show(container)) === false) {
+        say('goes on');
+        return ctx.fail(130);
+      }
+    }
+    if (run?.Outcome === 'succeeded') return;
+    if (run?.Outcome !== 'running') {
+      say(`${run?.Outcome ?? 'is gone'}${run?.Reason ? `: ${run.Reason}` : ''}`);
+      return ctx.fail(run?.ExitCode ?? 1);
+    }
+    await sleep(ctx.clock, pollMs);
+  }
+}
