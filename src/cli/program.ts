@@ -397,7 +397,17 @@ export const nouns: readonly Noun[] = [
         load: () => import('./volume/inspect.ts'),
       },
       { name: 'ls', aliases: list, summary: 'List the volumes of all nodes', load: () => import('./volume/ls.ts') },
-      { name: 'prune', summary: 'Remove volumes that no service uses', load: () => import('./volume/prune.ts') },
+      {
+        name: 'move',
+        summary: 'Move a volume and its tasks to another node',
+        examples: ['tscluster volume move data host3'],
+        load: () => import('./volume/move.ts'),
+      },
+      {
+        name: 'prune',
+        summary: 'Remove unused volumes, and old copies of moved ones',
+        load: () => import('./volume/prune.ts'),
+      },
       {
         name: 'rm',
         aliases: remove,

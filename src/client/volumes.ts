@@ -1,4 +1,5 @@
 import type { ApiVolume, ApiVolumes, NewVolume } from '../model/messages/api-types.ts';
+import type { MoveDocument } from '../model/move.ts';
 import { enc, type Filters, filterText } from './request.ts';
 import type { Transport } from './transport.ts';
 
@@ -27,6 +28,17 @@ export class VolumesClient {
     await this.#http.json('DELETE', `/volumes/${enc(name)}`, {
       query: { node, force: force === true ? 1 : undefined },
     });
+  }
+
+  /** Begins a move and returns. `dryRun` says what would move, or fails as the move would. */
+  move(name: string, to: { readonly node: string; readonly dryRun?: boolean | undefined }): Promise<MoveDocument> {
+    const query = { node: to.node, dryRun: to.dryRun === true ? 1 : undefined };
+    return this.#http.json('POST', `/tscluster/volumes/${enc(name)}/move`, { query });
+  }
+
+  /** Those under way, and those of the last hour. */
+  moves(): Promise<readonly MoveDocument[]> {
+    return this.#http.json('GET', '/tscluster/volumes/moves');
   }
 
   prune(filters?: Filters): Promise<{ VolumesDeleted?: readonly string[] | null; SpaceReclaimed?: number }> {

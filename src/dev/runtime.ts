@@ -63,8 +63,8 @@ export class EmbeddedRuntime implements Executor {
     this.networks = new Mesh({ clock, ports, networks: this.#containers.networks, owner: description.hostname });
   }
 
-  describe(): Promise<NodeDescription> {
-    return this.#containers.describe();
+  async describe(): Promise<NodeDescription> {
+    return { ...(await this.#containers.describe()), movesVolumes: true };
   }
 
   bootId(): Promise<string> {
@@ -120,6 +120,7 @@ export class EmbeddedRuntime implements Executor {
         await container.start(signal);
         if (test.startsWith('CMD')) await sleep(this.#options.clock, healthyMs, signal);
       },
+      shutdown: () => container.shutdown().then(() => this.volumes.release(task.id)),
       remove: () => this.discard(task.id),
       ports: () => this.#hostPorts.get(task.id) ?? [],
     };

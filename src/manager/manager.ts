@@ -35,6 +35,7 @@ import { GroupDiscovery } from './group.ts';
 import { ManagerImages } from './images/index.ts';
 import type { Leadership } from './leadership.ts';
 import { LogBroker } from './logs/index.ts';
+import { Mover } from './mover/loop.ts';
 import { NodeStreams } from './node-streams.ts';
 import { AutoscaleLoop, createOrchestrators } from './orchestrator/index.ts';
 import { PeerApi } from './peer-api.ts';
@@ -243,6 +244,15 @@ export class Manager {
     });
   }
 
+  #mover(confirmLead: () => Promise<void>): LeaderLoop {
+    const { store, clock, random, log } = this.#options;
+    return new Mover({
+      ...{ store: attributed(store, 'mover'), clock, random, log: log.part('mover'), confirmLead },
+      open: (id) => this.#streams.open(id),
+      ask: (id, request) => this.#streams.request(id, request),
+    });
+  }
+
   #assemble(): Leadership {
     const { store, clock, random, log, consensus, nodeId, dialer } = this.#options;
     const { recoveredAt = 0, onLaterGroup = () => {} } = this.#options;
@@ -290,6 +300,7 @@ export class Manager {
         log: log.part('orchestrator'),
       }),
       autoscaler,
+      this.#mover(confirmLead),
       roles,
       new Certificates({ ...this.#options, store: attributed(store, 'ca'), log: log.part('certificates') }),
       new Rotation({ store: attributed(store, 'ca'), newToken, clock, log: log.part('rotation') }),

@@ -97,6 +97,8 @@ export interface NodeDescription {
   readonly leases?: true;
   /** Its version answers for logs, volumes and images on streams (`node-stream.ts`). */
   readonly streams?: true;
+  /** It can send and receive volumes: its version knows how, and its host has rsync. */
+  readonly movesVolumes?: true;
 }
 
 export interface NodeCertificate {

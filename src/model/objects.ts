@@ -6,6 +6,7 @@
 import type { Certificate } from './certificate.ts';
 import type { Cluster } from './cluster.ts';
 import type { Image } from './image.ts';
+import type { Move } from './move.ts';
 import type { Node } from './node.ts';
 import type { Revision, Service } from './service.ts';
 import type { ConfigSpec, NetworkSpec, SecretSpec, VolumeSpec } from './spec.ts';
@@ -97,6 +98,7 @@ export interface Tables {
   readonly revision: Revision;
   readonly access: Access;
   readonly volume: Volume;
+  readonly move: Move;
   readonly certificate: Certificate;
   readonly image: Image;
 }
@@ -114,6 +116,7 @@ export const tableNames = [
   'revision',
   'access',
   'volume',
+  'move',
   'certificate',
   'image',
 ] as const satisfies readonly TableName[];

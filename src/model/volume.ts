@@ -1,4 +1,6 @@
 /** Volume messages between nodes and managers. Each node has its own data for a volume name. */
+
+import { ClusterError } from '../lib/errors.ts';
 import type { Labels } from './spec.ts';
 
 export interface VolumeUse {
@@ -34,6 +36,27 @@ export function usesAfter(use: VolumeUse, before: VolumeUses | undefined): Volum
  */
 export interface KnownVolume extends VolumeUses {
   readonly name: string;
+  readonly mark?: CopyMark;
+}
+
+/** A move has sent this copy away (`old`), or still fills it (`partial`). No task starts on it. */
+export interface CopyMark {
+  readonly state: 'old' | 'partial';
+  readonly moveId: string;
+}
+
+/** Errors: `failed_precondition` if a task must not use the copy. */
+export function checkUnmarked(name: string, mark: CopyMark | undefined): void {
+  if (mark === undefined) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `volume "${name}" on this node is the ${mark.state} copy of a move: "tscluster volume ls" shows the real one, and "tscluster volume prune" deletes this one`,
+  );
+}
+
+/** A removal names the mark that it expects, so a late one never hits what became the real copy. */
+export function checkMark(mark: CopyMark | undefined, moveId: string | undefined): void {
+  if (mark?.moveId !== moveId) throw new ClusterError('conflict', 'a move has changed this copy meanwhile: try again');
 }
 
 /** Volume details that a node returns on request. */

@@ -131,6 +131,7 @@ const description = bounded(
     halting: optional(set),
     leases: optional(set),
     streams: optional(set),
+    movesVolumes: optional(set),
     reads: optional(list(short, 1000)),
     allows: optional(list(short, 100)),
     cdiDevices: optional(list(short, 1000)),
@@ -147,7 +148,8 @@ const line = shape({ taskId: text, time: timeText, text, stream: (value) => valu
 const networkProblem = shape({ serviceId: optional(short), networkId: optional(short), message: short });
 
 const volumeUse = { usedBy: short, usedAt: timestamp };
-const knownVolume = { name: short, ...volumeUse, earlier: optional(list(shape(volumeUse), earlierUsesMax)) };
+const mark = optional(shape({ state: short, moveId: short }));
+const knownVolume = { name: short, mark, ...volumeUse, earlier: optional(list(shape(volumeUse), earlierUsesMax)) };
 const volumeFacts = shape({
   ...{ ...knownVolume, createdAt: timestamp, labels: dictionary(text), options: dictionary(text) },
   sizeBytes: optional(whole),
@@ -316,6 +318,8 @@ const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   readBlob: shape({ image: isDigest, digest: isDigest, offset: total }),
   blob: shape({ size: total }),
   listCopies: isRecord,
+  claimed: shape({ volume: optional(volumeFacts) }),
+  moved: shape({ digest: short }),
 };
 const isNodeMessage: Check = (value) => {
   const kind = isRecord(value) ? (value as Fields)['kind'] : undefined;

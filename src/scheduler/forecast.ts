@@ -25,7 +25,7 @@ import { nodeFits } from './node-fit.ts';
 import { isReady } from './node-info.ts';
 import { explanation } from './refusal-text.ts';
 import { confirmGroup, scheduleGroup } from './schedule.ts';
-import { sendHome } from './volume-affinity.ts';
+import { sendHome, withoutMarked } from './volume-affinity.ts';
 
 const tasksMax = 200;
 
@@ -301,14 +301,16 @@ function chosen(tasks: readonly Task[], world: World, isLast: boolean): readonly
   const atHome = home.map(({ task, nodeId }) => outcome(task, view.get('node', nodeId), ''));
   return [
     ...atHome,
-    ...waiting.map(({ task, err }) => outcome(task, undefined, err)),
+    ...waiting.map(({ task, err, route }) =>
+      route === undefined ? outcome(task, undefined, err) : outcome(task, view.get('node', route.to), ''),
+    ),
     ...anywhere(free, world, isLast),
   ];
 }
 
 function anywhere(free: readonly Task[], world: World, isLast: boolean): readonly Found[] {
   const { view, index, now } = world;
-  const result = scheduleGroup(index.infos(), free, now, (id) => index.infoOfTask(id));
+  const result = scheduleGroup(withoutMarked(index.infos(), free), free, now, (id) => index.infoOfTask(id));
   const err = explanation(result.refusals);
   const unplaced = result.unplaced.map((task) => outcome(task, undefined, err));
   const [first, ...others] = unplaced;

@@ -12,6 +12,7 @@ export { explainService, explainTask } from './explain.ts';
 export { filtersFor, firstRefusal, hasRoom } from './filters.ts';
 
 export { forecast } from './forecast.ts';
+export { mustLeave, planMove, tasksWith } from './move-plan.ts';
 export { forecastNodeRemoval, forecastNodeUpdate } from './node-forecast.ts';
 export { failureWindowMs, groupKey, NodeInfo } from './node-info.ts';
 
@@ -21,4 +22,4 @@ export type { Placement } from './schedule.ts';
 export { confirmGroup, scheduleGroup } from './schedule.ts';
 export { comesFirst } from './start-order.ts';
 
-export { dataWarningAt, sendHome, successorOf } from './volume-affinity.ts';
+export { dataWarningAt, sendHome, successorOf, wayHome, withoutMarked } from './volume-affinity.ts';

@@ -1,13 +1,17 @@
 /** Says what changing or removing a node would do to its tasks and their data. Pure. */
+
+import { nonEmpty } from '../lib/defined.ts';
 import { listed } from '../lib/listed.ts';
 import { effectiveRestartPolicy } from '../model/defaults.ts';
 import type { NodeForecast } from '../model/messages/explain.ts';
+import { isMoveText } from '../model/move.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
 import type { NodeSpec } from '../model/spec.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import { humanDuration } from '../model/values/duration.ts';
 import type { ClusterView } from '../model/view.ts';
 import { dataOf, homesOf, startEmptyText } from '../tasks/home.ts';
+import { markedFor } from '../tasks/moves.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { isGlobal } from '../tasks/slot.ts';
 import { isLive } from '../tasks/task.ts';
@@ -16,7 +20,7 @@ import { ClusterIndex } from './cluster-index.ts';
 import { plural } from './explain.ts';
 import { explanation } from './refusal-text.ts';
 import { scheduleGroup } from './schedule.ts';
-import { type HomeContext, sendHome, successorOf, type Waiting } from './volume-affinity.ts';
+import { type HomeContext, obstacleText, sendHome, successorOf, type Waiting } from './volume-affinity.ts';
 
 /** The most sentences of each kind. */
 const sentencesMax = 200;
@@ -43,6 +47,7 @@ export function forecastNodeUpdate(view: ClusterView, node: Node, spec: NodeSpec
   const isStill = spec.Availability === 'drain' && spec.Role === 'manager';
   const last = `${availabilityText[spec.Availability]}${isStill ? ' It stays a manager.' : ''}`;
   return {
+    ...nonEmpty({ Moving: parts.flatMap(({ Moving = [] }) => Moving) }),
     Effects: [
       ...bounded(parts.flatMap(({ Effects }) => Effects)),
       ...(spec.Availability === node.spec.Availability ? [] : [last]),
@@ -77,10 +82,15 @@ function moveOf(tasks: readonly Task[], context: HomeContext & Pick<Service, 'sp
   );
   const left = [...new Set(free.flatMap((task) => plainVolumes(view, task))), ...anonymous.map(({ Target }) => Target)];
   const stuck = `${listed(unplaced.map(nameOf))} will stay pending: ${explanation(refusals)}.`;
+  const following = waiting.filter(({ err }) => isMoveText(err));
   return {
-    Effects: moved > 0 ? [`${spec.Name}: moves ${plural(moved, 'task')} elsewhere.`] : [],
+    Moving: following.map(({ task }) => nameOf(task)),
+    Effects: [
+      ...(moved > 0 ? [`${spec.Name}: moves ${plural(moved, 'task')} elsewhere.`] : []),
+      ...following.map(({ task, volume }) => `${nameOf(task)}: moves elsewhere with its volume "${volume}".`),
+    ],
     Warnings: [
-      ...waiting.map((one) => waitOf(one, now)),
+      ...waiting.filter((one) => !following.includes(one)).map((one) => waitOf(one, now)),
       ...(unplaced.length > 0 ? [`${stuck} Its tasks here stop all the same.`] : []),
       ...(left.length > 0
         ? [`${spec.Name} will start elsewhere without the files that it has here in ${listed(left)}.`]
@@ -89,9 +99,9 @@ function moveOf(tasks: readonly Task[], context: HomeContext & Pick<Service, 'sp
   };
 }
 
-function waitOf({ task, volume, until }: Waiting, now: number): string {
+function waitOf({ task, volume, until, obstacle }: Waiting, now: number): string {
   const stops = `${nameOf(task)} will stop and wait for this node, which has its volume "${volume}"`;
-  if (until === Number.POSITIVE_INFINITY) return `${stops}; ${startEmptyText(task)}`;
+  if (until === Number.POSITIVE_INFINITY) return `${stops}; ${startEmptyText(task)}${obstacleText(obstacle)}`;
   return `${stops}. After ${humanDuration(until - now).toLowerCase()} it will start elsewhere without it.`;
 }
 
@@ -102,6 +112,8 @@ export function forecastNodeRemoval(view: ClusterView, node: Node): NodeForecast
       .map(({ task, volume }) => {
         const others = homesOf(view, task, service.spec).filter(({ nodeId }) => nodeId !== node.id);
         const [next] = others.flatMap(({ nodeId }) => view.get('node', nodeId) ?? []);
+        if (next !== undefined && markedFor(task, next) !== undefined)
+          return `${nameOf(task)} loses its volume "${volume}" with node ${hostnameOf(node)}, and waits: only an old copy is left, on node ${hostnameOf(next)}.`;
         const how = next === undefined ? 'empty on another node' : `with the other copy on node ${hostnameOf(next)}`;
         return `${nameOf(task)} loses its volume "${volume}" with node ${hostnameOf(node)}, and starts ${how}.`;
       }),

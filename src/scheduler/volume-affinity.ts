@@ -3,17 +3,21 @@
  * it would get an empty one. Pure.
  */
 
+import { defined } from '../lib/defined.ts';
+import type { MoveRoute } from '../model/move.ts';
 import type { Node, Task } from '../model/objects.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { type Home, homeOf, homesOf, startEmptyText, waitText } from '../tasks/home.ts';
+import { activeMoves, markedFor, routeText, usesAny } from '../tasks/moves.ts';
 import { hostnameOf } from '../tasks/name.ts';
 import { isOnNode, isWanted } from '../tasks/task.ts';
-import { plainVolumes } from '../tasks/volumes.ts';
+import { plainVolumes, volumesOf } from '../tasks/volumes.ts';
 import type { ClusterIndex } from './cluster-index.ts';
 import type { FilterName } from './filters.ts';
+import { mustLeave, planLeaving } from './move-plan.ts';
 import type { NodeInfo } from './node-info.ts';
 import { reason } from './refusal-text.ts';
 import { type Placement, placeAt, refusalAt } from './schedule.ts';
@@ -24,6 +28,10 @@ export interface Waiting {
   readonly err: string;
   /** End of the wait, in ms since the epoch. Infinity if no delay is running. */
   readonly until: number;
+  /** The move that would end the wait. It has not begun. */
+  readonly route?: MoveRoute;
+  /** Why the volume cannot follow the task. */
+  readonly obstacle?: string;
 }
 
 export interface Returned {
@@ -65,8 +73,15 @@ export function wayHome(task: Task, context: HomeContext): { readonly info?: Nod
   const home = spec && homeOf(view, task, spec);
   const info = home && index.get(home.nodeId);
   if (home === undefined || info === undefined) return {};
+  const moving = waitForMove(task, home, info, context);
+  if (moving.wait !== undefined) return { info, wait: moving.wait };
+  const { obstacle } = moving;
   const wait = (err: string, until = Number.POSITIVE_INFINITY) =>
-    until > now ? { info, wait: { task, volume: home.volume, err, until } } : { info };
+    until > now ? { info, wait: { task, volume: home.volume, err, until, ...defined({ obstacle }) } } : { info };
+  const marked = markedFor(task, info.node);
+  if (marked !== undefined && !home.isOwn) return {};
+  if (marked !== undefined && info.node.status.state !== 'down')
+    return wait(`${waitText(info.node, marked, 'but only as a copy that a move left')}; ${startEmptyText(task)}`);
   const refusal = refusalAt(info, task);
   if (refusal === undefined) {
     const writer = home.isOwn ? otherWriter(view, task, home.nodeId) : undefined;
@@ -77,7 +92,38 @@ export function wayHome(task: Task, context: HomeContext): { readonly info?: Nod
   if (task.handover === 'start-first' && refusalAt(info, { ...task, handover: 'stop-first' }) === undefined)
     return wait(`${text}: the old task must stop first, so update with --force --update-order stop-first`);
   const until = waitsUntil(task, { ...home, node: info.node, refusal }, ownLabels.failoverDelay.read(spec?.Labels));
-  return wait(home.isOwn ? `${text}; ${startEmptyText(task)}` : text, until);
+  return wait(home.isOwn ? `${text}; ${startEmptyText(task)}${obstacleText(obstacle)}` : text, until);
+}
+
+export function obstacleText(obstacle: string | undefined): string {
+  return obstacle === undefined ? '' : `; the volume cannot move: ${obstacle}`;
+}
+
+/** No failover delay ends this wait: the data is on its way. */
+function waitForMove(task: Task, home: Home, info: NodeInfo, context: HomeContext) {
+  const { view } = context;
+  const waitFor = (route: MoveRoute): Waiting => ({
+    ...{ task, volume: home.volume, until: Number.POSITIVE_INFINITY },
+    err: `moving ${routeText(view, route)}`,
+  });
+  const leaves = home.isOwn && mustLeave(task, info);
+  const move = activeMoves(view).find((one) => [one.from, one.to].includes(home.nodeId) && usesAny(task, one.volumes));
+  if (move !== undefined) {
+    const mayStart = move.phase === 'copying' && refusalAt(info, task) === undefined;
+    return mayStart || (move.phase === 'undoing' && info.node.status.state === 'down') ? {} : { wait: waitFor(move) };
+  }
+  if (!leaves) return {};
+  const plan = planLeaving(context, task, info.node);
+  return 'refusal' in plan ? { obstacle: plan.refusal } : { wait: { ...waitFor(plan), route: plan } };
+}
+
+/** The nodes that would not reject these tasks for a copy that a move has marked. */
+export function withoutMarked(infos: Iterable<NodeInfo>, [task]: readonly Task[]): Iterable<NodeInfo> {
+  if (task === undefined || volumesOf(task, undefined).length === 0) return infos;
+  const all = [...infos];
+  const open = all.filter(({ node }) => markedFor(task, node) === undefined);
+  // If only such a node fits, its rejection says what to do.
+  return open.length < all.length && open.some((info) => refusalAt(info, task) === undefined) ? open : all;
 }
 
 /**

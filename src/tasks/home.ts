@@ -10,6 +10,7 @@ import { TaskState } from '../model/task-state.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { type KnownVolume, usesOf } from '../model/volume.ts';
+import { activeMoveOf, isReal, moveText } from './moves.ts';
 import { displayName, hostnameOf } from './name.ts';
 import { currentTask, slotsOf } from './slot.ts';
 import { isLive, isLost, isOnNode, isPending, isRunningOn } from './task.ts';
@@ -36,6 +37,8 @@ export function homesOf(view: ClusterView, task: Task, spec: ServiceSpec): reado
     // The nodes' reports may lag behind the slot's history.
     ...volumes.flatMap((volume) => lastNodeOfSlot(view, task, volume).map((nodeId) => ({ nodeId, volume, isOwn }))),
     ...reportedHomes(view, task, volumes, isOwn),
+    // If only an old copy is left, the task waits for its owner's decision.
+    ...reportedHomes(view, task, own, isOwn, oldCopiesOf),
   ];
 }
 
@@ -68,17 +71,34 @@ function lastNodeOfSlot(view: ClusterView, task: Task, name: string): readonly s
  * The nodes that report one of the volumes: where the slot was last, then the last used. A task
  * that owns the name also takes another service's copy, unless its constraints keep the two apart.
  */
-function reportedHomes(view: ClusterView, task: Task, names: readonly string[], isOwn: boolean): readonly Home[] {
+function reportedHomes(
+  view: ClusterView,
+  task: Task,
+  names: readonly string[],
+  isOwn: boolean,
+  find = copiesOf,
+): readonly Home[] {
   const slot = displayName(task, undefined);
   return names
-    .flatMap((name) => copiesOf(view, name))
+    .flatMap((name) => find(view, name))
     .map((copy) => ({ ...copy, ownAt: usesOf(copy).find(({ usedBy }) => usedBy === slot)?.usedAt ?? -1 }))
     .filter(({ node, ownAt }) => ownAt >= 0 || (isOwn && constraintsMatch(task.spec.Placement?.Constraints, node)))
     .sort((one, other) => other.ownAt - one.ownAt || other.usedAt - one.usedAt)
     .map(({ node, name }) => ({ nodeId: node.id, volume: name, isOwn }));
 }
 
-export function copiesOf(view: ClusterView, name: string): (KnownVolume & { readonly node: Node })[] {
+type Copy = KnownVolume & { readonly node: Node };
+
+/** Without those that a move has left behind or still fills. */
+export function copiesOf(view: ClusterView, name: string): Copy[] {
+  return allCopiesOf(view, name).filter((copy) => isReal(view, copy));
+}
+
+function oldCopiesOf(view: ClusterView, name: string): Copy[] {
+  return allCopiesOf(view, name).filter((copy) => copy.mark?.state === 'old' && !isReal(view, copy));
+}
+
+function allCopiesOf(view: ClusterView, name: string): Copy[] {
   return [...view.nodesWithVolume(name)].flatMap((node) => {
     const volume = node.volumes?.find((one) => one.name === name);
     return volume === undefined ? [] : [{ ...volume, node }];
@@ -160,7 +180,12 @@ export interface DataNotes {
 /** What users have to know about the data of a service, and what they can do. */
 export function dataNotes(view: ClusterView, service: Service): DataNotes {
   const slots = dataOf(view, service);
-  const waiting = slots.filter(({ wait }) => wait !== '');
+  const waiting = slots
+    .map(({ task, volume, node, wait }) => {
+      const move = activeMoveOf(view, volume);
+      return { task, wait: wait === '' && move?.from === node.id ? moveText(view, move) : wait };
+    })
+    .filter(({ wait }) => wait !== '');
   const spares = slots.flatMap((slot) => spareCopies(view, service, slot));
   return {
     waits: waiting.slice(0, notesMax).map(({ task, wait }) => `${displayName(task, undefined)} is ${wait}`),

@@ -60,7 +60,8 @@ test('it waits for a stalled daemon, says so, and goes on in the same container'
   expect(await containers(hosts, home)).toEqual(before);
 });
 
-test('a drain names the data beforehand and when it begins, and the task returns to it', async () => {
+test('a drain that finds no other node names the data, and the task returns to it', async () => {
+  await ok(`node update --availability pause ${other.name}`);
   const wait = 'db.1 will stop and wait for this node, which has its volume "data"';
   expect(await warnings(`node update --dry-run --availability drain ${home.name}`)).toContain(wait);
   expect(await nodeTable(manager)).toContainEqual(
@@ -71,6 +72,7 @@ test('a drain names the data beforehand and when it begins, and the task returns
   expect(await warnings()).toContain('(it is drained)');
   await ok(`node update --availability active ${home.name}`);
   expect(await rowsOn(home)).toBe('first\n');
+  await ok(`node update --availability active ${other.name}`);
 });
 
 test('it finds its data when it is created again after a job has mounted the name elsewhere', async () => {
@@ -89,7 +91,8 @@ test('it finds its data when it is created again after a job has mounted the nam
 });
 
 test('its owner starts it empty, is warned of two copies, and returns to the old one', async () => {
-  await ok(`node update --availability drain ${home.name}`);
+  await ok(`node update --availability pause ${home.name}`);
+  await ok('service update -d --force db');
   await eventually(warnings).toContain('task move --without-data db.1');
   expect(await ok('task move --without-data db.1')).toContain(`on node ${other.name}, with an empty volume`);
   expect(await rowsOn(other)).toBe('');

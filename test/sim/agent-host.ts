@@ -28,7 +28,7 @@ export class AgentHost {
   readonly #world: World;
   readonly #disk: TaskDisk;
   readonly #watchdog: HostWatchdog;
-  readonly #volumes: HostVolumes;
+  readonly volumes: HostVolumes;
   readonly identity: NodeIdentity | undefined;
   #memoryBytes = memoryDescription.resources.MemoryBytes ?? 0;
   #managers: readonly ManagerPeer[];
@@ -65,7 +65,7 @@ export class AgentHost {
     });
     this.#disk = new TaskDisk(clock, random);
     this.#watchdog = new HostWatchdog(clock, this.executor);
-    this.#volumes = new HostVolumes(world);
+    this.volumes = new HostVolumes(world, this.executor);
     this.identity = world.root && new NodeIdentity(world, this.name, world.root);
     this.#managers = [1, 2, 3].map((manager) => ({ nodeId: `m${manager}`, addr: `m${manager}:2377` }));
   }
@@ -100,7 +100,7 @@ export class AgentHost {
       dialer: { dial: (addr) => ((this.#attempts += 1), createDialer(this.#world, clock).dial(addr)) },
       managers: this.#managers,
       executor: {
-        ...this.#volumes.addTo(
+        ...this.volumes.addTo(
           guarded(sabotage.executor?.(this.executor, this.name) ?? this.executor, clock, stops),
           clock,
         ),

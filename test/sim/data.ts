@@ -1,13 +1,16 @@
 /** Services whose tasks own a volume, their owners' decisions, and the invariant of their data. */
+
+import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { between, type Random, seededRandom } from '../../src/lib/random.ts';
 import type { Task } from '../../src/model/objects.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import type { ChangeEvent } from '../../src/model/view.ts';
-import { memoryDescription } from '../../src/worker/executor/memory.ts';
+import { volumesOf } from '../../src/tasks/volumes.ts';
+import { type MemoryExecutor, memoryDescription } from '../../src/worker/executor/memory.ts';
 import { MemoryVolumes } from '../../src/worker/executor/memory-volumes.ts';
-import type { Executor } from '../../src/worker/executor/port.ts';
+import type { Executor, Transfer } from '../../src/worker/executor/port.ts';
 import type { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
 
@@ -31,26 +34,63 @@ export function isSingle({ TaskTemplate }: ServiceSpec): boolean {
 
 /** The volumes of one host. They outlive its daemons. */
 export class HostVolumes {
-  readonly #volumes: MemoryVolumes;
+  readonly disk: MemoryVolumes;
+  /** Set it before the host starts. */
+  hasRsync = false;
+  /** What goes wrong when it receives a volume. */
+  fault: 'full' | 'corrupt' | undefined;
+  /** The longest pass over a volume. */
+  passMs = 1_500;
+  /** The names of the volumes, by task. */
+  readonly users = new Map<string, readonly string[]>();
+  readonly #world: World;
+  readonly #containers: MemoryExecutor;
 
-  constructor(world: World) {
-    this.#volumes = new MemoryVolumes({ clock: world.clock, description: memoryDescription });
+  constructor(world: World, containers: MemoryExecutor) {
+    this.#world = world;
+    this.#containers = containers;
+    this.disk = new MemoryVolumes({ clock: world.clock, description: memoryDescription });
   }
 
   addTo(executor: Executor, process: ProcessClock): Executor {
-    const volumes = this.#volumes;
+    const { disk, users } = this;
     return {
       ...executor,
+      ...(this.hasRsync && { describe: async () => ({ ...(await executor.describe()), movesVolumes: true }) }),
       volumes: {
-        list: (withSizes) => process.outside(() => volumes.list(withSizes)),
-        remove: (name) => process.outside(() => volumes.remove(name)),
-        onChange: (handle) => volumes.onChange(handle),
+        list: (withSizes) => process.outside(() => disk.list(withSizes)),
+        remove: (name, moveId) => process.outside(() => disk.remove(name, moveId)),
+        onChange: (handle) => disk.onChange(handle),
+        moves: {
+          facts: (name, withSize) => process.outside(() => disk.moves.facts(name, withSize)),
+          create: (original, mark) => process.outside(() => disk.moves.create(original, mark)),
+          mark: (name, mark) => process.outside(() => (this.#releaseEnded(), disk.moves.mark(name, mark))),
+          transfer: (transfer) => this.#transfer(transfer, process),
+        },
       },
       controller(task, dependencies) {
         const controller = executor.controller(task, dependencies);
-        return { ...controller, prepare: (signal) => (volumes.use(task), controller.prepare(signal)) };
+        users.set(
+          task.id,
+          volumesOf(task, undefined).map(({ name }) => name),
+        );
+        return { ...controller, prepare: (signal) => (disk.use(task), controller.prepare(signal)) };
       },
     };
+  }
+
+  #releaseEnded(): void {
+    for (const id of this.users.keys()) if (!this.#containers.isRunning(id)) this.disk.release(id);
+  }
+
+  async #transfer(transfer: Transfer, process: ProcessClock): Promise<string> {
+    await sleep(process, between(this.#world.random, this.passMs / 2, this.passMs), transfer.signal);
+    const fault = transfer.sends ? undefined : this.fault;
+    if (fault === 'full') throw new ClusterError('failed_precondition', 'its disk is too full');
+    async function* halved() {
+      for await (const bytes of transfer.input) yield bytes.subarray(0, bytes.length / 2);
+    }
+    return this.disk.moves.transfer(fault === 'corrupt' ? { ...transfer, input: halved() } : transfer);
   }
 }
 
@@ -111,6 +151,8 @@ export class Homes {
   committed(events: readonly ChangeEvent[]): void {
     for (const { table, before, after } of events) {
       if (table === 'task' && after !== undefined && waitsWithoutLimit(after)) this.#note(before, after);
+      if (table === 'move' && after?.phase === 'done' && before?.phase !== 'done')
+        for (const slot of after.slots) this.#homes.set(slot, after.to);
       if (table !== 'node' || after !== undefined) continue;
       for (const [slot, nodeId] of this.#homes) if (nodeId === before?.id) this.#homes.delete(slot);
     }

@@ -195,6 +195,7 @@ export class SimNetwork {
 
 /** Messages are serialised, so the two ends share no objects. */
 export function copy<T>(value: T): T {
+  if ((value as { bytes?: unknown } | undefined)?.bytes instanceof Uint8Array) return structuredClone(value);
   return value === undefined ? value : (JSON.parse(JSON.stringify(value)) as T);
 }
 

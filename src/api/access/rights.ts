@@ -123,6 +123,8 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'PATCH /v2/*': 'full',
   'PUT /v2/*': 'full',
   'DELETE /v2/*': 'full',
+  'GET /tscluster/volumes/moves': 'read',
+  'POST /tscluster/volumes/:id/move': 'full',
   'GET /version': 'read',
   'GET /volumes': 'read',
   'GET /volumes/:id': 'read',

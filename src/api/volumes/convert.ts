@@ -2,7 +2,7 @@
 import type { Labels } from '../../model/spec.ts';
 import { shownOptions } from '../../model/values/volume-options.ts';
 import type { ClusterView } from '../../model/view.ts';
-import type { VolumeList, VolumeOnNode } from '../../model/volume.ts';
+import type { CopyMark, VolumeList, VolumeOnNode } from '../../model/volume.ts';
 
 /** Docker's value for sizes and counts that were not calculated. */
 export const unknown = -1;
@@ -30,6 +30,7 @@ export interface NodeDocument {
   readonly UsedBy: readonly string[];
   /** Bytes; −1: unknown. */
   readonly Size: number;
+  readonly Mark?: CopyMark['state'];
 }
 
 /** By name. */
@@ -65,7 +66,7 @@ function volumeDocument(view: ClusterView, name: string, found: readonly VolumeO
   };
 }
 
-function nodeDocument({ hostname, nodeId, tasks, createdAt, usedAt, sizeBytes }: VolumeOnNode): NodeDocument {
+function nodeDocument({ hostname, nodeId, tasks, createdAt, usedAt, sizeBytes, mark }: VolumeOnNode): NodeDocument {
   return {
     Node: hostname,
     NodeID: nodeId,
@@ -73,6 +74,7 @@ function nodeDocument({ hostname, nodeId, tasks, createdAt, usedAt, sizeBytes }:
     UsedAt: timeText(usedAt),
     UsedBy: tasks,
     Size: sizeBytes ?? unknown,
+    ...(mark && { Mark: mark.state }),
   };
 }
 

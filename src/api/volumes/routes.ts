@@ -4,7 +4,8 @@ import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { labels, object, string } from '../../model/rules/types.ts';
 import type { VolumeSpec } from '../../model/spec.ts';
-import { anonymousLabel } from '../../model/volume.ts';
+import { anonymousLabel, type VolumeList } from '../../model/volume.ts';
+import { activeMoves, moveDocument, moveText } from '../../tasks/moves.ts';
 import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
@@ -27,7 +28,21 @@ export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
     const filters = parseFilters(param(request, 'filters'), filterKeys);
     const { volumes, silent } = await readVolumes(context, flag(request, 'size'));
     const Volumes = volumes.filter(matcher(context, filters));
-    return respond.json(reply, { Volumes, Warnings: silent.length === 0 ? null : silent.map(silence) });
+    const view = freshView(context);
+    const warnings = [...silent.map(silence), ...activeMoves(view).map((move) => moveText(view, move))];
+    return respond.json(reply, { Volumes, Warnings: warnings.length === 0 ? null : warnings });
+  });
+
+  app.get('/tscluster/volumes/moves', (_, reply) => {
+    const view = freshView(context);
+    const moves = [...view.list('move')].map((move) => moveDocument(view, move));
+    return respond.json(reply, moves);
+  });
+
+  app.post('/tscluster/volumes/:id/move', async (request, reply) => {
+    const move = { name: pathId(request), node: param(request, 'node'), dryRun: flag(request, 'dryRun') };
+    if (move.node === '') throw new ClusterError('invalid', 'name the node that the volume moves to');
+    return respond.json(reply, await controlOf(context, request).call('volume.move', move));
   });
 
   app.get('/volumes/:id', async (request, reply) => respond.json(reply, await findVolume(context, pathId(request))));
@@ -91,27 +106,45 @@ function isUnused(context: ApiContext, { Name: name, UsageData: { RefCount: coun
 
 /**
  * Docker's rules: volumes without a name, with `all` (and always for old clients) named ones too,
- * and never one with driver options or of a plugin.
+ * and never one with driver options or of a plugin. Copies that moves have left go in any case.
  */
 async function prune(context: ApiContext, request: FastifyRequest, filters: Filters) {
   const minor = /^\/v1\.(\d+)\//.exec(request.originalUrl)?.[1];
   const isAll = filters.flag('all') === true || (minor !== undefined && Number(minor) < 42);
-  const unused = (await readVolumes(context, true)).volumes.filter((volume) => {
+  const list = await manager(context).call('volume.list', { withSizes: true });
+  const volumes = volumeDocuments(freshView(context), list);
+  const unused = volumes.filter((volume) => {
     const { Labels: own, Options: options } = volume;
     const isMeant = isAll || Object.hasOwn(own, anonymousLabel);
     const isPlain = volume.Driver === 'local' && Object.keys(options).length === 0;
     return isMeant && isPlain && filters.selectsLabels(own) && isUnused(context, volume);
   });
-  const removed: VolumeDocument[] = [];
-  for (const volume of unused) {
+  const others = volumes.filter((volume) => !unused.includes(volume) && filters.selectsLabels(volume.Labels));
+  const removals = [
+    ...unused.map(({ Name: name, UsageData }) => ({ shown: name, bytes: UsageData.Size, which: { name } })),
+    ...others.flatMap(({ Name }) => leftCopies(list, Name)),
+  ];
+  const removed: typeof removals = [];
+  for (const removal of removals) {
     try {
-      await controlOf(context, request).call('volume.remove', { name: volume.Name, force: false });
-      removed.push(volume);
+      await controlOf(context, request).call('volume.remove', { ...removal.which, force: false });
+      removed.push(removal);
     } catch (error) {
       // Skip volumes that are in use again, already gone, or on an unreachable node.
       if (!isKind(error, 'conflict') && !isKind(error, 'deadline') && !isKind(error, 'not_found')) throw error;
     }
   }
-  const SpaceReclaimed = removed.reduce((sum, { UsageData }) => sum + Math.max(0, UsageData.Size), 0);
-  return { VolumesDeleted: removed.map(({ Name }) => Name), SpaceReclaimed };
+  const SpaceReclaimed = removed.reduce((sum, { bytes }) => sum + Math.max(0, bytes), 0);
+  return { VolumesDeleted: removed.map(({ shown }) => shown), SpaceReclaimed };
+}
+
+/** A marked copy stays unless the real one is at hand: it may be all that is left of the data. */
+function leftCopies({ volumes, silent }: VolumeList, name: string) {
+  const copies = volumes.filter((one) => one.name === name && !silent.includes(one.hostname));
+  return copies.flatMap(({ mark, createdAt, hostname, nodeId, sizeBytes: bytes = 0 }) => {
+    if (mark === undefined || !copies.some((real) => real.mark === undefined && real.createdAt === createdAt))
+      return [];
+    const which = { name, node: nodeId, moveId: mark.moveId };
+    return [{ shown: `${name} (${mark.state} copy on ${hostname})`, bytes, which }];
+  });
 }

@@ -6,6 +6,7 @@ import type { Availability, NodeRole, NodeSpec } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
 import { collect, collectLabel, labelMap } from '../options.ts';
 import { printWarnings } from '../output/warnings.ts';
+import { followDrain } from '../volume/follow.ts';
 import { changeNode } from './change.ts';
 import { resolveNode } from './self.ts';
 
@@ -32,10 +33,17 @@ export function define(command: Command, ctx: Context): void {
       const preview = async () => client.nodes.dryRun(id, changed((await client.nodes.inspect(id)).Spec, options));
       if (options.dryRun === true) return showForecast(ctx, await preview());
       // An older leader has no preview, and the update reports its own errors.
-      const forecast = await preview().catch(() => ({}));
+      const forecast: Partial<NodeForecast> = await preview().catch(() => ({}));
+      const { Moving: moving = [] } = forecast;
+      const earlier = moving.length > 0 ? await client.volumes.moves() : [];
       await changeNode(client, id, (spec) => changed(spec, options));
       ctx.stdout.write(`${name}\n`);
       printWarnings(ctx, forecast);
+      if (moving.length === 0) return;
+      const text = `the volumes of ${moving.join(', ')} move to other nodes: keep ${name} running until they have`;
+      printWarnings(ctx, { Warnings: [text] });
+      // Scripts expect the command to return at once, as Docker's does.
+      if (ctx.stderr.isTTY === true) await followDrain(ctx, moving, earlier);
     });
 }
 

@@ -58,7 +58,12 @@ function columns(now: number): Column<Row>[] {
       true,
     ),
     column('CreatedAt', 'CREATED', ({ volume, onNode }) => ago(onNode?.CreatedAt ?? volume.CreatedAt, now), true),
-    column('UsedBy', 'USED BY', ({ onNode }) => (onNode?.UsedBy ?? []).join(', '), true),
+    column(
+      'UsedBy',
+      'USED BY',
+      ({ onNode }) => (onNode?.Mark ? `(${onNode.Mark} copy)` : (onNode?.UsedBy ?? []).join(', ')),
+      true,
+    ),
     column('Scope', 'SCOPE', ({ volume }) => volume.Scope ?? ''),
     column('Labels', 'LABELS', ({ volume }) => labelsText(volume.Labels)),
     column(

@@ -25,7 +25,7 @@ async function prune(ctx: Context, { all = false, filter, force = false }: Optio
   if (!force) {
     const which = all ? 'all volumes' : 'all volumes without a name';
     throw new CliError(
-      `This removes ${which} that no service uses, with their files, on every node. To do it, add --force.`,
+      `This removes ${which} that no service uses, with their files, on every node, and the old copies of moved volumes. To do it, add --force.`,
     );
   }
   const filters = { ...filter, ...(all ? { all: ['true'] } : {}) };

@@ -34,6 +34,7 @@ import {
 import { createService, removeService, rollbackService, updateService } from './service.ts';
 import { moveTask } from './task.ts';
 import { actOnServices } from './verbs.ts';
+import { moveVolume } from './volume-move.ts';
 import { createVolume, listVolumes, removeVolume } from './volumes.ts';
 
 export type { ControlApiOptions } from './context.ts';
@@ -60,6 +61,7 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'network.remove': removeNetwork,
   'volume.create': createVolume,
   'volume.list': listVolumes,
+  'volume.move': moveVolume,
   'volume.remove': removeVolume,
   'image.record': recordImage,
   'image.report': reportCopies,

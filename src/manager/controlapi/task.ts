@@ -7,6 +7,7 @@ import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { ClusterIndex, explanation, scheduleGroup, successorOf } from '../../scheduler/index.ts';
 import { copiesOf, dataOf, type SlotData } from '../../tasks/home.ts';
+import { activeMoveOf, markedFor, refuseMoving } from '../../tasks/moves.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isKept, isOnNode, isWanted } from '../../tasks/task.ts';
 import { ownVolumes } from '../../tasks/volumes.ts';
@@ -18,6 +19,8 @@ export const moveTask: Handler<'task.move'> = ({ store }, request) =>
     if (request.node === undefined && !withoutData)
       throw invalid('name a node that has a copy of the volume (--node), or start the task empty (--without-data)');
     const { service, data } = findSlot(tx, request.task);
+    // A move that is undone may wait for a node that never returns.
+    if (activeMoveOf(tx, data.volume)?.phase !== 'undoing') refuseMoving(tx, data.volume);
     const node = request.node === undefined ? undefined : lookup(tx, 'node', request.node);
     // A repeated request has nothing left to do.
     if (node?.id === data.node.id && !withoutData) return { hostname: hostnameOf(node) };
@@ -61,9 +64,15 @@ function candidates(
   if (node === undefined) {
     // The command may be run after the node has returned.
     if (wait === '') throw refused(`${slot} does not wait for its data: to leave the data all the same, add --node`);
-    return [...view.list('node')].filter(({ id }) => id !== home.id && !keepers.some((ids) => ids.has(id)));
+    const open = [...view.list('node')].filter((one) => markedFor(task, one) === undefined);
+    return open.filter(({ id }) => id !== home.id && !keepers.some((ids) => ids.has(id)));
   }
   const host = hostnameOf(node);
+  const marked = markedFor(task, node);
+  if (marked !== undefined)
+    throw refused(
+      `node ${host} has a copy of "${marked}" that a move left: to bring the data there, use tscluster volume move ${marked} ${host}`,
+    );
   const hasAll = node.id === home.id || keepers.every((ids) => ids.has(node.id));
   if (hasAll && withoutData)
     throw refused(`node ${host} has a copy of volume "${volume}": to use it, leave out --without-data`);

@@ -2,6 +2,8 @@
  * Cluster-wide volumes. A name has one definition, from a service or from `volume create`, and
  * conflicting definitions are rejected.
  */
+
+import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
@@ -16,7 +18,8 @@ import {
   volumePlugin,
 } from '../../model/values/volume-options.ts';
 import type { ClusterView } from '../../model/view.ts';
-import type { VolumeFacts, VolumeOnNode } from '../../model/volume.ts';
+import { checkMark, type VolumeFacts, type VolumeOnNode } from '../../model/volume.ts';
+import { copyOn, refuseMoving } from '../../tasks/moves.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isOnNode } from '../../tasks/task.ts';
 import {
@@ -137,11 +140,13 @@ function usersOn(view: ClusterView, node: Node, { name, taskId }: VolumeFacts): 
   return users.map((task) => displayName(task, node));
 }
 
-export const removeVolume: Handler<'volume.remove'> = async (options, { name, node: reference, force }) => {
+export const removeVolume: Handler<'volume.remove'> = async (options, { name, node: reference, force, moveId }) => {
   const { store } = options;
   const { view } = store;
   const only = reference === undefined ? undefined : lookup(view, 'node', reference);
   if (only === undefined) refuseUsed(view, name);
+  refuseMoving(view, name);
+  if (moveId !== undefined) checkMark(copyOn(only, name)?.mark, moveId);
   const { removed, failures, silent } = await removeFiles(
     options,
     name,
@@ -201,8 +206,12 @@ async function removeFiles(
   name: string,
   nodes: readonly Node[],
 ): Promise<Outcome> {
-  const request: NodeRequest = { kind: 'removeVolume', name };
-  const replies = await Promise.all(nodes.map(async (node) => ({ node, reply: await ask(node.id, request) })));
+  const request = (node: Node): NodeRequest => ({
+    kind: 'removeVolume',
+    name,
+    ...defined({ moveId: copyOn(node, name)?.mark?.moveId }),
+  });
+  const replies = await Promise.all(nodes.map(async (node) => ({ node, reply: await ask(node.id, request(node)) })));
   const has = ({ volumes = [] }: Node) => volumes.some((one) => one.name === name);
   const refused = ({ reply }: { readonly reply: NodeReply | undefined }) => reply?.error !== undefined;
   return {

@@ -9,6 +9,7 @@ import { lapseText, runText, type ScheduleStatus } from '../../model/runs.ts';
 import { isStopped } from '../../model/stopped.ts';
 import { isTerminal, stateName } from '../../model/task-state.ts';
 import type { ChangeEvent, ClusterView, TableEvent } from '../../model/view.ts';
+import { moveDocument } from '../../tasks/moves.ts';
 import { displayName, ownerAttributes } from '../../tasks/name.ts';
 import type { CommitEvent } from '../store/port.ts';
 
@@ -18,6 +19,10 @@ type Attributes = Record<string, string>;
 export function eventsOf({ events: changes, origin }: CommitEvent, view: ClusterView, at: number): ClusterEvent[] {
   const events: ClusterEvent[] = [];
   for (const change of changes) {
+    if (change.table === 'move') {
+      events.push(...moveEvents(change, view, at, origin?.by));
+      continue;
+    }
     if (change.table === 'revision') continue;
     const { table: type, before, after } = change;
     const attributes = changeAttributes(change, view);
@@ -36,7 +41,17 @@ export function eventsOf({ events: changes, origin }: CommitEvent, view: Cluster
   return events;
 }
 
-type Change = Exclude<ChangeEvent, { table: 'revision' }>;
+type Change = Exclude<ChangeEvent, { table: 'revision' | 'move' }>;
+
+/** Each phase of a move is an update of its volumes. */
+function moveEvents({ before, after }: TableEvent<'move'>, view: ClusterView, at: number, by = ''): ClusterEvent[] {
+  if (after === undefined || after.phase === before?.phase) return [];
+  return after.volumes.map((name) => {
+    const attributes: Attributes = { name, move: after.phase, by };
+    reason(attributes, moveDocument(view, after).Message);
+    return { type: 'volume', action: 'update', id: name, at, attributes };
+  });
+}
 
 function nameOf({ table, before, after }: Change, view: ClusterView): string {
   if (table === 'node') return (after ?? before)?.description?.hostname ?? '';

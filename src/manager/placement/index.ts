@@ -29,6 +29,7 @@ import {
   NodeInfo,
   scheduleGroup,
   sendHome,
+  withoutMarked,
 } from '../../scheduler/index.ts';
 import { isOnNode, isPending } from '../../tasks/task.ts';
 import type { Step } from '../store/commit-loop.ts';
@@ -45,6 +46,8 @@ export interface PlacementOptions {
 
 /** Filtering this many nodes costs one step of the loop's budget. */
 const nodesPerStep = 30;
+/** Whether a volume can move depends on other services' tasks, and on the time since a failure. */
+const replanMs = 10_000;
 const assignedMessage = 'scheduler assigned task to node';
 const confirmedMessage = 'scheduler confirmed task can run on preassigned node';
 const pendingMessage = 'pending task scheduling';
@@ -107,7 +110,7 @@ class PlacementLoop implements LeaderLoop {
     for (const event of events) {
       if (event.table === 'node') this.#recordNode(event.before, event.after);
       else if (event.table === 'task') this.#recordTask(event.before, event.after);
-      if (this.#waitsForData && changesSpec(event)) this.#retryEvery();
+      if (this.#waitsForData && (changesSpec(event) || event.table === 'move')) this.#retryEvery();
       if (this.#hasWaiting && affectsStartOrder(event)) this.#stale = true;
     }
     return this.#stale;
@@ -216,13 +219,17 @@ class PlacementLoop implements LeaderLoop {
     const now = this.#options.clock.now();
     const spec = view.get('service', tasks[0]?.serviceId ?? '')?.spec;
     const home = sendHome(tasks, { view, index: this.#index, now, spec });
-    const { placed, unplaced, refusals } = scheduleGroup(this.#index.infos(), home.free, now, (id) =>
-      this.#index.infoOfTask(id),
+    const { placed, unplaced, refusals } = scheduleGroup(
+      withoutMarked(this.#index.infos(), home.free),
+      home.free,
+      now,
+      (id) => this.#index.infoOfTask(id),
     );
     const err = explanation(refusals);
     const refused = [...home.waiting, ...unplaced.map((task) => ({ task, err }))];
     for (const { task } of refused) group.noteTried(task.id);
     if (home.waiting.length > 0) this.#waitsForData = true;
+    if (home.waiting.some(({ route, obstacle }) => route ?? obstacle)) this.#wake(now + replanMs);
     this.#wake(Math.min(...home.waiting.map(({ until }) => until)));
     return [...home.placed, ...placed, ...refused.filter((one) => !explained(one.task, one.err))];
   }

@@ -7,6 +7,7 @@
 import type { Histogram } from '../../lib/histogram.ts';
 import type { ClusterChanges } from '../cluster-spec.ts';
 import type { ImageSummary } from '../image.ts';
+import type { MoveDocument } from '../move.ts';
 import type { NetworkState } from '../network.ts';
 import type { ClusterNetwork, NetworkProblem } from '../objects.ts';
 import type { OneOffCommand } from '../one-off.ts';
@@ -101,6 +102,8 @@ export interface ControlMethods {
   'network.remove': { request: { id: string }; response: Record<string, never> };
   /** Idempotent for an equal spec. Generates a name if it is empty. */
   'volume.create': { request: { spec: VolumeSpec }; response: { name: string } };
+  /** Begins a move and returns. Naming the source of a move under way cancels that. */
+  'volume.move': { request: { name: string; node: string; dryRun: boolean }; response: MoveDocument };
   /** Asks the nodes. */
   'volume.list': { request: { withSizes: boolean }; response: VolumeList };
   /** The manager `nodeId` has received a push. `names` move to it. */
@@ -123,9 +126,12 @@ export interface ControlMethods {
   'image.prune': { request: { all: boolean; until?: number; digests?: readonly string[] }; response: ImageList };
   /**
    * Deletes the volume and its data on one node or all. `force` tolerates unreachable nodes and a
-   * missing volume.
+   * missing volume. With `moveId`, only a copy that this move has marked.
    */
-  'volume.remove': { request: { name: string; node?: string; force: boolean }; response: Record<string, never> };
+  'volume.remove': {
+    request: { name: string; node?: string; force: boolean; moveId?: string };
+    response: Record<string, never>;
+  };
   /** Checks each step in this order as if the ones before it were done. Writes nothing. */
   'plan.check': { request: PlanRequest; response: PlanResult };
   'node.update': { request: { id: string; version: number; spec: NodeSpec }; response: Record<string, never> };

@@ -92,6 +92,8 @@ export interface Forecast {
 
 /** What a change of a node would do, in sentences; nothing was written. */
 export interface NodeForecast {
+  /** The slots whose volumes would move with them. */
+  readonly Moving?: readonly string[];
   readonly Effects: readonly string[];
   /** About tasks that would not run, and data that they would not have. */
   readonly Warnings: readonly string[];

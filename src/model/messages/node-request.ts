@@ -5,7 +5,8 @@ import type { ImageInventory } from './image.ts';
 
 export type VolumeQuestion =
   | { readonly kind: 'listVolumes'; readonly withSizes: boolean }
-  | { readonly kind: 'removeVolume'; readonly name: string };
+  /** `moveId`: that of the copy's mark. */
+  | { readonly kind: 'removeVolume'; readonly name: string; readonly moveId?: string };
 
 export type ImageQuestion =
   | { readonly kind: 'listImages' }

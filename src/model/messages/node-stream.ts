@@ -10,6 +10,7 @@ import type { ByteStream } from '../../lib/byte-stream.ts';
 import type { ImageSummary } from '../image.ts';
 import type { LogRead } from '../log-read.ts';
 import type { RouteAnswers } from '../proxy.ts';
+import type { VolumeFacts } from '../volume.ts';
 import type { NodeFacts, ProbeResult } from './doctor.ts';
 import type { NodeReply, NodeRequest } from './node-request.ts';
 import type { NodeUsage, Throttling, UsageQuery } from './usage.ts';
@@ -54,6 +55,19 @@ export interface CopyRequest {
   readonly givesToUser?: boolean;
   /** Unpacking replaces no folder by something else, nor the reverse. */
   readonly keepsTypes?: boolean;
+}
+
+/**
+ * One step of a volume's move. The node answers with `claimed`, and acts only after `proceed`. Then
+ * rsync's bytes flow both ways, and `moved` follows if all went well.
+ */
+export interface MoveStep {
+  readonly kind: 'moveVolume';
+  readonly name: string;
+  readonly moveId: string;
+  readonly action: 'send' | 'receive' | 'unmark';
+  /** The tasks have stopped: the source marks its copy first, and both nodes verify. */
+  readonly isFinal: boolean;
 }
 
 export interface PathStat {
@@ -141,6 +155,9 @@ export type ToNode =
   | { readonly kind: 'copies'; readonly copies: readonly ImageSummary[] }
   | ExecRequest
   | CopyRequest
+  | MoveStep
+  /** After `claimed`. `volume`: what the source said of it. */
+  | { readonly kind: 'proceed'; readonly volume?: VolumeFacts }
   /** Answered with bytes: each `LogPart` is a line of JSON. Another one adds its reads. */
   | { readonly kind: 'readLogs'; readonly reads: readonly LogRead[] }
   /** Answered with `reply`. */
@@ -177,6 +194,8 @@ export type FromNode =
   | { readonly kind: 'started'; readonly pid: number }
   | { readonly kind: 'exit'; readonly exitCode: number }
   | { readonly kind: 'pathStat'; readonly stat: PathStat }
+  | { readonly kind: 'claimed'; readonly volume?: VolumeFacts }
+  | { readonly kind: 'moved'; readonly digest: string }
   /** Without `log`: the node runs no health check in this container. */
   | { readonly kind: 'health'; readonly log?: HealthLog }
   | { readonly kind: 'processes'; readonly processes: readonly ProcessInfo[] }

@@ -28,12 +28,13 @@ import { BlobFetch, sendBlob } from '../../rpc/blobs.ts';
 import type { Dialer, Peer } from '../../rpc/port.ts';
 import type { Examiner } from '../executor/examiner.ts';
 import type { Connection, Execution, Executor } from '../executor/port.ts';
+import { MoveSteps } from './move-steps.ts';
 import type { UsageHistory } from './usage-history.ts';
 
 export interface ManagerStreamsOptions {
   readonly executor: Pick<
     Executor,
-    'attach' | 'exec' | 'processes' | 'usage' | 'connect' | 'copies' | 'healthLogs' | 'blobs' | 'logs'
+    'attach' | 'exec' | 'processes' | 'usage' | 'connect' | 'copies' | 'volumes' | 'healthLogs' | 'blobs' | 'logs'
   >;
   /** Absent: this node has no volumes or images. */
   readonly reply?: (request: NodeRequest) => Promise<NodeReply>;
@@ -73,7 +74,10 @@ interface SharedConnection {
 }
 
 /** What a stream may begin with. */
-type Kind = Exclude<ToNode['kind'], 'queryTime' | 'probe' | 'resize' | 'detach' | 'blob' | 'blobQueued' | 'copies'>;
+type Kind = Exclude<
+  ToNode['kind'],
+  'queryTime' | 'probe' | 'proceed' | 'resize' | 'detach' | 'blob' | 'blobQueued' | 'copies'
+>;
 /** The stream ends when its handler does, with the handler's error. */
 type Handler<Request> = (stream: ManagerStream, request: Request) => Promise<void>;
 
@@ -87,10 +91,12 @@ export class ManagerStreams {
   readonly #detached = new Set<ManagerStream>();
   /** Running commands whose stream has ended, oldest first. */
   readonly #abandoned = new Set<Execution>();
+  readonly #moveSteps = new MoveSteps();
   /** All that a manager can ask of a node. */
   readonly #handlers: { readonly [K in Kind]: Handler<Extract<ToNode, { kind: K }>> } = {
     exec: (stream, request) => this.#exec(stream, request),
     copy: (stream, request) => this.#copy(stream, request),
+    moveVolume: (stream, step) => this.#moveSteps.serve(this.#options.executor.volumes, stream, step),
     forward: (stream, request) => this.#forward(stream, request),
     readBlob: (stream, request) => sendBlob(stream, request, { ...this.#options, blobs: this.#options.executor.blobs }),
     readLogs: (stream, request) => this.#logs(stream, request),

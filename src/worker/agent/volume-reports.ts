@@ -3,6 +3,7 @@ import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
+import { SerialQueue } from '../../lib/serial-queue.ts';
 import type { AgentMessage } from '../../model/messages/assignment.ts';
 import type { NodeReply, VolumeQuestion } from '../../model/messages/node-request.ts';
 import { isPlainVolume, type KnownVolume, knownVolumesMax, volumeFactsMax } from '../../model/volume.ts';
@@ -23,11 +24,13 @@ export class VolumeReports {
   readonly #options: VolumeReportsOptions;
   /** The last report sent, as JSON. */
   #sent = '[]';
+  /** An older list must not overtake a newer one. */
+  readonly #queue = new SerialQueue();
   #cancel: (() => void) | undefined;
 
   constructor(options: VolumeReportsOptions) {
     this.#options = options;
-    options.volumes?.onChange(() => this.#soon());
+    options.volumes?.onChange((isUrgent) => (isUrgent === true ? void this.#report() : this.#soon()));
   }
 
   /** A session has begun. Its manager may have an older report, or none. */
@@ -48,13 +51,17 @@ export class VolumeReports {
   }
 
   async #report(): Promise<void> {
+    if (this.#queue.size < 2) await this.#queue.run(() => this.#send());
+  }
+
+  async #send(): Promise<void> {
     const { volumes, log, send } = this.#options;
     if (volumes === undefined) return;
     try {
       const plain = (await volumes.list(false)).filter((one) => isPlainVolume(one) && one.taskId === undefined);
       const known: readonly KnownVolume[] = plain
-        .map(({ name, usedBy, usedAt, earlier }) => ({ name, usedBy, usedAt, ...defined({ earlier }) }))
-        .sort((one, other) => other.usedAt - one.usedAt)
+        .map(({ name, usedBy, usedAt, earlier, mark }) => ({ name, usedBy, usedAt, ...defined({ earlier, mark }) }))
+        .sort((one, other) => Number('mark' in other) - Number('mark' in one) || other.usedAt - one.usedAt)
         .slice(0, knownVolumesMax);
       const text = JSON.stringify(known);
       if (text !== this.#sent && send({ kind: 'volumes', volumes: known })) this.#sent = text;
@@ -69,7 +76,7 @@ export async function answerTo(volumes: NodeVolumes | undefined, request: Volume
     case 'listVolumes':
       return { volumes: ((await volumes?.list(request.withSizes)) ?? []).slice(0, volumeFactsMax) };
     case 'removeVolume':
-      return { removed: (await volumes?.remove(request.name)) ?? false };
+      return { removed: (await volumes?.remove(request.name, request.moveId)) ?? false };
     default:
       request satisfies never;
       return { error: 'this node is older than the managers, and does not know how' };

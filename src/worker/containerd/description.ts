@@ -7,6 +7,7 @@ import type { GenericResource, Labels } from '../../model/spec.ts';
 import { canEncrypt } from '../network/kernel/xfrm.ts';
 import { watchFolders } from '../storage/folder-watch.ts';
 import { Plugins } from '../storage/plugins.ts';
+import { findProgram } from '../system/programs.ts';
 import { type CdiDevice, cdiDevices, cdiFolders, gpusOf } from './cdi.ts';
 import type { ExecutorContext } from './context.ts';
 import { describeHost } from './host.ts';
@@ -33,6 +34,7 @@ export async function describeNode(context: ExecutorContext, settings: Settings)
     engine: { ...host.engine, plugins: [...host.engine.plugins, ...drivers] },
     resources: { ...host.resources, ...nonEmpty({ GenericResources: [...genericResources, ...gpus] }) },
     ...nonEmpty({ allows }),
+    ...(findProgram('rsync') !== undefined && { movesVolumes: true }),
     runtimes: context.ociRuntimes.names(),
     cdiDevices: [...devices.keys()].slice(0, cdiDevicesMax),
   };

@@ -54,6 +54,7 @@ import { ContainerController } from './controller.ts';
 import { Copies } from './copies.ts';
 import { tryCrun } from './crun.ts';
 import { describeNode, watchNode } from './description.ts';
+import { Status } from './gen/containerd/task.ts';
 import { describeHost, hostFacts, initProgram, limitWarnings, Runc } from './host.ts';
 import { ImageStore, type ResolvedImage } from './image-store.ts';
 import { taskLabel } from './preparation.ts';
@@ -178,7 +179,9 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     this.forwarding = new LogForwarding({ clock, random, log, node: { hostname: options.hostname, platform } });
     const states = new TaskStates(join(stateDir, 'tasks'));
     const earlierUsersOf = (name: string) => states.usersOf(name);
-    this.volumes = new Volumes({ directory: join(stateDir, 'volumes'), clock, earlierUsersOf });
+    const hasProcess = async (id: string) =>
+      ((await this.#context.runtime.process(id))?.status ?? Status.STOPPED) !== Status.STOPPED;
+    this.volumes = new Volumes({ directory: join(stateDir, 'volumes'), clock, earlierUsersOf, hasProcess });
     this.watchdog = new ShellWatchdog({ stateDir, clock, cgroupOf: (id) => `${this.#context.cgroupParent}/${id}` });
     const broken = (path: string, reason: string) => log.warn('a description of devices is left out', { path, reason });
     this.#context = {

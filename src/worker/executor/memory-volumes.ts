@@ -1,13 +1,14 @@
-/** Volumes in memory: names without files. They outlive agents and containers. */
+/** Volumes in memory: a text stands for the files of each. They outlive agents and containers. */
 import type { Clock } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { withoutPasswords } from '../../model/values/volume-options.ts';
-import { usesAfter, type VolumeFacts } from '../../model/volume.ts';
+import { checkMark, checkUnmarked, usesAfter, type VolumeFacts } from '../../model/volume.ts';
 import { displayName } from '../../tasks/name.ts';
 import { volumesOf } from '../../tasks/volumes.ts';
-import type { NodeVolumes } from './port.ts';
+import type { NodeVolumes, Transfer, VolumeMoves } from './port.ts';
 
 export interface MemoryVolumesOptions {
   readonly clock: Clock;
@@ -19,7 +20,25 @@ export class MemoryVolumes implements NodeVolumes {
   readonly #volumes = new Map<string, VolumeFacts>();
   /** Names, by task. */
   readonly #used = new Map<string, readonly string[]>();
-  #changed = () => {};
+  #changed: (isUrgent?: boolean) => void = () => {};
+  readonly contents = new Map<string, string>();
+  readonly moves: VolumeMoves = {
+    facts: async (name) => this.#volumes.get(name),
+    create: async (original, mark) => {
+      if (this.#volumes.has(original.name)) throw new ClusterError('failed_precondition', 'the volume exists');
+      this.#volumes.set(original.name, { ...original, usedAt: this.#options.clock.now(), mark });
+      this.#changed(true);
+    },
+    mark: async (name, mark) => {
+      const before = this.#volumes.get(name);
+      if (before === undefined) throw new ClusterError('not_found', `no volume "${name}"`);
+      if (mark !== undefined) this.#refuseUsed(name);
+      const { mark: _, ...rest } = before;
+      this.#volumes.set(name, { ...rest, ...defined({ mark }) });
+      this.#changed(true);
+    },
+    transfer: (transfer) => this.#transfer(transfer),
+  };
 
   constructor(options: MemoryVolumesOptions) {
     this.#options = options;
@@ -28,6 +47,7 @@ export class MemoryVolumes implements NodeVolumes {
   use(task: AssignedTask): void {
     const { clock, description } = this.#options;
     const own = volumesOf(task, { description });
+    for (const { name } of own) checkUnmarked(name, this.#volumes.get(name)?.mark);
     for (const { name, mount } of own) {
       const { Labels: labels = {}, DriverConfig: driver } = mount.VolumeOptions ?? {};
       const options = Object.entries(driver?.Options ?? {}).map(
@@ -53,15 +73,34 @@ export class MemoryVolumes implements NodeVolumes {
     return [...this.#volumes.values()].map((one) => (withSizes ? { ...one, sizeBytes: 0 } : one));
   }
 
-  async remove(name: string): Promise<boolean> {
+  async #transfer({ name, sends, input, write }: Transfer): Promise<string> {
+    if (sends) {
+      await write(Buffer.from(this.contents.get(name) ?? ''));
+      await write(new Uint8Array());
+    } else {
+      const parts: Uint8Array[] = [];
+      this.contents.delete(name);
+      for await (const bytes of input) parts.push(bytes);
+      this.contents.set(name, Buffer.concat(parts).toString());
+    }
+    return String(this.contents.get(name)?.length ?? 0);
+  }
+
+  #refuseUsed(name: string): void {
     const users = [...this.#used].filter(([, names]) => names.includes(name)).map(([taskId]) => taskId);
     if (users.length > 0) throw new ClusterError('conflict', `volume is in use - [${users.join(', ')}]`);
+  }
+
+  async remove(name: string, moveId?: string): Promise<boolean> {
+    this.#refuseUsed(name);
+    if (this.#volumes.has(name)) checkMark(this.#volumes.get(name)?.mark, moveId);
+    this.contents.delete(name);
     const isThere = this.#volumes.delete(name);
-    if (isThere) this.#changed();
+    if (isThere) this.#changed(true);
     return isThere;
   }
 
-  onChange(handle: () => void): void {
+  onChange(handle: (isUrgent?: boolean) => void): void {
     this.#changed = handle;
   }
 }

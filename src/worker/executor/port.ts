@@ -26,7 +26,7 @@ import type {
 import type { Throttling } from '../../model/messages/usage.ts';
 import type { ContainerStatus, NetworkProblem, NodeDescription } from '../../model/objects.ts';
 import type { PortConfig } from '../../model/spec.ts';
-import type { VolumeFacts } from '../../model/volume.ts';
+import type { CopyMark, VolumeFacts } from '../../model/volume.ts';
 import type { BlobFetch } from '../../rpc/blobs.ts';
 
 /**
@@ -136,11 +136,37 @@ export interface Copy extends Omit<Connection, 'destroy'> {
 export interface NodeVolumes {
   list(withSizes: boolean): Promise<readonly VolumeFacts[]>;
   /**
-   * Deletes the volume and its data. False if it does not exist. Errors: `conflict` while in use.
+   * Deletes the volume and its data. False if it does not exist. Errors: `conflict` while in use,
+   * or unless `moveId` is that of its mark.
    */
-  remove(name: string): Promise<boolean>;
-  /** Calls `handle` when a volume was made, used or removed. */
-  onChange(handle: () => void): void;
+  remove(name: string, moveId?: string): Promise<boolean>;
+  /** Absent: they cannot move. */
+  readonly moves?: VolumeMoves;
+  /** Calls `handle` when a volume was made, used or removed. A move waits for an urgent change. */
+  onChange(handle: (isUrgent?: boolean) => void): void;
+}
+
+/** What a move needs of a node's disk. Every change is durable when it resolves. */
+export interface VolumeMoves {
+  facts(name: string, withSize: boolean): Promise<VolumeFacts | undefined>;
+  /** Makes an empty, marked volume like `original`. Errors: `failed_precondition` if one exists. */
+  create(original: VolumeFacts, mark: CopyMark): Promise<void>;
+  /** Sets or removes the mark. Errors: `conflict` while a container has the volume. */
+  mark(name: string, mark: CopyMark | undefined): Promise<void>;
+  /** Makes the receiver's files equal to the sender's. A final one returns a digest to compare. */
+  transfer(transfer: Transfer): Promise<string>;
+}
+
+/** One end of a pass over a volume. */
+export interface Transfer {
+  readonly name: string;
+  readonly sends: boolean;
+  readonly isFinal: boolean;
+  /** From the other end. */
+  readonly input: AsyncIterable<Uint8Array>;
+  /** Empty bytes end the other end's input. */
+  readonly write: (bytes: Uint8Array) => Promise<void>;
+  readonly signal: AbortSignal;
 }
 
 export interface DiskSpace {

@@ -1,8 +1,8 @@
-/** What a node remembers about its volumes: a folder for each, with two small files. */
+/** What a node remembers about its volumes: a folder for each, with a few small files. */
 
-import { stat } from 'node:fs/promises';
+import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeAtomically } from '../../lib/atomic-file.ts';
+import { syncFolder, writeAtomically } from '../../lib/atomic-file.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { sameSpec } from '../../model/equal.ts';
@@ -14,7 +14,14 @@ import {
   type VolumeFileSystem,
   type VolumePlugin,
 } from '../../model/values/volume-options.ts';
-import { anonymousLabel, usesAfter, type VolumeFacts, type VolumeUse, type VolumeUses } from '../../model/volume.ts';
+import {
+  anonymousLabel,
+  type CopyMark,
+  usesAfter,
+  type VolumeFacts,
+  type VolumeUse,
+  type VolumeUses,
+} from '../../model/volume.ts';
 import { namesIn, readJson } from '../system/files.ts';
 
 /** At most one of the two. Neither: a plain folder. */
@@ -56,10 +63,27 @@ export class VolumeRecords {
     await writeAtomically(path, JSON.stringify(usesAfter(use, await readJson(path))));
   }
 
+  writeUses(name: string, { usedBy, usedAt, earlier }: VolumeUses): Promise<void> {
+    return writeAtomically(join(this.#directory, name, 'used.json'), JSON.stringify({ usedBy, usedAt, earlier }));
+  }
+
+  mark(name: string): Promise<CopyMark | undefined> {
+    return readJson(join(this.#directory, name, 'mark.json'));
+  }
+
+  async writeMark(name: string, mark: CopyMark | undefined): Promise<void> {
+    const path = join(this.#directory, name, 'mark.json');
+    if (mark !== undefined) return writeAtomically(path, JSON.stringify(mark));
+    await rm(path, { force: true });
+    await syncFolder(join(this.#directory, name));
+  }
+
   /** Without sizes. Anonymous volumes come last, so that a full list loses them first. */
-  async facts(): Promise<readonly VolumeFacts[]> {
+  async facts(only?: readonly string[]): Promise<readonly VolumeFacts[]> {
     const found: VolumeFacts[] = [];
-    for (const name of await this.names()) {
+    for (const name of only ?? (await this.names())) {
+      // A mark comes before its record and goes after it, also while this reads them.
+      const earlyMark = await this.mark(name);
       const record = await this.read(name);
       if (record === undefined) continue;
       const { fileSystem, plugin, taskId } = record;
@@ -68,7 +92,7 @@ export class VolumeRecords {
       const options = shownOptions(plugin?.options ?? defined({ type, device, o: o || undefined }));
       const createdAt = record.createdAt ?? (await stat(join(this.#directory, name))).birthtimeMs;
       const last = await readJson<VolumeUses>(join(this.#directory, name, 'used.json'));
-      const more = defined({ driver: plugin?.driver, taskId });
+      const more = defined({ driver: plugin?.driver, taskId, mark: (await this.mark(name)) ?? earlyMark });
       found.push({ name, labels, options, usedBy: '', usedAt: createdAt, createdAt, ...more, ...last });
     }
     return found.sort((one, other) => Number('taskId' in one) - Number('taskId' in other));

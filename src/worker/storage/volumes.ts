@@ -12,8 +12,8 @@ import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
 import { checkVolumeName } from '../../model/values/volume-options.ts';
-import { isPlainVolume, type VolumeFacts } from '../../model/volume.ts';
-import type { NodeVolumes } from '../executor/port.ts';
+import { type CopyMark, checkMark, checkUnmarked, isPlainVolume, type VolumeFacts } from '../../model/volume.ts';
+import type { NodeVolumes, Transfer, VolumeMoves } from '../executor/port.ts';
 import { namesIn, removeTree } from '../system/files.ts';
 import { memoryFolderName } from '../system/memory-folder.ts';
 import { copyUp } from './copy-up.ts';
@@ -21,6 +21,7 @@ import { FilePrograms } from './file-programs.ts';
 import { isRemote, mountsIn, mountTable } from './mount-table.ts';
 import { PluginVolumes } from './plugin-volumes.ts';
 import { Plugins } from './plugins.ts';
+import { checkRoom, rsync } from './rsync.ts';
 import { VolumeMounts } from './volume-mounts.ts';
 import {
   checkPlain,
@@ -64,6 +65,8 @@ export interface VolumesOptions {
   readonly plugins?: Plugins;
   /** Tasks that already used the volume before this agent started. */
   readonly earlierUsersOf?: (name: string) => Promise<readonly string[]>;
+  /** Whether such a task still has a process. One that never started leaves no exit. */
+  readonly hasProcess?: (taskId: string) => Promise<boolean>;
 }
 
 export class Volumes implements NodeVolumes {
@@ -72,12 +75,18 @@ export class Volumes implements NodeVolumes {
   readonly #programs: FilePrograms;
   /** Volume names by task id, for uses since this agent started. */
   readonly #used = new Map<string, Set<string>>();
-  #changed = () => {};
+  #changed: (isUrgent?: boolean) => void = () => {};
   readonly #mounts: VolumeMounts;
   readonly #plugins: PluginVolumes;
   readonly #records: VolumeRecords;
   /** Two tasks that use a new volume at once: the second waits until the first has filled it. */
   readonly #queues = new SerialQueues<string>();
+  readonly moves: VolumeMoves = {
+    facts: (name, withSize) => this.#factsOf(name, withSize),
+    create: (original, mark) => this.#queues.run(original.name, () => this.#createMarked(original, mark)),
+    mark: (name, mark) => this.#queues.run(name, () => this.#mark(name, mark)),
+    transfer: (transfer) => this.#transfer(transfer),
+  };
 
   constructor(options: VolumesOptions) {
     const { directory, clock } = options;
@@ -105,6 +114,7 @@ export class Volumes implements NodeVolumes {
     checkVolumeName(request.name);
     return this.#queues.run(request.name, async () => {
       signal?.throwIfAborted();
+      checkUnmarked(request.name, await this.#records.mark(request.name));
       this.#used.set(request.taskId, (this.#used.get(request.taskId) ?? new Set()).add(request.name));
       const root = await this.#root(request, withImage);
       await this.#noteUse(request);
@@ -130,7 +140,7 @@ export class Volumes implements NodeVolumes {
     return this.#plugins.releaseStale();
   }
 
-  onChange(handle: () => void): void {
+  onChange(handle: (isUrgent?: boolean) => void): void {
     this.#changed = handle;
   }
 
@@ -142,20 +152,62 @@ export class Volumes implements NodeVolumes {
   }
 
   /** Deletes the volume and its local data. Remote data is never deleted. */
-  async remove(name: string): Promise<boolean> {
+  async remove(name: string, moveId?: string): Promise<boolean> {
     checkVolumeName(name);
     const isThere = await this.#queues.run(name, async () => {
-      const now = [...this.#used].filter(([, names]) => names.has(name)).map(([taskId]) => taskId);
-      const users = new Set([...now, ...((await this.#options.earlierUsersOf?.(name)) ?? [])]);
-      if (users.size > 0) throw new ClusterError('conflict', `volume is in use - [${[...users].join(', ')}]`);
+      const mark = await this.#records.mark(name);
+      if (mark === undefined) await this.#refuseUsed(name);
       const record = await this.#records.read(name);
-      if (record === undefined) return false;
-      if (record.plugin !== undefined) await this.#plugins.remove(record.plugin.driver, name);
+      if (record === undefined && mark === undefined) return false;
+      if (record !== undefined) checkMark(mark, moveId);
+      if (record?.plugin !== undefined) await this.#plugins.remove(record.plugin.driver, name);
       await this.#removeFolder(name);
       return true;
     });
-    if (isThere) this.#changed();
+    if (isThere) this.#changed(true);
     return isThere;
+  }
+
+  async #refuseUsed(name: string, counts = async (_taskId: string) => true): Promise<void> {
+    const users = new Set([...this.#used].filter(([, names]) => names.has(name)).map(([taskId]) => taskId));
+    for (const taskId of (await this.#options.earlierUsersOf?.(name)) ?? [])
+      if (await counts(taskId)) users.add(taskId);
+    if (users.size > 0) throw new ClusterError('conflict', `volume is in use - [${[...users].join(', ')}]`);
+  }
+
+  async #factsOf(name: string, withSize: boolean): Promise<VolumeFacts | undefined> {
+    checkVolumeName(name);
+    const [facts] = await this.#records.facts([name]);
+    const sizeBytes = facts && withSize ? (await this.#measure([name])).get(name) : undefined;
+    return facts && { ...facts, ...defined({ sizeBytes }) };
+  }
+
+  async #createMarked(original: VolumeFacts, mark: CopyMark): Promise<void> {
+    const { name, labels, createdAt, sizeBytes = 0 } = original;
+    const present = await namesIn(join(this.#directory, name));
+    if (present.includes('_data') || present.includes('volume.json'))
+      throw new ClusterError('failed_precondition', `it has other files in ${join(this.#directory, name)}`);
+    await makeFolder(this.#directory);
+    await checkRoom(this.#directory, sizeBytes);
+    await this.#records.writeMark(name, mark);
+    await this.#records.writeUses(name, { ...original, usedAt: this.#options.clock.now() });
+    await this.#records.write({ name, labels, createdAt });
+    this.#changed(true);
+  }
+
+  async #mark(name: string, mark: CopyMark | undefined): Promise<void> {
+    if (mark !== undefined) await this.#refuseUsed(name, this.#options.hasProcess);
+    await this.#records.writeMark(name, mark);
+    this.#changed(true);
+  }
+
+  async #transfer(transfer: Transfer): Promise<string> {
+    if (!transfer.sends) await makeFolder(this.#dataOf(transfer.name));
+    // rsync would not see the files of a mount, and the new copy would lack them.
+    const data = await realpath(this.#dataOf(transfer.name));
+    const inner = mountsIn(data, await mountTable()).find((path) => path !== data);
+    if (inner !== undefined) throw new ClusterError('failed_precondition', `${inner} is mounted: unmount it first`);
+    return rsync(join(this.#directory, transfer.name), transfer, this.#options.clock);
   }
 
   /** Runs one `du` with a timeout, keeping the sizes printed until then. */
@@ -275,6 +327,7 @@ export class Volumes implements NodeVolumes {
     if (left !== undefined) throw new ClusterError('failed_precondition', `${left} is still mounted: unmount it first`);
     // The record goes last, so that a volume whose removal fails is still listed.
     await removeTree(join(folder, '_data'));
+    await removeTree(join(folder, 'volume.json')); // before the mark
     await removeTree(folder);
   }
 }

@@ -8,6 +8,7 @@
  */
 
 import { defined } from '../../../lib/defined.ts';
+import { isMoveText } from '../../../model/move.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { ownLabels } from '../../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
@@ -26,7 +27,7 @@ const stuckAfterFailures = 3;
 /** No node takes the new task, or its attempts keep failing. */
 export function isStuck(fresh: Task): boolean {
   const { status, failures = 0 } = fresh;
-  if (status.state < TaskState.assigned && status.err !== '') return true;
+  if (status.state < TaskState.assigned && status.err !== '') return !isMoveText(status.err);
   return failures >= stuckAfterFailures || (endedByItself(fresh) && !shouldRestart(fresh));
 }
 
@@ -103,7 +104,8 @@ function decideOptional({ old, fresh }: Pair, context: SlotContext): SlotDecisio
 /** A user who drains a node wants it empty, whether or not the task can run elsewhere. */
 function givesUpAt({ old, fresh }: Pair, { service, nodeOf }: SlotContext): number {
   const since = leavingSince(old, nodeOf(old.nodeId));
-  if (since === undefined) return Number.POSITIVE_INFINITY;
+  // The move of its volume stops it, when little is left to copy.
+  if (since === undefined || isMoveText(fresh.status.err)) return Number.POSITIVE_INFINITY;
   return isStuck(fresh) ? since + drainPatienceMs : moveDeadline(fresh.moveBegunAt ?? since, service);
 }
 

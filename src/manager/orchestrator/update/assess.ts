@@ -1,5 +1,6 @@
 /** Derives the update stage of one slot from its tasks. Pure. */
 import { defined } from '../../../lib/defined.ts';
+import { isMoveText } from '../../../model/move.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { currentTask } from '../../../tasks/slot.ts';
@@ -78,6 +79,8 @@ function progressOf(
     return { stage: 'updated', begunAt: updateBegunAt, since: runningSince };
   }
   if (updateBegunAt === undefined) return { stage: 'settled' };
+  // Copying a volume may take longer than any progress deadline.
+  if (isMoveText(current.status.err)) return { stage: 'underway', taskId: current.id, err: current.status.err };
   // It ran and ended, and has no successor yet.
   const begunAt = runningSince === undefined ? updateBegunAt : endOf(current);
   return { stage: 'underway', begunAt, taskId: current.id, err: current.status.err };

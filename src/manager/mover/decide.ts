@@ -1,0 +1,128 @@
+/** The next step of a move, from the store and from how the nodes' work has ended. Pure. */
+import { isMoveText, type Move } from '../../model/move.ts';
+import type { Node, Task } from '../../model/objects.ts';
+import { TaskState } from '../../model/task-state.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { ClusterIndex, mustLeave, planMove, tasksWith } from '../../scheduler/index.ts';
+import { showsHome } from '../../tasks/home.ts';
+import { copyOn, givenUp, hostOf, usesAny } from '../../tasks/moves.ts';
+import { isKept, isLive, isOnNode, isPending, isWanted } from '../../tasks/task.ts';
+
+/** How the work of the present phase has ended. */
+export interface Outcome {
+  readonly error?: string;
+}
+
+/** Empty: wait. */
+export interface Decision {
+  /** To write, in one transaction. */
+  readonly move?: Move;
+  readonly tasks?: readonly Task[];
+  /** The nodes have the work of this phase to do. */
+  readonly works?: boolean;
+}
+
+export function decideMove(view: ClusterView, move: Move, outcome: Outcome | undefined, now: number): Decision {
+  const [source, target] = [view.get('node', move.from), view.get('node', move.to)];
+  const giveUp = (error: string) => ({ move: givenUp(move, error) });
+  if (move.phase === 'switched') {
+    // No task has run on the target yet, so the source still has every byte.
+    if (target === undefined) return giveUp('the target was removed');
+    if (outcome?.error !== undefined) return giveUp(outcome.error);
+    if (!hasUnmarked(target, move)) return { works: isReady(target) };
+    return { move: { ...move, phase: 'done' }, tasks: redirected(view, move, now) };
+  }
+  // The store was put back to a backup, and tasks may have written to the target since.
+  if (source !== undefined && target !== undefined && hasMarked(source, move) && hasUnmarked(target, move))
+    return {
+      move: { ...move, phase: 'failed', error: 'the nodes have completed it: use "tscluster task move --node"' },
+    };
+  if (move.phase === 'undoing')
+    return source && outcome === undefined ? { works: isReady(source) } : { move: { ...move, phase: 'failed' } };
+  if (source === undefined || target === undefined) return giveUp('one of the nodes was removed');
+  const down = [source, target].find(({ status }) => status.state === 'down');
+  if (down !== undefined) return giveUp(`node ${hostOf(view, down.id)} is down`);
+  if (outcome?.error !== undefined) return giveUp(outcome.error);
+  if (!isReady(source) || !isReady(target)) return {};
+  return advance({ view, move, source, target, now }, outcome !== undefined);
+}
+
+interface Situation {
+  readonly view: ClusterView;
+  readonly move: Move;
+  readonly source: Node;
+  readonly target: Node;
+  readonly now: number;
+}
+
+/** Before the switch, while both nodes are well. */
+function advance(situation: Situation, isCopied: boolean): Decision {
+  const { view, move, source, now } = situation;
+  if (move.phase === 'copying') return isCopied ? checked(situation, 'stopping') : { works: true };
+  const users = [...view.tasksOfNode(source.id)].filter(
+    (task) => isOnNode(task) && usesAny(task, move.volumes, source),
+  );
+  if (users.some(isWanted)) {
+    // A global task or a job that has come meanwhile must not be stopped.
+    const obstacle = obstacleOf(situation);
+    if (obstacle !== undefined) return { move: givenUp(move, obstacle) };
+    return {
+      tasks: users.filter(isWanted).map((task) => ({ ...task, desired: TaskState.shutdown, stopAskedAt: now })),
+    };
+  }
+  if (users.length > 0) return {};
+  if (move.phase === 'stopping') return { move: { ...move, phase: 'verifying' } };
+  return isCopied && hasMarked(source, move) ? checked(situation, 'switched') : { works: true };
+}
+
+/** A copy may take hours, so the plan is made again before each step that costs something. */
+function checked(situation: Situation, phase: Move['phase']): Decision {
+  const obstacle = obstacleOf(situation);
+  return { move: obstacle === undefined ? { ...situation.move, phase } : givenUp(situation.move, obstacle) };
+}
+
+function obstacleOf({ view, move, source, target, now }: Situation): string | undefined {
+  const index = ClusterIndex.of(view.list('node'), view.list('task'), now);
+  const home = index.get(source.id);
+  const isNeeded = () => tasksWith(view, source, move.volumes).some((task) => home && mustLeave(task, home));
+  if (move.isAutomatic && move.phase === 'copying' && !isNeeded()) return 'no task has to leave any more';
+  const plan = planMove({ view, index, now }, move.volumes, source, target, move);
+  if ('refusal' in plan) return plan.refusal;
+  const added = plan.volumes.find((name) => !move.volumes.includes(name));
+  return added && `a task now uses the volume "${added}" too`;
+}
+
+/** Points the history of each slot at the target, and gives waiting tasks their deadlines anew. */
+function redirected(view: ClusterView, move: Move, now: number): readonly Task[] {
+  return [...view.list('task')]
+    .filter((task) => task.pinned !== true && usesAny(task, move.volumes))
+    .flatMap((task) => {
+      const history = view
+        .tasksOfSlot(task.serviceId, task.slot)
+        .filter((other) => showsHome(other) && !isLive(other) && usesAny(other, move.volumes));
+      const counts = isLive(task) || [history.at(-1)?.id, history.findLast(isKept)?.id].includes(task.id);
+      const changes = {
+        ...(counts && (task.movesTo ?? task.nodeId) === move.from && { movesTo: move.to }),
+        ...(isHeld(task) && task.updateBegunAt !== undefined && { updateBegunAt: now }),
+        ...(isHeld(task) && task.moveBegunAt !== undefined && { moveBegunAt: now }),
+      };
+      return Object.keys(changes).length === 0 ? [] : [{ ...task, ...changes }];
+    });
+}
+
+/** The scheduler lets it wait for a move. */
+export function isHeld(task: Task): boolean {
+  return isPending(task) && isMoveText(task.status.err);
+}
+
+function isReady({ status }: Node): boolean {
+  return status.state === 'ready';
+}
+
+function hasMarked(node: Node, { id, volumes }: Move): boolean {
+  return volumes.every((name) => copyOn(node, name)?.mark?.moveId === id);
+}
+
+function hasUnmarked(node: Node, { volumes }: Move): boolean {
+  return volumes.map((name) => copyOn(node, name)).every((copy) => copy !== undefined && copy.mark === undefined);
+}

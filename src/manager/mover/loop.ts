@@ -1,0 +1,155 @@
+/** Begins the moves that pending tasks wait for, and takes every move to its end. */
+import { newId } from '../../lib/ids.ts';
+import type { Log } from '../../lib/log.ts';
+import type { Random } from '../../lib/random.ts';
+import type { NodeRequest } from '../../model/messages/node-request.ts';
+import { hasEnded, type Move } from '../../model/move.ts';
+import type { ChangeEvent } from '../../model/view.ts';
+import { ClusterIndex, wayHome } from '../../scheduler/index.ts';
+import { activeMoves, copyOn, moveText, usesAny } from '../../tasks/moves.ts';
+import { CommitLoop } from '../store/commit-loop.ts';
+import { beginMove } from '../store/moves.ts';
+import type { LeaderLoop, Store, Transaction } from '../store/port.ts';
+import { decideMove, isHeld } from './decide.ts';
+import { Work, type WorkOptions } from './work.ts';
+
+export interface MoverOptions extends Omit<WorkOptions, 'view'> {
+  readonly store: Store;
+  readonly random: Random;
+  readonly log: Log;
+  readonly ask: (nodeId: string, request: NodeRequest) => Promise<unknown>;
+}
+
+/** Moves that copy while their tasks run. More would only share the leader's network. */
+const copyingMax = 2;
+const progressMs = 2_000;
+/** Ended moves stay for their clients, and to space the attempts. */
+const keptMs = 3_600_000;
+const keptMax = 200;
+
+export class Mover implements LeaderLoop {
+  readonly name = 'mover';
+  readonly #options: MoverOptions;
+  readonly #loop: CommitLoop;
+  /** By move. */
+  readonly #works = new Map<string, Work>();
+  /** Ids of the tasks that wait for a move. */
+  readonly #held = new Set<string>();
+  /** Failed moves whose target was asked to delete what it had received. */
+  readonly #cleaned = new Set<string>();
+  #isBusy = false;
+
+  constructor(options: MoverOptions) {
+    this.#options = options;
+    this.#loop = new CommitLoop({
+      ...options,
+      doing: 'moving volumes',
+      record: (events) => this.#record(events),
+      markAll: () => this.#markAll(),
+      run: () => this.#run(),
+    });
+  }
+
+  start(): void {
+    this.#loop.start();
+  }
+
+  async stop(): Promise<void> {
+    await this.#loop.stop();
+    for (const work of this.#works.values()) work.cancel();
+  }
+
+  #markAll(): readonly undefined[] {
+    for (const task of this.#options.store.view.list('task')) if (isHeld(task)) this.#held.add(task.id);
+    return [];
+  }
+
+  #record(events: readonly ChangeEvent[]): boolean {
+    for (const { table, after } of events) {
+      if (table === 'task' && after !== undefined && isHeld(after)) this.#held.add(after.id);
+      if (table === 'move' || (table === 'node' && this.#options.store.view.count('move') > 0)) this.#isBusy = true;
+    }
+    return this.#isBusy || this.#held.size > 0;
+  }
+
+  async #run(): Promise<void> {
+    const { store, clock } = this.#options;
+    const { view } = store;
+    for (const id of [...this.#held]) await this.#write((tx) => this.#begin(tx, id));
+    for (const { id } of activeMoves(view)) await this.#write((tx) => this.#step(tx, id));
+    if (this.#loop.isStopped) return;
+    this.#assignWork();
+    const ended = [...view.list('move')].filter(({ phase }) => hasEnded(phase));
+    for (const [at, move] of ended.entries()) {
+      if (move.phase === 'failed') this.#clean(move);
+      if (at >= ended.length - keptMax && clock.now() < move.meta.updatedAt + keptMs) continue;
+      await this.#write((tx) => tx.remove('move', move.id));
+      this.#cleaned.delete(move.id);
+    }
+    this.#isBusy = activeMoves(view).length > 0;
+    const expiry = ended[0] && ended[0].meta.updatedAt + keptMs;
+    this.#loop.wakeAt(this.#isBusy || this.#held.size > 0 ? clock.now() + progressMs : expiry);
+  }
+
+  async #write(build: (tx: Transaction) => void): Promise<void> {
+    if (!this.#loop.isStopped) await this.#options.store.transact(build);
+  }
+
+  #begin(tx: Transaction, taskId: string): void {
+    const task = tx.get('task', taskId);
+    if (task === undefined || !isHeld(task)) return void this.#held.delete(taskId);
+    if (activeMoves(tx).some(({ volumes }) => usesAny(task, volumes))) return;
+    const index = ClusterIndex.of(tx.list('node'), tx.list('task'), tx.now);
+    const spec = tx.get('service', task.serviceId)?.spec;
+    const route = wayHome(task, { view: tx, index, now: tx.now, spec }).wait?.route;
+    if (route !== undefined) beginMove(tx, { ...route, id: newId(this.#options.random), isAutomatic: true });
+  }
+
+  #step(tx: Transaction, id: string): void {
+    const before = tx.get('move', id);
+    if (before === undefined || hasEnded(before.phase)) return;
+    const work = this.#workOf(before);
+    const { move, tasks = [] } = decideMove(tx, before, work?.outcome, tx.now);
+    for (const task of tasks) tx.update('task', task);
+    const progress = before.phase === 'copying' ? work?.progress : undefined;
+    const isNews = progress !== undefined && progress.sentBytes > (before.progress?.sentBytes ?? 0);
+    if (move !== undefined || (isNews && Math.abs(tx.now - before.meta.updatedAt) >= progressMs))
+      tx.update('move', { ...(move ?? before), ...(isNews && { progress }) });
+  }
+
+  #workOf({ id, phase }: Move): Work | undefined {
+    const work = this.#works.get(id);
+    return work?.move.phase === phase ? work : undefined;
+  }
+
+  #assignWork(): void {
+    const { store, clock, log } = this.#options;
+    const { view } = store;
+    const due = activeMoves(view).filter((move) => decideMove(view, move, undefined, clock.now()).works);
+    const queued = due.filter(({ phase }) => phase === 'copying').slice(copyingMax);
+    const wanted = due.filter((move) => !queued.includes(move));
+    for (const [id, work] of this.#works) {
+      if (wanted.some((move) => this.#workOf(move) === work)) continue;
+      work.cancel();
+      this.#works.delete(id);
+    }
+    for (const move of wanted.filter(({ id }) => !this.#works.has(id))) {
+      const work = new Work({ ...this.#options, view }, move);
+      this.#works.set(move.id, work);
+      log.info(moveText(view, move));
+      void work.run().then(() => this.#loop.trigger());
+    }
+  }
+
+  /** Frees the target's disk, but only while the source has the data. `volume prune` does the rest. */
+  #clean({ id, volumes, from, to }: Move): void {
+    const { store, ask } = this.#options;
+    const [source, target] = [store.view.get('node', from), store.view.get('node', to)];
+    if (this.#cleaned.has(id) || source?.status.state !== 'ready' || target?.status.state !== 'ready') return;
+    for (const name of volumes) {
+      if (copyOn(target, name)?.mark?.moveId !== id || copyOn(source, name) === undefined) continue;
+      this.#cleaned.add(id);
+      ask(to, { kind: 'removeVolume', name, moveId: id }).catch(() => this.#cleaned.delete(id));
+    }
+  }
+}

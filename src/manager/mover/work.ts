@@ -1,0 +1,149 @@
+/** Has the nodes do the work of one phase of a move, and passes the bytes between them. */
+import { channels } from '../../lib/byte-stream.ts';
+import { type Clock, deadline, sleep } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError, isKind, messageOf, toClusterError } from '../../lib/errors.ts';
+import type { FromNode, MoveStep, NodeStream } from '../../model/messages/node-stream.ts';
+import type { Move, MoveProgress } from '../../model/move.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { hostOf } from '../../tasks/moves.ts';
+import type { Outcome } from './decide.ts';
+
+export interface WorkOptions {
+  readonly view: ClusterView;
+  readonly clock: Clock;
+  readonly open: (nodeId: string) => Promise<NodeStream>;
+  /** Rejects unless this manager still leads, and its store is current. */
+  readonly confirmLead: () => Promise<void>;
+}
+
+const attemptsMax = 4;
+const retryMs = 1_000;
+const claimLimitMs = 60_000;
+/** After a longer pass much may have changed, so another one follows before the tasks stop. */
+const shortPassMs = 30_000;
+const passesMax = 3;
+const errorCharsMax = 500;
+
+export class Work {
+  readonly move: Move;
+  /** Absent until it has ended. */
+  outcome: Outcome | undefined;
+  readonly #options: WorkOptions;
+  readonly #cancelled = new AbortController();
+  readonly #streams = new Set<NodeStream>();
+  readonly #sizes = new Map<string, number>();
+  #sentBytes: number;
+
+  constructor(options: WorkOptions, move: Move) {
+    this.#options = options;
+    this.move = move;
+    this.#sentBytes = move.progress?.sentBytes ?? 0;
+  }
+
+  get progress(): MoveProgress {
+    return { sentBytes: this.#sentBytes, totalBytes: [...this.#sizes.values()].reduce((sum, size) => sum + size, 0) };
+  }
+
+  /** Never rejects. A mark has to go however long that takes, unless its copy is lost. */
+  async run(): Promise<void> {
+    const { signal } = this.#cancelled;
+    const copies = this.move.phase === 'copying' || this.move.phase === 'verifying';
+    for (let attempt = 1; this.outcome === undefined && !signal.aborted; attempt++) {
+      try {
+        await (copies ? this.#copyAll() : this.#unmark());
+        this.outcome = {};
+      } catch (error) {
+        this.#hangUp();
+        if (isKind(error, 'not_found') || (copies && (attempt >= attemptsMax || isKind(error, 'failed_precondition'))))
+          this.outcome = { error: messageOf(error).slice(0, errorCharsMax) };
+        else await sleep(this.#options.clock, retryMs, signal).catch(() => {}); // it was cancelled
+      }
+    }
+  }
+
+  cancel(): void {
+    this.#cancelled.abort();
+    this.#hangUp();
+  }
+
+  #hangUp(): void {
+    for (const stream of this.#streams) stream.close();
+    this.#streams.clear();
+  }
+
+  async #copyAll(): Promise<void> {
+    const { clock } = this.#options;
+    for (let pass = 0; pass < passesMax; pass++) {
+      const began = clock.monotonic();
+      for (const name of this.move.volumes) await this.#copy(name);
+      if (this.move.phase === 'verifying' || clock.monotonic() - began < shortPassMs) return;
+    }
+  }
+
+  async #copy(name: string): Promise<void> {
+    const { from, to } = this.move;
+    const { stream: source, volume } = await this.#claim(from, name, 'send');
+    const { stream: target } = await this.#claim(to, name, 'receive');
+    this.#sizes.set(name, volume?.sizeBytes ?? 0);
+    await this.#confirm();
+    for (const stream of [source, target]) stream.send({ kind: 'proceed', ...defined({ volume }) });
+    void relay(source, target, (count) => (this.#sentBytes += count));
+    void relay(target, source, () => {});
+    const [sent, received] = await Promise.all([this.#next(from, source, 'moved'), this.#next(to, target, 'moved')]);
+    this.#hangUp();
+    if (sent.digest !== received.digest)
+      throw new ClusterError('failed_precondition', `the copy of "${name}" differs from the original`);
+  }
+
+  async #unmark(): Promise<void> {
+    const nodeId = this.move.phase === 'switched' ? this.move.to : this.move.from;
+    for (const name of this.move.volumes) {
+      const { stream } = await this.#claim(nodeId, name, 'unmark');
+      await this.#confirm();
+      stream.send({ kind: 'proceed' });
+      await this.#next(nodeId, stream, 'moved');
+      this.#hangUp();
+    }
+  }
+
+  async #claim(nodeId: string, name: string, action: MoveStep['action']) {
+    const { open, clock, view } = this.#options;
+    const stream = await open(nodeId);
+    this.#streams.add(stream);
+    this.#cancelled.signal.throwIfAborted();
+    stream.send({ kind: 'moveVolume', name, action, moveId: this.move.id, isFinal: this.move.phase !== 'copying' });
+    const late = () => new ClusterError('deadline', `node ${hostOf(view, nodeId)} does not answer`);
+    const { volume } = await deadline(clock, claimLimitMs, this.#next(nodeId, stream, 'claimed'), late);
+    return { stream, volume };
+  }
+
+  /** A later claim ends this one, so a step that is current now never follows a later step. */
+  async #confirm(): Promise<void> {
+    await this.#options.confirmLead();
+    if (this.#options.view.get('move', this.move.id)?.phase !== this.move.phase) this.cancel();
+    this.#cancelled.signal.throwIfAborted();
+  }
+
+  async #next<K extends FromNode['kind']>(nodeId: string, stream: NodeStream, kind: K) {
+    try {
+      const { value: message } = await stream.messages().next();
+      if (message?.kind !== kind) throw new ClusterError('unavailable', 'its stream has ended');
+      return message as Extract<FromNode, { kind: K }>;
+    } catch (cause) {
+      const text = `node ${hostOf(this.#options.view, nodeId)}: ${messageOf(cause)}`;
+      throw new ClusterError(toClusterError(cause).kind, text, { cause });
+    }
+  }
+}
+
+async function relay(from: NodeStream, to: NodeStream, count: (bytes: number) => void): Promise<void> {
+  try {
+    for await (const { bytes } of from.chunks()) {
+      count(bytes.length);
+      await to.write(channels.input, bytes);
+    }
+  } catch {
+    // The reader of that stream's messages gets the same error.
+  }
+}

@@ -1,0 +1,81 @@
+/** This node's part in the move of a volume. Every step can be repeated. */
+import { channels } from '../../lib/byte-stream.ts';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import { SerialQueues } from '../../lib/serial-queue.ts';
+import type { ManagerStream, MoveStep } from '../../model/messages/node-stream.ts';
+import { isPlainVolume, type VolumeFacts } from '../../model/volume.ts';
+import type { NodeVolumes, Transfer, VolumeMoves } from '../executor/port.ts';
+
+export class MoveSteps {
+  /** The newest stream for each volume. */
+  readonly #claims = new Map<string, ManagerStream>();
+  readonly #queues = new SerialQueues<string>();
+
+  /** Ends the earlier step for this volume first, which may be that of a deposed leader. */
+  async serve(volumes: NodeVolumes | undefined, stream: ManagerStream, step: MoveStep): Promise<void> {
+    const { name, action, isFinal } = step;
+    const moves = volumes?.moves;
+    if (volumes === undefined || moves === undefined) throw refused('its runtime moves no volumes');
+    this.#claims.get(name)?.close(new ClusterError('unavailable', 'a later step has taken over'));
+    this.#claims.set(name, stream);
+    try {
+      await this.#queues.run(name, async () => {
+        const own = await moves.facts(name, action === 'send' && !isFinal);
+        if (action === 'send') checkSource(own, step);
+        stream.send({ kind: 'claimed', ...defined({ volume: own }) });
+        const { value: answer } = await stream.messages().next();
+        if (answer?.kind !== 'proceed' || stream.ended.aborted) return;
+        if (action === 'unmark') await unmark(moves, own, step);
+        else if (action === 'receive') await makeRoom({ volumes, moves }, own, answer.volume, step);
+        else if (isFinal) await moves.mark(name, { state: 'old', moveId: step.moveId });
+        const digest = action === 'unmark' ? '' : await moves.transfer(transferOf(stream, step));
+        stream.send({ kind: 'moved', digest });
+      });
+    } finally {
+      if (this.#claims.get(name) === stream) this.#claims.delete(name);
+    }
+  }
+}
+
+function checkSource(own: VolumeFacts | undefined, { name, moveId }: MoveStep): void {
+  if (own === undefined || !isPlainVolume(own)) throw refused(`it has no plain volume "${name}"`);
+  if (own.mark !== undefined && own.mark.moveId !== moveId) throw refused(`its copy of "${name}" is not the real one`);
+}
+
+async function unmark(moves: VolumeMoves, own: VolumeFacts | undefined, { name, moveId }: MoveStep): Promise<void> {
+  if (own === undefined || (own.mark !== undefined && own.mark.moveId !== moveId))
+    throw new ClusterError('not_found', `its copy of "${name}" is gone`);
+  if (own.mark !== undefined) await moves.mark(name, undefined);
+}
+
+async function makeRoom(
+  { volumes, moves }: { readonly volumes: NodeVolumes; readonly moves: VolumeMoves },
+  own: VolumeFacts | undefined,
+  original: VolumeFacts,
+  { name, moveId }: MoveStep,
+): Promise<void> {
+  if (own?.mark?.moveId === moveId) return;
+  if (own !== undefined) {
+    // The old copy of an earlier volume of this name may be all that is left of it.
+    if (own.mark === undefined || own.createdAt !== original.createdAt)
+      throw refused(`it has other files in a volume "${name}": delete them with "tscluster volume rm --node"`);
+    await volumes.remove(name, own.mark.moveId);
+  }
+  await moves.create({ ...original, name }, { state: 'partial', moveId });
+}
+
+function transferOf(stream: ManagerStream, { name, action, isFinal }: MoveStep): Transfer {
+  async function* input(): AsyncGenerator<Uint8Array> {
+    for await (const { bytes } of stream.chunks()) {
+      if (bytes.length === 0) return;
+      yield bytes;
+    }
+  }
+  const write = (bytes: Uint8Array) => stream.write(channels.output, bytes);
+  return { name, sends: action === 'send', isFinal, input: input(), write, signal: stream.ended };
+}
+
+function refused(message: string): ClusterError {
+  return new ClusterError('failed_precondition', message);
+}

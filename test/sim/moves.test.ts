@@ -1,0 +1,282 @@
+/** Volumes move while their containers write. Every write checks that it finds all earlier ones. */
+import { describe, expect, test } from 'vitest';
+import { ClusterError } from '../../src/lib/errors.ts';
+import { between, seededRandom } from '../../src/lib/random.ts';
+import type { ControlMethod, ControlRequest } from '../../src/model/messages/control.ts';
+import { hasEnded, type MovePhase } from '../../src/model/move.ts';
+import type { Availability, ServiceSpec } from '../../src/model/spec.ts';
+import { copiesOf, dataNotes } from '../../src/tasks/home.ts';
+import { optionsOf } from './seeds.ts';
+import { World } from './world.ts';
+
+function specOf(Name: string, volumes = ['data'], Constraints: string[] = [], more: Partial<ServiceSpec> = {}) {
+  const Mounts = volumes.map((Source, at) => ({ Type: 'volume' as const, Source, Target: `/${at}` }));
+  const TaskTemplate = { ContainerSpec: { Image: 'registry.example/db:1', Mounts }, Placement: { Constraints } };
+  return { Name, Labels: {}, Mode: { Replicated: { Replicas: 1 } }, TaskTemplate, ...more };
+}
+
+class Run {
+  readonly world: World;
+  /** All that was written to each volume. */
+  readonly written = new Map<string, string>();
+
+  constructor(seed: number, withRsync = 5) {
+    this.world = new World(seed, optionsOf(seed));
+    for (const { volumes } of this.world.agents.slice(0, withRsync)) volumes.hasRsync = true;
+    this.#write();
+  }
+
+  #write(): void {
+    const { world, written } = this;
+    for (const { name: host, executor, volumes } of world.agents) {
+      for (const name of executor.running().flatMap((id) => volumes.users.get(id) ?? [])) {
+        const [found, all] = [volumes.disk.contents.get(name) ?? '', written.get(name) ?? ''];
+        // A second copy that is written lacks the writes to the first, too.
+        if (found !== all)
+          world.fail(`${host} writes to a copy of ${name} with ${found.length} of ${all.length} bytes`);
+        for (const contents of [written, volumes.disk.contents]) contents.set(name, all + host);
+      }
+    }
+    for (const [name, all] of written)
+      if (!world.agents.some(({ volumes }) => volumes.disk.contents.get(name) === all)) world.fail(`${name} is lost`);
+    world.clock.timer(100, () => this.#write());
+  }
+
+  get view() {
+    const { process } = this.world.leader() ?? this.world.managers.find((one) => one.process) ?? {};
+    return process?.store.view ?? expect.fail();
+  }
+
+  get moves() {
+    return [...this.view.list('move')];
+  }
+
+  host(name: string) {
+    return this.world.agents.find((one) => one.name === name) ?? expect.fail(name);
+  }
+
+  /** Where a container has the volume. */
+  at(volume = 'data'): string | undefined {
+    return this.world.agents.find(({ executor, volumes }) =>
+      executor.running().some((id) => volumes.users.get(id)?.includes(volume)),
+    )?.name;
+  }
+
+  until(what: string, holds: () => unknown, limitMs = 90_000) {
+    return this.world.until(() => (holds() ? undefined : `${what}: ${JSON.stringify(this.moves.at(-1))}`), limitMs);
+  }
+
+  reaches(phase: MovePhase) {
+    return this.until(phase, () => this.moves.at(-1)?.phase === phase);
+  }
+
+  /** The refusal, if there is one within a moment. */
+  async call<M extends ControlMethod>(method: M, request: ControlRequest<M>): Promise<string> {
+    let refusal = '';
+    const process = this.world.leader()?.process;
+    if (process?.clock.frozen === false)
+      process.manager.backend.call(method, request).catch((error: unknown) => {
+        if (!(error instanceof ClusterError) || error.kind === 'internal') this.world.fail(String(error));
+        refusal = String(error);
+      });
+    await this.world.pass(500);
+    return refusal;
+  }
+
+  move(node: string, name = 'data') {
+    return this.call('volume.move', { name, node, dryRun: false });
+  }
+
+  set(id: string, Availability: Availability) {
+    const { spec, meta } = this.view.get('node', id) ?? expect.fail();
+    return this.call('node.update', { id, version: meta.version, spec: { ...spec, Availability } });
+  }
+
+  async put(spec: ServiceSpec, waitMs = 6_000) {
+    const old = this.view.serviceByName(spec.Name);
+    if (old === undefined) await this.call('service.create', { spec });
+    else await this.call('service.update', { id: old.id, version: old.meta.version, spec });
+    await this.world.pass(waitMs);
+  }
+
+  waits() {
+    return dataNotes(this.view, this.view.serviceByName('db') ?? expect.fail()).waits.join();
+  }
+}
+
+/** `db` runs on a1, and may run anywhere. */
+async function withDb({ volumes = ['data'], withRsync = 5, more = {} } = {}) {
+  const run = new Run(2, withRsync);
+  await run.world.setUp();
+  await run.put(specOf('db', volumes, ['node.hostname==a1'], more));
+  await run.put(specOf('db', volumes, [], more), 0);
+  return run;
+}
+
+const seeds = Array.from({ length: 12 }, (_, at) => at + Number(process.env['FIRST_SEED'] ?? 1));
+
+test.each(seeds)('no byte is lost and no two copies are written under all faults (seed %i)', async (seed) => {
+  const run = new Run(seed);
+  const { world } = run;
+  const random = seededRandom(seed + 77);
+  const pick = <T>(items: readonly T[]) => items[between(random, 0, items.length - 1)] as T;
+  const [node, volume] = [() => pick(world.agents).name, () => pick([...run.written.keys()])];
+  const prune = (id: string, name: string) => {
+    const moveId = run.view.get('node', id)?.volumes?.find((one) => one.name === name)?.mark?.moveId;
+    return moveId && run.call('volume.remove', { name, node: id, moveId, force: false });
+  };
+  const actions = [
+    ...Array.from({ length: 3 }, () => () => run.move(node(), volume())),
+    () => run.set(node(), pick(['drain', 'active', 'active'])),
+    () => run.put(specOf('db', ['data', 'log'], [`node.hostname!=${node()}`]), 0),
+    () => prune(node(), volume()),
+    () => (pick(world.agents).volumes.fault = pick(['full', 'corrupt', undefined, undefined, undefined] as const)),
+  ];
+  await world.script(async () => {
+    await run.put(specOf('db', ['data', 'log']));
+    await run.put(specOf('reader', ['log']), 0);
+    await run.put(specOf('shards', ['shard-{{.Task.Slot}}'], [], { Mode: { Replicated: { Replicas: 3 } } }));
+    world.faults.start();
+    for (const end = world.clock.monotonic() + 90_000; world.clock.monotonic() < end; await world.pass(400))
+      if (world.leader() !== undefined) await pick(actions)();
+    world.faults.stop();
+    world.network.healAll();
+    await world.until(() => (world.faults.none ? undefined : 'faults go on'), 30_000);
+    for (const manager of world.managers) world.run(manager.start());
+    for (const agent of world.agents) agent.start();
+    for (const { volumes } of world.agents) volumes.fault = undefined;
+    await world.pass(15_000);
+    world.client.activateNodes();
+    for (const { name } of world.agents) await run.set(name, 'active');
+    await run.put(specOf('db', ['data', 'log']));
+    await run.until('moves end', () => run.moves.every(({ phase }) => hasEnded(phase)), 200_000);
+  });
+  expect(run.moves.length).toBeGreaterThan(0);
+  for (const name of run.written.keys())
+    expect(copiesOf(run.view, name).map((copy) => copy.node.id)).toEqual([run.at(name)]);
+});
+
+test('the writes notice a copy that lacks a byte', async () => {
+  const run = await withDb();
+  await run.move('a2');
+  await run.reaches('switched');
+  run.host('a2').volumes.disk.contents.set('data', run.written.get('data')?.slice(1) ?? '');
+  await expect(run.world.pass(10_000)).rejects.toThrow('a2 writes to a copy of data');
+});
+
+describe.each(['copying', 'stopping', 'verifying', 'switched'] as const)('in the phase %s', (phase) => {
+  test.each(['leader', 'a1', 'a2'])('the task keeps its data when %s loses power', async (victim) => {
+    const run = await withDb();
+    await run.move('a2');
+    await run.reaches(phase);
+    if (victim === 'leader') run.world.leader()?.crash();
+    else run.host(victim).powerOff();
+    await run.world.pass(20_000);
+    const home = victim === 'leader' || phase === 'switched' ? 'a2' : 'a1';
+    if (victim === home) run.host(victim).start();
+    await run.reaches(home === 'a2' ? 'done' : 'failed');
+    await run.until('it runs', () => run.at() === home);
+    await run.world.pass(1_000);
+  });
+});
+
+test.each([
+  ['full', 'too full'],
+  ['corrupt', 'differs'],
+] as const)('a target that is %s in the last pass sends the task back, and is cleaned', async (fault, why) => {
+  const run = await withDb();
+  await run.move('a2');
+  await run.reaches('stopping');
+  run.host('a2').volumes.fault = fault;
+  await run.reaches('failed');
+  expect(run.moves[0]?.error).toContain(why);
+  await run.until('it is back', () => run.at() === 'a1' && run.view.get('node', 'a2')?.volumes === undefined);
+});
+
+test('naming the source cancels a move, and nothing else may touch the volume meanwhile', async () => {
+  const run = await withDb();
+  run.host('a2').volumes.passMs = 10_000;
+  await run.move('a2');
+  await run.reaches('verifying');
+  expect(await run.move('a3')).toContain('moving volume "data"');
+  expect(await run.call('volume.remove', { name: 'data', node: 'a1', force: true })).toContain('moving volume');
+  expect(await run.call('task.move', { task: 'db.1', node: 'a3', withoutData: true })).toContain('moving volume');
+  await run.move('a1');
+  await run.reaches('failed');
+  await run.until('it is back', () => run.at() === 'a1');
+});
+
+test.each(['a drain', 'a constraint'])(
+  '%s lets the task run during a copy that outlasts its deadlines',
+  async (why) => {
+    const more = { Labels: { 'tscluster.progress-deadline': '20s', 'tscluster.failover-delay': '1s' } };
+    const run = await withDb({ more });
+    run.host('a1').volumes.passMs = 90_000;
+    await (why === 'a drain'
+      ? run.set('a1', 'drain')
+      : run.put(specOf('db', ['data'], ['node.hostname!=a1'], more), 0));
+    await run.world.pass(40_000);
+    expect(run.at()).toBe('a1');
+    expect(run.waits()).toMatch(/^db.1 is moving volume "data" from node a1 to a.: copying/);
+    run.host('a1').volumes.passMs = 100;
+    await run.reaches('done');
+    await run.world.pass(15_000);
+    expect(run.at()).toBe(run.moves[0]?.to);
+    expect(run.view.serviceByName('db')?.updateStatus?.state ?? 'completed').toBe('completed');
+  },
+);
+
+test('a drain that is taken back stops no task', async () => {
+  const run = await withDb();
+  run.host('a1').volumes.passMs = 5_000;
+  const [first = ''] = [...run.host('a1').volumes.users].find(([, names]) => names.length > 0) ?? [];
+  await run.set('a1', 'drain');
+  await run.set('a1', 'active');
+  await run.reaches('failed');
+  expect(run.host('a1').executor.isRunning(first)).toBe(true);
+});
+
+test('a drain waits while no node has rsync and room, and tries again', async () => {
+  const run = await withDb({ withRsync: 2 });
+  run.host('a2').volumes.fault = 'full';
+  await run.set('a1', 'drain');
+  await run.world.pass(60_000);
+  expect(run.at()).toBeUndefined();
+  expect(run.waits()).toMatch(/it is drained.*needs rsync/);
+  expect(run.waits()).toContain('too full');
+  run.host('a2').volumes.fault = undefined;
+  await run.until('it runs', () => run.at() === 'a2');
+});
+
+test('services that share a volume move together with all their volumes, or are named', async () => {
+  const run = await withDb();
+  await run.put(specOf('reader', ['data', 'index'], ['node.hostname!=a3']));
+  expect(await run.move('a3')).toMatch(/reader\.1: .*constraints.*a3/);
+  await run.move('a2');
+  expect(run.moves).toMatchObject([{ volumes: ['data', 'index'], slots: ['db.1', 'reader.1'] }]);
+  await run.until('both run', () => run.at('index') === 'a2' && run.world.wrongService() === undefined);
+  await run.put(specOf('agent', ['data'], ['node.hostname==a2'], { Mode: { Global: {} } }));
+  expect(await run.move('a1')).toContain('service agent uses "data"');
+});
+
+test('a service without tasks finds all its volumes after a move', async () => {
+  const run = await withDb({ volumes: ['data', 'log'] });
+  await run.put(specOf('db', ['data', 'log'], [], { Mode: { Replicated: { Replicas: 0 } } }));
+  await run.move('a2');
+  await run.reaches('done');
+  await run.put(specOf('db', ['data', 'log']));
+  expect(run.at('log')).toBe('a2');
+});
+
+test('no task starts on the old copy, even when the real one is gone', async () => {
+  const run = await withDb();
+  await run.move('a2');
+  await run.until('it runs', () => run.at() === 'a2');
+  expect(await run.call('task.move', { task: 'db.1', node: 'a1', withoutData: false })).toContain('that a move left');
+  await run.put(specOf('agent', ['data'], ['node.hostname==a1'], { Mode: { Global: {} } }));
+  run.host('a2').powerOff();
+  await run.call('node.remove', { id: 'a2', force: true });
+  await run.world.pass(20_000);
+  expect(run.at()).toBeUndefined();
+  expect(run.waits()).toContain('only as a copy that a move left');
+});
