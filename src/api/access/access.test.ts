@@ -1,4 +1,5 @@
 /** Over real connections on this machine: who gets in, what each may do, and when it ends. */
+
 import { once } from 'node:events';
 import type { IncomingMessage } from 'node:http';
 import { Agent, request } from 'node:https';
@@ -10,6 +11,7 @@ import { TaskState } from '../../model/task-state.ts';
 import { apiIdentity } from '../../node/daemon/api-identity.ts';
 import { createRequest, generateKey, issueNodeCertificate } from '../../pki/certificate.ts';
 import { createAuthority } from '../../pki/root.ts';
+import { createInternalRoot } from '../../pki/site.ts';
 import type { TlsIdentity } from '../../rpc/credentials.ts';
 import { runContainer } from '../testing/container.ts';
 import { selfId, TestApi } from '../testing/fake-node.ts';
@@ -162,6 +164,7 @@ describe('rights', () => {
     await runContainer(world.api); // logs and attach need a node that answers
     const [reader, writer] = [await world.give('reader', true), await world.give('writer', false)];
     const { store } = world.api.node;
+    await store.transact((tx) => tx.create('certificate', { id: 'root', issued: createInternalRoot(tx.now) }));
     const before = store.view.version;
     const hidden = ['worker-0', 'manager-0', secretText, Buffer.from(secretText).toString('base64'), 'PRIVATE KEY'];
     for (const [route, right] of Object.entries(rights)) {
