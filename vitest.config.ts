@@ -33,7 +33,7 @@ const more = {
     'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',
     'test/releases/{package,npm}.test.ts',
-    'test/integration/{acme,clients,crowd,dashboard,demo}.test.ts',
+    'test/integration/{acme,clients,crowd,dashboard,demo,own-images}.test.ts',
   ],
   sim: ['test/sim/{seeds-*,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts'],
   contract: [

@@ -216,6 +216,7 @@ function ports(): readonly string[] {
 
 /** The schema accepts these keys, but the conversion or the managers restrict them. */
 const restrictions: Readonly<Record<string, string>> = {
+  'services.*.build': 'with [`--build`](../own-images.md), which refuses other keys below it',
   'services.*.credential_spec': 'refused',
   'services.*.depends_on': 'with conditions; a plain list is ignored',
   'services.*.device_cgroup_rules': 'on nodes with `--allow device`',
@@ -263,7 +264,8 @@ function keyRows(shape: Shape, path: string): readonly Row[] {
   if (shape.kind === 'map') return keyRows(shape.value, `${path}.*`);
   if (shape.kind === 'any-of') return shape.shapes.flatMap((option) => keyRows(option, path));
   if (shape.kind !== 'object' || restrictions[path] === 'refused') return [];
-  return Object.entries(shape.keys).flatMap(([key, inner]) => {
+  return Object.entries(shape.keys).flatMap(([key, given]) => {
+    const inner = given.kind === 'anything' ? (given.later ?? given) : given;
     const name = path === '' ? key : `${path}.${key}`;
     const value = inner.kind === 'any-of' ? inner.words : valueNames[inner.kind];
     return [[code(name), value, restrictions[name] ?? supportOf(inner)], ...keyRows(inner, name)];

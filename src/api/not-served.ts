@@ -1,13 +1,16 @@
+const building = 'build on your own machine, with `tscluster stack deploy --build`';
+
 /** Endpoints of the Docker Engine API for one engine. The answer says what to use instead. */
 const instead: Readonly<Record<string, string>> = {
   containers: 'containers are those of services; create, change and remove these',
   exec: 'commands in running tasks cannot be run from here',
-  images: 'nodes pull the images of their tasks by themselves; `image ls` lists them, `image prune` removes them',
+  images:
+    'nodes pull the images of their tasks by themselves; `tscluster image load` adds one, `image ls` lists them, `image prune` removes them',
   volumes: 'a volume does not change; create another one and copy the files',
   networks: 'containers join the networks of their service; change them with `tscluster service update --network-add`',
-  build: 'build images elsewhere and push them to a registry',
-  session: 'build images elsewhere and push them to a registry',
-  commit: 'build images elsewhere and push them to a registry',
+  build: building,
+  session: building,
+  commit: building,
   plugins: 'log drivers are built in; run a volume plugin on the nodes, with its socket in /run/docker/plugins',
   system: 'use `tscluster info`',
 };

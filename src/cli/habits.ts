@@ -5,17 +5,18 @@ import { findCommand } from './argv.ts';
 const substitutes: Readonly<Record<string, string>> = {
   compose: 'stack deploy -c FILE STACK',
   images: 'image ls',
+  load: 'image load',
   kill: 'service stop',
   restart: 'service restart',
   rm: 'service rm',
-  rmi: 'image prune',
+  rmi: 'image rm',
   run: 'service create',
   start: 'service start',
   stop: 'service stop',
 };
 
 const login = 'Logins are those of "docker login": add --with-registry-auth to send one with a service or a stack.';
-const images = 'Nodes pull the images of their tasks. Build and push them with Docker, or another builder.';
+const images = 'Nodes pull the images of their tasks. For your own, use "stack deploy --build" or "image load".';
 /** For commands that have no counterpart. */
 const advice: Readonly<Record<string, string>> = {
   login,

@@ -35,7 +35,9 @@ export async function pinImage(
     const digest = answer.Descriptor?.digest ?? '';
     if (digest === '') return spec; // nothing is pulled there: tscluster dev
     if (!digestPattern.test(digest)) throw new Error(`no digest in the answer`);
-    const platforms = (answer.Platforms ?? []).map(platform);
+    const platforms = (answer.Platforms ?? []).map(placementPlatform);
+    if (answer.InCluster === true)
+      warn(`Using the image ${image} that was pushed to this cluster, not a registry's.\n`);
     return withImage(spec, `${image}@${digest}`, platforms);
   } catch (error) {
     if (error instanceof ConnectionError) throw error;
@@ -64,7 +66,7 @@ function isRefusal(error: unknown): boolean {
 /**
  * As in Docker, `arm` is not recorded: the nodes that run it call themselves `armv7l` or `aarch64`.
  */
-function platform(found: { readonly architecture?: string; readonly os?: string }): Platform {
+export function placementPlatform(found: { readonly architecture?: string; readonly os?: string }): Platform {
   const architecture = found.architecture?.toLowerCase() === 'arm' ? '' : (found.architecture ?? '');
   return {
     ...(architecture === '' ? {} : { Architecture: architecture }),

@@ -16,6 +16,11 @@ export function checkFile(data: Data, { raw }: { readonly raw: boolean }): Check
   return { data: checked as Data, ignored: [...ignored].map((words) => words.replace(/^services\./, '')) };
 }
 
+/** The paths of its errors begin at the value. */
+export function checkValue(value: unknown, shape: Shape): unknown {
+  return conform(value, shape, { path: [], words: [], ignored: new Set(), raw: false });
+}
+
 interface CheckedFile {
   readonly data: Data;
   /** Keys that are accepted but have no effect. */
@@ -117,7 +122,8 @@ function conformObject(value: unknown, shape: Extract<Shape, { kind: 'object' }>
       const advice = meant === undefined ? '' : `: did you mean ${meant}?`;
       throw new PathError(inner.path, `: Additional property ${key} is not allowed${advice}`);
     }
-    if (known === undefined || known.kind === 'anything') position.ignored.add(inner.words.join('.'));
+    if (known === undefined || (known.kind === 'anything' && known.later === undefined))
+      position.ignored.add(inner.words.join('.'));
     entries.push([key, known === undefined ? item : conform(item, known, inner)]);
   }
   const missing = shape.required.find((key) => !entries.some(([name]) => name === key));

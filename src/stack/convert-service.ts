@@ -28,6 +28,7 @@ import type {
 import { cronText } from '../model/values/calendar.ts';
 import { parseDuration } from '../model/values/duration.ts';
 import { attachments, publishedPorts } from './attachments.ts';
+import { imageOf } from './build.ts';
 import { convertMount, convertTmpfs } from './convert-mount.ts';
 import type { Deploy, FileEntry, FileUse, ServiceEntry, StackFile, UpdateEntry } from './document.ts';
 import { at } from './location.ts';
@@ -39,14 +40,9 @@ import { effectiveCapabilities, parseBytes, parseCpus } from './values.ts';
 import { gpuCount, isHostEntry, isSecurityOption, sharedGpus } from './warnings.ts';
 
 export function convertService(key: string, input: ConvertInput): ServiceSpec {
-  const entry = input.file.services[key] ?? {};
-  if ((entry.image ?? '') === '') {
-    throw invalid(
-      entry['build'] === undefined
-        ? 'no image specified'
-        : `no image specified, and a cluster builds none: build it (docker build -t REGISTRY/${key} …), push it (docker push REGISTRY/${key}), and add "image: REGISTRY/${key}"`,
-    );
-  }
+  const written = input.file.services[key] ?? {};
+  const entry = { ...written, image: imageOf(input.stack, key, written) };
+  if (entry.image === '') throw invalid('no image specified');
   const deploy = entry.deploy ?? {};
   const update = updateConfig(deploy.update_config);
   const rollback = updateConfig(deploy.rollback_config);
@@ -57,7 +53,7 @@ export function convertService(key: string, input: ConvertInput): ServiceSpec {
       ...keyLabels({ ...entry, devices: [...(entry.devices ?? []), ...sharedGpus(entry)] }),
       ...routeLabels(key, input),
       ...stackLabels(input.stack, deploy.labels),
-      [imageLabel]: entry.image ?? '',
+      [imageLabel]: entry.image,
     },
     TaskTemplate: taskSpec(key, entry, input),
     Mode: serviceMode('x-schedule' in entry ? { mode: 'replicated-job', ...deploy } : deploy),

@@ -388,7 +388,6 @@ describe('what is wrong is named', () => {
     ['services: {a: {image: x, volumes_from: [b]}}', 'services.a.volumes_from is not supported: Define the volume'],
     ['services: {a: {environment: {A: b}}}', 'services.a: no image specified'],
     ['services: {a: {image: x, isolation: hyperv}}', 'services.a: invalid isolation (hyperv)'],
-    ['services: {a: {build: .}}', 'docker build -t REGISTRY/a'],
     ['services: {a: {image: x, volumes: ["nv:/x"]}}', 'services.a: undefined volume "nv"'],
     ['services: {a: {image: x, volumes: ["/a:/b:/x"]}}', 'services.a.volumes.0: invalid spec: /a:/b:/x'],
     ['services: {a: {image: x, secrets: [s]}}', 'services.a: undefined secret "s"'],

@@ -1,4 +1,5 @@
+export type { Build } from './build.ts';
 export type { FilePlan, NetworkPlan, StackPlan } from './convert.ts';
 export { imageLabel } from './names.ts';
-export { type LoadedStack, loadStack, locatedRefusal, planStack } from './read.ts';
+export { type LoadedStack, loadStack, locatedRefusal, planBuilds, planStack } from './read.ts';
 export { renderStack } from './render.ts';

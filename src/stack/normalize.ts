@@ -74,6 +74,7 @@ function withFile(value: Data, paths: PathResolver): Data {
 type Reader = (value: unknown, paths: PathResolver, budget: Budget) => unknown;
 
 const readers: Readonly<Record<string, Reader>> = {
+  build,
   command: words,
   entrypoint: words,
   environment,
@@ -130,6 +131,23 @@ function withoutNothing(value: Data): Data {
     .map(([key, item]) => [key, isRecord(item) ? withoutNothing(item) : item] as const)
     .filter(([, item]) => item !== undefined && !(isRecord(item) && Object.keys(item).length === 0));
   return Object.fromEntries(kept);
+}
+
+/** Nothing has checked it yet: what is wrong stays as it is, for `build.ts` to refuse. */
+function build(value: unknown, paths: PathResolver): unknown {
+  const entry = typeof value === 'string' ? { context: value } : value;
+  if (!isRecord(entry)) return value;
+  const { context, args } = entry;
+  const isPath = (text: string) => !/^(\w+:\/\/|git@)/.test(text);
+  const isList = (list: unknown) => Array.isArray(list) && !list.some(isRecord);
+  const ssh = isList(entry['ssh']) ? environment(entry['ssh']) : entry['ssh'];
+  const withPath = ([id, key]: [string, unknown]) => [id, typeof key === 'string' ? paths(key) : key];
+  return {
+    ...entry,
+    ...(typeof context === 'string' && isPath(context) && { context: paths(context) }),
+    ...(isList(args) && { args: environment(args) }),
+    ...(isRecord(ssh) && { ssh: Object.fromEntries(Object.entries(ssh).map(withPath)) }),
+  };
 }
 
 function envFile(value: unknown, paths: PathResolver): EnvFile {

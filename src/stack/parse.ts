@@ -27,6 +27,8 @@ export interface Include {
 
 export interface ParsedSource extends MergePart {
   readonly name: string;
+  /** Where its relative paths begin. */
+  readonly directory: string;
   readonly file: StackFile;
   readonly includes: readonly Include[];
   /** Keys that are accepted but have no effect. */
@@ -54,6 +56,7 @@ export function parseSource(
     const { cleared, warnings, locate } = yaml;
     return {
       name,
+      directory: paths('.'),
       file: normalize(data, paths, budget),
       cleared,
       includes: includesOf(data, paths),

@@ -2,8 +2,10 @@
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { decodeText } from '../lib/decode.ts';
 import { invalid, messageOf } from '../lib/errors.ts';
+import { isRecord } from '../lib/record.ts';
 import { codeOf, type FileKind, readUserFile } from '../lib/user-file.ts';
 import { Budget } from './budget.ts';
+import { type Build, buildsOf, withoutBuildSecrets } from './build.ts';
 import { convertStack, type StackPlan } from './convert.ts';
 import type { ServiceEntry, StackFile } from './document.ts';
 import { Environments } from './environment.ts';
@@ -29,6 +31,8 @@ export interface LoadedStack {
   readonly warnings: readonly string[];
   /** The variables that secrets and configs take their content from. */
   readonly environment: Variables;
+  /** Of the shell and of `.env`. */
+  readonly variables: LookUp;
   /** Adds the file and the line to an error. */
   located(error: unknown): unknown;
 }
@@ -46,7 +50,7 @@ export async function loadStack(request: ReadRequest): Promise<LoadedStack> {
     : environments.withDotenv(environments.shell, join(directory, '.env')));
   const parts = await reader.project({ files: request.files, directory, environment, trail: [] });
   const located = (error: unknown) => locate(parts, error);
-  const merged = mergeFiles(parts);
+  const merged = withContexts(mergeFiles(parts), parts);
   try {
     const file = request.skipInterpolation === true ? merged : await settled(merged, environments, environment);
     const names = [...Object.values(file.secrets), ...Object.values(file.configs)].flatMap(
@@ -63,6 +67,7 @@ export async function loadStack(request: ReadRequest): Promise<LoadedStack> {
         ...stackWarnings(file),
       ],
       environment: contents,
+      variables: environment,
       located,
     };
   } catch (error) {
@@ -71,7 +76,9 @@ export async function loadStack(request: ReadRequest): Promise<LoadedStack> {
 }
 
 /** Loads the files that the stack refers to, and converts the stack to API requests. */
-export async function planStack(stack: string, { file, environment, located }: LoadedStack): Promise<StackPlan> {
+export async function planStack(stack: string, loaded: LoadedStack, builds = false): Promise<StackPlan> {
+  const { environment, located } = loaded;
+  const file = withoutBuildSecrets(loaded.file, builds);
   const contents = new Map<string, Uint8Array>();
   const budget = new Budget();
   for (const [section, kind] of [
@@ -92,6 +99,26 @@ export async function planStack(stack: string, { file, environment, located }: L
   } catch (error) {
     throw located(error);
   }
+}
+
+/** What `--build` builds. */
+export function planBuilds(stack: string, { file, variables, located }: LoadedStack): readonly Build[] {
+  try {
+    return buildsOf(stack, file, variables);
+  } catch (error) {
+    throw located(error);
+  }
+}
+
+/** A default for each file would replace the context that an earlier file has set. */
+function withContexts(file: StackFile, parts: readonly ParsedSource[]): StackFile {
+  const services = Object.entries(file.services).map(([key, entry]) => {
+    const { build } = entry;
+    if (!isRecord(build) || (build['context'] ?? null) !== null) return [key, entry];
+    const context = parts.find((part) => Object.hasOwn(part.file.services, key))?.directory;
+    return [key, { ...entry, build: { ...build, context } }];
+  });
+  return { ...file, services: Object.fromEntries(services) };
 }
 
 /** Adds the file and line to an error about an object that the managers refuse. */

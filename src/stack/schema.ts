@@ -6,7 +6,9 @@ import { routeOfEntry } from './routes.ts';
 import { parseBytes, parseCpus } from './values.ts';
 
 export type Shape =
-  | { readonly kind: 'number' | 'boolean' | 'scalar' | 'integer' | 'anything' }
+  | { readonly kind: 'number' | 'boolean' | 'scalar' | 'integer' }
+  /** `later`: the shape that the command checks which uses the value. */
+  | { readonly kind: 'anything'; readonly later?: Shape }
   | { readonly kind: 'text'; check?(text: string): void }
   | { readonly kind: 'list'; readonly item: Shape }
   | { readonly kind: 'map'; readonly value: Shape }
@@ -176,11 +178,25 @@ const networkUse = object({
   priority: ignored,
 });
 
+export const buildShape = either(
+  'a path or a mapping',
+  text,
+  object({
+    context: text,
+    dockerfile: text,
+    args: pairs,
+    target: text,
+    platforms: texts,
+    secrets: list(either('a name or a mapping', text, object({ source: text, target: text }, ['source']))),
+    ssh: pairs,
+  }),
+);
+
 const service = object({
   annotations: ignored,
   attach: ignored,
   blkio_config: ignored,
-  build: ignored,
+  build: { kind: 'anything', later: buildShape },
   cap_add: texts,
   cap_drop: texts,
   cgroup: ignored,

@@ -1,4 +1,5 @@
 /** Docker's clients see each image once, however many nodes have it. */
+import type { ClusterImageRow } from '../../model/messages/cluster-images.ts';
 import type { ImageDetails, ImageList, StoredImage } from '../../model/messages/image.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
@@ -24,6 +25,25 @@ export interface ImageDocument extends Readonly<Gathered> {
 /** The `Id` of the document that stands for it. */
 export function imageIdOf({ name, digest }: StoredImage): string {
   return shownImageName(name).digest ?? digest;
+}
+
+/** Adds the managers' copies to the nodes' images, and a row for each name that no node has. */
+export function withKept(list: ImageList, rows: readonly ClusterImageRow[]): ImageList {
+  const listed = new Set(
+    list.images.flatMap((image) => {
+      const [{ repository, tag }, id] = [shownImageName(image.name), imageIdOf(image)];
+      return [`${repository}@${id}`, `${repository}:${tag}@${id}`];
+    }),
+  );
+  const others = rows.flatMap(({ names, repository, digest, storedAt, sizeBytes, neededBy }) =>
+    (names.length > 0 ? names : [repository])
+      .map((name) => ({ name: `${name}@${digest}`, digest, storedAt, sizeBytes, neededBy, nodeId: '', hostname: '' }))
+      .filter(({ name }) => !listed.has(name)),
+  );
+  const kept = new Map(
+    rows.map(({ digest, origin, holders, managers }) => [digest, { kept: { origin, holders, managers } }]),
+  );
+  return { ...list, images: [...list.images, ...others].map((image) => ({ ...image, ...kept.get(imageIdOf(image)) })) };
 }
 
 /** The images on the nodes, and those of services that no node has pulled yet. */

@@ -10,7 +10,7 @@ import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { type Filters, parseFilters, untilFilter } from '../filters.ts';
 import { flag, param } from '../query.ts';
-import { imageDocuments, imageIdOf, inspectedImage } from './convert.ts';
+import { imageDocuments, imageIdOf, inspectedImage, withKept } from './convert.ts';
 import { filterKeys, findImage, isListedAs, selectImages } from './select.ts';
 
 const pruneKeys = new Set(['dangling', 'label', 'label!', 'until']);
@@ -21,7 +21,8 @@ const platformParam = object(
 
 export function imageRoutes(app: FastifyInstance, context: ApiContext): void {
   const { respond, clock } = context;
-  const list = () => manager(context).call('image.list', {});
+  const list = async () =>
+    withKept(...(await Promise.all([manager(context).call('image.list', {}), manager(context).images.list()])));
 
   app.get('/images/json', async (request, reply) => {
     const filters = parseFilters(param(request, 'filters'), filterKeys);

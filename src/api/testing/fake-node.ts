@@ -67,7 +67,7 @@ export class FakeNode implements NodeBackend {
   readonly restores: Parameters<NodeBackend['restore']>[0][] = [];
   recovery: RecoveryReport = { refusal: '', managers: [], otherNodes: 0, searchingNodes: 0 };
   readonly ending = new AbortController();
-  images: ManagerBackend['images'] | undefined;
+  images: Partial<ManagerBackend['images']> = { list: async () => [] };
   openStream: ManagerBackend['openStream'] = () =>
     Promise.reject(new ClusterError('deadline', 'node host-1 does not answer'));
   readonly events: EventLog;
@@ -251,8 +251,7 @@ function backendOf(node: FakeNode): ManagerBackend {
     ended: node.ending.signal,
     openStream: (nodeId) => node.openStream(nodeId),
     get images() {
-      if (node.images === undefined) throw new ClusterError('unimplemented', 'this manager stores no images');
-      return node.images;
+      return node.images as ManagerBackend['images'];
     },
     async *logs(_selector, query, signal) {
       node.logQueries.push(query);

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { Filters } from '../../client/index.ts';
+import { copiesText, originText } from '../../live/images.ts';
 import type { ImageOnNode } from '../../model/messages/image.ts';
 import { humanDuration } from '../../model/values/duration.ts';
 import { shownImageName } from '../../model/values/image-reference.ts';
@@ -43,10 +44,12 @@ function columns(now: number): Column<ImageOnNode>[] {
     column('Tag', 'TAG', ({ name }) => shownImageName(name).tag ?? '<none>'),
     column('ID', 'IMAGE ID', idOf),
     column('Node', 'NODE', ({ hostname }) => hostname),
-    column('Pulled', 'PULLED', ({ storedAt, usedAt }) =>
-      usedAt === undefined ? 'imported' : `${humanDuration(Math.max(0, now - storedAt))} ago`,
+    column('Pulled', 'PULLED', ({ storedAt, usedAt, nodeId }) =>
+      usedAt === undefined && nodeId !== '' ? 'imported' : `${humanDuration(Math.max(0, now - storedAt))} ago`,
     ),
     column('Size', 'SIZE', ({ sizeBytes }) => humanSize(sizeBytes)),
+    column('Origin', 'ORIGIN', originText),
+    column('Copies', 'COPIES', copiesText),
     column('NeededBy', 'NEEDED BY', ({ neededBy }) => neededBy.join(', ')),
     column('Digest', 'DIGEST', ({ digest }) => digest, false),
   ];

@@ -1,32 +1,43 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
 import { applyOperations } from './apply.ts';
+import { type BuildOptions, buildStack } from './build.ts';
+import { builderNames } from './builder.ts';
 import { printPreview } from './diff.ts';
-import { addPlanOptions, type PlanOptions, planDeploy, readStack } from './plan.ts';
+import { addPlanOptions, planDeploy, readStack } from './plan.ts';
 import { summaryOf, summaryText } from './summary.ts';
 
-interface Options extends PlanOptions, WaitOptions {
+interface Options extends BuildOptions, WaitOptions {
   readonly detach?: boolean;
-  readonly dryRun?: boolean;
 }
 
 export function define(command: Command, ctx: Context): void {
   addPlanOptions(command);
   command
-    .option('-d, --detach', 'Exit immediately instead of waiting for the stack services to converge (default true)')
+    .option('--build', 'Build the images on this machine, send them to the managers, and wait')
+    .addOption(
+      new Option('--builder <name>', 'Build with this program instead of the first that works').choices(builderNames),
+    )
+    .option(
+      '-d, --detach',
+      'Exit immediately instead of waiting for the stack services to converge (default true, false with --build)',
+    )
     .option('--dry-run', 'Show what would change, and change nothing')
     .option('-q, --quiet', 'Suppress progress output')
     .action((stack: string, options: Options) => deploy(ctx, stack, options));
   addTimeoutOption(command);
 }
 
-async function deploy(ctx: Context, stack: string, options: Options): Promise<void> {
+async function deploy(ctx: Context, stack: string, given: Options): Promise<void> {
+  const options = given.build === true ? { detach: false, ...given } : given;
+  if (options.builder !== undefined && options.build !== true) throw new CliError('Error: --builder needs --build');
   if (options.timeout !== undefined && options.detach !== false) {
     throw new CliError('Error: --timeout limits the wait, and a deploy waits only with --detach=false');
   }
-  const source = await readStack(ctx, stack, options);
+  const read = await readStack(ctx, stack, options);
+  const source = options.build === true ? await buildStack(ctx, read, options) : read;
   const planned = await planDeploy(ctx, source, options);
   const summary = summaryOf(planned);
   if (options.dryRun === true) {

@@ -12,6 +12,7 @@ import type { ServiceSpec } from '../../model/spec.ts';
 import type { FieldChange } from '../../model/spec-diff.ts';
 import { imageLabel, type LoadedStack, locatedRefusal, planStack, type StackPlan } from '../../stack/index.ts';
 import { isRepeat, madeByHand } from '../../stack/last-deploy.ts';
+import { PathError } from '../../stack/location.ts';
 import {
   networkNames,
   type Operation,
@@ -27,6 +28,7 @@ import { registryAuth } from '../service/registry-auth.ts';
 import { addFileOption, type FileOptions, load } from './load.ts';
 
 export interface PlanOptions extends FileOptions {
+  readonly build?: boolean;
   readonly prune?: boolean;
   readonly resolveImage?: string;
   readonly withRegistryAuth?: boolean;
@@ -64,7 +66,10 @@ export async function readStack(ctx: Context, stack: string, options: PlanOption
   if (stack.trim() === '' || /['"]/.test(stack))
     throw new CliError(`Error: invalid stack name: ${JSON.stringify(stack)}`);
   const loaded = await load(ctx, options);
-  return { stack, loaded, plan: await planStack(stack, loaded) };
+  const unbuilt = Object.entries(loaded.file.services).flatMap(([key, { build }]) => (build === undefined ? [] : key));
+  if (options.build !== true && unbuilt.length > 0)
+    ctx.stderr.write(`Not building ${unbuilt.join(', ')}: only "stack deploy --build" builds\n`);
+  return { stack, loaded, plan: await planStack(stack, loaded, options.build) };
 }
 
 export async function planDeploy(
@@ -91,6 +96,10 @@ export async function planDeploy(
   }
   const pinned = await inBatches(plan.services, async (service) => {
     const running = services.find(({ Spec }) => Spec.Name === service.spec.Name)?.Spec;
+    if (options.build !== true && !loaded.file.services[service.key]?.image) {
+      if (running !== undefined) return { ...service, spec: withImageOf(running, service.spec) };
+      throw loaded.located(new PathError(['services', service.key], ' has no image yet: use "stack deploy --build"'));
+    }
     const how = { running, when: options.resolveImage ?? 'always', auth: logins.get(service.spec.Name) };
     return { ...service, spec: await resolved(ctx, service.spec, how) };
   });
@@ -155,13 +164,14 @@ async function resolved(
   { running, when, auth }: { running: ServiceSpec | undefined; when: string; auth: string | undefined },
 ): Promise<ServiceSpec> {
   const written = spec.TaskTemplate.ContainerSpec.Image;
-  if (running?.Labels[imageLabel] === written && when !== 'always') {
-    const { ContainerSpec, Placement } = running.TaskTemplate;
-    return withImage(spec, ContainerSpec.Image, Placement?.Platforms);
-  }
+  if (running?.Labels[imageLabel] === written && when !== 'always') return withImageOf(running, spec);
   const tagged = withImage(spec, withDefaultTag(written));
   if (when === 'never') return tagged;
   return pinImage(await ctx.client(), tagged, (text) => ctx.stderr.write(text), auth, running);
+}
+
+function withImageOf({ TaskTemplate: task }: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  return withImage(spec, task.ContainerSpec.Image, task.Placement?.Platforms);
 }
 
 async function checkManager(client: Client): Promise<void> {

@@ -318,6 +318,8 @@ export interface ApiEvent {
 }
 
 export interface ApiDistribution {
+  /** A tscluster extension: the image was pushed to the managers. */
+  readonly InCluster?: boolean;
   readonly Descriptor?: { readonly digest?: string };
   readonly Platforms?: readonly { readonly architecture?: string; readonly os?: string }[] | null;
 }

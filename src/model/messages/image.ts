@@ -1,5 +1,7 @@
 /** Images as nodes and managers exchange them. Times are ms since the epoch. */
 
+import type { ClusterImageRow } from './cluster-images.ts';
+
 export interface StoredImage {
   /** Canonical: `docker.io/library/nginx:1.27@sha256:…`. */
   readonly name: string;
@@ -44,10 +46,13 @@ export interface ImageInventory {
 }
 
 export interface ImageOnNode extends ImageFacts {
+  /** Empty in the API's list: only managers have the image under this name. */
   readonly nodeId: string;
   readonly hostname: string;
   /** Names of the services that need it. */
   readonly neededBy: readonly string[];
+  /** The API adds it for an image that the managers keep. */
+  readonly kept?: Pick<ClusterImageRow, 'origin' | 'holders' | 'managers'>;
 }
 
 /** The images of all nodes, or those that they have removed. */

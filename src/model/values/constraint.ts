@@ -13,6 +13,16 @@ export interface Constraint {
   readonly value: string;
 }
 
+/** What constraints read of a node. A client knows that much, too. */
+export interface NodeFacts extends Pick<Node, 'id' | 'role' | 'spec'> {
+  readonly status: { readonly addr: string };
+  readonly description?: {
+    readonly hostname: string;
+    readonly platform: { readonly os: string; readonly architecture: string };
+    readonly engine: { readonly labels: Readonly<Record<string, string>> };
+  };
+}
+
 const keyPattern = /^[a-zA-Z_][a-zA-Z0-9_.-]+$/;
 const valuePattern = /^[a-zA-Z0-9:_\s.*()?+[\]\\^$|/-]+$/;
 
@@ -33,11 +43,11 @@ export function parseConstraint(expression: string): Constraint {
  * True when every constraint on the node itself holds. An unknown key or a malformed address
  * matches no node.
  */
-export function nodeMatches(constraints: readonly Constraint[], node: Node): boolean {
+export function nodeMatches(constraints: readonly Constraint[], node: NodeFacts): boolean {
   return constraints.every((constraint) => compiled(constraint)(node));
 }
 
-type Matcher = (node: Node) => boolean;
+type Matcher = (node: NodeFacts) => boolean;
 /** Keyed by array identity, which is safe because specs are immutable. */
 const matchers = new WeakMap<readonly string[], Matcher>();
 
@@ -58,7 +68,7 @@ export function matcherOf(expressions: readonly string[]): Matcher {
  * Matches a node against a stored spec's constraints. An unparsable one (from an older version)
  * matches no node.
  */
-export function constraintsMatch(expressions: readonly string[] | undefined, node: Node): boolean {
+export function constraintsMatch(expressions: readonly string[] | undefined, node: NodeFacts): boolean {
   return expressions === undefined || expressions.length === 0 || matcherOf(expressions)(node);
 }
 
@@ -97,7 +107,7 @@ function compiled(constraint: Constraint): Matcher {
 }
 
 /** The node's value for the constraint's key; undefined for an unknown key. */
-export function nodeValue({ key }: Constraint, node: Node): string | undefined {
+export function nodeValue({ key }: Constraint, node: NodeFacts): string | undefined {
   const lower = key.toLowerCase();
   return lower === 'node.ip' ? node.status.addr : attribute(lower, key)?.(node);
 }
@@ -106,7 +116,7 @@ const nodeLabels = 'node.labels.';
 const engineLabels = 'engine.labels.';
 
 /** Undefined for an unknown key. `exact` keeps the case of a label's own name. */
-function attribute(key: string, exact: string): ((node: Node) => string) | undefined {
+function attribute(key: string, exact: string): ((node: NodeFacts) => string) | undefined {
   switch (key) {
     case 'node.id':
       return (node) => node.id;
@@ -123,7 +133,7 @@ function attribute(key: string, exact: string): ((node: Node) => string) | undef
   }
 }
 
-function label(key: string, exact: string): ((node: Node) => string) | undefined {
+function label(key: string, exact: string): ((node: NodeFacts) => string) | undefined {
   if (key.startsWith(nodeLabels)) {
     const name = exact.slice(nodeLabels.length);
     return (node) => own(node.spec.Labels, name);
@@ -153,7 +163,7 @@ export function spreadLevels(placement: Placement | undefined): readonly string[
  * The value a spread descriptor has on a node; a node without the label is in branch ''. Undefined:
  * not a label.
  */
-export function spreadValue(descriptor: string, node: Node): string | undefined {
+export function spreadValue(descriptor: string, node: NodeFacts): string | undefined {
   return label(descriptor.toLowerCase(), descriptor)?.(node);
 }
 

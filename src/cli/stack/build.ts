@@ -1,0 +1,126 @@
+/** `stack deploy --build`: builds all images, and only then sends the first. */
+import type { FileHandle } from 'node:fs/promises';
+import { scratchFile } from '../../client/archive-files.ts';
+import { placementPlatform } from '../../client/image.ts';
+import { joinPlatforms, type LocalImage, readImages } from '../../client/image-archive.ts';
+import type { ApiNode } from '../../client/index.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import { withImage } from '../../model/image-pin.ts';
+import { constraintsMatch, type NodeFacts } from '../../model/values/constraint.ts';
+import { parseImageReference } from '../../model/values/image-reference.ts';
+import { canonicalArchitecture } from '../../model/values/platform.ts';
+import { type Build, planBuilds } from '../../stack/index.ts';
+import type { Context, Output } from '../context.ts';
+import { manifestName, sendImage } from '../image/send.ts';
+import { type Builder, buildImage, findBuilder } from './builder.ts';
+import { type PlanOptions, planDeploy, type StackSource } from './plan.ts';
+
+export interface BuildOptions extends PlanOptions {
+  readonly builder?: Builder['name'];
+  readonly dryRun?: boolean;
+  readonly quiet?: boolean | undefined;
+}
+
+type Pin = Pick<LocalImage, 'digest' | 'platforms'>;
+
+const unbuilt: Pin = { digest: `sha256:${'0'.repeat(64)}`, platforms: [] };
+
+/** Returns the stack with the digests of its images. A dry run sends nothing. */
+export async function buildStack(ctx: Context, source: StackSource, options: BuildOptions): Promise<StackSource> {
+  const builds = planBuilds(source.stack, source.loaded);
+  if (builds.length === 0) return source;
+  const client = await ctx.client();
+  // A build may take minutes: what would stop the deploy is found first.
+  const draft = pinned(source, new Map(builds.map((build) => [build, unbuilt])));
+  await planDeploy(ctx, draft, { ...options, resolveImage: 'never', withRegistryAuth: false });
+  await client.images.checkPush();
+  const [builder, nodes] = await Promise.all([findBuilder(ctx.env, options.builder), client.nodes.list()]);
+  const progress = options.quiet === true ? undefined : ctx.stderr;
+  const archives: FileHandle[] = [];
+  try {
+    const images = new Map<Build, LocalImage>();
+    for (const build of builds) {
+      const parts: LocalImage[] = [];
+      for (const platform of platformsOf(build, source, nodes)) {
+        progress?.write(`Building ${build.image} for ${platform} with ${builder.name}\n`);
+        parts.push(await buildFor(builder, build, { platform, archives, progress }));
+      }
+      images.set(build, joinPlatforms(parts));
+    }
+    for (const [build, image] of options.dryRun === true ? [] : images) {
+      // A name in the cluster would hide the registry's image from every later deploy.
+      const hasHost = build.image.startsWith(`${parseImageReference(build.image).registry}/`);
+      const name = { ...manifestName(build.image), ...(hasHost && { reference: image.digest }) };
+      await sendImage(ctx, image, name, progress === undefined);
+    }
+    return pinned(source, images);
+  } finally {
+    await Promise.all(archives.map((archive) => archive.close()));
+  }
+}
+
+function pinned(source: StackSource, images: ReadonlyMap<Build, Pin>): StackSource {
+  const services = source.plan.services.map((service) => {
+    const found = [...images].find(([build]) => build.services.includes(service.key));
+    if (found === undefined) return service;
+    const [{ image }, { digest, platforms }] = found;
+    return { ...service, spec: withImage(service.spec, `${image}@${digest}`, platforms.map(placementPlatform)) };
+  });
+  return { ...source, plan: { ...source.plan, services } };
+}
+
+/**
+ * Adds the files that the caller has to close to `archives`. A builder may succeed with the wrong
+ * platform: for `FROM scratch`, buildah 1.28 takes another one's image from its cache.
+ */
+async function buildFor(
+  builder: Builder,
+  build: Build,
+  { platform, archives, progress }: { platform: string; archives: FileHandle[]; progress: Output | undefined },
+): Promise<LocalImage> {
+  let made: readonly string[] = [];
+  for (const flags of [builder.flags, [...builder.flags, '--no-cache']]) {
+    const archive = await scratchFile();
+    archives.push(archive);
+    const failure = await buildImage({ ...builder, flags }, build, { platform, archive, progress });
+    if (failure !== undefined) throw failed(build, platform, failure);
+    const image = joinPlatforms((await readImages(archive)).map((one) => one.image));
+    made = image.platforms.map(({ architecture }) => canonicalArchitecture(architecture));
+    if (made.includes(architectureOf(platform))) return image;
+  }
+  throw failed(build, platform, `the builder made an image for ${made.join(', ')}`);
+}
+
+function failed({ image }: Build, platform: string, why: string): Error {
+  const isForeign = architectureOf(platform) !== process.arch.replace('x64', 'amd64');
+  const advice = `\nThis machine is not ${platform}: its builder needs emulation (the package qemu-user-static), and base images for that platform.`;
+  const message = `cannot build ${image} for ${platform}, so nothing was deployed: ${why}${isForeign ? advice : ''}`;
+  return new ClusterError('failed_precondition', message);
+}
+
+const architectureOf = (platform: string) => canonicalArchitecture(platform.split('/')[1] ?? '');
+
+/** Nodes that are down or drained count: they may come back, and the digest must stay the same. */
+function platformsOf(build: Build, { plan, loaded }: StackSource, nodes: readonly ApiNode[]): readonly string[] {
+  const known = nodes.map(factsOf).filter(({ description }) => description.platform.architecture !== '');
+  const wanted = plan.services
+    .filter(({ key }) => build.services.includes(key))
+    .flatMap(({ key, spec }) => {
+      const { platform = '' } = loaded.file.services[key] ?? {};
+      if (platform.includes('/')) return [platform];
+      const eligible = known.filter((node) => constraintsMatch(spec.TaskTemplate.Placement?.Constraints, node));
+      return (eligible.length > 0 ? eligible : known).map(
+        ({ description }) => `linux/${canonicalArchitecture(description.platform.architecture)}`,
+      );
+    });
+  const platforms = [...new Set(build.platforms.length > 0 ? build.platforms : wanted)].sort();
+  if (platforms.length === 0) throw new ClusterError('unavailable', 'no node has reported its platform yet: try again');
+  return platforms;
+}
+
+function factsOf({ ID, Spec, Status, Description }: ApiNode) {
+  const { Hostname = '', Platform, Engine } = Description;
+  const platform = { os: Platform?.OS ?? '', architecture: Platform?.Architecture ?? '' };
+  const description = { hostname: Hostname, platform, engine: { labels: Engine?.Labels ?? {} } };
+  return { id: ID, role: Spec.Role, spec: Spec, status: { addr: Status.Addr ?? '' }, description } satisfies NodeFacts;
+}

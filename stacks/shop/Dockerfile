@@ -1,0 +1,2 @@
+FROM docker.io/library/nginx
+COPY index.html /usr/share/nginx/html/

@@ -1,0 +1,236 @@
+/** Own images on `tscluster dev`. A script stands in for the builder. */
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { request } from 'node:http';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
+import { createClient } from '../../src/client/index.ts';
+import { configOf, hexOf, savedFiles, tarOf } from '../../src/client/testing/archives.ts';
+import { realClock } from '../../src/lib/real.ts';
+import { manifestTypes } from '../../src/model/manifest.ts';
+import { beCalm } from '../e2e/cluster.ts';
+import { DevHosts } from '../e2e/dev.ts';
+
+let dev: DevHosts;
+let dir: string;
+
+const [own, foreign] = process.arch === 'x64' ? ['amd64', 'arm64'] : ['arm64', 'amd64'];
+const docker = `#!/bin/sh
+cd "\${0%/bin/*}"
+case "$*" in
+  version*) if [ -n "$DOCKER_HOST" ]; then echo '{"Platform":{"Name":"tscluster"}}'; fi ;;
+  *--help) echo --load --provenance ;;
+  build*) echo "$DOCKER_HOST$DOCKER_CONTEXT $*" >>calls
+    for word; do case $word in --platform=*) arch=\${word##*/} ;; esac; done
+    cp "$word/$arch.tar" built ;;
+  save*) cat built ;;
+esac`;
+
+const write = (name: string, content: string | Buffer) => writeFileSync(join(dir, name), content, { mode: 0o755 });
+const prepare = (layers: string[], arch = own) => write(`${arch}.tar`, tarOf(savedFiles(['x:1'], layers, arch)));
+const compose = (services: object) => write('compose.yaml', JSON.stringify({ services }));
+const web = { build: '.', deploy: { update_config: { monitor: '10ms' } } };
+
+function cli(line: string, { env = {}, ...world } = {}) {
+  const base = { PATH: `${dir}/bin:${process.env['PATH']}`, TSCLUSTER_HOST: `unix://${dev.hosts[0].socket}` };
+  return runCommand(line.split(' '), { env: { ...base, ...env }, cwd: dir, clock: realClock, ...world });
+}
+
+async function ok(line: string, world = {}): Promise<string> {
+  const { code, stdout, stderr } = await cli(line, world);
+  expect(code, stderr).toBe(0);
+  return (stderr + stdout).trim();
+}
+
+const failure = (pattern: RegExp) => ({ code: 1, stderr: expect.stringMatching(pattern) });
+const imageOf = (service: string) => ok(`service inspect -f {{.Spec.TaskTemplate.ContainerSpec.Image}} ${service}`);
+const state = async () => [await ok('image ls -q'), await ok('service ls -q'), await ok('network ls -q')];
+
+beforeAll(async () => {
+  dev = await DevHosts.up(3);
+  await dev.hosts[0].ok(beCalm);
+});
+afterAll(() => dev?.down());
+beforeEach(() => {
+  dir = mkdtempSync(join(dev.dir, 'app-'));
+  mkdirSync(join(dir, 'bin'));
+  write('bin/docker', docker);
+  write('calls', '');
+  compose({ web });
+  prepare(['base', dir]);
+});
+
+describe('stack deploy', () => {
+  test('--build waits; again it sends and restarts nothing; after a change only the new layer', async () => {
+    expect(await ok('stack deploy --build shop')).toContain('Sent 2 of 2 layers');
+    expect(await ok('stack services --format {{.Replicas}} shop')).toBe('1/1');
+    const [image, tasks] = [await imageOf('shop_web'), await ok('stack ps -q shop')];
+    expect(image).toMatch(/^shop\/web:latest@sha256:/);
+    expect(await ok('stack deploy --build shop')).toContain('Sent 0 of 2 layers');
+    expect(await ok('stack ps -q shop')).toBe(tasks);
+    prepare(['base', 'changed']);
+    expect(await ok('stack deploy --build --resolve-image changed shop')).toContain('Sent 1 of 2 layers');
+    expect(await imageOf('shop_web')).not.toBe(image);
+    expect(await cli('image rm shop/web')).toMatchObject(failure(/in use by service shop_web/));
+  });
+
+  test('a failed build, no builder, a refused stack and a dry run change nothing', async () => {
+    const before = await state();
+    compose({ web: { ...web, deploy: { placement: { constraints: ['nonsense'] } } } });
+    expect(await cli('stack deploy --build bad')).toMatchObject(failure(/constraint/));
+    expect(readFileSync(join(dir, 'calls'), 'utf8')).toBe('');
+    compose({ web, second: { build: 'missing' } });
+    expect(await cli('stack deploy -q --build bad')).toMatchObject(failure(/cannot build bad\/second.*No such file/s));
+    const none = failure(/docker: not installed\s+podman: not installed\s+buildah: not installed/);
+    expect(await cli('stack deploy --build bad', { env: { PATH: dir } })).toMatchObject(none);
+    compose({ web });
+    expect(await ok('stack deploy --build --dry-run bad')).toContain('bad_web');
+    expect(await state()).toEqual(before);
+  });
+
+  test('without --build, a service without `image` keeps what it runs, and a new one is refused', async () => {
+    expect(await cli('stack deploy kept')).toMatchObject(failure(/compose.yaml:1: services.web.*--build/));
+    await ok('stack deploy --build kept');
+    const [image, tasks] = [await imageOf('kept_web'), await ok('stack ps -q kept')];
+    prepare(['other']);
+    await ok(`image load -i ${own}.tar --name kept/web`);
+    await ok('stack deploy --detach=false kept');
+    expect([await imageOf('kept_web'), await ok('stack ps -q kept')]).toEqual([image, tasks]);
+  });
+
+  test('--build joins the platforms of the eligible nodes, and a foreign one mentions emulation', async () => {
+    const mixed = {
+      async createClient(endpoint) {
+        const client = createClient(endpoint);
+        const nodes = await client.nodes.list();
+        for (const { Description } of nodes)
+          if (Description.Hostname === 'n3') Description.Platform.Architecture = foreign;
+        vi.spyOn(client.nodes, 'list').mockResolvedValue(nodes);
+        return client;
+      },
+    };
+    compose({ web, few: { build: '.', deploy: { placement: { constraints: ['node.hostname!=n3'] } } } });
+    expect(await cli('stack deploy --build mixed', mixed)).toMatchObject(failure(/needs emulation/));
+    write(`${foreign}.tar`, readFileSync(join(dir, `${own}.tar`)));
+    expect(await cli('stack deploy --build mixed', mixed)).toMatchObject(failure(/the builder made an image for/));
+    prepare(['foreign'], foreign);
+    await ok('stack deploy -d --build mixed', mixed);
+    const platforms = async (name: string) => (await ok(`service inspect ${name}`)).match(/a..64(?=")/g);
+    expect([await platforms('mixed_web'), await platforms('mixed_few')]).toEqual([['amd64', 'arm64'], [own]]);
+  });
+
+  test('--build takes no name of a registry, and asks the default Docker if the current one is a cluster', async () => {
+    compose({ web: { ...web, image: 'registry.example:5000/web:1' } });
+    await ok('stack deploy --build hosted', { env: { DOCKER_HOST: `unix://${dev.hosts[0].socket}` } });
+    expect(readFileSync(join(dir, 'calls'), 'utf8')).toMatch(/^default build --load --provenance=false /);
+    expect(await imageOf('hosted_web')).toMatch(/^registry.example:5000\/web:1@sha256:/);
+    await ok('service create -d --name unpinned registry.example:5000/web:1');
+    expect(await imageOf('unpinned')).toBe('registry.example:5000/web:1');
+  });
+
+  test('--build works through ssh://', async () => {
+    const forward = 'while [ "$1" != -- ]; do [ "$1" != -L ] || ln -s $(echo "$2" | tr : "\\n" | tac); shift; done';
+    write('bin/ssh', `#!/bin/sh\n${forward}; exec sh -c "$3"`);
+    vi.stubEnv('PATH', `${dir}/bin:${process.env['PATH']}`);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    prepare(['far'.repeat(1_000_000)]);
+    const line = `-H ssh://host.invalid${dev.hosts[1].socket} stack deploy --build far`;
+    expect(await ok(line)).toContain('Sent 1 of 1 layers (3MB)');
+  });
+});
+
+describe('image', () => {
+  test('load names an image, ls shows its origin and copies, and rm removes it', async () => {
+    write('a.tar', tarOf(savedFiles(['tool:1', 'registry.example:5000/tool:2'], [dir], own)));
+    expect(await ok('image load -q -i a.tar')).toBe('Loaded image: tool:1\nLoaded image: registry.example:5000/tool:2');
+    const row = () => ok('image ls -f reference=tool --format {{.Tag}},{{.Origin}},{{.Copies}}');
+    expect(await row()).toMatch(/^1,pushed,[23]\/3$/);
+    await expect.poll(row).toBe('1,pushed,3/3');
+    expect(await ok('image rm tool:1 registry.example:5000/tool:2')).toMatch(/^Untagged: tool:1\n.*\nDeleted: sha256:/);
+    expect(await ok('image ls')).not.toContain('tool');
+  });
+
+  test("a pushed name wins over a registry's, and the output says so", async () => {
+    await ok(`image load -i ${own}.tar --name nginx`);
+    expect(await ok('service create -d --name shadow nginx')).toContain('nginx:latest that was pushed to this cluster');
+    expect(await imageOf('shadow')).toMatch(/^nginx:latest@sha256:/);
+  });
+
+  test('load refuses a bad archive or name, and no name moves', async () => {
+    const before = await state();
+    write('unnamed.tar', tarOf(savedFiles(null, [dir])));
+    write('upper.tar', tarOf(savedFiles(['good:1', 'BAD:1'], [dir])));
+    write('cut.tar', tarOf(savedFiles(['good:1'], [dir])).subarray(0, -1200));
+    expect(await cli('image load -i unnamed.tar')).toMatchObject(failure(/has no name.*--name/));
+    expect(await cli('image load -i upper.tar')).toMatchObject(failure(/"BAD:1".*lowercase/));
+    expect(await cli('image load -i cut.tar')).toMatchObject(failure(/ends in the middle/));
+    expect(await cli('image load -i none.tar')).toMatchObject(failure(/none.tar: no such file/));
+    expect(await cli('image load -i bin')).toMatchObject(failure(/bin: is a directory/));
+    expect(await cli('image load')).toMatchObject(failure(/it is empty/));
+    expect(await state()).toEqual(before);
+  });
+});
+
+describe('/v2/', () => {
+  const ask = (method: string, path: string, body = '', headers = {}) =>
+    new Promise((resolve, reject) => {
+      const asked = request({ socketPath: dev.hosts[0].socket, method, path, headers }, async (response) =>
+        resolve({ ...response.headers, status: response.statusCode, body: await text(response) }),
+      );
+      asked.on('error', reject).end(body);
+    });
+  const base = '/v2/a/blobs/b';
+  const begin = (query = '', body = '', headers = {}) => ask('POST', `${base}/blobs/uploads/${query}`, body, headers);
+  const digestOf = (content: string) => `sha256:${hexOf(content)}`;
+  const refusal = (status: number, code: string) => ({ status, body: expect.stringContaining(`[{"code":"${code}"`) });
+
+  test('a blob arrives in ordered parts, and is read from any offset', async () => {
+    const blob = `${base}/blobs/${digestOf('abcdef')}`;
+    expect(await ask('GET', blob)).toMatchObject(refusal(404, 'BLOB_UNKNOWN'));
+    const { location } = await begin(`?mount=${digestOf('abcdef')}&from=other`);
+    expect(await ask('PATCH', location, 'abc', { 'content-range': '0-2' })).toMatchObject({
+      status: 202,
+      range: '0-2',
+    });
+    expect(await ask('PATCH', location, 'f', { 'content-range': '5-5' })).toMatchObject({ status: 416 });
+    expect(await ask('GET', location)).toMatchObject({ status: 204, range: '0-2' });
+    expect(await ask('PUT', `${location}?digest=${digestOf('abcdef')}`, 'def')).toMatchObject({ location: blob });
+    expect(await ask('HEAD', blob)).toMatchObject({ status: 200, 'content-length': '6' });
+    expect(await ask('GET', blob, '', { range: 'bytes=4-' })).toMatchObject({ status: 206, body: 'ef' });
+    expect(await ask('GET', blob, '', { range: 'bytes=6-' })).toMatchObject({ status: 416 });
+  });
+
+  test('a wrong digest, a missing layer, a wrong size and a bad name are refused, and the name stays', async () => {
+    const [config, tag] = [configOf(['layer']), `${base}/manifests/1`];
+    const listed = (content: string, size = content.length) => ({ digest: digestOf(content), size });
+    const manifest = (layer: object) => JSON.stringify({ schemaVersion: 2, config: listed(config), layers: [layer] });
+    const put = (body: string, path = tag) => ask('PUT', path, body, { 'content-type': manifestTypes[1] });
+    const good = manifest(listed('layer'));
+    for (const blob of [config, 'layer']) await begin(`?digest=${digestOf(blob)}`, blob);
+    expect(await put(good)).toMatchObject({ status: 201, 'docker-content-digest': digestOf(good) });
+    for (const digest of [digestOf('other'), 'md5:1'])
+      expect(await begin(`?digest=${digest}`, 'x')).toMatchObject(refusal(400, 'DIGEST_INVALID'));
+    expect(await begin(`?digest=${digestOf('x')}`, 'x', { 'content-encoding': 'gzip' })).toMatchObject({ status: 400 });
+    for (const layer of [listed('absent'), listed('layer', 4)])
+      expect(await put(manifest(layer))).toMatchObject(refusal(400, 'MANIFEST_BLOB_UNKNOWN'));
+    expect(await put('{')).toMatchObject(refusal(400, 'MANIFEST_INVALID'));
+    expect(await put(good.padEnd(9_000_000))).toMatchObject(refusal(413, 'MANIFEST_INVALID'));
+    for (const path of ['/v2/a/B/manifests/1', '/v2/a/manifests/-1', '/v2/a%0A/blobs/uploads/x'])
+      expect(await put(good, path)).toMatchObject(refusal(400, 'NAME_INVALID'));
+    expect(await ask('GET', `${base}/tags/list`)).toMatchObject(refusal(404, 'UNSUPPORTED'));
+    expect(await ask('GET', tag)).toMatchObject({ body: good, 'content-type': manifestTypes[1] });
+  });
+
+  test('the 17th upload gets 429', async () => {
+    const open = await Promise.all(Array.from({ length: 16 }, () => begin()));
+    expect(await begin()).toMatchObject(refusal(429, 'TOOMANYREQUESTS'));
+    for (const { location } of open) expect(await ask('DELETE', location)).toMatchObject({ status: 204 });
+  });
+
+  test('without a quorum a push gets 503', async () => {
+    for (const name of ['n2', 'n3']) await dev.hosts[0].ok(['dev', 'stop', name]);
+    await expect.poll(() => begin()).toMatchObject({ status: 503 });
+    expect(await cli(`image load -i ${own}.tar`)).toMatchObject(failure(/leader/));
+  });
+});
