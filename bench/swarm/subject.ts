@@ -116,6 +116,7 @@ async function startDocker(hosts: Hosts, host: Host, image: string): Promise<voi
     containerd: await hosts.startContainerd(host.dir),
     'containerd-namespace': host.containerdNamespace,
     'cgroup-parent': `/${host.containerdNamespace}`,
+    'insecure-registry': `${hosts.outside}:5000`,
     'registry-mirror': hosts.mirrors[0],
   };
   await host.startEngine(

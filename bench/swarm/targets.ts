@@ -126,6 +126,8 @@ export const cases: Readonly<Record<string, Case>> = {
     must: peer(0.7),
     should: peer(1),
   },
+  'image deploy': { work: 'a changed file to 3 new running tasks', unit: 'ms', better: 'less', should: peer(0.5) },
+  'image memory': { work: 'more memory of a daemon, 1 GB pushed', unit: 'MB', better: 'less', should: fixed(50) },
   'rest leader': { work: 'share of a core at rest, leader', ...atRest },
   'rest follower': { work: '… follower', ...atRest },
   memory: {

@@ -10,6 +10,7 @@ import { call, get } from '../../test/e2e/truth.ts';
 import { hostMemoryMb, sum, totalMs } from '../processes.ts';
 import { deploy } from './deploy.ts';
 import { containerdAlone, syncRate } from './limits.ts';
+import { buildAndDeploy, largeImage } from './own-images.ts';
 import { rebalance } from './rebalance.ts';
 import { median } from './report.ts';
 import { routeRate, routeUpdates } from './routes.ts';
@@ -39,6 +40,8 @@ export const tests: Readonly<Record<string, Test>> = {
   'reads 16': (ground) => reads(ground, 16),
   rest,
   'create limits': createLimits,
+  'image memory': largeImage,
+  'image deploy': buildAndDeploy,
 };
 
 /** Of a new cluster. The pauses let it collect what the start threw away. */
