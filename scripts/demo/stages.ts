@@ -4,6 +4,7 @@ import { containerMap, containers, formCluster, page, type TaskRow } from '../..
 import { type DevHost, DevHosts } from '../../test/e2e/dev.ts';
 import { type Host, Hosts, type Result } from '../../test/e2e/hosts.ts';
 import { provideImages } from '../../test/e2e/images.ts';
+import { ownImage } from './own-image.ts';
 
 /** Runs one part of the demo, with its title, and measures it. */
 export type Step = <T>(name: string, title: string, work: () => Promise<T>) => Promise<T>;
@@ -32,6 +33,8 @@ export interface Stage {
   readonly hosts: readonly Actor[];
   /** The containers per host, as comparable text. Absent if containers do not survive a crash. */
   containers?(): Promise<string>;
+  /** Shows an own image behind HTTPS. Absent if no containers run. */
+  ownImage?(): Promise<void>;
   /** Makes the task's process fail. */
   fail(task: TaskRow): Promise<unknown>;
   down(): Promise<void>;
@@ -56,6 +59,7 @@ export async function containerStage(step: Step, show: (text: string) => void): 
     runtime: 'containerd',
     hosts: hosts.hosts.map(onContainers),
     containers: () => containerMap(hosts),
+    ownImage: () => ownImage(hosts, (name, text, work) => step(name, text, () => work().then(show))),
     down: () => hosts.down(),
     async fail(task) {
       const host = hosts.hosts.find(({ name }) => name === task.node);

@@ -1,6 +1,6 @@
 /**
  * The demo's scenario, shared by both environments: a service, a dead host, a dead leader, a stack,
- * a failed task.
+ * a failed task, an own image.
  */
 import { join } from 'node:path';
 import { createWeb, leaderOf, nodeTable, running, taskTable } from '../../test/e2e/cluster.ts';
@@ -21,6 +21,7 @@ export async function tell(narration: Narration): Promise<void> {
   await leaderCrash(narration, healthy);
   await stack(narration);
   await failedTask(narration);
+  await narration.stage.ownImage?.();
 }
 
 async function service({ stage, step, show }: Narration): Promise<void> {

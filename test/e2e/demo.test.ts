@@ -13,7 +13,7 @@ test('the demo does the main job and leaves nothing behind', async () => {
   const result = await execute(process.execPath, ['-C', 'source', '--import', 'tsx', script], { timeoutMs: 170_000 });
   expect(result.code, result.stderr).toBe(0);
   const report = JSON.parse(result.stdout.trim().split('\n').at(-1) ?? '') as Record<string, unknown>;
-  expect(report).toMatchObject({ demo: 'ok', runtime: 'containerd' });
+  expect(report).toMatchObject({ demo: 'ok', runtime: 'containerd', survive: expect.any(Number) });
   expect((await execute('ip', ['netns', 'list'])).stdout).not.toContain('tsd');
   expect((await execute('ip', ['-o', 'link', 'show'])).stdout).not.toContain('tsd0');
   expect((await execute('pgrep', ['-f', 'tscluster-tsd/'])).stdout).toBe('');
