@@ -59,6 +59,7 @@ export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): S
     ...defined({ stopped: service.Stopped }),
     ...(ServiceStatus?.Held?.HasFailed === true && { blocked: true }),
     ...defined({ schedule: service.Schedule, cpuLimit: cpuLimitOf(Spec.TaskTemplate) || undefined }),
+    ...defined({ routeProblem: ServiceStatus?.RouteProblem }),
     canRollBack: service.PreviousSpec !== undefined,
     ...defined({ update: update ?? undefined, dataWarning: data?.DataWaits[0] ?? data?.DataCopies[0] }),
   };

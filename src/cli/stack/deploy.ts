@@ -1,6 +1,7 @@
 import { type Command, Option } from 'commander';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { announceRoutes } from '../route/announce.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
 import { applyOperations } from './apply.ts';
 import { type BuildOptions, buildStack } from './build.ts';
@@ -47,8 +48,10 @@ async function deploy(ctx: Context, stack: string, given: Options): Promise<void
   }
   if (options.quiet !== true) ctx.stdout.write(summaryText(summary));
   const targets = await applyOperations(ctx, planned);
-  if (options.detach === false) await waitForServices(ctx, targets, { ...options, named: true });
-  else if (options.detach === undefined && options.quiet !== true && targets.some((one) => !one.isUnchanged)) {
+  const specs = source.plan.services.map(({ spec }) => spec);
+  const wait = () => waitForServices(ctx, targets, { ...options, named: true });
+  await announceRoutes(ctx, specs, { ...options, output: ctx.stdout }, options.detach === false ? wait : undefined);
+  if (options.detach === undefined && options.quiet !== true && targets.some((one) => !one.isUnchanged)) {
     ctx.stderr.write(
       `The services are being started in the background: watch them with \`tscluster stack ps ${stack}\`, or wait with --detach=false.\n`,
     );

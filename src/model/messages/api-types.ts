@@ -44,6 +44,8 @@ export interface ApiService extends ApiObject {
     readonly Held?: { readonly Message: string; readonly HasFailed: boolean };
     /** A tscluster extension: a warning that one node has all replicas, although another fits. */
     readonly Crowded?: string;
+    /** A tscluster extension: why a route does not work, or soon will not. */
+    readonly RouteProblem?: string;
     /** Sentences about tasks that wait for their data, and about second copies of a volume. */
     readonly TsCluster?: { readonly DataWaits: readonly string[]; readonly DataCopies: readonly string[] };
   };
