@@ -70,6 +70,7 @@ module.exports = {
     only('manager/orchestrator', ['manager/store', 'scheduler', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only('manager/allocator', ['manager/store', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only('manager/placement', ['manager/store', 'scheduler', 'tasks', 'model', 'lib'], 'loops meet in the store'),
+    only('manager/mover', ['manager/store', 'scheduler', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only('manager/dispatcher', ['manager/store', 'rpc', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only(
       'manager/controlapi',
@@ -140,7 +141,7 @@ module.exports = {
       comment: 'decisions are functions of values; the world comes in through ports',
       severity: 'error',
       from: {
-        path: '^(packages/raft-ts/src/core|src/(lib|model|tasks|scheduler|stack|manager/(store|orchestrator|allocator|placement|dispatcher|controlapi)))/',
+        path: '^(packages/raft-ts/src/core|src/(lib|model|tasks|scheduler|stack|manager/(store|orchestrator|allocator|placement|mover|dispatcher|controlapi)))/',
         pathNot:
           '^src/(lib/real|lib/atomic-file|lib/installation|lib/user-file|stack/read)\\.ts$|\\.test\\.ts$|/testing/',
       },

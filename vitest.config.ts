@@ -33,11 +33,11 @@ const more = {
     'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',
     'test/releases/{package,npm}.test.ts',
-    'test/integration/{acme,clients,crowd,dashboard,demo,own-images}.test.ts',
+    'test/integration/{acme,clients,crowd,dashboard,demo,volume-move,own-images}.test.ts',
   ],
-  sim: ['test/sim/{seeds-*,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts'],
+  sim: ['test/sim/{seeds-*,moves,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts'],
   contract: [
-    'test/contract/{host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy,volume-plugins}.test.ts',
+    'test/contract/{host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy,volume-move,volume-plugins}.test.ts',
   ],
   e2e: ['test/e2e/!(cluster).test.ts'],
 };

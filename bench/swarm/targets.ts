@@ -52,6 +52,11 @@ export const cases: Readonly<Record<string, Case>> = {
   deploy: { work: 'stack of 10 services, 1 changed, with the wait', unit: 'ms', better: 'less', must: peer(1 / 4) },
   'deploy unchanged': { work: '… none changed', unit: 'ms', better: 'less', must: fixed(1000) },
   exec: { work: 'docker exec web.1 true', unit: 'ms', better: 'less', must: peer(2) },
+  move: { work: 'move a volume of 1 GB', unit: 'ms', better: 'less' },
+  'move rsync': { work: 'the same files with rsync alone', unit: 'ms', better: 'less' },
+  'move ratio': { work: 'the move, of rsync alone', unit: '%', better: 'less', must: fixed(150) },
+  'move down': { work: 'its task is down', unit: 'ms', better: 'less' },
+  'move down ratio': { work: 'its task is down, of the move', unit: '%', better: 'less', must: fixed(20) },
   'rebalance lost': {
     work: 'lost while 4 of 6 replicas are rebalanced',
     unit: 'requests',

@@ -15,6 +15,7 @@ import { rebalance } from './rebalance.ts';
 import { median } from './report.ts';
 import { routeRate, routeUpdates } from './routes.ts';
 import { addressOf, type Ground } from './subject.ts';
+import { volumeMove } from './volume-move.ts';
 
 /** Case of the targets → figure. */
 type Figures = Readonly<Record<string, number>>;
@@ -31,6 +32,7 @@ export const tests: Readonly<Record<string, Test>> = {
   deploy,
   exec,
   rebalance,
+  move: volumeMove,
   'route rate': routeRate,
   'route updates': (ground) => routeUpdates(ground, 50),
   failover: (ground) => failover(ground, 6),

@@ -373,7 +373,7 @@ describe('the preview of a node', () => {
         'The node accepts no tasks until you activate it.',
       ],
       Warnings: [
-        'db.1 will stop and wait for this node, which has its volume "data"; to start it empty instead: tscluster task move --without-data db.1',
+        'db.1 will stop and wait for this node, which has its volume "data"; to start it empty instead: tscluster task move --without-data db.1; the volume cannot move: node n1 needs rsync and a current tscluster',
         'cache will start elsewhere without the files that it has here in cache.',
         expect.stringMatching(/^big.\d will stay pending: no suitable node/),
         'once will lose 1 task, because its restart condition is "none".',

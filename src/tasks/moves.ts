@@ -27,7 +27,7 @@ export function copyOn(node: Node | undefined, name: string): KnownVolume | unde
   return node?.volumes?.find((one) => one.name === name);
 }
 
-/** A source is marked before the store switches, and stays the real copy unless its move is done. */
+/** A source is marked before the store switches, and stays real unless its move is done. */
 export function isReal(view: ClusterView, { mark }: KnownVolume): boolean {
   return mark === undefined || (mark.state === 'old' && (view.get('move', mark.moveId)?.phase ?? 'done') !== 'done');
 }

@@ -1,4 +1,4 @@
-/** A real PostgreSQL moves between real hosts while a client writes, and keeps every committed row. */
+/** A real PostgreSQL moves between hosts while a client writes, and keeps every committed row. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';

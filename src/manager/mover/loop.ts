@@ -141,7 +141,7 @@ export class Mover implements LeaderLoop {
     }
   }
 
-  /** Frees the target's disk, but only while the source has the data. `volume prune` does the rest. */
+  /** Frees the target's disk while the source has the data. `volume prune` does the rest. */
   #clean({ id, volumes, from, to }: Move): void {
     const { store, ask } = this.#options;
     const [source, target] = [store.view.get('node', from), store.view.get('node', to)];
