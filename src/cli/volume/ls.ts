@@ -61,7 +61,7 @@ function columns(now: number): Column<Row>[] {
     column(
       'UsedBy',
       'USED BY',
-      ({ onNode }) => (onNode && 'Mark' in onNode ? `(${onNode.Mark} copy)` : (onNode?.UsedBy ?? []).join(', ')),
+      ({ onNode }) => (onNode?.Mark ? `(${onNode.Mark} copy)` : (onNode?.UsedBy ?? []).join(', ')),
       true,
     ),
     column('Scope', 'SCOPE', ({ volume }) => volume.Scope ?? ''),

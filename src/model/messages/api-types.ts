@@ -244,6 +244,8 @@ export interface ApiVolume {
 }
 
 export interface ApiVolumeOnNode {
+  /** A move has left this copy, or still fills it. */
+  readonly Mark?: 'old' | 'partial';
   readonly Node: string;
   readonly CreatedAt: string;
   /** Tasks that currently use the volume. */
