@@ -1,0 +1,215 @@
+/** From a stack file to an HTTPS address, with HAProxy, Pebble and Chromium. */
+import { createHash } from 'node:crypto';
+import { once } from 'node:events';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { join } from 'node:path';
+import { connect } from 'node:tls';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { createClient } from '../../src/client/index.ts';
+import { realClock } from '../../src/lib/real.ts';
+import { health } from '../../src/live/health.ts';
+import { watchCluster } from '../../src/live/watch.ts';
+import { createInternalRoot, issueSite } from '../../src/pki/site.ts';
+import { buildImage, programFiles, pushImage } from '../fixtures/images.ts';
+import { startPebble } from '../support/pebble.ts';
+import { traefikProgram } from '../support/traefik.ts';
+import { hasBrowser, launchBrowser, newPage } from './browser.ts';
+import { beCalm, formCluster } from './cluster.ts';
+import { execute, type Host, Hosts, projectDir } from './hosts.ts';
+import { serveLocalImages } from './images.ts';
+
+let hosts: Hosts;
+let manager: Host;
+let pebble: Awaited<ReturnType<typeof startPebble>>;
+
+function file(name: string, text: string): string {
+  writeFileSync(join(hosts.dir, name), text);
+  return join(hosts.dir, name);
+}
+
+function start(host: Host): Promise<void> {
+  return host.startEngine('env', [
+    ...[`SSL_CERT_FILE=${pebble.caFile}`, `TEST_DNS=${pebble.dns}`, 'NO_PROXY=*', 'no_proxy=*'],
+    `NODE_OPTIONS=--import=${join(projectDir, 'test/e2e/own-dns.mjs')}`,
+    ...[
+      process.execPath,
+      join(projectDir, 'bin/tscluster'),
+      'daemon',
+      ...host.daemonFlags,
+      '--metrics-addr',
+      host.address,
+    ],
+  ]);
+}
+
+function deploy(more = '', ...flags: string[]) {
+  const routes = `["shop.test:80", { host: www.shop.test, redirect: shop.test }, ${more}]`;
+  return manager.cli([
+    'stack',
+    'deploy',
+    '--detach=false',
+    ...flags,
+    '-c',
+    file('shop.yml', `services: { web: { image: nginx, x-routes: ${routes} } }`),
+    'shop',
+  ]);
+}
+
+/** The head of the answer, or curl's error. */
+async function ask(url: string, rootPem = pebble.rootPem, ...flags: string[]): Promise<string> {
+  const target = ['--noproxy', '*', '--connect-to', `::${manager.address}:`, '--cacert', file('root.pem', rootPem)];
+  const { stdout, stderr } = await execute('curl', ['-sSI', '-m', '5', ...target, ...flags, url]);
+  return stdout + stderr;
+}
+
+const serves = (...args: Parameters<typeof ask>) => expect.poll(() => ask(...args)).toMatch(/^HTTP\S+ 200/);
+
+beforeAll(async () => {
+  hosts = await Hosts.up({ prefix: 'cta', network: '10.202.60', count: 3 });
+  manager = hosts.host(1);
+  pebble = await startPebble(hosts.dir, hosts.outside);
+  await serveLocalImages(hosts);
+  await Promise.all([manager, hosts.host(2)].map(start));
+  await formCluster(hosts, 2, 2);
+  await manager.ok(['secret', 'create', 'eab', '-'], pebble.externalAccount);
+  await manager.ok([...beCalm, '--acme-directory', pebble.directory, '--acme-eab', 'eab']);
+  // The follower answers the challenges of the leader's orders.
+  for (const name of ['shop.test', 'www.shop.test']) await pebble.point(name, hosts.host(2).address);
+});
+afterAll(async () => {
+  await pebble?.stop();
+  await hosts?.down();
+});
+
+test("a deploy names the CA's terms once, waits for the certificates and prints the URL", async () => {
+  const { code, stdout, stderr } = await deploy();
+  expect([code, stderr]).toEqual([0, expect.not.stringMatching(/warning/i)]);
+  expect(stdout).toMatch(/accepts that CA's terms: data:.*\nshop_web: https:\/\/shop.test\n/);
+  await serves('https://shop.test');
+  expect((await deploy()).stdout).not.toContain('terms');
+  expect(await manager.ok(['route', 'ls'])).toMatch(
+    /https:\/\/shop.test +shop_web +:80 +1\/1 +2xx=1.* Pebble .*, until 20/,
+  );
+  const metrics = await (await fetch(`http://${manager.address}:9323/metrics`)).text();
+  expect(metrics).toMatch(/^tscluster_route_certificate_expiry_seconds\{host="shop.test"\} \d{6}/m);
+});
+
+test.skipIf(!hasBrowser())('Chromium follows the redirects to the page, over HTTP/2', async () => {
+  // Chromium takes no root by a flag, so it gets the keys that Node.js has verified.
+  const pinOf = async (servername: string) => {
+    const socket = connect({ host: manager.address, port: 443, servername, ca: pebble.rootPem });
+    await once(socket, 'secureConnect');
+    const key = socket.getPeerX509Certificate().publicKey.export({ type: 'spki', format: 'der' });
+    socket.destroy();
+    return createHash('sha256').update(key).digest('base64');
+  };
+  const browser = await launchBrowser([
+    '--no-proxy-server',
+    `--host-resolver-rules=MAP *.test ${manager.address}, MAP * ~NOTFOUND`,
+    `--ignore-certificate-errors-spki-list=${await pinOf('shop.test')},${await pinOf('www.shop.test')}`,
+  ]);
+  try {
+    const page = await newPage(browser);
+    const answer = await page.goto('http://www.shop.test/?a=1');
+    expect([page.url(), answer.status(), (await answer.securityDetails()).issuer]).toEqual([
+      'https://shop.test/?a=1',
+      200,
+      expect.stringContaining('Pebble'),
+    ]);
+    expect(await page.evaluate('performance.getEntriesByType("navigation")[0].nextHopProtocol')).toBe('h2');
+  } finally {
+    await browser.close();
+  }
+});
+
+test('a name that points elsewhere is explained everywhere, and works once it is corrected', async ({
+  onTestFinished,
+}) => {
+  const other = createServer((_request, response) => response.writeHead(404, { server: 'parked' }).end()).listen(
+    80,
+    hosts.outside,
+  );
+  const client = createClient({ socketPath: manager.socket });
+  const watching = new AbortController();
+  onTestFinished(() => void [watching.abort(), other.close(), client.close()]);
+  let line = '';
+  void (async () => {
+    for await (const state of watchCluster(client, realClock, watching.signal)) line = health(state).text;
+  })();
+  await pebble.point('late.test', hosts.outside);
+  const reason = `late.test points to ${hosts.outside}, where "parked" answers with status 404`;
+  await manager.ok(['service', 'update', '-d', '--route-add', 'late.test:80', 'shop_web']);
+  await expect.poll(() => line).toContain(reason);
+  expect(await deploy('"late.test:80"', '--timeout', '5s')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining(reason),
+  });
+  expect((await manager.cli(['route', 'ls'])).stderr).toContain(reason);
+  expect((await manager.cli(['doctor'])).stdout).toContain(`[routes] no certificate for late.test: ${reason}`);
+  expect(await manager.ok(['events', '--since', '1h', '--until', '0s'])).toContain('late.test points to');
+  expect(pebble.orders()).toBe(2);
+  await pebble.point('late.test', manager.address);
+  await serves('https://late.test');
+  await expect.poll(() => line).toContain('All is well');
+});
+
+test('internal and own certificates are served, and follow their secrets', async () => {
+  const give = async (verb: string, password: string) => {
+    const root = createInternalRoot(Date.now());
+    const { chainPem, keyPem } = issueSite(root, '*.own.test', Date.now());
+    await manager.ok(['secret', verb, 'pem', '-'], chainPem + keyPem);
+    await manager.ok(['secret', verb, 'staff', '-'], `ann:${password}\n`);
+    return root.chainPem;
+  };
+  const first = await give('create', 'one');
+  const routes = ['--route-add', 'in.test:80,tls=internal', '--route-add', '*.own.test:80,certificate=pem,auth=staff'];
+  expect((await manager.cli(['service', 'update', ...routes, 'shop_web'])).stderr).toContain(
+    'https://in.test (trust the root',
+  );
+  const internal = await manager.ok(['route', 'ca']);
+  expect(internal).not.toContain('KEY');
+  await serves('https://in.test', internal);
+  await serves('https://a.own.test', first, '-u', 'ann:one');
+  const second = await give('update', 'two');
+  await serves('https://a.own.test', second, '-u', 'ann:two');
+  expect(await ask('https://a.own.test', second, '-u', 'ann:one')).toMatch(/^HTTP\S+ 401/);
+});
+
+test('neither a removed stack nor a restore costs an order, and no disk has a readable key', async () => {
+  const orders = pebble.orders();
+  await manager.ok(['stack', 'rm', '--detach=false', 'shop']);
+  const backup = join(hosts.dir, 'cluster.backup');
+  const token = await manager.ok(['join-token', '-q', 'manager']);
+  await manager.ok(['backup', backup]);
+  const found = await execute('grep', ['-rl', '-D', 'skip', 'PRIVATE KEY', backup, manager.dir]);
+  expect(found.stdout).toMatch(/^\S+\/identity.json\n$/);
+  await Promise.all([manager, hosts.host(2)].map((host) => host.losePower()));
+  manager = hosts.host(3);
+  await start(manager);
+  await manager.ok(['restore', backup], token);
+  for (const name of ['n1', 'n2']) await manager.ok(['node', 'update', '--availability', 'drain', name]);
+  expect((await deploy()).stdout).toContain('shop_web: https://shop.test\n');
+  await serves('https://shop.test');
+  expect(pebble.orders()).toBe(orders);
+});
+
+const traefik = traefikProgram();
+
+test.skipIf(traefik === undefined)('stacks/traefik.yml is refused beside routes, and serves without them', async () => {
+  const image = buildImage({
+    // It has no libraries, but needs the loader, which comes with any other program.
+    files: { ...programFiles('/bin/sh'), '/traefik': { file: readFileSync(traefik), mode: 0o755 } },
+    config: { Entrypoint: ['/traefik'] },
+  });
+  await pushImage(hosts.mirrors[0], 'library/traefik:v3.7', image);
+  const text = readFileSync(join(projectDir, 'stacks/traefik.yml'), 'utf8').replace(
+    '/run/tscluster/tscluster.sock',
+    manager.socket,
+  );
+  const command = ['stack', 'deploy', '-c', file('traefik.yml', text), 'front'];
+  expect((await manager.cli(command)).stderr).toContain('service front_traefik publishes tcp/80');
+  await manager.ok(['stack', 'rm', 'shop']);
+  await manager.ok(command);
+  await expect.poll(() => ask('http://web.localhost')).toMatch(/^HTTP\S+ 200.*Set-Cookie: task=/s);
+});
