@@ -70,7 +70,8 @@ function commands(root: CommandInfo): readonly string[] {
       ['Code', 'Meaning'],
       Object.entries(exitCodes).map(([name, value]) => [String(value), meanings.get(name) ?? '']),
     ),
-    '`exec` and `attach` exit with the code of the process in the container.',
+    '`exec`, `attach` and `service run` exit with the code of the process in the container.',
+    '`stack diff` exits with 1 for changes and 2 for an error. Ctrl-C ends a wait for services with 130.',
     ...allCommands(root).flatMap((command) => commandSection(command, root)),
   ];
 }
