@@ -9,14 +9,15 @@ import type { Filters } from '../filters.ts';
 
 /** Docker knows these types, too, but a cluster has no events of them. */
 const otherTypes = ['daemon', 'plugin'];
-export const filterKeys = new Set([...eventTypes, ...otherTypes, 'image', 'type', 'event', 'scope', 'label']);
+export const filterKeys = new Set([...eventTypes, ...otherTypes, 'type', 'event', 'scope', 'label']);
 
 /** The event as the client gets it. Undefined: it does not. */
 export type Selector = (event: ClusterEvent) => ClusterEvent | undefined;
 
 export function selector(filters: Filters, isReadOnly: boolean, view: Pick<ClusterView, 'get'>): Selector {
   if (otherTypes.some((type) => filters.has(type))) return () => undefined;
-  const objects = eventTypes.filter((type) => filters.has(type));
+  // As in Docker, `image` also selects the containers of that image.
+  const objects = eventTypes.filter((type) => type !== 'image' && filters.has(type));
   const types = new Set(filters.has('type') ? filters.get('type') : [...dockerEventTypes, ...objects]);
   if (isReadOnly) types.delete('access');
   const wantsTasks = types.has('task') && !filters.has('container');
@@ -74,8 +75,9 @@ function matches(event: ClusterEvent, filters: Filters): boolean {
 }
 
 /** As the spec has it, without the digest, and without the tag too. */
-function imageNames({ attributes: { image } }: ClusterEvent): readonly string[] {
-  if (image === undefined) return [];
+function imageNames({ type, attributes }: ClusterEvent): readonly string[] {
+  const image = attributes[type === 'image' ? 'name' : 'image'];
+  if (!image) return [];
   const { repository, tag } = shownImageName(image);
   return [image, repository, ...(tag === undefined ? [] : [`${repository}:${tag}`])];
 }

@@ -56,14 +56,14 @@ async function checkFiles(options: ControlApiOptions, tx: Transaction, plan: Pla
   for (const spec of plan.secrets ?? []) {
     const known = tx.secretByName(spec.Name);
     const update = known && { id: known.id, version: known.meta.version, spec };
-    await during(`${known ? 'update' : 'create'} secret ${spec.Name}`, () =>
+    await during<unknown>(`${known ? 'update' : 'create'} secret ${spec.Name}`, () =>
       update === undefined ? createSecret(options, { spec }) : updateSecret(options, update),
     );
   }
   for (const spec of plan.configs ?? []) {
     const known = tx.configByName(spec.Name);
     const update = known && { id: known.id, version: known.meta.version, spec };
-    await during(`${known ? 'update' : 'create'} config ${spec.Name}`, () =>
+    await during<unknown>(`${known ? 'update' : 'create'} config ${spec.Name}`, () =>
       update === undefined ? createConfig(options, { spec }) : updateConfig(options, update),
     );
   }
