@@ -31,6 +31,7 @@ beforeAll(async () => {
     `--name busy --mode global --limit-cpu 0.05 --limit-memory 64m ${scraped} busybox sh -c`,
     'while :; do :; done',
   );
+  await create('--name yearly --schedule @yearly busybox true');
   await until('both run', async () => (await running(host, 'busy')).length === 2 || undefined);
 });
 afterAll(() => hosts?.down());
@@ -96,7 +97,7 @@ describe.skipIf(findProgram('prometheus') === undefined)('Prometheus', () => {
       ([, text = '']) => String(JSON.parse(text)).replaceAll('$__rate_interval', '1m').replaceAll('$service', 'busy'),
     );
     const alerts = [...example('alerts.yml').matchAll(/expr: (.*) [<>] \d+$/gm)].map(([, expr = '']) => expr);
-    expect([panels.length, alerts.length]).toEqual([26, 5]);
+    expect([panels.length, alerts.length]).toEqual([26, 6]);
     for (const expr of [...panels, ...alerts]) await found(expr);
   });
 });
