@@ -84,7 +84,7 @@ describe.concurrent('outcomes', () => {
     expect(await first).toMatchObject(failure(/another change has replaced this one/));
   });
 
-  test('ports follow a rename, a move, a swap and its rollback', async () => {
+  test('ports follow a rename, a move, a swap and its rollback', async ({ expect }) => {
     const on = (...ports: number[]) => ({ ...good, ports: ports.map((port) => `${port}:80`) });
     const ports = async () => (await run('stack services --format {{.Ports}} ports')).stdout.match(/\d{5}/g);
     await passes(deploy('ports', { a: on(), old: on(18971) }));
