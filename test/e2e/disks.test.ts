@@ -73,11 +73,12 @@ async function untilWell(name: string): Promise<void> {
   expect(await containerMap(hosts)).toBe(containersBefore);
 }
 
-/** Stops the daemon, and returns the function that puts its stopped manager back to this state. */
-async function stopAndCopy(host: Host): Promise<() => void> {
-  await host.stop();
+/** As of a running virtual machine. Returns the function that puts the stopped manager back. */
+function takeSnapshot(host: Host): () => void {
   rmSync(join(host.dir, 'earlier'), { recursive: true, force: true });
+  process.kill(host.pid, 'SIGSTOP');
   cpSync(inData(host, 'raft'), join(host.dir, 'earlier'), { recursive: true });
+  process.kill(host.pid, 'SIGCONT');
   return () => {
     rmSync(inData(host, 'raft'), { recursive: true });
     cpSync(join(host.dir, 'earlier'), inData(host, 'raft'), { recursive: true });
@@ -188,8 +189,7 @@ test('a log that was cut short is refused, and the step in the message brings th
 
 test('a manager that was put back to an older disk joins again by itself', async () => {
   const host = await aFollower();
-  const putBack = await stopAndCopy(host);
-  await host.start();
+  const putBack = takeSnapshot(host);
   await until('it writes', () => write(host, 'forgotten'));
   await host.stop();
   putBack();
@@ -200,10 +200,11 @@ test('a manager that was put back to an older disk joins again by itself', async
 test('a manager that has changes which the others lost says so, and the others show it', async () => {
   const [knowing, forgetting, behind] = [hosts.host(1), hosts.host(2), hosts.host(3)];
   await behind.stop();
-  const putBack = await stopAndCopy(forgetting);
-  await forgetting.start();
+  await until('two managers write', () => write(forgetting, 'kept'));
+  const putBack = takeSnapshot(forgetting);
   for (const name of ['lost-1', 'lost-2', 'lost-3']) await until('a majority writes', () => write(knowing, name));
-  await Promise.all([knowing.stop(), forgetting.stop()]);
+  // A hand-over would raise the term of n1. It could then win, and the others would disagree.
+  await Promise.all([knowing.stop('SIGKILL'), forgetting.stop('SIGKILL')]);
   putBack();
   await Promise.all([forgetting.start(), behind.start()]);
   await until('the other two write', () => write(behind, 'instead'));

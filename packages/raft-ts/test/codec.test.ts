@@ -80,6 +80,12 @@ describe('the codec', () => {
     expect(Buffer.from(encoded).toString('hex')).toBe('080110ac02180272030896' + '01');
   });
 
+  test('carries the checksum of a probe', () => {
+    const head = { type: 'append', from: 1, to: 2, term: 3, commit: 4, epoch: 1 };
+    const probe = { ...head, prev: { index: 4, term: 2 }, prevSum: 2 ** 32 - 1, entries: [] };
+    expect(decodeMessage(encodeMessage(probe))).toEqual(probe);
+  });
+
   test('refuses a length beyond the input without allocating for it', () => {
     expect(() => decodeBatch(new Uint8Array([0x0a, 0xff, 0xff, 0xff, 0xff, 0x7f]))).toThrow(CodecError);
   });

@@ -494,29 +494,36 @@ describe('disks', () => {
     expect(taskIds(first)).toEqual(['t1', 't2', 't3']);
   });
 
-  test('so does a leader whose term was given to another by a member that forgot its vote', async () => {
-    const world = new World(55);
-    const [first, second, third] = await world.three();
-    await world.runtime.advance(1_000);
-    const earlier = second.log.durable;
-    world.cut(third);
-    world.loses = ({ type, from }) => type === 'vote' && from === 2;
-    await world.putBack(first, first.log.durable);
-    await world.runtime.until(() => first.raft.isLeader());
-    for (const id of ['t1', 't2']) await world.wait(create(first, id));
-    const { term } = first.raft.status();
-    world.cut(first);
-    await world.putBack(second, earlier);
-    world.heal(third);
-    await world.runtime.until(() => third.raft.isLeader());
-    for (const id of ['u1', 'u2', 'u3']) await world.wait(create(third, id));
-    expect(third.raft.status().term).toBe(term);
-    await world.runtime.advance(3_000);
-    world.heal(first);
-    await world.runtime.advance(30_000);
-    expect(first.raft.health.problem()).toMatch(/^manager node-1 disagrees with the leader/);
-    expect(taskIds(first)).toEqual(['t1', 't2']);
-  });
+  test.each([0, 1, 2])(
+    'so does a leader whose term a forgotten vote gave to another, %i elections ago',
+    async (elections) => {
+      const world = new World(55);
+      const [first, second, third] = await world.three();
+      await world.runtime.advance(1_000);
+      const earlier = second.log.durable;
+      world.cut(third);
+      world.loses = ({ type, from }) => type === 'vote' && from === 2;
+      await world.putBack(first, first.log.durable);
+      await world.runtime.until(() => first.raft.isLeader());
+      for (const id of ['t1', 't2']) await world.wait(create(first, id));
+      const { term } = first.raft.status();
+      world.cut(first);
+      await world.putBack(second, earlier);
+      world.heal(third);
+      await world.runtime.until(() => third.raft.isLeader());
+      for (const id of ['u1', 'u2', 'u3']) await world.wait(create(third, id));
+      expect(third.raft.status().term).toBe(term);
+      await world.runtime.advance(3_000);
+      for (let count = 0; count < elections; count++) {
+        await world.putBack(third, third.log.durable);
+        await world.runtime.advance(9_000);
+      }
+      world.heal(first);
+      await world.runtime.advance(30_000);
+      expect(first.raft.health.problem()).toMatch(/^manager node-1 disagrees with the leader/);
+      expect(taskIds(first)).toEqual(['t1', 't2']);
+    },
+  );
 });
 
 describe('faults', () => {

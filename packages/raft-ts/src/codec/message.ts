@@ -79,6 +79,7 @@ function writeBody(w: Writer, m: Message): void {
 }
 
 function writeAppend(w: Writer, m: Append): void {
+  w.uint(5, m.prevSum ?? 0);
   w.uint(4, m.epoch);
   w.uint(3, m.commit);
   for (let i = m.entries.length - 1; i >= 0; i--) {
@@ -166,6 +167,7 @@ function readForward(head: Head, r: Reader): Forward {
 
 function readAppend({ from, to, term }: Head, r: Reader): Append {
   let prev = zeroId;
+  let prevSum = 0;
   const entries: Entry[] = [];
   let commit = 0;
   let epoch = 0;
@@ -175,12 +177,13 @@ function readAppend({ from, to, term }: Head, r: Reader): Append {
     else if (field.number === 2) entries.push(readEntry(r.message(field)));
     else if (field.number === 3) commit = r.uint(field);
     else if (field.number === 4) epoch = r.uint(field);
+    else if (field.number === 5) prevSum = r.uint(field);
     else r.skip(field);
   }
   for (const [at, entry] of entries.entries()) {
     if (entry.index !== prev.index + 1 + at) throw new CodecError('Cannot read append: entries are not consecutive');
   }
-  return { type: 'append', from, to, term, prev, entries, commit, epoch };
+  return { type: 'append', from, to, term, prev, entries, commit, epoch, ...(prevSum !== 0 && { prevSum }) };
 }
 
 function readAppendAck({ from, to, term }: Head, r: Reader): AppendAck {

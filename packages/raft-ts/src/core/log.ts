@@ -3,6 +3,7 @@
  * cursors. Always: applied ≤ applying ≤ commit ≤ lastIndex. Only durable entries are handed out to
  * be applied.
  */
+import { crc32c } from './crc32c.ts';
 import { must } from './errors.ts';
 import type { Entry, EntryId, Index, SnapshotMeta, StableLog, Term } from './types.ts';
 import { EntryKind } from './types.ts';
@@ -106,6 +107,12 @@ export class RaftLog {
     }
     if (high > border) take(this.unstable.slice(Math.max(low, border), high));
     return entries;
+  }
+
+  /** The checksum of an entry's data. 0 for an entry that is empty, or not in the log. */
+  sum(index: Index): number {
+    const found = this.slice(index, Math.min(index, this.lastIndex) + 1, Number.POSITIVE_INFINITY);
+    return found === 'compacted' || found[0] === undefined ? 0 : crc32c(found[0].data);
   }
 
   /**

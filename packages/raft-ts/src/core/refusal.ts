@@ -65,7 +65,10 @@ function contradiction({ log }: CoreState, { prev, entries }: Append): string | 
 }
 
 /** Index and term determine an entry [paper §5.3], unless a forgotten vote made a second leader. */
-function otherContent({ log }: CoreState, { prev, entries }: Append): string | undefined {
+function otherContent({ log }: CoreState, { prev, prevSum, entries }: Append): string | undefined {
+  if (prevSum !== undefined && log.matches(prev) && ![0, prevSum].includes(log.sum(prev.index))) {
+    return `its entry ${prev.index} of term ${prev.term} has other contents here`;
+  }
   const from = Math.max(prev.index + 1, log.firstIndex);
   const to = Math.min(prev.index + entries.length, log.lastIndex);
   const own = from > to ? [] : log.slice(from, to + 1, Number.POSITIVE_INFINITY);

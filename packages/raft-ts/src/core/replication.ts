@@ -45,6 +45,7 @@ function sendAppend(s: CoreState, peer: Progress, allowEmpty: boolean): boolean 
   if (entries === 'compacted') return sendSnapshot(s, peer);
   if (entries.length === 0 && !allowEmpty) return false;
   const { commit } = s.log;
+  const prevSum = peer.state === 'probe' ? s.log.sum(index) : 0;
   s.send({
     type: 'append',
     from: s.id,
@@ -54,6 +55,7 @@ function sendAppend(s: CoreState, peer: Progress, allowEmpty: boolean): boolean 
     entries,
     commit,
     epoch: peer.epoch,
+    ...(prevSum !== 0 && { prevSum }),
   });
   peer.sent(entries.length, payloadBytes(entries));
   peer.sentCommit = commit;

@@ -179,6 +179,8 @@ interface Head {
 export interface Append extends Head {
   readonly type: 'append';
   readonly prev: EntryId;
+  /** CRC-32C of the data of `prev`, while the leader looks for the place where the logs meet. */
+  readonly prevSum?: number;
   readonly entries: readonly Entry[];
   readonly commit: Index;
   readonly epoch: Index;

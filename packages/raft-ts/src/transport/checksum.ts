@@ -1,5 +1,5 @@
 /** Checks snapshot payloads from the sender's disk to the receiver's. */
-import { crc32c } from '../wal/crc32c.ts';
+import { crc32c } from '../core/crc32c.ts';
 import { SnapshotMismatch } from '../wal/errors.ts';
 
 /**

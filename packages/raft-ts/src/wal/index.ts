@@ -1,6 +1,7 @@
 /** Durable storage on files: the write-ahead log and the snapshots. */
+
+export { crc32c } from '../core/crc32c.ts';
 export type { BatchSummary } from './batch.ts';
-export { crc32c } from './crc32c.ts';
 export { LogCorrupt, NewerFormat, SealBroken, SnapshotMismatch } from './errors.ts';
 export { DirectoryLocked, type FileHandle, type FileSystem, type OpenMode } from './file-system.ts';
 export { type InspectedRecord, type InspectOptions, inspectLog, type LogReport } from './inspect.ts';

@@ -15,7 +15,7 @@
  * zero gets a mask. At least two bits are set in each sector, so that one flipped bit never makes a
  * complete record look torn.
  */
-import { crc32c } from './crc32c.ts';
+import { crc32c } from '../core/crc32c.ts';
 
 export const segmentHeaderSize = 40;
 export const recordHeaderSize = 24;

@@ -7,9 +7,9 @@
 import { createHash, type Hash } from 'node:crypto';
 import { decodeSnapshotMeta, encodeSnapshotMeta } from '../codec/state.ts';
 import { CodecError } from '../codec/wire.ts';
+import { crc32c } from '../core/crc32c.ts';
 import type { SnapshotMeta } from '../core/types.ts';
 import type { Sealer } from '../ports.ts';
-import { crc32c } from './crc32c.ts';
 import { LogCorrupt, refuseNewer, SealBroken } from './errors.ts';
 import type { FileHandle } from './file-system.ts';
 
