@@ -12,10 +12,10 @@ import { hasRoom, NodeInfo } from '../../scheduler/index.ts';
 import { isOnNode, isWanted } from '../../tasks/task.ts';
 import { isSettled } from '../../tasks/up-to-date.ts';
 import { waitsForData } from '../../tasks/volumes.ts';
+import { type Alarms } from '../store/alarms.ts';
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
-import { Alarms } from './alarms.ts';
 import type { OrchestratorOptions } from './options.ts';
 import { orphan } from './reconcile/apply.ts';
 
@@ -79,10 +79,7 @@ export class NodesLoop implements LeaderLoop {
       markAll: () => this.#markAll(),
       run: () => this.#loop.work(this.#steps(), { write: enforce, again: ({ nodeId }) => this.#nodes.add(nodeId) }),
     });
-    this.#alarms = new Alarms(options.clock, (nodeId) => {
-      this.#nodes.add(nodeId);
-      this.#loop.trigger();
-    });
+    this.#alarms = this.#loop.alarms((nodeId) => this.#nodes.add(nodeId));
   }
 
   start(): void {
@@ -91,7 +88,6 @@ export class NodesLoop implements LeaderLoop {
 
   async stop(): Promise<void> {
     await this.#loop.stop();
-    this.#alarms.clear();
   }
 
   #record(events: readonly ChangeEvent[]): boolean {

@@ -5,6 +5,7 @@ import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
 import { Pace } from '../../lib/pace.ts';
 import type { ChangeEvent } from '../../model/view.ts';
+import { Alarms } from './alarms.ts';
 import type { LeaderLoop, Store, Transaction } from './port.ts';
 
 export const retryMs = 500;
@@ -49,6 +50,7 @@ export interface CommitLoopOptions {
 export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
   readonly #options: CommitLoopOptions;
   readonly #loop: Loop;
+  readonly #alarms: Alarms[] = [];
   #isNew = true;
   #isStopped = false;
   #pace: Pace;
@@ -88,6 +90,7 @@ export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
     this.#cancelRetry();
     this.#cancelWake();
     await this.#loop.stop();
+    for (const alarms of this.#alarms) alarms.clear();
     assert(!this.#isWriting, `${this.#options.doing}: a batch outlives its loop`);
   }
 
@@ -106,6 +109,16 @@ export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
       this.#wakesAt = undefined;
       this.#loop.trigger();
     });
+  }
+
+  /** Timers that mark their key and start a run. They end with the loop. */
+  alarms(mark: (key: string) => void): Alarms {
+    const alarms = new Alarms(this.#options.clock, (key) => {
+      mark(key);
+      this.#loop.trigger();
+    });
+    this.#alarms.push(alarms);
+    return alarms;
   }
 
   /** Requests a full resync. */

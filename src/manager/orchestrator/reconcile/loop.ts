@@ -13,10 +13,10 @@ import type { ChangeEvent } from '../../../model/view.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isGlobal, parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../../tasks/slot.ts';
 import { isKept } from '../../../tasks/task.ts';
+import { type Alarms } from '../../store/alarms.ts';
 import type { Step, Writer } from '../../store/commit-loop.ts';
 import { CommitLoop } from '../../store/commit-loop.ts';
 import type { LeaderLoop } from '../../store/port.ts';
-import { Alarms } from '../alarms.ts';
 import { Followers } from '../followers.ts';
 import type { OrchestratorOptions } from '../options.ts';
 import type { SlotDecision } from './action.ts';
@@ -64,10 +64,9 @@ export class ReconcileLoop implements LeaderLoop {
       },
     });
     this.#queues = new Queues(options.clock, () => this.#loop.trigger());
-    this.#alarms = new Alarms(options.clock, (key) => {
+    this.#alarms = this.#loop.alarms((key) => {
       const { serviceId, slot } = parseSlotKey(key);
       this.#mark(serviceId, slot);
-      this.#loop.trigger();
     });
   }
 
@@ -77,7 +76,6 @@ export class ReconcileLoop implements LeaderLoop {
 
   async stop(): Promise<void> {
     await this.#loop.stop();
-    this.#alarms.clear();
     this.#queues.clear();
   }
 

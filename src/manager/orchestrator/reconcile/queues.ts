@@ -2,6 +2,7 @@
  * Slots whose replacement depends on the other slots of their service wait here for their turn.
  * Turns are counted from the store, so a new leader counts the same.
  */
+
 import type { Clock } from '../../../lib/clock.ts';
 import { defined } from '../../../lib/defined.ts';
 import { effectiveUpdateConfig } from '../../../model/defaults.ts';
@@ -10,7 +11,7 @@ import { TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { isLiveOn, isWanted } from '../../../tasks/task.ts';
-import { Alarms } from '../alarms.ts';
+import { Alarms } from '../../store/alarms.ts';
 import type { Queue } from './action.ts';
 import type { SlotItem } from './apply.ts';
 import { isStuck, moveDeadline } from './handover.ts';

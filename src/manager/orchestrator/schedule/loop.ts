@@ -1,8 +1,9 @@
 /** Writes what `decideSchedule` decides: at due times, and when a job or its tasks change. */
+
 import type { ChangeEvent } from '../../../model/view.ts';
+import { type Alarms } from '../../store/alarms.ts';
 import { CommitLoop, type Step } from '../../store/commit-loop.ts';
 import type { LeaderLoop, Transaction } from '../../store/port.ts';
-import { Alarms } from '../alarms.ts';
 import type { OrchestratorOptions } from '../options.ts';
 import { decideSchedule } from './decide.ts';
 
@@ -30,10 +31,7 @@ export class ScheduleLoop implements LeaderLoop {
       },
       run: () => this.#loop.work(this.#steps(), { write, again: (id) => this.#mark(id) }),
     });
-    this.#alarms = new Alarms(options.clock, (id) => {
-      this.#mark(id);
-      this.#loop.trigger();
-    });
+    this.#alarms = this.#loop.alarms((id) => this.#mark(id));
   }
 
   start(): void {
@@ -42,7 +40,6 @@ export class ScheduleLoop implements LeaderLoop {
 
   async stop(): Promise<void> {
     await this.#loop.stop();
-    this.#alarms.clear();
   }
 
   #record(events: readonly ChangeEvent[]): boolean {

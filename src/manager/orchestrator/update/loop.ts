@@ -3,6 +3,7 @@
  * `updateStatus`. A task event re-evaluates only its own slot. The loop's state is derived from the
  * store, so a new leader resumes the update.
  */
+
 import type { Node, Service, Task } from '../../../model/objects.ts';
 import { isStopped } from '../../../model/stopped.ts';
 import { isPaused, isUpdating, rolledBack, updateConfigOf } from '../../../model/update.ts';
@@ -12,11 +13,11 @@ import type { Slot } from '../../../tasks/slot.ts';
 import { isJob, slotOf, tasksInSlot } from '../../../tasks/slot.ts';
 import { isKept } from '../../../tasks/task.ts';
 import { isOutdated } from '../../../tasks/up-to-date.ts';
+import { type Alarms } from '../../store/alarms.ts';
 import type { Step } from '../../store/commit-loop.ts';
 import { CommitLoop } from '../../store/commit-loop.ts';
 import type { LeaderLoop, Transaction } from '../../store/port.ts';
 import { keepRevision } from '../../store/revisions.ts';
-import { Alarms } from '../alarms.ts';
 import type { OrchestratorOptions } from '../options.ts';
 import { applyAction, applySlot } from '../reconcile/apply.ts';
 import { intentAt } from '../reconcile/mode.ts';
@@ -65,10 +66,7 @@ export class UpdateLoop implements LeaderLoop {
           again: (item) => this.#again(item),
         }),
     });
-    this.#alarms = new Alarms(options.clock, (serviceId) => {
-      slotsIn(this.#slots, serviceId);
-      this.#loop.trigger();
-    });
+    this.#alarms = this.#loop.alarms((serviceId) => slotsIn(this.#slots, serviceId));
   }
 
   start(): void {
@@ -77,7 +75,6 @@ export class UpdateLoop implements LeaderLoop {
 
   async stop(): Promise<void> {
     await this.#loop.stop();
-    this.#alarms.clear();
   }
 
   // Marking dirty services and slots.
