@@ -1,5 +1,5 @@
 /** Judges the cluster and its parts in words. Pure. */
-import { hasEnded, hasFailed, isStopping, sortedByName } from './select.ts';
+import { followsFailure, hasEnded, hasFailed, isStopping, sortedByName } from './select.ts';
 import type { ClusterState, NodeRow, ServiceRow, TaskRow } from './state.ts';
 
 /** `busy` passes by itself. `idle` is neither good nor bad. */
@@ -8,6 +8,19 @@ export type Level = 'ok' | 'idle' | 'busy' | 'warning' | 'critical';
 export interface Status {
   readonly level: Level;
   readonly text: string;
+}
+
+/** The worst has the highest. */
+export const severity: Readonly<Record<Level, number>> = { idle: 0, ok: 1, busy: 2, warning: 3, critical: 4 };
+
+export function isTrouble({ level }: Pick<Status, 'level'>): boolean {
+  return severity[level] >= severity.warning;
+}
+
+/** The rest keeps its order, so that rows do not jump with every update. */
+export function troubleFirst<T>(rows: readonly T[], statusOf: (row: T) => Pick<Status, 'level'>): T[] {
+  const rank = (row: T) => Math.max(severity.busy, severity[statusOf(row).level]);
+  return rows.toSorted((a, b) => rank(b) - rank(a));
 }
 
 const updateStatuses: Readonly<Record<string, Status>> = {
@@ -25,6 +38,7 @@ export function serviceStatus({
   update,
   stopped,
   blocked,
+  failed,
   schedule,
 }: ServiceRow): Status {
   if (stopped) return { level: 'idle', text: 'Stopped' };
@@ -32,6 +46,7 @@ export function serviceStatus({
   if (schedule?.Runs[0]?.Outcome === 'running') return { level: 'busy', text: running > 0 ? 'Running' : 'Starting' };
   if (schedule !== undefined) return { level: 'idle', text: 'Scheduled' };
   if (mode === 'job') {
+    if (failed) return { level: 'critical', text: 'Failed' };
     if (done >= desired) return { level: 'idle', text: 'Complete' };
     return running > 0 ? { level: 'busy', text: 'Running' } : { level: 'warning', text: 'Incomplete' };
   }
@@ -57,12 +72,13 @@ export function nodeStatus({ state, availability, manager }: NodeRow, tasks: rea
   return tasks.every(hasEnded) ? { level: 'idle', text: 'Drained' } : { level: 'busy', text: 'Draining' };
 }
 
-export function taskStatus(task: TaskRow, node: NodeRow | undefined): Status {
+export function taskStatus(task: TaskRow, { nodes, tasks }: ClusterState): Status {
   const text = capitalized(task.state);
   if (hasEnded(task)) return { level: hasFailed(task) ? 'critical' : 'idle', text };
-  if (node?.state === 'down') return { level: 'warning', text: 'Unknown' };
+  if (nodes.get(task.nodeId)?.state === 'down') return { level: 'warning', text: 'Unknown' };
   if (isStopping(task)) return { level: 'busy', text: 'Stopping' };
   if (task.state === 'running') return { level: 'ok', text };
+  if (task.desired === 'ready' && followsFailure(tasks, task)) return { level: 'warning', text: 'Restarting' };
   return { level: task.error === '' ? 'busy' : 'warning', text };
 }
 
@@ -79,7 +95,7 @@ export function health({ loaded, error, nodes, services }: ClusterState): Status
     ...finding('warning', hosts('warning'), ['node', 'not answering']),
     ...finding('warning', having('Degraded'), ['service', 'missing tasks']),
     ...finding('warning', having('Update paused', 'Rollback paused'), ['service', 'paused in an update']),
-    ...finding('warning', having('Run failed'), ['job', 'failing']),
+    ...finding('warning', having('Failed', 'Run failed'), ['job', 'failing']),
     ...finding('warning', having('Run missed', 'Run skipped'), ['job', 'missing runs']),
     ...finding('warning', having('Incomplete'), ['job', 'incomplete']),
     ...finding('busy', having('Updating', 'Rolling back'), ['service', 'updating']),

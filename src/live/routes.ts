@@ -18,3 +18,11 @@ export function answersText({ Answers }: ApiRoute): string {
 export function problemsOf(routes: readonly ApiRoute[]): readonly string[] {
   return [...new Set(routes.flatMap(({ Problem }) => Problem ?? []))];
 }
+
+export function targetText({ Port, Redirect }: ApiRoute): string {
+  return Redirect ?? `:${Port}`;
+}
+
+export function tasksText({ Redirect, RunningTasks, DesiredTasks }: ApiRoute): string {
+  return Redirect === undefined ? `${RunningTasks}/${DesiredTasks}` : '';
+}

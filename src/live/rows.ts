@@ -3,10 +3,11 @@
 import type { ApiNode, ApiService, ApiTask } from '../client/index.ts';
 import { defined } from '../lib/defined.ts';
 import { cpuLimitOf } from '../model/autoscale.ts';
+import { isJobSpec } from '../model/job.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import type { Resources } from '../model/spec.ts';
 import { isOneShot, serviceProgress } from '../tasks/progress.ts';
-import { completedSlots } from './select.ts';
+import { completedSlots, isGivenUp } from './select.ts';
 import type { Amount, ClusterState, NodeRow, ServiceRow, TaskRow } from './state.ts';
 
 export function nodeRow({ ID, Spec, Description, Status, ManagerStatus }: ApiNode): NodeRow {
@@ -60,6 +61,7 @@ export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): S
     ...(ServiceStatus?.Held?.HasFailed === true && { blocked: true }),
     ...defined({ schedule: service.Schedule, cpuLimit: cpuLimitOf(Spec.TaskTemplate) || undefined }),
     ...defined({ routeProblem: ServiceStatus?.RouteProblem }),
+    ...(isJobSpec(Spec) && (done < total || total === 0) && isGivenUp(tasks, service.ID) && { failed: true }),
     canRollBack: service.PreviousSpec !== undefined,
     ...defined({ update: update ?? undefined, dataWarning: data?.DataWaits[0] ?? data?.DataCopies[0] }),
   };

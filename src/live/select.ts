@@ -3,7 +3,7 @@ import { isTerminal, stateOf, TaskState } from '../model/task-state.ts';
 import { isWanted } from '../tasks/task.ts';
 import type { Amount, ClusterState, TaskRow } from './state.ts';
 
-const collator = new Intl.Collator('en', { numeric: true });
+export const collator = new Intl.Collator('en', { numeric: true });
 
 /** `n2` comes before `n10`. */
 export function sortedByName<T extends { readonly name: string }>(rows: Iterable<T>): T[] {
@@ -70,6 +70,16 @@ export function currentTasks(tasks: readonly TaskRow[]): TaskRow[] {
   const failing = new Set(tasks.filter(hasFailed).map(({ serviceId }) => serviceId));
   const started = tasks.filter((task) => failing.has(task.serviceId) && (task.state === 'running' || hasEnded(task)));
   return [...tasks.filter((task) => !hasEnded(task)), ...newestPerSlot(started).filter(hasFailed)];
+}
+
+export function isGivenUp(tasks: ClusterState['tasks'], serviceId: string): boolean {
+  const current = currentTasks([...tasks.values()].filter((task) => task.serviceId === serviceId));
+  return current.length > 0 && current.every(hasFailed);
+}
+
+export function followsFailure(tasks: ClusterState['tasks'], task: TaskRow): boolean {
+  const slot = [...tasks.values()].filter((one) => one.serviceId === task.serviceId && slotKey(one) === slotKey(task));
+  return currentTasks(slot).some(hasFailed);
 }
 
 /** Why a task is still on a node that drains. */

@@ -46,6 +46,8 @@ export interface ServiceRow {
   readonly ports: readonly string[];
   readonly canRollBack: boolean;
   readonly stopped?: true;
+  /** A job that is incomplete, and gets no further task. */
+  readonly failed?: true;
   /** Its new spec waits for a migration that has failed. */
   readonly blocked?: true;
   readonly schedule?: ApiSchedule;

@@ -1,4 +1,4 @@
-import type { ApiService } from '../model/messages/api-types.ts';
+import type { ApiRevision, ApiService } from '../model/messages/api-types.ts';
 
 const words: Readonly<Record<string, string>> = {
   paused: 'paused',
@@ -16,4 +16,8 @@ export function updateText({ UpdateStatus, ServiceStatus }: ApiService): string 
 export function updatesText(services: readonly ApiService[]): string {
   const texts = services.map(updateText).filter(Boolean).sort();
   return [...new Set(texts)].map((text) => `${texts.filter((other) => other === text).length} ${text}`).join(', ');
+}
+
+export function outcomeText({ IsRollback, Outcome = '' }: ApiRevision): string {
+  return `${IsRollback ? 'rollback, ' : ''}${Outcome}`;
 }

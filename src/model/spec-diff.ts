@@ -31,6 +31,13 @@ export function diffSpecs(
   return changes.filter(({ Field }) => !(hasImage && Field === 'deploy.labels.com.docker.stack.image'));
 }
 
+/** All that a spec sets, in the same words and with the same values hidden. */
+export function describeSpec(spec: ServiceSpec, networks: ReadonlyMap<string, string>): readonly FieldChange[] {
+  return settingsOf(spec, networks)
+    .filter(({ field, isZero }) => !isZero || /(replicas|parallelism)$/.test(field))
+    .map((one) => ({ Field: one.field, New: shown(one) }));
+}
+
 export function diffLabels(before: Labels, after: Labels): readonly FieldChange[] {
   return compare(pairs('labels', before), pairs('labels', after));
 }

@@ -281,6 +281,7 @@ const rates = shape({
   receivedBytesPerS: amount,
   sentBytesPerS: amount,
   throttled: optional(amount),
+  disk: optional(shape({ freeBytes: amount, totalBytes: amount })),
 });
 const history = list((value) => value === null || rates(value), usageStepsMax);
 const commands = list(short, 16);

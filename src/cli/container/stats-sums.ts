@@ -2,6 +2,7 @@
 import type { Client } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
 import { printable } from '../../lib/text.ts';
+import { binarySize, optionalPercent, percent } from '../../live/figures.ts';
 import { sortedByName } from '../../live/select.ts';
 import { cpuLimitOf } from '../../model/autoscale.ts';
 import { type UsageRates, usageStepMs } from '../../model/messages/usage.ts';
@@ -10,7 +11,6 @@ import { refresher } from '../output/refresh.ts';
 import { type Column, type ListOptions, printList } from '../output/table.ts';
 import { nodeName } from '../output/tasks.ts';
 import { humanSize, shortId } from '../output/text.ts';
-import { binarySize, optionalPercent, percent } from '../output/usage.ts';
 
 interface Options extends ListOptions {
   readonly kind: 'services' | 'nodes';

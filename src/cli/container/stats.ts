@@ -1,13 +1,13 @@
 import { type Command, Option } from 'commander';
 import type { ApiStats, Client } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
+import { binarySize, optionalPercent, percent } from '../../live/figures.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { formatHelp } from '../options.ts';
 import { refresher } from '../output/refresh.ts';
 import { type Column, printList } from '../output/table.ts';
 import { humanSize, naturally, shortId } from '../output/text.ts';
-import { binarySize, optionalPercent, percent } from '../output/usage.ts';
 import { showSums } from './stats-sums.ts';
 
 interface Options {

@@ -1,10 +1,10 @@
 /** The last runs of scheduled jobs, below the tasks in `service ps`. */
 import type { ApiService } from '../../client/index.ts';
 import { printable } from '../../lib/text.ts';
+import { runTexts } from '../../live/schedule.ts';
 import type { ApiTask } from '../../model/messages/api-types.ts';
 import type { ApiRun } from '../../model/messages/schedule.ts';
 import { minuteText } from '../../model/runs.ts';
-import { formatDuration } from '../../model/values/duration.ts';
 import type { Context } from '../context.ts';
 import { renderTable } from './table.ts';
 import { shortId } from './text.ts';
@@ -30,14 +30,14 @@ export function tasksOfRun(tasks: readonly ApiTask[], { Iteration }: Pick<ApiRun
 }
 
 function cellsOf(run: ApiRun, task: ApiTask | undefined, now: number): string[] {
-  const spanMs = (run.EndedAt === undefined ? now : Date.parse(run.EndedAt)) - Date.parse(run.StartedAt);
+  const { due, duration, outcome } = runTexts(run, now);
   return [
     String(run.Iteration),
-    run.DueAt === undefined ? 'by hand' : minuteText(Date.parse(run.DueAt)),
+    due,
     ago(run.StartedAt, now),
-    formatDuration(Math.max(0, Math.round(spanMs / 1000)) * 1e9),
+    duration,
     String(run.ExitCode ?? ''),
     shortId(task?.ID ?? ''),
-    printable(run.Reason ? `${run.Outcome}: ${run.Reason}` : run.Outcome),
+    printable(outcome),
   ];
 }

@@ -1,5 +1,7 @@
 import { compareStrings } from '../../lib/compare.ts';
 
+export { humanSize } from '../../live/figures.ts';
+
 const idLength = 12;
 
 export function shortId(id: string): string {
@@ -28,11 +30,4 @@ export function ellipsis(text: string, width: number): string {
 export function imageWithoutDigest(image: string): string {
   const at = image.indexOf('@');
   return at < 0 ? image : image.slice(0, at);
-}
-
-/** `12.3MB`, in powers of 1,000 as Docker shows sizes. */
-export function humanSize(bytes: number): string {
-  const units = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
-  const power = Math.min(units.length - 1, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
-  return `${Number((bytes / 1000 ** power).toPrecision(4))}${units[power]}`;
 }

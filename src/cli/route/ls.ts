@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { answersText, certificateText, problemsOf } from '../../live/routes.ts';
+import { answersText, certificateText, problemsOf, targetText, tasksText } from '../../live/routes.ts';
 import type { ApiRoute } from '../../model/messages/routes.ts';
 import type { Context } from '../context.ts';
 import { formatHelp } from '../options.ts';
@@ -29,8 +29,8 @@ function columns(now: number): Column<ApiRoute>[] {
   return [
     column('URL', ({ URL }) => URL),
     column('Service', ({ Service }) => Service),
-    column('Target', ({ Port, Redirect }) => Redirect ?? `:${Port}`),
-    column('Tasks', (route) => (route.Redirect === undefined ? `${route.RunningTasks}/${route.DesiredTasks}` : '')),
+    column('Target', targetText),
+    column('Tasks', tasksText),
     column('Answers', answersText),
     column('Certificate', (route) => certificateText(route, now)),
     column('Problem', ({ Problem = '' }) => Problem, false),

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { ApiRevision } from '../../client/index.ts';
+import { outcomeText } from '../../live/update-text.ts';
 import { jobSizeOf, replicasOf } from '../../model/defaults.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { changeText, diffSpecs } from '../../model/spec-diff.ts';
@@ -48,7 +49,7 @@ function columns(now: number): readonly Column<Row>[] {
     column('Replicas', 'REPLICAS', (row) => replicasText(row.Spec)),
     column('Current', 'CURRENT', (row) => (row.isCurrent ? '*' : '')),
     column('By', 'BY', (row) => row.By ?? ''),
-    column('Outcome', 'OUTCOME', (row) => `${row.IsRollback ? 'rollback, ' : ''}${row.Outcome ?? ''}`),
+    column('Outcome', 'OUTCOME', outcomeText),
     column('Changes', 'CHANGES', (row) => row.changes.join('; ')),
   ];
 }

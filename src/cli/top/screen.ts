@@ -1,12 +1,12 @@
 /** The lines of a view, and the escape codes that draw them. Pure. Colour only repeats words. */
 import { printable } from '../../lib/text.ts';
+import { binarySize, percent } from '../../live/figures.ts';
 import { count, health, type Level, quorumText } from '../../live/health.ts';
 import { taskName } from '../../live/select.ts';
 import type { ClusterState } from '../../live/state.ts';
 import type { TerminalSize } from '../../model/messages/node-stream.ts';
 import { type ClusterUsage, usageStepMs, usageStepsMax } from '../../model/messages/usage.ts';
 import { ellipsis } from '../output/text.ts';
-import { binarySize, percent } from '../output/usage.ts';
 import { cellsOf, type Data, type Table, tableOf } from './table.ts';
 import { esc, selectedIndex, type View } from './view.ts';
 
@@ -21,7 +21,8 @@ type Line = readonly [text: string, style?: Style];
 
 const attributes: Partial<Record<Style, number>> = { heading: 1, idle: 2, selected: 7 };
 const colours: Partial<Record<Style, number>> = { critical: 31, warning: 33, busy: 36 };
-const keys = 'enter open  esc back  n nodes  l logs  x shell  e explain  ? help  q quit';
+/** Below this width, TASKS comes before the usage, which is then cut first. */
+const narrowWidth = 70;
 const help = `j k, arrows   move; also Page Up, Page Down, g, G
 enter, esc    open the row, go back
 n             switch between services and nodes
@@ -47,8 +48,7 @@ export function screenOf(view: View, data: Data, options: ScreenOptions): string
           ...taskLines(view, data, width),
         ];
   const lines = [...head, ...body];
-  const hint: Line =
-    notice === '' ? [view.list === 'nodes' ? keys.replace('nodes', 'services') : keys, 'idle'] : [notice, 'warning'];
+  const hint: Line = notice === '' ? [footerOf(view, width), 'idle'] : [notice, 'warning'];
   lines[height - 1] = view.mode === 'filter' ? [`/${view.filter}_`] : hint;
   return Array.from({ length: height }, (_, at) => {
     const [text, style = 'ok'] = lines[at] ?? [''];
@@ -56,6 +56,15 @@ export function screenOf(view: View, data: Data, options: ScreenOptions): string
     const fitted = ellipsis(printable(text).trimEnd(), width).padEnd(style === 'selected' ? width : 0);
     return code === undefined ? fitted : `${esc}[${code}m${fitted}${esc}[m`;
   });
+}
+
+/** A narrow terminal keeps the keys that lead to all others. */
+function footerOf({ list, subject }: View, width: number): string {
+  const other = subject !== undefined ? 'esc back' : list === 'nodes' ? 'n services' : 'n nodes';
+  const keys = ['enter open', other, '/ filter', 's sort', 'l logs', 'x shell', 'e explain', '? help', 'q quit'];
+  if (keys.join('  ').length > width) keys.shift();
+  while (keys.length > 2 && keys.join('  ').length > width) keys.splice(-3, 1);
+  return keys.join('  ');
 }
 
 /** Rewrites the changed lines in one synchronized update. Empty: none has changed. */
@@ -113,12 +122,17 @@ function tableLines(view: View, { headers, rows }: Table, { width, height }: Ter
     const cellWidth = Math.min(widths[column] ?? 0, Math.ceil(width * 0.4));
     return column === headers.length - 1 ? cell : ellipsis(cell, cellWidth).padEnd(cellWidth);
   };
+  const join = (cells: readonly string[]) => {
+    const padded = cells.map(pad);
+    if (width < narrowWidth) padded.splice(2, 0, ...padded.splice(4, 1));
+    return padded.join('  ');
+  };
   const lines = page.map((row): Line => {
-    const text = cellsOf(row).map(pad).join('  ');
+    const text = join(cellsOf(row));
     return row === rows[at] ? [`> ${text}`, 'selected'] : [`  ${text}`, row.level];
   });
   const range = page.length < rows.length ? `  ${first + 1}-${first + page.length} of ${rows.length}` : '';
-  return [[`  ${headers.map(pad).join('  ')}`, 'heading'], ...lines, [range, 'idle']];
+  return [[`  ${join(headers)}`, 'heading'], ...lines, [range, 'idle']];
 }
 
 /** What the row of a single task has no room for. */

@@ -1,10 +1,11 @@
 /** The rows of a view, filtered and sorted. Pure. */
-import { type Level, nodeStatus, replicasText, serviceStatus, taskStatus } from '../../live/health.ts';
+
+import { binarySize, fullText, gaugesOf, optionalPercent, percent } from '../../live/figures.ts';
+import { type Level, nodeStatus, replicasText, serviceStatus, taskStatus, troubleFirst } from '../../live/health.ts';
 import { allocated, groupBy, hasEnded, sortedByName, taskName } from '../../live/select.ts';
 import type { ClusterState } from '../../live/state.ts';
 import type { ClusterUsage, UsageRates } from '../../model/messages/usage.ts';
 import { ago } from '../output/time.ts';
-import { binarySize, optionalPercent, percent } from '../output/usage.ts';
 import type { Subject, View } from './view.ts';
 
 export interface Data {
@@ -70,7 +71,7 @@ function services({ state, usage }: Data): Table {
       details,
     };
   });
-  return { headers: ['TASKS', 'IMAGE', 'PORTS'], rows };
+  return { headers: ['TASKS', 'IMAGE', 'PORTS'], rows: troubleFirst(rows, (row) => row) };
 }
 
 function nodes({ state, usage }: Data): Table {
@@ -80,15 +81,18 @@ function nodes({ state, usage }: Data): Table {
     const own = (byNode.get(id) ?? []).filter((task) => !hasEnded(task));
     const { cores, memoryBytes } = allocated(own);
     const memory = `${binarySize(memoryBytes)}/${binarySize(capacity.memoryBytes)}`;
+    const gauges = gaugesOf(capacity, usage?.nodes[id]);
     const role = manager === 'leader' ? manager : manager && 'manager';
     const details = [
       `${own.length}`,
       role || 'worker',
+      fullText(gauges),
+      gauges.Disk?.text ?? '--',
       `${Number(cores.toFixed(2))}/${capacity.cores} CPUs, ${memory}`,
     ];
     return { kind: 'node', id, name, ...nodeStatus(node, own), rates: usage?.nodes[id], details };
   });
-  return { headers: ['TASKS', 'ROLE', 'RESERVED'], rows };
+  return { headers: ['TASKS', 'ROLE', 'FULL', 'DISK', 'RESERVED'], rows: troubleFirst(rows, (row) => row) };
 }
 
 /** Ended tasks come last, the newest first. */
@@ -103,7 +107,7 @@ function tasks({ state, usage, now }: Data, subject: Subject): Table {
     const node = state.nodes.get(task.nodeId);
     const details = [node?.name ?? '', ago(new Date(task.since).toJSON(), now), task.error];
     const rates = hasEnded(task) ? undefined : usage?.tasks[id];
-    return { kind: 'task', id, name, ...taskStatus(task, node), rates, cpuLimit: task.cpuLimit, details };
+    return { kind: 'task', id, name, ...taskStatus(task, state), rates, cpuLimit: task.cpuLimit, details };
   });
   return { headers: ['NODE', 'SINCE', 'ERROR'], rows };
 }

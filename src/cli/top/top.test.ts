@@ -19,7 +19,11 @@ function cluster() {
   source.put('service', apiService('web', 1, 1));
   source.put('task', apiTask('web.1', 'n1'));
   const usage: Client['usage'] = async (query): Promise<ClusterUsage> => ({
-    ...{ tasks: { 'web.1': rates }, services: { web: rates }, nodes: { n1: rates } },
+    ...{
+      tasks: { 'web.1': rates },
+      services: { web: rates },
+      nodes: { n1: { ...rates, disk: { freeBytes: 2e9, totalBytes: 40e9 } } },
+    },
     unreported: { n2: 'node n2 is down' },
     history:
       query?.service === 'web'
@@ -44,14 +48,14 @@ function cluster() {
   return { source, createClient: async () => client as unknown as Client };
 }
 
-async function start(env = {}) {
+async function start(env = {}, width = 80) {
   const { source, createClient } = cluster();
   const [clock, input, modes] = [new VirtualClock(), new PassThrough(), new Set<string>()];
   const mode = (name: string) => () => {
     modes.add(name);
     return () => void modes.delete(name);
   };
-  const size = () => ({ width: 80, height: 20 });
+  const size = () => ({ width, height: 20 });
   const terminal = {
     isTTY: true,
     read: () => input,
@@ -112,6 +116,18 @@ test('only changed lines are written, foreign text is escaped, and NO_COLOR is h
   const lines = (await press('')).split('\n');
   expect([lines.length, Math.max(...lines.map(({ length }) => length))]).toEqual([20, 80]);
   expect(writes.join('')).not.toMatch(new RegExp(`${esc}(]|\\[3\\dm)`));
+});
+
+test('trouble comes first, a full disk is named, and the footer has filter and sort', async () => {
+  const { press, source } = await start();
+  source.put('service', apiService('worker', 1, 2));
+  expect(await press('')).toMatch(/db +Down.*worker +Degraded.*web +Running.*\/ filter {2}s sort.*e explain.*q quit$/s);
+  expect(await press('n')).toMatch(/FULL +DISK.*n1 .* Disk +38GB of 40GB/s);
+});
+
+test('a narrow terminal keeps the tasks and the way to the help', async () => {
+  const { press } = await start({}, 45);
+  expect(await press('')).toMatch(/web +Running +1\/1 +50.00%.*\? help {2}q quit$/s);
 });
 
 test('log lines lose their colours, and cannot steer the terminal', async () => {

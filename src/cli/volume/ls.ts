@@ -1,10 +1,11 @@
 import type { Command } from 'commander';
 import type { ApiVolume, ApiVolumeOnNode, Filters } from '../../client/index.ts';
+import { sizeText, usersText } from '../../live/volumes.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { labelsText } from '../output/objects.ts';
 import { type Column, printList } from '../output/table.ts';
-import { humanSize, naturally } from '../output/text.ts';
+import { naturally } from '../output/text.ts';
 import { ago } from '../output/time.ts';
 
 interface Options {
@@ -51,19 +52,9 @@ function columns(now: number): Column<Row>[] {
     column('Driver', 'DRIVER', ({ volume }) => volume.Driver ?? '', true),
     column('Name', 'VOLUME NAME', ({ volume }) => volume.Name, true),
     column('Node', 'NODE', ({ onNode }) => onNode?.Node ?? '', true),
-    column(
-      'Size',
-      'SIZE',
-      ({ onNode }) => (onNode === undefined || onNode.Size < 0 ? 'N/A' : humanSize(onNode.Size)),
-      true,
-    ),
+    column('Size', 'SIZE', ({ onNode }) => sizeText(onNode), true),
     column('CreatedAt', 'CREATED', ({ volume, onNode }) => ago(onNode?.CreatedAt ?? volume.CreatedAt, now), true),
-    column(
-      'UsedBy',
-      'USED BY',
-      ({ onNode }) => (onNode?.Mark ? `(${onNode.Mark} copy)` : (onNode?.UsedBy ?? []).join(', ')),
-      true,
-    ),
+    column('UsedBy', 'USED BY', ({ onNode }) => usersText(onNode), true),
     column('Scope', 'SCOPE', ({ volume }) => volume.Scope ?? ''),
     column('Labels', 'LABELS', ({ volume }) => labelsText(volume.Labels)),
     column(

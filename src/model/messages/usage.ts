@@ -2,6 +2,7 @@
  * What tasks, services and nodes use. Each node samples its containers and keeps the samples in
  * memory. Managers ask the nodes when a client asks: usage is never written to Raft.
  */
+import type { DiskRoom } from '../blob-store.ts';
 
 /** Between two samples. */
 export const usageStepMs = 10_000;
@@ -23,6 +24,8 @@ export interface UsageRates {
    * highest one. Absent: there is no limit, or the node is older.
    */
   readonly throttled?: number;
+  /** Only of a host, and not in histories: its fullest disk. Older nodes report none. */
+  readonly disk?: DiskRoom;
 }
 
 /** Selects tasks of a node. Without an id it selects all, and the history is that of the host. */

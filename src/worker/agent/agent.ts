@@ -165,7 +165,8 @@ class NodeAgent implements Agent {
     const reply = (request: NodeRequest) => replyTo(request, { volumes: executor.volumes, images: this.#images });
     this.#released = new SessionAnswers({ executor, clock, reply, send });
     const running = () => this.tasks().flatMap(({ task, status }) => (status.state === TaskState.running ? task : []));
-    this.#usage = executor.meter && new UsageHistory({ meter: executor.meter, clock, running });
+    const disk = () => this.#images?.fullestDisk();
+    this.#usage = executor.meter && new UsageHistory({ meter: executor.meter, clock, running, disk });
     const routeAnswers = async () => options.network?.routeAnswers?.() ?? {};
     this.#streams = new ManagerStreams({
       routeAnswers,

@@ -7,7 +7,7 @@ import type { Cancel, Clock } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
-import { freePercent, fullBelowPercent, shortBelowPercent } from '../../model/blob-store.ts';
+import { type DiskRoom, freePercent, fullBelowPercent, shortBelowPercent } from '../../model/blob-store.ts';
 import type { AgentMessage, AssignedTask } from '../../model/messages/assignment.ts';
 import { type ImageInventory, imagesMax } from '../../model/messages/image.ts';
 import type { ImageQuestion } from '../../model/messages/node-request.ts';
@@ -33,6 +33,7 @@ export class ImageCollector implements ProblemSource {
   readonly #options: ImageCollectorOptions;
   readonly #queue = new SerialQueue();
   #ageCheckAt = 0;
+  #disks: readonly DiskSpace[] = [];
   #warnings: readonly string[] = [];
   #changed = () => {};
   /** Undefined: stopped. */
@@ -56,6 +57,12 @@ export class ImageCollector implements ProblemSource {
 
   problems(): readonly NetworkProblem[] {
     return this.#warnings.map((message) => ({ message }));
+  }
+
+  /** As of the last check. */
+  fullestDisk(): DiskRoom | undefined {
+    const [disk] = this.#disks.toSorted((a, b) => freePercent(a) - freePercent(b));
+    return disk && { freeBytes: disk.freeBytes, totalBytes: disk.totalBytes };
   }
 
   onProblems(handle: () => void): void {
@@ -131,6 +138,7 @@ export class ImageCollector implements ProblemSource {
   /** Updates the warnings, and says how much space is left for images. */
   async #checkDisks(): Promise<'short' | 'enough'> {
     const disks = await this.#options.images.disks();
+    this.#disks = disks;
     const warnings = disks.filter((disk) => freePercent(disk) < fullBelowPercent).map(lowDiskWarning);
     if (warnings.join() !== this.#warnings.join()) {
       this.#warnings = warnings;

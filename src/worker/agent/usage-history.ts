@@ -2,7 +2,9 @@
  * The last 15 minutes of what this host and its tasks used, see `model/messages/usage.ts`. An ended
  * task stays until its last sample is that old, so the history of a service spans its updates.
  */
+
 import { type Cancel, type Clock, sleep } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
 import { Pace } from '../../lib/pace.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
@@ -26,6 +28,7 @@ export interface UsageHistoryOptions {
   readonly meter: Meter;
   readonly clock: Clock;
   readonly running: () => readonly RunningTask[];
+  readonly disk?: () => UsageRates['disk'];
 }
 
 /** A rate takes two readings. A client waits this long for the first rate of a new task. */
@@ -104,7 +107,8 @@ export class UsageHistory {
       const rates = series.at(this.#step);
       if (rates !== null && running.has(id)) tasks[id] = rates;
     }
-    const now = { host: this.#hostAt(this.#step) ?? noUsage, tasks };
+    const host = { ...(this.#hostAt(this.#step) ?? noUsage), ...defined({ disk: this.#options.disk?.() }) };
+    const now = { host, tasks };
     if (!history) return { ...now, history: [] };
     const steps = Array.from({ length: usageStepsMax }, (_, age) => this.#step - age);
     if ((serviceId ?? taskId) === undefined) return { ...now, history: steps.map((step) => this.#hostAt(step)) };

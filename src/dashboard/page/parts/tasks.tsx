@@ -43,7 +43,7 @@ export function TaskTable({
       rows={sortedByName(tasks.map((task) => ({ ...task, name: taskName(state, task) })))}
       columns={{
         Task: (task) => <TaskLink state={state} task={task} />,
-        State: (task) => <Badge status={taskStatus(task, state.nodes.get(task.nodeId))} />,
+        State: (task) => <Badge status={taskStatus(task, state)} />,
         Node: (task) => <Link kind="node" to={state.nodes.get(task.nodeId)} />,
         ...usageColumns(usage?.tasks),
         Image: ({ image }) => <span class="muted wrap">{image}</span>,

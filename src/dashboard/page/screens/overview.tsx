@@ -163,7 +163,7 @@ function Tiles({ state, tasks }: Omit<CardProps, 'node'>) {
   return (
     <div class="tiles">
       {named.map(({ task, name }) => {
-        const { level, text } = taskStatus(task, state.nodes.get(task.nodeId));
+        const { level, text } = taskStatus(task, state);
         const color = colorOf(state.services.get(task.serviceId)?.name);
         return (
           <a

@@ -24,7 +24,7 @@ export function TaskScreen({ state, task, tab }: Props & { tab: string }) {
       <Header
         title={taskName(state, task)}
         parent={<Link kind="service" to={state.services.get(task.serviceId)} />}
-        status={taskStatus(task, node)}
+        status={taskStatus(task, state)}
       />
       <Facts
         facts={{

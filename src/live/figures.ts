@@ -1,0 +1,70 @@
+/** Usage and sizes as Docker writes them, for the CLI, `top` and the dashboard. Pure. */
+import { freePercent, fullBelowPercent, shortBelowPercent } from '../model/blob-store.ts';
+import type { UsageRates } from '../model/messages/usage.ts';
+import type { Level } from './health.ts';
+import type { Amount } from './state.ts';
+
+/** Two busy processors are a share of 2. */
+export function percent(share: number): string {
+  return `${(share * 100).toFixed(2)}%`;
+}
+
+/** For what only some tasks have: a CPU limit, and throttling. */
+export function optionalPercent(share: number | undefined): string {
+  return share === undefined ? '--' : percent(share);
+}
+
+/** `12.34MiB`. */
+export function binarySize(bytes: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
+  return `${Number((bytes / 1024 ** power).toPrecision(4))}${units[power]}`;
+}
+
+/** `12.3MB`, in powers of 1,000 as Docker shows sizes. */
+export function humanSize(bytes: number): string {
+  const units = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
+  const power = Math.min(units.length - 1, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
+  return `${Number((bytes / 1000 ** power).toPrecision(4))}${units[power]}`;
+}
+
+export function coresText(cores: number): string {
+  return `${Number(cores.toFixed(2))} ${cores === 1 ? 'core' : 'cores'}`;
+}
+
+export interface Gauge {
+  /** From 0 to 1. */
+  readonly share: number;
+  /** `critical`: full. */
+  readonly level: Level;
+  readonly text: string;
+}
+
+export const resources = ['CPU', 'Memory', 'Disk'] as const;
+export type Gauges = Partial<Record<(typeof resources)[number], Gauge>>;
+
+export function gauge(used: number, total: number, text: string): Gauge {
+  const share = total > 0 ? Math.min(1, used / total) : 0;
+  return { share, text, level: share >= 0.9 ? 'critical' : share >= 0.8 ? 'warning' : 'ok' };
+}
+
+/** What is not reported is absent. A disk is full when its node warns of it. */
+export function gaugesOf({ cores, memoryBytes }: Amount, rates: UsageRates | undefined): Gauges {
+  if (rates === undefined) return {};
+  const CPU = gauge(rates.cpus, cores, `${percent(rates.cpus)} of ${coresText(cores)}`);
+  const Memory = gauge(
+    rates.memoryBytes,
+    memoryBytes,
+    `${binarySize(rates.memoryBytes)} of ${binarySize(memoryBytes)}`,
+  );
+  if (rates.disk === undefined) return { CPU, Memory };
+  const { totalBytes, freeBytes } = rates.disk;
+  const [used, free] = [totalBytes - freeBytes, freePercent(rates.disk)];
+  const level = free < fullBelowPercent ? 'critical' : free < shortBelowPercent ? 'warning' : 'ok';
+  return { CPU, Memory, Disk: { ...gauge(used, totalBytes, `${humanSize(used)} of ${humanSize(totalBytes)}`), level } };
+}
+
+/** `CPU, Disk`: what is full. */
+export function fullText(gauges: Gauges): string {
+  return resources.filter((name) => gauges[name]?.level === 'critical').join(', ');
+}
