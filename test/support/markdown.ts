@@ -18,6 +18,13 @@ export function blocksOf(page: string): readonly Block[] {
   return [...page.matchAll(blockPattern)].map(([, kind = 'test', text, step = '']) => ({ kind, text: text ?? step }));
 }
 
+/** The text from this heading to the next. A single `#` starts the title or a file's comment. */
+export function sectionOf(page: string, heading: string): string {
+  const section = page.split(/^##+ /m).find((text) => text.replace(/^# /, '').startsWith(`${heading}\n`));
+  if (section === undefined) throw new Error(`no section "${heading}"`);
+  return section;
+}
+
 export function proseOf(page: string): string {
   return page.replace(blockPattern, '');
 }
