@@ -4,7 +4,7 @@ import { delimiter, dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { missingForContainers } from './test/support/ability.ts';
-import { debian13Path, debian13Root } from './test/support/debian13.ts';
+import { debian13Path, hasDebian13 } from './test/support/debian13.ts';
 import { SkippedNote } from './test/support/skipped-note.ts';
 
 // Set-up makes this folder of links to what the project declares: no test passes because of a
@@ -33,11 +33,13 @@ const more = {
     'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',
     'test/releases/{package,npm}.test.ts',
-    'test/integration/{acme,clients,crowd,dashboard,demo,volume-move,own-images}.test.ts',
+    'test/integration/{clients,crowd,dashboard,demo,volume-move,own-images}.test.ts',
   ],
-  sim: ['test/sim/{seeds-*,moves,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts'],
+  sim: [
+    'test/sim/{seeds-*,moves,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
+  ],
   contract: [
-    'test/contract/{host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy,volume-move,volume-plugins}.test.ts',
+    'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy,volume-move,volume-plugins}.test.ts',
   ],
   e2e: ['test/e2e/!(cluster).test.ts'],
 };
@@ -99,16 +101,16 @@ function project(suite: Suite, isMore: boolean) {
   };
 }
 
-/** The network contracts once more, last, with Debian 13's `ip`, `bridge`, `ss` and `nft`. */
+/** The network contracts once more, last, with Debian 13's `ip`, `bridge`, `ss`, `nft`, HAProxy and Pebble. */
 function withDebian13() {
   const base = project('contract', true);
   const test = {
     ...base.test,
     name: 'more-contract-debian13',
-    include: ['test/contract/{network,programs,host-network,host-network-state,overlay,proxy}.test.ts'],
+    include: ['test/contract/{acme,network,programs,host-network,host-network-state,overlay,proxy}.test.ts'],
     env: { PATH: debian13Path() },
     sequence: { groupOrder: 8 },
-    ...(existsSync(debian13Root) ? {} : { runner: './test/support/skipped.ts' }),
+    ...(hasDebian13() ? {} : { runner: './test/support/skipped.ts' }),
   };
   return { ...base, test };
 }

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 
 const folder = fileURLToPath(new URL('../../.cache/debian13', import.meta.url));
 export const debian13Root = join(folder, 'root');
-const packages = 'iproute2 nftables conntrack mount iptables ufw firewalld dbus apparmor haproxy';
+const packages = 'iproute2 nftables conntrack mount iptables ufw firewalld dbus apparmor haproxy pebble';
 
 /** The programs that can stand in for the machine's. They see the machine's files. */
 const standIns = {
@@ -21,14 +21,25 @@ const standIns = {
   nft: 'usr/sbin',
   conntrack: 'usr/sbin',
   haproxy: 'usr/sbin',
+  pebble: 'usr/bin',
   mount: 'usr/bin',
   umount: 'usr/bin',
 };
 
+const contents = JSON.stringify({ packages, standIns });
+
+/** One that was built from other lists does not count: the machine's programs would fill its gaps. */
+export function hasDebian13(): boolean {
+  const path = join(folder, 'contents.json');
+  return existsSync(path) && readFileSync(path, 'utf8') === contents;
+}
+
 /** For `skipIf`: true when there is no Debian 13, and says so. */
 export function lacksDebian13(): boolean {
-  if (existsSync(folder)) return false;
-  process.stderr.write('Tests are skipped: there is no Debian 13 in .cache. As root: scripts/setup peer\n');
+  if (hasDebian13()) return false;
+  process.stderr.write(
+    'Tests are skipped: the Debian 13 in .cache is missing or outdated. As root: scripts/setup peer\n',
+  );
   return true;
 }
 
@@ -95,9 +106,9 @@ export async function startDebian13(netns: string): Promise<Debian13Host> {
   };
 }
 
-/** Does nothing if it is there. Returns why it could not be built, if so. */
+/** Does nothing if it is up to date. Returns why it could not be built, if so. */
 export function buildDebian13(say: (text: string) => void): string | undefined {
-  if (existsSync(folder)) return undefined;
+  if (hasDebian13()) return undefined;
   say('building a small Debian 13 in .cache, which takes some minutes');
   mkdirSync(dirname(folder), { recursive: true });
   const draft = mkdtempSync(`${folder}-`);
@@ -110,7 +121,10 @@ export function buildDebian13(say: (text: string) => void): string | undefined {
     });
     if (status !== 0) return error?.message ?? `${stdout.slice(-500)}${stderr.slice(-500)}`;
     writeStandIns(draft);
-    if (!existsSync(folder)) renameSync(draft, folder);
+    writeFileSync(join(draft, 'contents.json'), contents);
+    if (hasDebian13()) return undefined; // another set-up was quicker
+    rmSync(folder, { recursive: true, force: true });
+    renameSync(draft, folder);
     return undefined;
   } finally {
     rmSync(draft, { recursive: true, force: true });

@@ -75,7 +75,7 @@ function kept<T>(old: T | undefined, now: T): T {
   return old !== undefined && JSON.stringify(old) === JSON.stringify(now) ? old : now;
 }
 
-function sitesOf({ routes, certificates, acme }: Routing): readonly SiteRecord[] {
+export function sitesOf({ routes, certificates, acme }: Routing): readonly SiteRecord[] {
   const byHost = new Map<string, SiteRoute[]>();
   for (const [serviceId, served] of routes) {
     for (const { host, path, port, redirect, strip, protocol, tls, auth, credentials = '' } of served) {

@@ -1,4 +1,5 @@
-/** The leader's loop against Pebble. A small server stands for the proxies. */
+/** The leader's loop against Pebble, with a real HAProxy that answers the challenges. */
+import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -7,12 +8,14 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { realClock } from '../../src/lib/real.ts';
 import type { WebRequest } from '../../src/manager/certificates/port.ts';
-import { routeWorld, thumbprintFor } from '../../src/manager/certificates/testing/world.ts';
+import { routeWorld } from '../../src/manager/certificates/testing/world.ts';
+import { sitesOf } from '../../src/manager/dispatcher/network/sites.ts';
+import { routingOf } from '../../src/model/routing.ts';
 import { internetThrough } from '../../src/node/daemon/internet.ts';
-import { isTrusted } from '../../src/pki/facts.ts';
 import { Outbound } from '../../src/worker/outbound/outbound.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
 import { startPebble } from '../support/pebble.ts';
+import { Rig } from './proxy-rig.ts';
 
 describe.skipIf(findProgram('pebble') === undefined)('with Pebble', () => {
   const loopback = '127.0.0.1';
@@ -20,6 +23,7 @@ describe.skipIf(findProgram('pebble') === undefined)('with Pebble', () => {
   let pebble: Awaited<ReturnType<typeof startPebble>>;
   let world: Awaited<ReturnType<typeof routeWorld>>;
   let loop: ReturnType<typeof world.lead>;
+  let rig: Rig | undefined;
   let aheadMs: number;
   /** Ten times as fast, so that pauses between steps are short. */
   const clock = {
@@ -27,10 +31,25 @@ describe.skipIf(findProgram('pebble') === undefined)('with Pebble', () => {
     now: () => Date.now() + Math.round(9 * performance.now()) + aheadMs,
     timer: (delayMs: number, run: () => void) => realClock.timer(delayMs / 10, run),
   };
-  /** It is also the host's HTTP proxy, so the leader's check needs no port 80. */
+  /**
+   * Leads to the HAProxy of the current test. It is also the host's HTTP proxy, so the leader's check
+   * needs no port 80.
+   */
   const server = createServer(({ url, headers }, response) => {
-    response.end(`${url.split('/').at(-1)}.${thumbprintFor(world.view, headers.host.replace(/:\d+$/, ''))}`);
+    askProxy(new URL(url, `http://${headers.host}`).href).then(
+      ({ status, body }) => response.writeHead(status).end(body),
+      () => response.destroy(),
+    );
   });
+
+  async function askProxy(url: string) {
+    await rig.apply(sitesOf(routingOf(world.view)));
+    return rig.ask(url, { ca: pebble.rootPem });
+  }
+
+  async function expectServed(host: string, { chainPem }: { chainPem: string }) {
+    expect((await askProxy(`https://${host}`)).serial).toBe(new X509Certificate(chainPem).serialNumber);
+  }
 
   function lead(onAnswer = (_request: WebRequest, _status: number) => {}, SSL_CERT_FILE = pebble.caFile) {
     const env = { SSL_CERT_FILE, HTTP_PROXY: `http://${loopback}:${server.address().port}` };
@@ -49,7 +68,7 @@ describe.skipIf(findProgram('pebble') === undefined)('with Pebble', () => {
     await pebble.point(host, loopback);
     await world.deploy('web', `${host}:80`);
     await expect.poll(() => world.served(host) ?? world.problem('web')).toHaveProperty('chainPem');
-    expect(isTrusted(world.served(host).chainPem, pebble.rootPem, Date.now())).toBe(true);
+    await expectServed(host, world.served(host));
     return world.served(host);
   }
 
@@ -66,11 +85,15 @@ describe.skipIf(findProgram('pebble') === undefined)('with Pebble', () => {
   });
   beforeEach(async () => {
     aheadMs = 0;
+    rig = await Rig.up();
     world = await routeWorld(clock);
     await world.secret('eab', pebble.externalAccount);
     await world.set({ 'tscluster.acme-directory': pebble.directory, 'tscluster.acme-eab': 'eab' });
   });
-  afterEach(() => loop.stop());
+  afterEach(() => {
+    rig = undefined; // a late validation must not start it again
+    return loop?.stop();
+  });
   afterAll(async () => {
     await pebble?.stop();
     server.close();
@@ -114,14 +137,34 @@ describe.skipIf(findProgram('pebble') === undefined)('with Pebble', () => {
     await expect
       .poll(() => world.problem('web'))
       .toEqual({ text: expect.stringContaining("add its CA to the system's CAs"), isUrgent: true });
-    expect(world.served('renew.test')).toEqual(first);
+    await expectServed('renew.test', first);
     await leadAt(clock.now() + 3600_000);
     await expect.poll(() => world.served('renew.test').keyPem).not.toBe(first.keyPem);
+    await expectServed('renew.test', world.served('renew.test'));
     expect(world.view.get('certificate', 'account').account.registration.email).toBe('admin@renew.test');
   });
 
+  test('a renewal that gets 429 waits as long as the CA asks, and the old certificate serves', async () => {
+    lead();
+    const first = await obtain('busy.test');
+    await loop.stop();
+    aheadMs += first.notAfter - 72 * 3600_000 - clock.now();
+    // Pebble has no rate limits.
+    const refusal = { status: 429, body: '{"detail":"too many"}', header: () => '86400' };
+    loop = world.lead({ addresses: async () => [loopback], send: async () => refusal });
+    const askedAt = clock.now();
+    await expect
+      .poll(() => world.problem('web'))
+      .toEqual({ text: expect.stringContaining('too many'), isUrgent: true });
+    await expectServed('busy.test', first);
+    const { at } = world.view.get('certificate', 'auto:busy.test').retry;
+    expect(at).toBeGreaterThanOrEqual(askedAt + 86_400_000);
+    await leadAt(at);
+    await expect.poll(() => world.served('busy.test').keyPem).not.toBe(first.keyPem);
+  });
+
   test("a renewal comes in the CA's window, and names what it replaces", async ({ skip }) => {
-    skip(!pebble.hasRenewalInfo, 'Pebble before 2.6 has no renewal information');
+    skip(!pebble.hasRenewalInfo, 'Pebble before 2.6 has no renewal information: the run with Debian 13 has it');
     lead();
     const first = await obtain('window.test');
     const record = () => world.view.get('certificate', 'auto:window.test');
