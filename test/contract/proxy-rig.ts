@@ -147,8 +147,8 @@ export class Rig {
     return JSON.parse((await this.ask(url, options)).body) as { task: number; url: string; headers: object };
   }
 
-  async webSocket(host: string) {
-    const options = { servername: host, ca: root.certPem, headers: { host } };
+  async webSocket(host: string, more: https.RequestOptions = {}) {
+    const options = { servername: host, ca: root.certPem, headers: { host }, ...more };
     const socket = new WebSocket(`wss://127.0.0.1:${this.ports.https}/`, options);
     await once(socket, 'open');
     const closed = new Promise((resolve) => socket.on('close', () => resolve(false)).on('error', () => {}));

@@ -2,7 +2,9 @@
 
 import { once } from 'node:events';
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import http from 'node:http';
 import http2 from 'node:http2';
+import https from 'node:https';
 import { connect, createServer } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -61,7 +63,7 @@ describe('requests', () => {
     expect(await rig.status('http://b.test')).toBe(404);
     for (const servername of ['b.test', ''])
       await expect(rig.ask('https://a.test', { servername, rejectUnauthorized: false })).rejects.toThrow(/alert/);
-    expect(await rig.status('https://a.test')).toBe(503);
+    expect(await rig.ask('https://a.test')).toMatchObject({ status: 503, body: expect.stringContaining('No task') });
   });
 
   test('a password guards its path however that is spelled, and a lost password admits nobody', async () => {
@@ -265,6 +267,32 @@ describe('the process', () => {
     expect(await webSocket.echoes()).toBe(true);
     await rig.part.destroy();
     await expect.poll(() => rig.pids()).toEqual([]);
+  });
+
+  test('connections from before a hand-over follow later changes', async () => {
+    const rig = await Rig.up();
+    await rig.apply([rig.site('a.test')]);
+    const keptAlive = async (scheme: string) => {
+      const agent = new (scheme === 'http' ? http : https).Agent({ keepAlive: true, localAddress: '127.0.0.7' });
+      await rig.ask(`${scheme}://a.test`, { agent });
+      return { agent };
+    };
+    const [post, guarded, upgraded, clear] = await Promise.all(['https', 'https', 'https', 'http'].map(keptAlive));
+    await rig.part.close();
+    rig.startDaemon(200_000);
+    await rig.sync();
+    await rig.apply([rig.site('a.test', {}, { path: '/admin', credentials: '' })], { web: [2] });
+    expect(await rig.pids()).toHaveLength(2);
+
+    expect(await rig.echo('https://a.test/x?y', { ...post, method: 'POST' })).toMatchObject({
+      task: 2,
+      url: '/x?y',
+      headers: { 'x-forwarded-for': '127.0.0.7', 'x-forwarded-proto': 'https' },
+    });
+    expect([await rig.status('https://a.test/admin', guarded), await rig.status('http://a.test', clear)]).toEqual([
+      401, 308,
+    ]);
+    expect(await (await rig.webSocket('a.test', upgraded)).echoes()).toBe(true);
   });
 
   test("the package's removal ends it", async () => {

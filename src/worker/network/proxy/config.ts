@@ -27,6 +27,7 @@ export const unset = '-';
 
 /** Backends cannot be added at run time. A route that changes its target needs a spare one. */
 export const backendNames = Array.from({ length: routesMax + 128 }, (_, at) => `b${at}`);
+export const successorPrefix = 'successor_';
 
 export function pathsIn(dir: string) {
   return {
@@ -59,24 +60,32 @@ export function configText(setup: ProxySetup, stamp: string, servers: ReadonlyMa
   ssl-default-bind-options ssl-min-ver TLSv1.2
   ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
 ${frontend(setup)}
+${successor(setup, 'http')}
+${successor(setup, 'https')}
 ${backendDefaults(setup)}
 ${backendNames.flatMap(backend).join('\n')}
 `;
 }
 
 function frontend({ dir, addresses, ports, silenceMs }: ProxySetup): string {
-  const { map, certificates } = pathsIn(dir);
+  const { map, certificates, jail } = pathsIn(dir);
   const bind = (port: number) => `bind ${addresses.map((address) => `${address}:${port}`).join(',')} v6only`;
   const lookUp = `concat(,txn.path,/),map_beg(${map('routes')})`;
   return String.raw`frontend web
   mode http
-  ${bind(ports.http)}
-  ${bind(ports.https)} ssl crt-list ${certificates} strict-sni alpn h2,http/1.1
+  ${bind(ports.http)} name http
+  ${bind(ports.https)} name https ssl crt-list ${certificates} strict-sni alpn h2,http/1.1
+  bind ${jail}/http.sock name http accept-proxy mode 666
+  bind ${jail}/https.sock name https accept-proxy mode 666
   timeout client ${silenceMs}
   timeout http-request 20s
   timeout http-keep-alive 75s
   option idle-close-on-response
+  http-error status 503 content-type text/plain string "No task of this service accepts a connection.\n"
   tcp-request connection expect-proxy layer4 if { src,map_ip(${map('trusted')}) -m str proxy }
+  acl late var(txn.late) -m found
+  http-request set-var(txn.late) bool(1) if { stopping }
+  http-request allow if late
   http-request deny deny_status 400 if !{ req.hdr_cnt(host) eq 1 } || !{ req.fhdr(host) -m reg '^([\w.-]+|\[[\w:.]+\])(:\d+)?$' }
   http-request set-var(txn.host) req.fhdr(host),lower,field(1,:),rtrim(.)
   http-request set-var(txn.key) var(txn.host),map_str(${map('challenges')}) if { path_reg '^/\.well-known/acme-challenge/[\w-]{22,128}$' }
@@ -91,9 +100,23 @@ function frontend({ dir, addresses, ports, silenceMs }: ProxySetup): string {
   http-request del-header '^(forwarded$|x[-_]forwarded[-_]|x[-_]real[-_]ip$)' -m reg if !trusted
   http-request add-header x-forwarded-for %[src]
   http-request add-header x-real-ip %[src] if !{ req.hdr(x-real-ip) -m found }
-  http-request add-header x-forwarded-proto %[ssl_fc,iif(https,http)] if !{ req.hdr(x-forwarded-proto) -m found }
+  http-request add-header x-forwarded-proto %[so_name] if !{ req.hdr(x-forwarded-proto) -m found }
   http-request add-header x-forwarded-host %[req.fhdr(host)] if !{ req.hdr(x-forwarded-host) -m found }
+  use_backend ${successorPrefix}%[so_name] if late
   use_backend %[${field('backend')}]`;
+}
+
+/**
+ * A process that has handed over hears of no more changes. So it passes the last request of each
+ * connection to the current one, through a socket in their common root.
+ */
+function successor({ silenceMs }: ProxySetup, scheme: string): string {
+  return `backend ${successorPrefix}${scheme}
+  mode http
+  timeout connect 5s
+  timeout server ${silenceMs}
+  timeout tunnel 1h
+  server current /${scheme}.sock send-proxy-v2`;
 }
 
 /** These rules run in the route's backend, so that it counts their answers. */
@@ -115,7 +138,7 @@ function backendDefaults({ silenceMs }: ProxySetup): string {
   http-request set-var(txn.password) ${field('password')}
   # A task may order certificates itself. Nobody is asked for a password in clear, though.
   http-request set-var(txn.challenge) bool(1) if { path_beg /.well-known/acme-challenge/ } { var(txn.password) -m str -- ${unset} }
-  http-request redirect location https://%[var(txn.host)]%[pathq] code 308 if !{ ssl_fc } { ${field('scheme')} -m str https } !{ req.hdr(x-forwarded-proto) -i https } !{ var(txn.challenge) -m found }
+  http-request redirect location https://%[var(txn.host)]%[pathq] code 308 if { so_name -m str http } { ${field('scheme')} -m str https } !{ req.hdr(x-forwarded-proto) -i https } !{ var(txn.challenge) -m found }
   http-request auth realm Restricted if !{ var(txn.password) -m str -- ${unset} } !{ 'req.fhdr(authorization),regsub("^basic +",,i),sha2(256),hex,strcmp(txn.password)' eq 0 }
 ${Array.from({ length: strippedSegmentsMax }, (_, at) => strip(at + 1)).join('\n')}`;
 }

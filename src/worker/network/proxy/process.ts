@@ -1,5 +1,5 @@
 /** Starts and ends HAProxy. It runs in a session of its own, and outlives the daemon. */
-import { mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
 import { namesIn } from '../../system/files.ts';
 import { privateDirectory } from '../../system/memory-folder.ts';
@@ -51,7 +51,8 @@ export async function startProxy(setup: ProxySetup, start: Start): Promise<void>
 
 async function writeFiles(setup: ProxySetup, { stamp, plan, certificates }: Start): Promise<void> {
   const paths = pathsIn(await privateDirectory(setup.dir));
-  await mkdir(paths.jail, { recursive: true, mode: 0o555 });
+  await mkdir(paths.jail, { recursive: true });
+  await chmod(paths.jail, 0o755); // whatever the umask
   const write = (path: string, text: string) => writeFile(path, text, { mode: 0o600 });
   for (const { path, pem } of certificates) await write(path, `${pem}\n`);
   await write(paths.certificates, certificates.map(({ path, host }) => `${path} ${host}\n`).join(''));

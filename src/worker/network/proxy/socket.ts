@@ -4,7 +4,7 @@ import { text } from 'node:stream/consumers';
 import { type Clock, deadline } from '../../../lib/clock.ts';
 import { ClusterError } from '../../../lib/errors.ts';
 import { answerCounts } from '../../../model/proxy.ts';
-import { type MapName, pathsIn } from './config.ts';
+import { type MapName, pathsIn, successorPrefix } from './config.ts';
 import type { Counts, Observed } from './plan.ts';
 
 const answerLimitMs = 10_000;
@@ -78,7 +78,8 @@ export class ProxySocket {
       this.rows('routes'),
       this.#table('show stat -1 4 -1'),
     ]);
-    const servers = table.map((cell) => {
+    const tasks = table.filter((cell) => !cell('pxname').startsWith(successorPrefix));
+    const servers = tasks.map((cell) => {
       const server = { sessions: Number(cell('scur')), seconds: Number(cell('lastchg')) };
       return [`${cell('pxname')}/${cell('svname')}`, { ...server, isEnabled: cell('status') !== 'MAINT' }] as const;
     });
