@@ -19,6 +19,8 @@ export interface Run {
   /** Absent: a user started it. */
   readonly dueAt?: number;
   readonly startedAt: number;
+  /** Restored or recovered state had it as going. It may be over, so it gets no new task. */
+  readonly isRestored?: true;
   readonly end?: RunEnd & { readonly at: number };
 }
 

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { between, seededRandom } from '../../src/lib/random.ts';
 import { replicasOf } from '../../src/model/defaults.ts';
 import { openRun } from '../../src/model/runs.ts';
+import { TaskState } from '../../src/model/task-state.ts';
 import { World } from './world.ts';
 
 const [minute, hour] = [60_000, 3_600_000];
@@ -31,7 +32,12 @@ async function cluster(world: World) {
     for (const host of world.managers) world.setClock(host, time - world.clock.now() + between(world.random, 0, 400));
   };
   const deploy = (spec) => call('service.update', { id: service().id, version: service().meta.version, spec });
-  return { until, leader, done, call, service, loseLeader, setClocks, deploy };
+  const backUp = async () => {
+    const chunks: Uint8Array[] = [];
+    for await (const chunk of await leader().manager.backend.backup()) chunks.push(chunk);
+    return Buffer.concat(chunks);
+  };
+  return { until, backUp: () => done(backUp()), call, service, loseLeader, setClocks, deploy };
 }
 
 const nightly = (night = 0) => ({
@@ -93,23 +99,50 @@ test('in a year, each night has one run or counts as missed', async () => {
 
 test('a restore does not repeat the run that came after the backup', async () => {
   const world = new World(2);
-  const { until, leader, done, call, service } = await cluster(world);
+  const { until, backUp, call, service } = await cluster(world);
   const status = () => service()?.jobStatus.schedule;
   const due = new Date(world.clock.now() + 70_000).getUTCMinutes();
   await call('service.create', { spec: { ...nightly(), Labels: { 'tscluster.schedule': `${due} * * * *` } } });
-  const chunks: Uint8Array[] = [];
-  const backUp = async () => {
-    for await (const chunk of await leader().manager.backend.backup()) chunks.push(chunk);
-  };
-  await done(backUp());
+  const backup = await backUp();
   await until('the run', () => status().counts.succeeded);
   for (const host of world.managers) host.crash();
   await world.pass(10_000);
   world.setClock(world.managers[0], -1_500);
-  world.run(world.managers[0].restore(Buffer.concat(chunks)));
+  world.run(world.managers[0].restore(backup));
   await world.pass(20_000);
   expect(status()).toMatchObject({ runs: [], lapse: { count: 1, reason: expect.stringContaining('restored') } });
 });
+
+test.each(['is lost', 'has forgotten it'])(
+  'a restore does not repeat a run of the backup whose node %s',
+  async (fate) => {
+    const world = new World(3);
+    const { until, backUp, call, service } = await cluster(world);
+    const status = () => service()?.jobStatus.schedule;
+    const tasks = () => [...world.leader().process.store.view.tasksOfService(service().id)];
+    await call('service.create', { spec: nightly() });
+    await call('service.startRun', { id: 'own' });
+    await until('the task', () => tasks()[0]?.status.state === TaskState.running);
+    const backup = await backUp();
+    const [
+      {
+        id,
+        nodeId,
+        status: { state },
+      },
+    ] = tasks();
+    expect(state).toBe(TaskState.running);
+    await until('the end', () => status().counts.succeeded);
+    if (fate === 'is lost') world.agents.find(({ name }) => name === nodeId).crash();
+    else await call('service.remove', { id: 'own' });
+    await world.pass(20_000);
+    for (const host of world.managers) host.crash();
+    world.run(world.managers[0].restore(backup));
+    await until('the end after the restore', () => status()?.runs[0].end);
+    expect(tasks().map((task) => task.id)).toEqual([id]);
+    expect(status().runs[0].end).toMatchObject({ outcome: 'failed', reason: expect.stringContaining('restored') });
+  },
+);
 
 test('the replicas follow a noisy load up and down without flapping', async () => {
   const world = new World(4);

@@ -25,7 +25,8 @@ const failuresMax = 30;
 /** A run that was retried for ever would keep all later ones from starting. */
 function policyOf({ spec, serviceLabels }: Task): EffectiveRestartPolicy {
   const policy = effectiveRestartPolicy(spec.RestartPolicy);
-  return policy.maxAttempts === 0 && hasSchedule(serviceLabels) ? { ...policy, maxAttempts: retriesDefault } : policy;
+  if (policy.maxAttempts > 0 || !hasSchedule(serviceLabels)) return policy;
+  return { ...policy, maxAttempts: retriesDefault, windowMs: 0 };
 }
 
 /** Whether a task that ended by itself gets a successor. The answer for a task never changes. */

@@ -13,6 +13,7 @@ import { Semaphore } from '../../lib/semaphore.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
 import { Signal } from '../../lib/signal.ts';
 import { stopGraceMs } from '../../model/defaults.ts';
+import { hasSchedule } from '../../model/job.ts';
 import type { AssignedTask, AssignmentSet } from '../../model/messages/assignment.ts';
 import type { TaskStatus } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
@@ -202,10 +203,12 @@ export class NodeTasks {
   /**
    * A task that is new here. When the managers know it as started, this node has lost its disk, and
    * does not know in which boot the container ran. Preparing and starting it again does nothing
-   * where it still runs.
+   * where it still runs. The task of a scheduled job is only waited for, and fails without its
+   * container: restored managers may name one that did its work long ago.
    */
   #unknown(task: AssignedTask): StoredTask {
-    const begun = task.status.state > TaskState.accepted && this.#bootId !== '';
+    const mayBeDone = task.status.state >= TaskState.starting && hasSchedule(task.serviceLabels);
+    const begun = task.status.state > TaskState.accepted && !mayBeDone && this.#bootId !== '';
     return { task, status: task.status, bootId: begun ? 'unknown' : this.#bootId };
   }
 

@@ -9,6 +9,7 @@ import { defined } from '../../../lib/defined.ts';
 import { stopGraceMs } from '../../../model/defaults.ts';
 import { isBetweenRuns } from '../../../model/job.ts';
 import type { Service, Task } from '../../../model/objects.ts';
+import { openRun } from '../../../model/runs.ts';
 import { ownLabels } from '../../../model/service-labels.ts';
 import { isStopped } from '../../../model/stopped.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
@@ -85,7 +86,7 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
     return { actions: [...others, ...actions], ...defined({ wakeAt }) };
   }
 
-  if (intent === 'pause') return { actions: [] };
+  if (intent === 'pause' || openRun(context.service.jobStatus?.schedule)?.isRestored) return { actions: [] };
 
   const last = wanted.at(-1);
   if (last === undefined) return { actions: fillEmptySlot(kept, context) };

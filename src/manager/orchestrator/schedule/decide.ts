@@ -5,7 +5,7 @@
  */
 import { jobStatusWith } from '../../../model/job.ts';
 import type { JobStatus, Service } from '../../../model/objects.ts';
-import { openRun, type ScheduleStatus, withEnd, withLapse, withRun } from '../../../model/runs.ts';
+import { openRun, type Run, type ScheduleStatus, withEnd, withLapse, withRun } from '../../../model/runs.ts';
 import { dueTimesOf, nextDue } from '../../../model/schedule.ts';
 import { ownLabels } from '../../../model/service-labels.ts';
 import { isStopped } from '../../../model/stopped.ts';
@@ -49,8 +49,10 @@ function advanced(stored: ScheduleStatus, context: Context): ScheduleStatus {
     return withEnd(suspended ? stored : { ...stored, suspended: true }, { outcome: 'stopped' }, now);
   if (suspended) return { ...resumed, after: now };
   const recoveredAt = view.cluster()?.recoveredAt;
-  if (recoveredAt !== undefined && recoveredAt !== stored.recoveredAt)
-    return { ...serve(stored, context), recoveredAt };
+  if (recoveredAt !== undefined && recoveredAt !== stored.recoveredAt) {
+    const runs = stored.runs.map((one): Run => (one.end === undefined ? { ...one, isRestored: true } : one));
+    return { ...serve({ ...stored, runs }, context), recoveredAt };
+  }
   const status = rewound(stored, context);
   const run = openRun(status);
   const end = run && endOfRun(run, context);

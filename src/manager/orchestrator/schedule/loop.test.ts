@@ -83,6 +83,7 @@ test('a global job does not wait for a node that is down, and fails without any'
 
 test.each([
   [{}, 4],
+  [{ Window: 1e9 }, 4],
   [{ MaxAttempts: 1 }, 2],
   [{ Condition: 'none' }, 1],
 ])('with the policy %j a run fails after %i tasks, which shows until one succeeds', async (RestartPolicy, attempts) => {
@@ -161,4 +162,18 @@ test('a stop ends the run, and a start makes up nothing', async () => {
   expect([running(), shown().Counts]).toEqual([[], { stopped: 1 }]);
   await world.advance(hour);
   expect(running()).toEqual([2]);
+});
+
+test('a recovery lets a run go on to its end, and the next run has its retries', async () => {
+  const { world, shown, running } = await job();
+  world.agent = obedient;
+  await world.advance(40 * minute);
+  await world.store.transact((tx) => tx.update('cluster', { ...tx.cluster(), recoveredAt: tx.now }));
+  await world.advance(minute);
+  expect(running()).toEqual([1]);
+  await world.report(world.tasks()[0].id, TaskState.complete);
+  await world.advance(hour);
+  await world.report(world.tasks()[1].id, TaskState.failed);
+  await world.advance(minute);
+  expect([running(), shown().Counts]).toEqual([[2], { succeeded: 1 }]);
 });

@@ -8,7 +8,7 @@ import { TaskState } from '../../../model/task-state.ts';
 import { formatDuration } from '../../../model/values/duration.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { isGlobal, type SlotTasks, slotsOf } from '../../../tasks/slot.ts';
-import { endedByItself } from '../../../tasks/task.ts';
+import { endedByItself, isLiveOn } from '../../../tasks/task.ts';
 import { jobSlotOf } from '../reconcile/job.ts';
 import { globalIntent } from '../reconcile/mode.ts';
 
@@ -21,13 +21,17 @@ interface Context {
 }
 
 /** Undefined: it goes on. */
-export function endOfRun({ iteration, startedAt }: Run, context: Context): RunEnd | undefined {
+export function endOfRun({ iteration, startedAt, isRestored }: Run, context: Context): RunEnd | undefined {
   const { service, view, now } = context;
   const own = [...view.tasksOfService(service.id)].filter((task) => task.jobIteration === iteration);
   const slots = slotsOf(own, (id) => view.get('node', id));
   const last = slots.find(({ tasks }) => !tasks.some(isComplete))?.tasks.at(-1);
   const error = last?.status.err.replace(/^task: /, '').slice(0, reasonCharsMax);
   if (!isOver(slots, iteration, context)) {
+    const goesOn = (task: Task) =>
+      task.status.state >= TaskState.starting && isLiveOn(task, view.get('node', task.nodeId));
+    if (isRestored && !own.some(goesOn))
+      return { outcome: 'failed', reason: 'the cluster was restored, and does not repeat work that may be done' };
     const limitMs = ownLabels.runTimeout.read(service.spec.Labels);
     if (now < startedAt + limitMs) return undefined;
     const reason = `it reached its time limit of ${formatDuration(limitMs * 1e6)}${error ? ` (${error})` : ''}`;
