@@ -24,6 +24,8 @@ export interface Rebalancing {
   readonly Done: number;
   /** The new task of the move that is under way. */
   readonly TaskID?: string;
+  /** The leader began it by itself. */
+  readonly Unasked?: true;
   /** Why it stopped before its end. */
   readonly Err?: string;
 }

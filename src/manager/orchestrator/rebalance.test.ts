@@ -98,6 +98,22 @@ test.each([
   await rests(world, 600_000);
 });
 
+test('turning it off ends a run of the leader after the present move', async () => {
+  const world = await crowded({ web: replicas(9) });
+  const set = (mode: string) =>
+    world.store.transact((tx) =>
+      tx.update('cluster', {
+        ...tx.cluster(),
+        spec: { ...tx.cluster().spec, Labels: { 'tscluster.rebalance': mode } },
+      }),
+    );
+  await set('auto');
+  await world.advance(steadyAfterMs + 1000);
+  await set('off');
+  await world.advance(120_000);
+  expect([spread(world), lastRun(world)?.Err]).toEqual([[8, 1, 0], expect.stringContaining('turned off')]);
+});
+
 test('one run spreads over zones and nodes, and a second one has nothing to do', async () => {
   const zones = fc.array(fc.constantFrom('a', 'b', 'c'), { minLength: 1, maxLength: 5 });
   const services = fc.array(fc.tuple(fc.integer({ min: 1, max: 9 }), fc.boolean()), { minLength: 1, maxLength: 4 });

@@ -36,6 +36,7 @@ function decideNext(view: ClusterView): Next | undefined {
   });
   const old = view.get('task', move.TaskID);
   if (freshId === undefined) {
+    if (run.Unasked && rebalanceMode(view.cluster()) === 'off') return fail('rebalancing was turned off');
     const service = old && view.get('service', old.serviceId);
     if (old === undefined || service === undefined || !isWanted(old)) return fail('the task has ended meanwhile');
     const why = whyStays(view, service);
@@ -146,7 +147,7 @@ export class RebalanceLoop implements LeaderLoop {
     await store.transact((tx) => {
       const cluster = tx.cluster();
       if (cluster === undefined || isUnderWay(cluster.rebalancing)) return;
-      tx.update('cluster', { ...cluster, rebalancing: runAfter(cluster.rebalancing, moves) });
+      tx.update('cluster', { ...cluster, rebalancing: { ...runAfter(cluster.rebalancing, moves), Unasked: true } });
     });
   }
 
