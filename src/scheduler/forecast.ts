@@ -6,6 +6,7 @@
 
 import { defined } from '../lib/defined.ts';
 import { effectiveUpdateConfig, jobSizeOf, replicasOf } from '../model/defaults.ts';
+import { hasSchedule } from '../model/job.ts';
 import type { Forecast, PlannedTask } from '../model/messages/explain.ts';
 import { encryptionOf } from '../model/network.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
@@ -91,6 +92,11 @@ function planOf(view: ClusterView, proposal: Proposal): Plan {
   const { service } = proposal;
   const present = service === undefined ? [] : slotsOf(view.tasksOfService(service.id), (id) => view.get('node', id));
   const { GlobalJob, ReplicatedJob } = Mode;
+  if (hasSchedule(proposal.spec.Labels)) {
+    // A run that is going stays, unless the job gets its schedule only now.
+    if (service?.jobStatus?.schedule === undefined) return anew([], present);
+    return { made: [], gone: [], kept: present.filter(isFilled).length, replaced: 0, removed: 0 };
+  }
   // Any change starts a new job iteration, which replaces all tasks.
   if (ReplicatedJob !== undefined) {
     const { maxConcurrent, totalCompletions } = jobSizeOf(proposal.spec);

@@ -44,14 +44,21 @@ export function hasNeighbours(view: ClusterView, spec: ServiceSpec, nodeId: stri
  * or moves, nor if they follow each other in a circle, which would never come to rest.
  */
 export function mayFollow(view: ClusterView, service: Service): boolean {
-  const named = ({ id, spec }: Service) =>
-    followedBy(spec)
-      .flatMap((name) => view.serviceByName(name) ?? [])
-      .filter((other) => other.id !== id);
-  const reached = new Map(named(service).map((other) => [other.id, other]));
-  for (const other of reached.values()) for (const next of named(other)) reached.set(next.id, next);
-  if (reached.has(service.id)) return false;
-  return named(service).every(({ id }) => ![...view.tasksOfService(id)].some((task) => isUnderWay(view, task)));
+  if (allFollowed(view, service).has(service.id)) return false;
+  return namedBy(view, service).every(({ id }) => ![...view.tasksOfService(id)].some((task) => isUnderWay(view, task)));
+}
+
+/** By id: the services that it follows, also through others. */
+export function allFollowed(view: ClusterView, service: Service): ReadonlyMap<string, Service> {
+  const reached = new Map(namedBy(view, service).map((other) => [other.id, other]));
+  for (const other of reached.values()) for (const next of namedBy(view, other)) reached.set(next.id, next);
+  return reached;
+}
+
+function namedBy(view: ClusterView, { id, spec }: Service): readonly Service[] {
+  return followedBy(spec)
+    .flatMap((name) => view.serviceByName(name) ?? [])
+    .filter((other) => other.id !== id);
 }
 
 function isUnderWay(view: ClusterView, task: Task): boolean {

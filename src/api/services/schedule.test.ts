@@ -52,3 +52,14 @@ test('updates and rollbacks keep an autoscaled number within their range', async
   expect(await update(scaled('max=3,cpu=50'))).toBe(3);
   expect(await update(scaled('', 7))).toBe(7);
 });
+
+test('a plan starts no task of a scheduled job, and places followers after their services', async () => {
+  const beside = (Name: string, other: string) => ({
+    Name,
+    TaskTemplate: { ContainerSpec: { Image: 'nginx' }, Placement: { Constraints: [`node.services==${other}`] } },
+  });
+  const specs = [{ ...job, Name: 'job' }, beside('a', 'b'), beside('b', 'web'), { ...web(), Mode: {} }];
+  const { body } = await (await apiOf()).post('/tscluster/plan/check', { services: specs.map((spec) => ({ spec })) });
+  const errors = body.services.map(({ name, forecast }) => [name, ...forecast.Created.map(({ Err }) => Err)]);
+  expect(errors).toEqual([['job'], ['a', ''], ['b', ''], ['web', '']]);
+});

@@ -7,8 +7,10 @@ import { ClusterError, toClusterError } from '../../lib/errors.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { CheckedService, PlannedService, PlanRequest } from '../../model/messages/control.ts';
 import { dynamicPorts } from '../../model/network.ts';
+import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { ClusterIndex, forecast } from '../../scheduler/index.ts';
+import { allFollowed } from '../../tasks/neighbours.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { createNetwork } from './network.ts';
@@ -32,13 +34,18 @@ export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
   const before = fileIds(tx, plan);
   await checkFiles(dryRun, tx, plan);
   const after = new Set(fileIds(tx, plan));
-  const services: CheckedService[] = [];
+  const checked: { readonly service: Service; readonly warnings: CheckedService['warnings'] }[] = [];
   for (const planned of plan.services ?? []) {
     const step = `${planned.id === undefined ? 'create' : 'update'} service ${planned.spec.Name}`;
     const { id, warnings } = await during(step, () => checkService(dryRun, tx, planned));
-    const service = lookup(tx, 'service', id);
+    checked.push({ service: lookup(tx, 'service', id), warnings });
+  }
+  // A follower finds its nodes only after those that it follows, and each of these follows fewer.
+  const order = checked.map((one, at) => ({ ...one, at, follows: allFollowed(tx, one.service).size }));
+  const services: CheckedService[] = [];
+  for (const { service, warnings, at } of order.sort((one, other) => one.follows - other.follows)) {
     const { spec } = service;
-    services.push({ name: spec.Name, warnings, forecast: forecast(tx, { spec, service, now: tx.now }, index) });
+    services[at] = { name: spec.Name, warnings, forecast: forecast(tx, { spec, service, now: tx.now }, index) };
   }
   return { outdated: before.filter((id) => !after.has(id)), services };
 };
