@@ -26,6 +26,7 @@ import type {
   UpdateConfig,
 } from '../model/spec.ts';
 import { cronText } from '../model/values/calendar.ts';
+import { serviceConstraints } from '../model/values/constraint.ts';
 import { parseDuration } from '../model/values/duration.ts';
 import { attachments, publishedPorts } from './attachments.ts';
 import { imageOf } from './build.ts';
@@ -150,7 +151,10 @@ function taskSpec(key: string, entry: ServiceEntry, input: ConvertInput): TaskSp
     ContainerSpec: containerSpec(entry, input),
     Resources: resources(entry),
     Placement: nonEmpty({
-      Constraints: [...(placement?.constraints ?? []), ...platformConstraints(entry.platform)],
+      Constraints: [
+        ...(placement?.constraints ?? []).map((text) => scopedConstraint(text, input)),
+        ...platformConstraints(entry.platform),
+      ],
       Preferences: placement?.preferences?.map(({ spread }) => ({ Spread: { SpreadDescriptor: spread ?? '' } })),
       MaxReplicas: placement?.max_replicas_per_node || undefined,
     }),
@@ -161,6 +165,12 @@ function taskSpec(key: string, entry: ServiceEntry, input: ConvertInput): TaskSp
     }),
     ForceUpdate: 0,
   };
+}
+
+/** The short name of a service of this file must not also match a service outside the stack. */
+function scopedConstraint(text: string, { stack, file }: ConvertInput): string {
+  const [one] = serviceConstraints({ Constraints: [text] });
+  return one && Object.hasOwn(file.services, one.value) ? `${one.key}${one.operator}${stack}_${one.value}` : text;
 }
 
 /** `linux/arm64/v8`. */

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { ownLabels } from '../model/service-labels.ts';
 import { loadStack, planStack } from './index.ts';
 
 /** The first of `lines` is line 4. */
@@ -10,7 +11,10 @@ async function plan(...lines: string[]) {
     environment: {},
     readStdin: async () => Buffer.from(text),
   });
-  return { spec: (await planStack('st', loaded)).services[0].spec, warnings: loaded.warnings };
+  return {
+    spec: (await planStack('st', loaded)).services.find(({ spec }) => spec.Name === 'st_a').spec,
+    warnings: loaded.warnings,
+  };
 }
 
 const limited = 'deploy: { resources: { limits: { cpus: "1" } } }';
@@ -46,4 +50,19 @@ test("swarm-cronjob's labels get a hint, and change nothing", async () => {
   const { spec, warnings } = await plan('deploy: { replicas: 0, labels: [swarm.cronjob.schedule=@daily] }');
   expect(warnings).toEqual([expect.stringContaining('x-schedule')]);
   expect(spec).toMatchObject({ Mode: { Replicated: { Replicas: 0 } }, Labels: { 'swarm.cronjob.schedule': '@daily' } });
+});
+
+test('a dependency on a scheduled job gets a warning, and no wait', async () => {
+  const { spec, warnings } = await plan(
+    'depends_on: { b: { condition: service_completed_successfully } }\n  b:',
+    'image: busybox',
+    'x-schedule: "@daily"',
+  );
+  expect(warnings).toEqual([expect.stringContaining('services.a: it does not wait for b')]);
+  expect(ownLabels.dependsOn.read(spec.Labels)).toEqual([]);
+});
+
+test('node.services names a service of the file in full, and others as they are written', async () => {
+  const { spec } = await plan('deploy: { placement: { constraints: [node.services != a, node.services==db] } }');
+  expect(spec.TaskTemplate.Placement.Constraints).toEqual(['node.services!=st_a', 'node.services==db']);
 });

@@ -1,13 +1,23 @@
 import { ownLabels } from '../model/service-labels.ts';
-import type { Pairs, StackFile } from './document.ts';
+import type { Pairs, ServiceEntry, StackFile } from './document.ts';
 import { PathError } from './location.ts';
 import type { ConvertInput } from './names.ts';
 
 /** Converts `depends_on` with conditions to the label that delays a service's first start. */
 export function startOrder(key: string, { stack, file }: ConvertInput): Pairs {
   if (orderOf(file).circular === key) throw new PathError(['depends_on'], ': it waits for a service that waits for it');
-  const text = conditionsOf(file, key).map(([name, { condition }]) => `${stack}_${name}=${condition}`);
+  const scheduled = scheduledDependencies(key, file);
+  const text = conditionsOf(file, key)
+    .filter(([name]) => !scheduled.includes(name))
+    .map(([name, { condition }]) => `${stack}_${name}=${condition}`);
   return text.length === 0 ? {} : { [ownLabels.dependsOn.name]: text.sort().join(',') };
+}
+
+/** Nothing waits for a scheduled job: its first run may be months away. */
+export function scheduledDependencies(key: string, file: StackFile): readonly string[] {
+  const isScheduled = (entry: ServiceEntry = {}) =>
+    'x-schedule' in entry || Boolean(entry.deploy?.labels?.[ownLabels.schedule.name]);
+  return conditionsOf(file, key).flatMap(([name]) => (isScheduled(file.services[name]) ? name : []));
 }
 
 /** True when another service waits for this one to complete: it exists to run once. */

@@ -4,7 +4,7 @@ import { allGpus } from '../model/rules/host.ts';
 import { securityOption } from '../model/rules/host-values.ts';
 import { hostNetwork, publishedPorts } from './attachments.ts';
 import type { GpuUse, NetworkEntry, ServiceEntry, StackFile } from './document.ts';
-import { hasConditions } from './start-order.ts';
+import { hasConditions, scheduledDependencies } from './start-order.ts';
 
 export function stackWarnings(file: StackFile): string[] {
   const networks = Object.entries(file.networks).filter(([, entry]) => isBridgeNetwork(entry));
@@ -13,9 +13,14 @@ export function stackWarnings(file: StackFile): string[] {
       ([name]) => `networks.${name}: a bridge network exists on one host only, so an overlay network is created`,
     ),
     ...Object.entries(file.services).flatMap(([name, entry]) =>
-      [...serviceWarnings(entry, file), ...(hasConditions(file) ? [] : restartWarnings(entry))].map(
-        (text) => `services.${name}: ${text}`,
-      ),
+      [
+        ...serviceWarnings(entry, file),
+        ...(hasConditions(file) ? [] : restartWarnings(entry)),
+        ...scheduledDependencies(name, file).map(
+          (job) =>
+            `it does not wait for ${job}, which runs only on its schedule. To run that work first, depend on a copy of the job without a schedule`,
+        ),
+      ].map((text) => `services.${name}: ${text}`),
     ),
   ];
 }
