@@ -1,14 +1,13 @@
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
-import { sleep } from '../../lib/clock.ts';
 import { printable } from '../../lib/text.ts';
 import { isUnderWay, movesMax, moveText, type Rebalancing } from '../../model/rebalancing.ts';
 import type { Context } from '../context.ts';
-import { CliError } from '../failure.ts';
+import { CliError, exitCodes } from '../failure.ts';
+import { OutageTolerance, Waker } from '../waiting.ts';
 
-const pollMs = 250;
-/** Unanswered polls in a row that an election may cause. */
-const missesMax = 80;
+/** Each move is an event. This is for one that was missed, as when the manager restarts. */
+const lookEveryMs = 5_000;
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -22,7 +21,7 @@ async function rebalance(ctx: Context, services: readonly string[], dryRun: bool
   if (services.includes('')) throw new CliError('Error: the name of a service is empty: name none to rebalance all');
   const client = await ctx.client();
   const earlier = await client.tasks.rebalancing();
-  if (isUnderWay(earlier) && !dryRun) await follow(ctx, client, earlier);
+  if (isUnderWay(earlier) && !dryRun && !(await follow(ctx, client, earlier))) return;
   const { Moves, Skipped, Number: number } = await client.tasks.rebalance(services, { dryRun });
   for (const { Name, Reason } of Skipped) say(ctx, `${Name} stays: ${Reason}`);
   if (Moves.length === 0) say(ctx, 'Nothing to move.');
@@ -31,25 +30,31 @@ async function rebalance(ctx: Context, services: readonly string[], dryRun: bool
   if (Moves.length === movesMax) say(ctx, `One run makes at most ${movesMax} moves: run the command again for more.`);
 }
 
-/** The leader makes the moves, and goes on if this command ends. */
-async function follow(ctx: Context, client: Client, first: Rebalancing): Promise<void> {
-  const total = first.Moves.length;
-  let misses = 0;
-  for (let run = first, shown = first.Done; ; ) {
-    for (const move of run.Moves.slice(shown, run.Done + 1))
-      say(ctx, `Moving ${moveText(move)} (${++shown} of ${total})`);
-    if (run.Err !== undefined)
-      throw new CliError(`Error: rebalancing stopped after ${run.Done} of ${total} moves: ${printable(run.Err)}`);
-    if (run.Done === total) return say(ctx, `Moved ${total} ${total === 1 ? 'task' : 'tasks'}.`);
-    await sleep(ctx.clock, pollMs);
-    try {
-      run = await client.tasks.rebalancing();
-      misses = 0;
-    } catch (error) {
-      if (++misses > missesMax) throw error;
+/** The leader makes the moves. False: the user stopped waiting. */
+async function follow(ctx: Context, client: Client, first: Rebalancing): Promise<boolean> {
+  const [waker, tolerance] = [new Waker(ctx, client, 'cluster'), new OutageTolerance(ctx)];
+  try {
+    for (let run = first, shown = first.Done; ; ) {
+      const total = run.Moves.length;
+      for (const move of run.Moves.slice(shown, run.Done + 1))
+        say(ctx, `Moving ${moveText(move)} (${++shown} of ${total})`);
+      if (run.Err !== undefined)
+        throw new CliError(`Error: rebalancing stopped after ${run.Done} of ${total} moves: ${printable(run.Err)}`);
+      if (run.Done === total) {
+        say(ctx, `Moved ${total} ${total === 1 ? 'task' : 'tasks'}.`);
+        return true;
+      }
+      if (!(await waker.wait(lookEveryMs))) break;
+      const next = (await tolerance.read(() => client.tasks.rebalancing())) ?? run;
+      if (next.Number !== run.Number) shown = next.Done;
+      run = next;
     }
-    if (run.Number !== first.Number) return follow(ctx, client, run);
+  } finally {
+    waker.stop();
   }
+  say(ctx, 'The moves go on in the background.');
+  ctx.fail(exitCodes.interrupted);
+  return false;
 }
 
 function say(ctx: Context, line: string): void {

@@ -4,22 +4,20 @@
  */
 
 import type { Command } from 'commander';
-import { ConnectionError } from '../../client/errors.ts';
 import type { ApiService, Client } from '../../client/index.ts';
-import type { Cancel, Clock } from '../../lib/clock.ts';
 import { isKind } from '../../lib/errors.ts';
-import { Signal } from '../../lib/signal.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import { migrationsOf } from '../../tasks/migration.ts';
 import type { Context } from '../context.ts';
-import { describeError } from '../describe-error.ts';
-import { CliError, exitCodes } from '../failure.ts';
+import { exitCodes } from '../failure.ts';
 import { duration } from '../options.ts';
 import { Display } from '../output/display.ts';
+import { OutageTolerance, Waker } from '../waiting.ts';
 import { aftermath } from './aftermath.ts';
 import { Outcome, type Target } from './outcome.ts';
 
 const pollMs = 200;
+const outagePollMs = 1_000;
 
 export interface WaitOptions {
   readonly quiet?: boolean | undefined;
@@ -49,7 +47,7 @@ export async function waitForServices(
     all.push(new Outcome(typeof target === 'string' ? { ref: target } : target, all, options.timeout === undefined));
   }
   const named = options.named ?? all.length > 1;
-  const waker = new Waker(ctx, client);
+  const waker = new Waker(ctx, client, 'service');
   await watch(ctx, all, waker, { ...options, named }).finally(() => waker.stop());
   // Dependencies come first in a stack. The cause of the other failures belongs in the last lines.
   for (const { verdict, name, service } of all.toReversed()) {
@@ -117,84 +115,11 @@ async function withHold(client: Client, service: ApiService): Promise<ApiService
 
 /** Among several services each has one line, so that they fit on a screen. */
 function linesOf({ name, progress, verdict, service }: Outcome, named: boolean): (readonly [string, string])[] {
-  if (progress === undefined || typeof verdict === 'object' || (named && verdict === 'done')) return [];
+  if (progress === undefined || typeof verdict === 'object' || (named && verdict === 'done') || service?.Schedule)
+    return [];
   const { header, slots } = progress;
   if (!named) return [['header', header], ...slots.map(({ label, text }) => [label, `${label}: ${text}`] as const)];
   const behind =
     service?.ServiceStatus?.Held?.Message ?? slots.find(({ text }) => text !== 'running' && text !== 'complete')?.text;
   return [[name, `${name}: ${header}${behind === undefined ? '' : ` (${behind})`}`]];
-}
-
-/** How long reads may keep failing. Long enough for an election or a daemon restart. */
-const outageLimitMs = 60_000;
-const outagePollMs = 1_000;
-
-/**
- * Tolerates temporary read failures: the service is already stored, so they do not mean that it
- * failed.
- */
-class OutageTolerance {
-  readonly #ctx: Context;
-  readonly #display: Display;
-  #outageSince: number | undefined;
-
-  constructor(ctx: Context, display: Display) {
-    this.#ctx = ctx;
-    this.#display = display;
-  }
-
-  /** Returns undefined on a transient error. */
-  async read<T>(look: () => Promise<T>): Promise<T | undefined> {
-    try {
-      const seen = await look();
-      this.#outageSince = undefined;
-      return seen;
-    } catch (error) {
-      const isTransient = error instanceof ConnectionError || isKind(error, 'unavailable') || isKind(error, 'deadline');
-      if (!isTransient) throw error;
-      const now = this.#ctx.clock.monotonic();
-      if (this.#outageSince === undefined) this.#display.say('waiting for the managers to answer again');
-      this.#outageSince ??= now;
-      if (now - this.#outageSince < outageLimitMs) return undefined;
-      throw new CliError(
-        `The change is stored, but no manager answers to say what became of it: ${describeError(error)}`,
-      );
-    }
-  }
-}
-
-/** Sleeps until the time is over, something happened to a service, or the user pressed Ctrl-C. */
-class Waker {
-  readonly #clock: Clock;
-  readonly #changed = new Signal();
-  readonly #interrupt = new AbortController();
-  readonly #stop = new AbortController();
-  readonly #cancelInterrupt: Cancel;
-
-  constructor(ctx: Context, client: Client) {
-    this.#clock = ctx.clock;
-    this.#cancelInterrupt = ctx.onInterrupt(() => this.#interrupt.abort());
-    void this.#listen(client);
-  }
-
-  /** False: the user stopped waiting. */
-  async wait(limitMs: number): Promise<boolean> {
-    const cancel = this.#clock.timer(limitMs, () => this.#changed.notify());
-    await this.#changed.next(this.#interrupt.signal);
-    cancel();
-    return !this.#interrupt.signal.aborted;
-  }
-
-  stop(): void {
-    this.#cancelInterrupt();
-    this.#stop.abort();
-  }
-
-  async #listen(client: Client): Promise<void> {
-    try {
-      for await (const _ of client.events({ type: ['service'] }, this.#stop.signal)) this.#changed.notify();
-    } catch {
-      // Without events, fall back to polling.
-    }
-  }
 }

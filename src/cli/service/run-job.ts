@@ -8,6 +8,7 @@ import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { tasksOfRun } from '../output/runs.ts';
 import { readTask } from '../read-task.ts';
+import { OutageTolerance } from '../waiting.ts';
 
 const pollMs = 250;
 
@@ -22,9 +23,16 @@ export async function runJob(ctx: Context, { ID, Spec }: ApiService): Promise<vo
     );
   const seen = new Set<string>();
   const isNew = (text = '') => text !== '' && !seen.has(text) && Boolean(seen.add(text));
-  for (;;) {
-    const run = (await client.services.inspect(ID)).Schedule?.Runs.find((one) => one.Iteration === Iteration);
-    for (const task of tasksOfRun(await client.tasks.list({ service: [ID] }), { Iteration })) {
+  const tolerance = new OutageTolerance(ctx);
+  const look = async () => ({
+    job: await client.services.inspect(ID),
+    tasks: await client.tasks.list({ service: [ID] }),
+  });
+  for (; ; await sleep(ctx.clock, pollMs)) {
+    const found = await tolerance.read(look);
+    if (found === undefined) continue;
+    const run = found.job.Schedule?.Runs.find((one) => one.Iteration === Iteration);
+    for (const task of tasksOfRun(found.tasks, { Iteration })) {
       const { Err } = task.Status;
       const container = task.Status.ContainerStatus?.ContainerID ?? '';
       if (readTask(task).status.state < TaskState.running) {
@@ -39,6 +47,5 @@ export async function runJob(ctx: Context, { ID, Spec }: ApiService): Promise<vo
       say(`${run?.Outcome ?? 'is gone'}${run?.Reason ? `: ${run.Reason}` : ''}`);
       return ctx.fail(run?.ExitCode ?? 1);
     }
-    await sleep(ctx.clock, pollMs);
   }
 }

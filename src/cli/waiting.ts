@@ -1,0 +1,83 @@
+/** For commands that wait for work which the cluster has accepted. */
+import { ConnectionError } from '../client/errors.ts';
+import type { Client } from '../client/index.ts';
+import type { Cancel, Clock } from '../lib/clock.ts';
+import { isKind } from '../lib/errors.ts';
+import { Signal } from '../lib/signal.ts';
+import type { Context } from './context.ts';
+import { describeError } from './describe-error.ts';
+import { CliError } from './failure.ts';
+import { Display } from './output/display.ts';
+
+/** How long reads may keep failing. Long enough for an election or a daemon restart. */
+const outageLimitMs = 60_000;
+
+/**
+ * Tolerates temporary read failures: the change is already stored, so they do not mean that it
+ * failed.
+ */
+export class OutageTolerance {
+  readonly #ctx: Context;
+  readonly #display: Display;
+  #outageSince: number | undefined;
+
+  constructor(ctx: Context, display = new Display(ctx, false)) {
+    this.#ctx = ctx;
+    this.#display = display;
+  }
+
+  /** Returns undefined on a transient error. */
+  async read<T>(look: () => Promise<T>): Promise<T | undefined> {
+    try {
+      const seen = await look();
+      this.#outageSince = undefined;
+      return seen;
+    } catch (error) {
+      const isTransient = error instanceof ConnectionError || isKind(error, 'unavailable') || isKind(error, 'deadline');
+      if (!isTransient) throw error;
+      const now = this.#ctx.clock.monotonic();
+      if (this.#outageSince === undefined) this.#display.say('waiting for the managers to answer again');
+      this.#outageSince ??= now;
+      if (now - this.#outageSince < outageLimitMs) return undefined;
+      throw new CliError(
+        `The change is stored, but no manager answers to say what became of it: ${describeError(error)}`,
+      );
+    }
+  }
+}
+
+/** Sleeps until the time is over, an event of `type` came, or the user pressed Ctrl-C. */
+export class Waker {
+  readonly #clock: Clock;
+  readonly #changed = new Signal();
+  readonly #interrupt = new AbortController();
+  readonly #stop = new AbortController();
+  readonly #cancelInterrupt: Cancel;
+
+  constructor(ctx: Context, client: Client, type: 'service' | 'cluster') {
+    this.#clock = ctx.clock;
+    this.#cancelInterrupt = ctx.onInterrupt(() => this.#interrupt.abort());
+    void this.#listen(client, type);
+  }
+
+  /** False: the user stopped waiting. */
+  async wait(limitMs: number): Promise<boolean> {
+    const cancel = this.#clock.timer(limitMs, () => this.#changed.notify());
+    await this.#changed.next(this.#interrupt.signal);
+    cancel();
+    return !this.#interrupt.signal.aborted;
+  }
+
+  stop(): void {
+    this.#cancelInterrupt();
+    this.#stop.abort();
+  }
+
+  async #listen(client: Client, type: string): Promise<void> {
+    try {
+      for await (const _ of client.events({ type: [type] }, this.#stop.signal)) this.#changed.notify();
+    } catch {
+      // Without events, fall back to polling.
+    }
+  }
+}
