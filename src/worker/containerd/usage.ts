@@ -94,15 +94,19 @@ function countersOf(cgroupsPath: string) {
   const pid = processIn(cgroupsPath);
   if (pid === undefined) return undefined;
   const cpu = readCgroup(cgroupsPath, 'cpuacct', 'cpuacct.usage', 'cpu.stat');
-  const cpuUs = last(cpu, /^usage_usec (\d+)$/gm);
-  const throttling = throttlingOf(cpuUs > 0 ? cpu : readCgroup(cgroupsPath, 'cpu', 'cpu.stat'));
   return {
-    cpuNs: cpuUs > 0 ? cpuUs * 1_000 : Number(cpu) || 0,
+    ...cpuOf(cpu, () => readCgroup(cgroupsPath, 'cpu', 'cpu.stat')),
     memoryBytes: Number(readCgroup(cgroupsPath, 'memory', 'memory.usage_in_bytes', 'memory.current')),
     inactiveFileBytes: last(readCgroup(cgroupsPath, 'memory', 'memory.stat'), /^(?:total_)?inactive_file (\d+)$/gm),
-    ...(throttling.periods > 0 ? { throttling } : {}),
     ...networkBytes(read(`/proc/${pid}/net/dev`)),
   };
+}
+
+/** Version 2 has all figures in `usage`. Version 1 has throttling in another file. */
+export function cpuOf(usage: string, readStat: () => string): Pick<Usage, 'cpuNs' | 'throttling'> {
+  const cpuUs = last(usage, /^usage_usec (\d+)$/gm);
+  const throttling = throttlingOf(cpuUs > 0 ? usage : readStat());
+  return { cpuNs: cpuUs > 0 ? cpuUs * 1_000 : Number(usage) || 0, ...(throttling.periods > 0 ? { throttling } : {}) };
 }
 
 function throttlingOf(stat: string): Throttling {
