@@ -208,10 +208,28 @@ describe('a message says what to do', () => {
     ['task explain app_api.1', '  Ended: it failed, to be replaced: non-zero exit (3)\n'],
     ['service explain app_api', '  app_api.1 has lost its files'],
     ['service logs --since yesterday app_api', 'yesterday: use an age (42m'],
+    ['node drain n1', 'Did you mean: tscluster node update --availability drain NODE'],
+    ['stack logs app', 'Did you mean: tscluster service logs STACK_SERVICE'],
     ['login', 'Logins are those of "docker login": add --with-registry-auth'],
   ])('%s', async (line, text) => {
     const { stdout, stderr } = await (await crashed()).run(...line.split(' '));
     expect(stdout + stderr).toContain(text);
+  });
+
+  test("a stack's volume is named in full", async () => {
+    const { deploy, run } = await cluster();
+    await deploy('{ services: { db: { image: registry.test/x, volumes: ["data:/data"] } }, volumes: { data: {} } }');
+    const node = (await run('node', 'ls', '-q')).stdout.trim();
+    expect((await run('volume', 'move', 'data', node)).stderr).toContain('"data": did you mean app_data?');
+  });
+
+  test('the task that serves heads its slot, also above a newer one that failed', async () => {
+    const { api, deploy, run, stored } = await cluster();
+    await deploy('services: { api: { image: registry.test/x } }');
+    const status = { state: TaskState.failed, timestamp: 1, message: 'started', err: '' };
+    await api.node.addTask('a'.repeat(25), stored('app_api').id);
+    await api.node.addTask('b'.repeat(25), stored('app_api').id, { status, desired: TaskState.shutdown });
+    expect((await run('service', 'ps', 'app_api')).stdout).toMatch(/\na+ +app_api.1 .*Running.*\nb+ +\\_ app_api.1/);
   });
 
   test('a container that has ended is named, with the reason', async () => {

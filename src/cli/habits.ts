@@ -1,4 +1,4 @@
-/** Commands of Docker's client that have another name here. */
+/** Commands of Docker's client and of other orchestrators that have another name here. */
 import { findCommand } from './argv.ts';
 
 /** What to use instead. */
@@ -13,6 +13,10 @@ const substitutes: Readonly<Record<string, string>> = {
   run: 'service create',
   start: 'service start',
   stop: 'service stop',
+  'node activate': 'node update --availability active NODE',
+  'node drain': 'node update --availability drain NODE',
+  'node pause': 'node update --availability pause NODE',
+  'stack logs': 'service logs STACK_SERVICE',
 };
 
 const login = 'Logins are those of "docker login": add --with-registry-auth to send one with a service or a stack.';

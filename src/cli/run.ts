@@ -192,7 +192,8 @@ function isKnown(word: string): boolean {
 function unknownCommand(parent: string, word: string, known: readonly (Verb | Noun)[]): CliError {
   const names = known.map((entry) => entry.name);
   const near = suggestion(word, names);
-  const advice = (parent === 'tscluster' ? adviceFor(word) : undefined) ?? (near && `Did you mean: ${parent} ${near}`);
+  const advice =
+    adviceFor([...parent.split(' ').slice(1), word].join(' ')) ?? (near && `Did you mean: ${parent} ${near}`);
   const hint = advice === undefined ? '' : `\n\n${advice}`;
   return new CliError(
     `Error: unknown command: ${parent} ${word}${hint}\n\nRun '${parent} --help' for more information`,

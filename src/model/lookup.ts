@@ -37,6 +37,19 @@ export function stackHint(view: ClusterView, reference: string): string {
   const meant = [...view.list('service')].flatMap(({ spec: { Name, Labels } }) =>
     Name === `${Labels[stackLabel]}_${key}` ? `${Labels[stackLabel]}_${reference}` : [],
   );
+  return hintOf(meant);
+}
+
+/** The same for the volume `data`, which a stack has as `app_data`. */
+export function stackVolumeHint(view: ClusterView, name: string): string {
+  const meant = [...view.list('service')].flatMap(({ spec: { Labels, TaskTemplate } }) => {
+    const full = `${Labels[stackLabel]}_${name}`;
+    return TaskTemplate.ContainerSpec.Mounts?.some(({ Source }) => Source === full) ? full : [];
+  });
+  return hintOf([...new Set(meant)]);
+}
+
+function hintOf(meant: readonly string[]): string {
   return meant.length === 0 ? '' : `: did you mean ${meant.slice(0, shownMax).join(' or ')}?`;
 }
 

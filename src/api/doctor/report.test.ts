@@ -116,3 +116,10 @@ test("what a node reports of its firewall is the remedy of the packets' finding,
     ['names', 'a', 'ufw allow one', 'ufw allow two'],
   ]);
 });
+
+test('the advice to remove a dead node says when that gives up data', () => {
+  const advice = (volume: object) =>
+    report([examined('a'), examined('b', {}, { ...down, volumes: [volume] } as Partial<Node>)]).findings[0]?.problem;
+  expect(advice({ name: 'data' })).toContain('That gives up its volumes');
+  expect(advice({ name: 'data', mark: { state: 'old', moveId: 'm' } })).toMatch(/node rm id-b"$/);
+});

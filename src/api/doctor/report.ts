@@ -109,7 +109,9 @@ function silenceFindings({ node, name, failure, networkError }: Examined, manage
     return finding(`the certificate of ${name} has expired`, on(manager, `tscluster node readmit ${node.id}`));
   if (node.status.state === 'down') {
     const removal = `${node.role === 'manager' ? 'demote it and ' : ''}remove it with "tscluster node rm ${node.id}"`;
-    return finding(`${name} is down. If it is gone for good, ${removal}`, on(name, 'systemctl start tscluster'));
+    const hasData = node.volumes?.some(({ mark }) => mark === undefined) === true;
+    const loss = hasData ? '. That gives up its volumes, which "tscluster volume ls" lists' : '';
+    return finding(`${name} is down. If it is gone for good, ${removal}${loss}`, on(name, 'systemctl start tscluster'));
   }
   if (failure?.isTooOld)
     return finding(

@@ -95,7 +95,12 @@ function rowsOf(tasks: readonly ApiTask[], { services, nodes }: Referents): Row[
     const facts = { ...readTask(task), id: task.ID, serviceName: nameOf(task.ServiceID) };
     return { task, name: displayName(facts, undefined), fullName: taskName(facts), node: nameOf(task.NodeID) };
   });
-  named.sort((a, b) => naturally(a.name, b.name) || (a.task.CreatedAt < b.task.CreatedAt ? 1 : -1));
+  // After a rollback, the task that serves can be older than the one that failed. It is no history.
+  const rank = ({ DesiredState }: ApiTask) => (['shutdown', 'remove'].includes(DesiredState) ? 1 : 0);
+  named.sort(
+    (a, b) =>
+      naturally(a.name, b.name) || rank(a.task) - rank(b.task) || (a.task.CreatedAt < b.task.CreatedAt ? 1 : -1),
+  );
   return named.map((row, index) => ({ ...row, history: index > 0 && named[index - 1]?.name === row.name }));
 }
 

@@ -209,7 +209,7 @@ export function tieNotice(tx: Transaction, spec: ServiceSpec, before?: ServiceSp
     return waitsForData(tx, { ...spec, Mode: { Replicated: { Replicas: 1 } } }) ? [shares] : [];
   }
   return [
-    `service ${spec.Name} is tied to a node by its volume: while that node is down, drained or full, its task waits. If the files may be lost, set --failover-delay (x-failover-delay in a stack file)`,
+    `service ${spec.Name} is tied to a node by its volume: while that node is down, paused or full, its task waits. A drain moves the volume where it can. If the files may be lost, set --failover-delay (x-failover-delay in a stack file)`,
   ];
 }
 

@@ -1,7 +1,7 @@
 /** Begins, previews or cancels the move of a volume. `manager/mover` carries it out. */
 import { ClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
-import { lookup } from '../../model/lookup.ts';
+import { lookup, stackVolumeHint } from '../../model/lookup.ts';
 import type { Move, MoveDocument, MoveRoute } from '../../model/move.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -57,7 +57,10 @@ function previewOf(view: ClusterView, route: MoveRoute, target: Node): string {
 function sourceOf(view: ClusterView, name: string): Node {
   const nodes = copiesOf(view, name).map(({ node }) => node);
   if (nodes.length === 0)
-    throw new ClusterError('not_found', `no node has a plain volume "${name}": see "tscluster volume ls"`);
+    throw new ClusterError(
+      'not_found',
+      `no node has a plain volume "${name}"${stackVolumeHint(view, name) || ': see "tscluster volume ls"'}`,
+    );
   const [source, other] = nodes.length === 1 ? nodes : nodes.filter((node) => tasksWith(view, node, [name]).length > 0);
   if (source !== undefined && other === undefined) return source;
   const hosts = nodes.map(hostnameOf).sort().join(', ');
