@@ -28,7 +28,7 @@ export function blocksIn(page: string, heading?: string): readonly Block[] {
   return blocksOf(heading === undefined ? text : sectionOf(text, heading));
 }
 
-export function settingsFile(host: Host): string {
+function settingsFile(host: Host): string {
   return join(host.dir, 'daemon.env');
 }
 
@@ -50,7 +50,8 @@ export class Guide {
   async follow(blocks: readonly Block[]): Promise<void> {
     for (const [at, block] of blocks.entries()) {
       if (block.kind === 'test') await this.#switchPower(block.text);
-      if (block.kind === 'yaml') writeFileSync(join(this.#home, /^# (\S+)/.exec(block.text)?.[1] ?? ''), block.text);
+      if (['yaml', 'dockerfile'].includes(block.kind))
+        writeFileSync(join(this.#home, /^# (\S+)/.exec(block.text)?.[1] ?? ''), block.text);
       const [commands, next] = [commandsOf(block), blocks[at + 1]];
       for (const command of commands)
         await this.run(
