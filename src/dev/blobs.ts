@@ -39,6 +39,10 @@ export class FolderBlobs implements BlobStore {
     };
   }
 
+  discard(digest: string): Promise<void> {
+    return rm(join(this.#blobs, digest), { force: true });
+  }
+
   pin(owner: string, digests: readonly string[]): Promise<void> {
     return this.#changes.run(async () => {
       for (const dir of [this.#blobs, join(this.#owners, owner)]) await mkdir(dir, { recursive: true });

@@ -13,6 +13,8 @@ export interface BlobStore {
   read(digest: string, offset: number): AsyncIterable<Uint8Array>;
   /** Begins a blob. An owner writes one at a time. */
   write(owner: string): Promise<BlobWriter>;
+  /** Deletes a damaged blob. Its pins stay, for the one that replaces it. */
+  discard(digest: string): Promise<void>;
   /** Adds to the owner's pins. The blobs need not exist yet. */
   pin(owner: string, digests: readonly string[]): Promise<void>;
   /** Ends the owner, if it exists, and frees what only it kept. */

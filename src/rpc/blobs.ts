@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { abortable } from '../lib/abortable.ts';
 import { type ByteStream, channels } from '../lib/byte-stream.ts';
 import { type Clock, deadline, sleep } from '../lib/clock.ts';
-import { ClusterError, messageOf } from '../lib/errors.ts';
+import { ClusterError, isKind, messageOf } from '../lib/errors.ts';
 import type { BlobStore } from '../model/blob-store.ts';
 import { manifestBytesMax } from '../model/messages/cluster-images.ts';
 import type { BlobMessage, BlobRequest, FromNode, ToNode } from '../model/messages/node-stream.ts';
@@ -47,6 +47,23 @@ export async function sendBlob(
   stream.send({ kind: 'blob', size });
   for await (const bytes of blobs.read(digest, offset))
     await deadline(clock, stallLimitMs, stream.write(channels.output, bytes), silence);
+}
+
+/** Returns whether it did. It reads twice, because this may be the last copy. */
+export async function discardIfDamaged(blobs: BlobStore, digest: string): Promise<boolean> {
+  const isDamaged = async () => {
+    if ((await blobs.size(digest)) === undefined) return false;
+    const hash = createHash('sha256');
+    try {
+      for await (const bytes of blobs.read(digest, 0)) hash.update(bytes);
+    } catch (error) {
+      if (!isKind(error, 'not_found')) throw error; // the store lists it, but its file is gone
+    }
+    return `sha256:${hash.digest('hex')}` !== digest;
+  };
+  if (!(await isDamaged()) || !(await isDamaged())) return false;
+  await blobs.discard(digest);
+  return true;
 }
 
 export function noCopy(): ClusterError {

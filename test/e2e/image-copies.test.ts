@@ -1,6 +1,6 @@
 /** Copies of images on real hosts. Each has its own containerd: a shared one shares all blobs. */
 import { randomBytes } from 'node:crypto';
-import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -25,6 +25,8 @@ beforeAll(async () => {
   hosts = await Hosts.up({ prefix: 'rga', network: '10.202.30', count: 3 });
   hosts.mirrors = [await hosts.startRegistry()];
   await pushImage(hosts.mirrors[0], 'team/pulled:1', pulled);
+  mkdirSync(hosts.host(2).dir, { recursive: true });
+  await must('mount', ['-t', 'tmpfs', '-o', 'size=600m,mode=755', 'disk', hosts.host(2).dir]);
   const flags = ['--insecure-registry', `${hosts.outside}:5000`, '--containerd'];
   await Promise.all(hosts.hosts.map(async (host) => host.start([...flags, await hosts.startContainerd(host.dir)])));
   await formCluster(hosts, 1);
@@ -56,8 +58,10 @@ async function copies(host: Host): Promise<string[]> {
 }
 
 const contentOf = (host: Host) => join(host.dir, 'c/root/io.containerd.content.v1.content');
-const isOnDisk = (host: Host, { layers }: Image) =>
-  existsSync(join(contentOf(host), 'blobs', ...layers[1].digest.split(':')));
+const fileOf = (host: Host, { layers }: Image) => join(contentOf(host), 'blobs', ...layers[1].digest.split(':'));
+const isOnDisk = (host: Host, image: Image) => existsSync(fileOf(host, image));
+const isIntact = (host: Host, image: Image) => readFileSync(fileOf(host, image)).equals(image.layers[1].bytes);
+const damage = (host: Host, image: Image) => writeFileSync(fileOf(host, image), 'damage', { flag: 'r+' });
 
 async function collectGarbage(host: Host): Promise<void> {
   const leases = ['--address', join(host.dir, 'c.sock'), '--namespace', host.containerdNamespace, 'leases'];
@@ -110,12 +114,40 @@ test('a promoted manager copies all, and a demoted one frees its disk', async ()
   await former.ok(['node', 'promote', 'n2']);
   await expect.poll(() => copies(former), { interval: 300 }).toEqual(['pushed n1,n2', 'pushed n1,n2', 'pulled n1,n2']);
   // The node asks the follower first, discards its damaged copy, and turns to the leader.
-  writeFileSync(join(contentOf(next), 'blobs', ...unused.layers[1].digest.split(':')), 'damage', { flag: 'r+' });
+  damage(next, unused);
   await run('late', 'shop/web:unused', 'n3');
   expect(await taskTable(former, 'late')).toHaveLength(1);
+  // On a busy machine the leader may have answered first.
+  await ask(next, 'GET', `/v2/shop/web/blobs/${unused.layers[1].digest}`).catch(() => {});
+  await expect.poll(() => isIntact(next, unused)).toBe(true);
+  // A manager's own node shares the copy.
+  damage(next, unused);
+  await run('beside', 'shop/web:unused', 'n2');
+  expect(isIntact(next, unused)).toBe(true);
+  await former.ok(['service', 'rm', 'beside']);
   await former.ok(['node', 'demote', 'n1']);
   await expect.poll(() => [own, pulled, unused].some((image) => isOnDisk(former, image))).toBe(false);
   await next.ok(['image', 'prune', '--all', '--force']);
   await collectGarbage(next);
   expect([await copies(next), isOnDisk(next, unused)]).toEqual([['pushed n2', 'pushed n2', 'pulled n2'], true]);
+});
+
+test("a manager's own pull stops short of filling the disk of its log, and frees its bytes", async () => {
+  const manager = hosts.host(2);
+  const freeBytes = () => statfsSync(manager.dir).bavail * statfsSync(manager.dir).bsize;
+  await push(manager, buildImage({ files: { '/zeros': { file: Buffer.alloc(150e6) } } }), 'zeros');
+  const flags = ['--constraint', 'node.hostname==n2', '--restart-condition', 'none'];
+  await manager.ok(['service', 'create', '-d', '--name', 'zeros', ...flags, 'shop/web:zeros', 'true']);
+  await expect.poll(async () => (await taskTable(manager, 'zeros'))[0]?.error).toContain('less than 500 MB free');
+  await expect.poll(freeBytes).toBeGreaterThan(500e6);
+});
+
+test('copies outlast the last `leave` for its undo, and go in the next cluster', async () => {
+  const [manager, last] = [hosts.host(2), imageOf(1e6)];
+  await push(manager, last, 'last');
+  await manager.ok(['leave', '--force']);
+  await collectGarbage(manager);
+  expect(isOnDisk(manager, last)).toBe(true);
+  await manager.ok(['init']);
+  await expect.poll(() => isOnDisk(manager, last)).toBe(false);
 });

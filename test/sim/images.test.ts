@@ -1,8 +1,9 @@
 /** The managers as a registry: `design/images.md`. */
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ByteStream } from '../../src/lib/byte-stream.ts';
-import { messageOf } from '../../src/lib/errors.ts';
+import { invalid, messageOf } from '../../src/lib/errors.ts';
 import { between, seededRandom } from '../../src/lib/random.ts';
+import { ManagerImages } from '../../src/manager/images/index.ts';
 import { pushedImage } from '../../src/tasks/cluster-images.ts';
 import { sha256 } from '../../src/worker/registry/manifest.ts';
 import { createDialer } from './dialer.ts';
@@ -155,6 +156,29 @@ describe('without random faults', () => {
     await world.runs(image, 'a3');
   });
 
+  test('nodes ask the registry when older managers refuse to send blobs', async () => {
+    const image = world.publish(one);
+    await world.deploy(image);
+    await world.copied(one);
+    const serve = vi.spyOn(ManagerImages.prototype, 'serve').mockRejectedValue(invalid('unknown message'));
+    onTestFinished(() => serve.mockRestore());
+    await world.deploy(image, 'a2');
+    await world.runs(image, 'a2');
+    expect([serve.mock.calls.length, world.registryRequests]).toEqual([3, 8]);
+  });
+
+  test.each([
+    [0, true],
+    [1, false],
+  ])('managers ask for the layers of a pulled image of 2 GiB and %i bytes: %s', async (more, asks) => {
+    const body = Buffer.from(String(one.body).replace(':100000', `:${2 ** 31 - 1_000 + more}`));
+    await world.deploy(world.publish({ ...one, body, digest: sha256(body) }));
+    const { blobs } = world.leader();
+    await world.reach('the manifest', () => blobs.stored.has(sha256(body)));
+    await world.pass(5_000);
+    expect(blobs.stored.has(sha256(one.blobs[1]))).toBe(asks);
+  });
+
   test('nodes ask the registry when the copies of a pulled image are gone', async () => {
     const image = world.publish(one);
     await world.deploy(image);
@@ -184,7 +208,35 @@ describe('without random faults', () => {
     await world.deploy(pinned(large));
     await world.runs(pinned(large));
     expect(new Set(reads.map(({ host }) => host)).size).toBe(2);
-    expect(reads.filter(({ offset }) => offset === reads[0].offset)).toHaveLength(starts);
+    const fromStart = reads.filter(({ offset }) => offset === reads[0].offset);
+    expect(new Set(fromStart.map(({ host }) => host)).size).toBe(starts);
+  });
+
+  test.each([
+    ['layer', layerOf(one)],
+    ['manifest', one.digest],
+  ])('a damaged %s is replaced when a node asks for it, or else within a day', async (_, digest) => {
+    const damage = ({ blobs }) => blobs.stored.set(digest, Buffer.alloc(blobs.get(digest).length));
+    await world.push(one);
+    await world.copied(one);
+    world.followers.forEach(damage);
+    await world.deploy(pinned(one));
+    await world.runs(pinned(one));
+    await world.reach('a repair', () => world.followers.some((host) => holds(host, one)));
+    damage(world.leader());
+    await skip(dayMs);
+    await world.copied(one);
+    expect(await rows()).toMatchObject([{ holders: { length: 3 } }]);
+  });
+
+  test('a damaged copy without a source does not count, and another push repairs it', async () => {
+    await world.push(one);
+    await world.copied(one);
+    for (const { blobs } of world.managers) blobs.stored.set(layerOf(one), Buffer.alloc(100_000));
+    await skip(dayMs);
+    await world.reach('no holder', () => world.backend.view.get('image', one.digest).holders.length === 0);
+    expect(await world.push(one)).toEqual({ digest: one.digest });
+    await world.copied(one);
   });
 
   test('a lost image says so, asks no registry, and runs after another push', async () => {
@@ -241,6 +293,7 @@ describe('without random faults', () => {
     expect(await refusal(ask(0, { kind: 'listCopies' }))).toContain('only managers');
 
     const { blobs } = world.followers[0];
+    await world.pass(5_000); // after a refusal the manager checks its copy
     blobs.readBytes = 0;
     const unread = Array.from({ length: 12 }, () => read(0, large, layerOf(large)));
     await world.pass(5_000);

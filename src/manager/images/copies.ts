@@ -24,6 +24,8 @@ interface Copy {
   readonly backoff: Backoff;
   readonly cancel: AbortController;
   state: 'waiting' | 'copying' | 'whole';
+  /** A blob may have gone since the last try began. */
+  isDoubted?: boolean;
   /** Monotonic. */
   dueAt: number;
   /** The last failure: the log has each reason once. */
@@ -97,6 +99,16 @@ export class Copies {
     this.#loop.trigger();
   }
 
+  /** Looks at all copies again soon, or at one that counts as whole, and fetches what they lack. */
+  doubt(only?: string): void {
+    for (const [id, copy] of this.#copies) {
+      if (only !== undefined && (id !== only || copy.state !== 'whole')) continue;
+      copy.isDoubted = true;
+      if (copy.state === 'whole') copy.state = 'waiting';
+      this.#retryIn(id, settleMs);
+    }
+  }
+
   #note({ table, before, after }: ChangeEvent): void {
     if (table === 'image') {
       const hasNews =
@@ -105,6 +117,8 @@ export class Copies {
       this.#loop.trigger();
     } else if (table === 'service') {
       if (after?.spec !== before?.spec) this.#wakeIn(settleMs);
+    } else if (table === 'cluster') {
+      if (before === undefined) this.#wakeIn(settleMs); // the disk may have an earlier cluster's copies
     } else if (table === 'task') {
       const hasStarted = after?.status.state === TaskState.running && before?.status.state !== TaskState.running;
       if (hasStarted) this.#retryIn(pinnedDigest(after.spec.ContainerSpec.Image), settleMs);
@@ -180,10 +194,11 @@ export class Copies {
     };
     const work = () => new ImageCopying(this.#options, id, copy.backoff.failures, signal).run().finally(look);
     copy.state = 'copying';
+    copy.isDoubted = false;
     copy.dueAt = Number.POSITIVE_INFINITY;
     try {
       await this.#copying.run(id, () => this.#turns[origin].run(work, signal));
-      copy.state = 'whole';
+      copy.state = copy.isDoubted ? 'waiting' : 'whole';
     } catch (error) {
       if (signal.aborted) return;
       // No node has a pulled image before its first task.

@@ -1,7 +1,7 @@
 /** The images of one manager, whether it leads or not: `design/images.md`. */
 
 import { createHash } from 'node:crypto';
-import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { Signal } from '../../lib/signal.ts';
 import { isDigest } from '../../model/blob-store.ts';
 import { covers, type ImageCopy } from '../../model/image.ts';
@@ -21,6 +21,7 @@ import { hostnameOf } from '../../tasks/name.ts';
 import { contentsOf, manifestOf, readDocument, unlessIncomplete } from './contents.ts';
 import { type ImagesOptions, managersOf } from './context.ts';
 import { Copies } from './copies.ts';
+import { DamageWatch } from './damage.ts';
 import { listImages } from './list.ts';
 import { BlobServer } from './server.ts';
 import { Uploads } from './uploads.ts';
@@ -36,11 +37,16 @@ export class ManagerImages implements ClusterImages {
   /** The tasks of a service ask one after the other. */
   #lastLookup: { readonly key: string; readonly digest: string | undefined } | undefined;
 
-  constructor(options: ImagesOptions) {
+  constructor(given: ImagesOptions) {
+    const damage = new DamageWatch(given, () => this.#copies.doubt());
+    const options = { ...given, blobs: damage.blobs };
     this.#options = options;
     this.#uploads = new Uploads(options);
     this.#server = new BlobServer(options);
-    this.#copies = new Copies(options, (owners) => this.#uploads.expire(owners));
+    this.#copies = new Copies(options, (owners) => {
+      void damage.scrubIfDue(this.#stopped.signal);
+      return this.#uploads.expire(owners);
+    });
   }
 
   start(): void {
@@ -78,7 +84,13 @@ export class ManagerImages implements ClusterImages {
 
   /** Answers a stream that another node has begun. */
   async serve(stream: NodeStream, request: ImageRequest, nodeId: string): Promise<void> {
-    if (request.kind === 'readBlob') return this.#server.serve(stream, request, nodeId);
+    if (request.kind === 'readBlob') {
+      return this.#server.serve(stream, request, nodeId).catch((error: unknown) => {
+        // This manager's own node may have discarded a blob.
+        if (isKind(error, 'not_found')) this.#copies.doubt(request.image);
+        throw error;
+      });
+    }
     if (this.#options.store.view.get('node', nodeId)?.role !== 'manager')
       throw new ClusterError('permission_denied', 'only managers may list the copies of images');
     stream.send({ kind: 'copies', copies: this.#copies.list() });

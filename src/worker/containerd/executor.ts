@@ -166,7 +166,11 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     this.#registry = new Registry({ clock, log: log.part('registry'), mirrors, insecureRegistries });
     const host = hostFacts(options.hostname);
     const snapshotter = () => this.#chooseSnapshotter();
+    const disks = () => this.images.disks();
+    this.blobs = new ContainerdBlobs(this.#containerd, { disks });
     const images = new ImageStore({
+      blobs: this.blobs,
+      disks,
       containerd: this.#containerd,
       registry: this.#registry,
       clock,
@@ -214,7 +218,6 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
       removeTask: (taskId) => this.#remove(taskId),
     };
     this.images = new StoredImages(this.#context, stateDir);
-    this.blobs = new ContainerdBlobs(this.#containerd, this.images);
     this.#commands = new Commands(this.#context, join(stateDir, 'commands'));
     this.copies = new Copies(this.#context, join(stateDir, 'cp'));
     this.#connections = new Connections(join(stateDir, 'ports'));

@@ -3,11 +3,11 @@
  * unpacked.
  */
 
-import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
+import type { BlobStore } from '../../model/blob-store.ts';
 import { canonicalName, type ImageReference } from '../../model/values/image-reference.ts';
-import { type BlobFetch, joined } from '../../rpc/blobs.ts';
+import { type BlobFetch, discardIfDamaged, joined } from '../../rpc/blobs.ts';
 import type { RegistryAuth } from '../registry/auth.ts';
 import {
   chainIds,
@@ -23,13 +23,14 @@ import {
 import type { Registry } from '../registry/registry.ts';
 import type { Containerd } from './client.ts';
 import type { ContentStore } from './content.ts';
+import { assertReserve, type ReserveOptions } from './disk-reserve.ts';
 import { ImagesService } from './gen/containerd/images.ts';
 import type { Layers } from './layers.ts';
 import { addToLease } from './lease.ts';
 
-export interface ImagePullOptions {
+export interface ImagePullOptions extends ReserveOptions {
   readonly containerd: Containerd;
-  readonly clock: Clock;
+  readonly blobs: BlobStore;
   readonly content: ContentStore;
   readonly layers: Layers;
   readonly platform: ImagePlatform;
@@ -102,6 +103,7 @@ export class ImagePull {
   async run(digest: string): Promise<UnpackedImage> {
     const target = await this.#fetchManifest(digest);
     const image = await this.#fetchImage(target.manifest);
+    await assertReserve(this.#options, 0);
     await this.#record(target.descriptor);
     return image;
   }
@@ -163,7 +165,10 @@ export class ImagePull {
       for (const [at, layer] of layers.entries()) {
         await fetched[at];
         const ids = { diffId: diffIds[at] ?? '', chainId: chain[at] ?? '', parent: chain[at - 1] ?? '' };
-        await this.#options.layers.unpack(layer, ids, { lease, signal });
+        await this.#options.layers.unpack(layer, ids, { lease, signal }).catch(async (cause: unknown) => {
+          if (signal.aborted || !(await discardIfDamaged(this.#options.blobs, layer.digest))) throw cause;
+          throw new ClusterError('unavailable', `layer ${layer.digest} was damaged on this node's disk`, { cause });
+        });
       }
     } catch (error) {
       failed.abort(error);
@@ -175,12 +180,17 @@ export class ImagePull {
 
   async #store(blob: Blob, body?: Uint8Array, signal = this.#request.signal): Promise<void> {
     const { content } = this.#options;
-    const { source, lease } = this.#request;
+    const { lease } = this.#request;
     const { digest, size, kind, labels } = blob;
     const open = (offset: number) =>
-      body === undefined ? source.blob(blob, offset, signal) : once(body.subarray(offset));
+      body === undefined ? this.#download(blob, offset, signal) : once(body.subarray(offset));
     await addToLease(this.#options.containerd, lease, { id: digest, type: 'content' });
     await content.write({ digest, size, ref: `${kind}-${digest}`, labels, open }, { lease, signal });
+  }
+
+  async *#download(blob: Blob, offset: number, signal: AbortSignal): AsyncIterable<Uint8Array> {
+    await assertReserve(this.#options, blob.size - offset);
+    yield* this.#request.source.blob(blob, offset, signal);
   }
 
   async #record(target: Descriptor): Promise<void> {

@@ -6,11 +6,11 @@
 
 import { abortable } from '../../lib/abortable.ts';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
-import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
+import type { BlobStore } from '../../model/blob-store.ts';
 import type { ImageCopy } from '../../model/image.ts';
 import {
   canonicalName,
@@ -33,6 +33,7 @@ import {
 import type { Registry } from '../registry/registry.ts';
 import type { Containerd } from './client.ts';
 import { ContentStore } from './content.ts';
+import { aboveReserve, type ReserveOptions } from './disk-reserve.ts';
 import { ImagesService } from './gen/containerd/images.ts';
 import type { Mount } from './gen/containerd/types.ts';
 import { ImagePull, type ImageSource, managersSource, registrySource, type UnpackedImage } from './image-pull.ts';
@@ -50,10 +51,10 @@ export interface ResolvedImage extends Descriptor {
   readonly platforms: readonly { readonly os: string; readonly architecture: string; readonly variant: string }[];
 }
 
-export interface ImageStoreOptions {
+export interface ImageStoreOptions extends ReserveOptions {
   readonly containerd: Containerd;
   readonly registry: Registry;
-  readonly clock: Clock;
+  readonly blobs: BlobStore;
   readonly random: Random;
   readonly log: Log;
   readonly platform: ImagePlatform;
@@ -248,7 +249,9 @@ export class ImageStore {
     return withLease({ ...this.#options, lingerMs: unfinishedKeptMs }, async (lease) => {
       const parts = { ...this.#options, content: this.#content, layers: this.#layers };
       try {
-        const image = await new ImagePull(parts, { reference, source, lease, signal }).run(digest);
+        const image = await aboveReserve(parts, (full) =>
+          new ImagePull(parts, { reference, source, lease, signal: AbortSignal.any([signal, full]) }).run(digest),
+        );
         return { name: canonicalName(reference), digest, ...image };
       } catch (error) {
         throw unavailableImage(reference, error);
