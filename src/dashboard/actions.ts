@@ -2,41 +2,140 @@
  * The changes that the page can make. Each is prepared first, with the scheduler's forecast, and is
  * applied only if its object still has the spec that the forecast started from.
  */
+
 import { pinImage, withDefaultTag } from '../client/image.ts';
 import type { ApiService, Client } from '../client/index.ts';
 import { ClusterError, invalid } from '../lib/errors.ts';
-import { quote } from '../lib/text.ts';
+import { asSentence, quote } from '../lib/text.ts';
+import { count } from '../live/health.ts';
+import { whatDecides } from '../model/autoscale.ts';
+import { replicasOf } from '../model/defaults.ts';
 import { sameService, sameSpec } from '../model/equal.ts';
+import { isJobSpec } from '../model/job.ts';
+import { moveText } from '../model/rebalancing.ts';
+import { stackLabel } from '../model/service-labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { describeUpdate } from './plan-text.ts';
 import type { Plan } from './protocol.ts';
 
 export interface Action extends Plan {
   /** Errors: `conflict` when the object has changed since. */
-  apply(): Promise<void>;
+  apply(): Promise<unknown>;
 }
 
 interface Request {
   readonly kind: string;
-  /** Of a service or node. */
+  /** Of a service, stack, node or volume. */
   readonly id: string;
-  /** The number of replicas, or the image. */
+  /** The number of replicas, the image, the revision, or the node to move to. */
   readonly value: string;
 }
 
 /** Writes nothing. Errors: `invalid`, and those that the change itself would cause. */
 export function prepareAction(client: Client, request: Request): Promise<Action> {
-  return ['drain', 'activate'].includes(request.kind) ? nodeAction(client, request) : serviceAction(client, request);
+  const { kind, id, value } = request;
+  if (kind === 'drain' || kind === 'activate') return nodeAction(client, request);
+  if (kind === 'run') return repeatable('job', () => run(client, id));
+  if (kind === 'rebalance') return repeatable('cluster', () => rebalance(client));
+  if (kind === 'move') return move(client, id, value);
+  const verb = kind.replace(/-stack$/, '');
+  const of = verb === kind ? 'service' : 'stack';
+  if (verb === 'stop' || verb === 'start') return repeatable(of, () => stopOrStart(client, verb, of, id));
+  return serviceAction(client, request);
+}
+
+export async function networkNames(client: Client): Promise<ReadonlyMap<string, string>> {
+  return new Map((await client.networks.list()).map(({ Id, Name }) => [Id, Name]));
+}
+
+/** For a change that has no spec to compare: it is applied if a second preview says the same. */
+async function repeatable(noun: string, prepare: () => Promise<Action>): Promise<Action> {
+  const shown = await prepare();
+  const apply = async () => {
+    if (JSON.stringify(await prepare()) !== JSON.stringify(shown)) throw changedSince(noun);
+    await shown.apply();
+  };
+  return { ...shown, apply };
+}
+
+async function stopOrStart(
+  client: Client,
+  verb: 'stop' | 'start',
+  of: 'service' | 'stack',
+  id: string,
+): Promise<Action> {
+  const all = await client.services.list(of === 'stack' ? { label: [`${stackLabel}=${id}`] } : { id: [id] });
+  const stops = verb === 'stop';
+  const changing = all.filter(({ Stopped = false }) => Stopped !== stops);
+  const effects = changing.map(({ Spec, Schedule }) => {
+    if (Schedule !== undefined) return `${stops ? 'Suspends' : 'Resumes'} the schedule of ${Spec.Name}.`;
+    const tasks =
+      Spec.Mode.Replicated === undefined
+        ? `the ${isJobSpec(Spec) ? 'unfinished ' : ''}tasks`
+        : count(replicasOf(Spec), 'task');
+    return `${stops ? 'Stops' : 'Starts'} ${tasks} of ${Spec.Name}.`;
+  });
+  return {
+    effects: effects.length === 0 ? [`Nothing to ${verb}.`] : effects.sort(),
+    isEmpty: effects.length === 0,
+    warnings: stops ? [`The ${of} will be unavailable until you start it. Its settings and volumes stay.`] : [],
+    apply: () => client.services.act(verb, of, id),
+  };
+}
+
+async function run(client: Client, id: string): Promise<Action> {
+  const { ID, Spec, Schedule } = await client.services.inspect(id);
+  const last = Schedule?.Runs[0];
+  return {
+    effects: [`Starts a run of ${Spec.Name} now.`, ...(Schedule ? ['Its schedule stays as it is.'] : [])],
+    warnings: last?.Outcome === 'running' ? [`Run ${last.Iteration} has not ended yet.`] : [],
+    apply: () => (Schedule ? client.services.startRun(ID) : client.services.act('restart', 'service', ID)),
+  };
+}
+
+async function rebalance(client: Client): Promise<Action> {
+  const { Moves, Skipped } = await client.tasks.rebalance([], { dryRun: true });
+  const moves = Moves.length === 0 ? ['Nothing to move.'] : Moves.map((one) => `Moves ${moveText(one)}.`);
+  return {
+    effects: [...moves, ...Skipped.map(({ Name, Reason }) => `${Name} stays: ${Reason}.`)],
+    isEmpty: Moves.length === 0,
+    warnings: [],
+    apply: () => client.tasks.rebalance([]),
+  };
+}
+
+async function move(client: Client, volume: string, node: string): Promise<Action> {
+  const preview = () => client.volumes.move(volume, { node, dryRun: true });
+  const shown = await preview();
+  // Not the message, which has the size of a volume that may grow.
+  const gist = ({ From, Volumes, Tasks }: typeof shown) => JSON.stringify([From, Volumes, Tasks]);
+  return {
+    effects: [asSentence(shown.Message)],
+    warnings: [],
+    async apply() {
+      if (gist(await preview()) !== gist(shown)) throw changedSince('volume');
+      await client.volumes.move(volume, { node });
+    },
+  };
+}
+
+/** As in `service rollback --to`, the number of replicas stays. */
+async function earlierSpec(client: Client, { ID, Spec }: ApiService, number: number): Promise<ServiceSpec> {
+  const found = (await client.services.history(ID)).find(({ Revision }) => Revision === number);
+  if (found === undefined) throw invalid(`Service ${Spec.Name} keeps no revision ${number}.`);
+  return { ...found.Spec, Mode: Spec.Mode };
 }
 
 async function serviceAction(client: Client, request: Request): Promise<Action> {
   const service = await client.services.inspect(request.id);
   const rollback = request.kind === 'rollback';
   const notices: string[] = [];
-  const changed = changedSpec(service, request);
+  const to = request.kind === 'revision' ? Number(request.value) : undefined;
+  const changed = to === undefined ? changedSpec(service, request) : await earlierSpec(client, service, to);
   const spec = request.kind === 'image' ? await pinImage(client, changed, (text) => notices.push(text)) : changed;
   const { Forecast, Warnings } = await client.services.dryRun(spec, service.ID);
-  const { effects, warnings } = describeUpdate(Forecast, { from: service.Spec, to: spec, rollback });
+  const update = { from: service.Spec, to: spec, rollback: rollback || to !== undefined };
+  const { effects, warnings } = describeUpdate(Forecast, { ...update, networks: await networkNames(client) });
   return {
     effects,
     warnings: [...warnings, ...notices, ...(Warnings ?? [])],
@@ -45,15 +144,18 @@ async function serviceAction(client: Client, request: Request): Promise<Action> 
       const now = await client.services.inspect(service.ID);
       const hasSameTarget = !rollback || sameService(changedSpec(now, request), spec);
       if (!sameService(now.Spec, service.Spec) || !hasSameTarget) throw changedSince('service');
-      await client.services.update(service.ID, spec, { version: now.Version.Index, rollback });
+      if (to !== undefined) await client.services.rollback(service.ID, { version: now.Version.Index, to });
+      else await client.services.update(service.ID, spec, { version: now.Version.Index, rollback });
     },
   };
 }
 
 function changedSpec({ Spec, PreviousSpec }: ApiService, { kind, value }: Request): ServiceSpec {
   const task = Spec.TaskTemplate;
+  const decider = whatDecides(Spec);
   switch (kind) {
     case 'scale':
+      if (decider !== undefined) throw invalid(decider);
       if (!/^\d{1,9}$/.test(value)) throw invalid('Replicas must be a whole number of 0 or more.');
       return { ...Spec, Mode: { Replicated: { Replicas: Number(value) } } };
     case 'restart':

@@ -1,23 +1,54 @@
-/** Answers the calls of the page. Specs stay here, so no environment variable reaches a browser. */
+/** Answers the calls of the page. No value of an environment variable reaches a browser. */
+
 import type { Client } from '../client/index.ts';
 import { BoundedCache } from '../lib/bounded-cache.ts';
+import type { Clock } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
-import { invalid } from '../lib/errors.ts';
+import { invalid, isKind } from '../lib/errors.ts';
 import type { Random } from '../lib/random.ts';
+import type { Status } from '../live/health.ts';
 import { withoutDigest } from '../live/rows.ts';
-import { type Action, prepareAction } from './actions.ts';
+import { outcomeText } from '../live/update-text.ts';
+import { isUnderWay, moveText } from '../model/rebalancing.ts';
+import { describeSpec } from '../model/spec-diff.ts';
+import { type Action, networkNames, prepareAction } from './actions.ts';
 import { newSecret } from './guard.ts';
-import type { Calls, ServiceDetails, TaskDetails } from './protocol.ts';
+import { lists } from './lists.ts';
+import { changesOf, withoutEnvironment } from './plan-text.ts';
+import { type About, type Calls, listKinds, type ServiceDetails, type TaskDetails } from './protocol.ts';
 
 export type Params = Readonly<Record<string, string | undefined>>;
 
 type Handlers = { readonly [Name in keyof Calls]: (params: Params) => Promise<Calls[Name]['result']> };
 
 const plansMax = 64;
+/** `doctor` sends packets between all nodes, so all tabs share one report for this long. */
+const reportMs = { clean: 10 * 60_000, faulty: 2 * 60_000 };
 
-export function createCalls(client: Client, random: Random): Handlers {
+export function createCalls(client: Client, clock: Clock, random: Random): Handlers {
   const planned = new BoundedCache<string, Action>(plansMax);
+  let report: Calls['doctor']['result'] | undefined;
   return {
+    about: () => about(client),
+    async doctor({ not }) {
+      const ageMsMax = report?.findings.length ? reportMs.faulty : reportMs.clean;
+      if (report === undefined || `${report.at}` === not || clock.now() - report.at > ageMsMax)
+        report = { findings: (await client.doctor()).findings, at: clock.now() };
+      return report;
+    },
+    async list({ kind }) {
+      const known = listKinds.find((one) => one === kind);
+      if (known === undefined) throw invalid('There is no such list.');
+      return lists[known](client, { now: clock.now(), measure: true });
+    },
+    async names() {
+      const all = listKinds.map(async (kind) => {
+        const { rows } = await lists[kind](client, { now: clock.now(), measure: false });
+        return [...new Set(rows.map(({ name }) => name))].map((name) => ({ kind, name }));
+      });
+      return (await Promise.allSettled(all)).flatMap((one) => (one.status === 'fulfilled' ? one.value : []));
+    },
+    moves: ({ of }) => (of === 'tasks' ? taskMoves(client) : volumeMoves(client)),
     service: ({ id = '' }) => serviceDetails(client, id),
     task: ({ id = '' }) => taskDetails(client, id),
     problems: async ({ id = '' }) =>
@@ -30,31 +61,77 @@ export function createCalls(client: Client, random: Random): Handlers {
       const action = await prepareAction(client, { kind, id, value });
       const planId = newSecret(random);
       planned.set(planId, action);
-      return { id: planId, effects: action.effects, warnings: action.warnings };
+      return { id: planId, effects: action.effects, warnings: action.warnings, isEmpty: action.isEmpty === true };
     },
     async apply({ id = '' }) {
       const action = planned.get(id);
       if (action === undefined) throw invalid('This preview has expired. Nothing was changed.');
+      planned.delete(id);
       await action.apply();
       return null;
     },
   };
 }
 
+async function about(client: Client): Promise<About> {
+  const [{ Name = '', Swarm, Warnings }, routes, accesses] = await Promise.all([
+    client.info(),
+    client.routes.list().catch(unless('not_found')), // an older manager knows no routes
+    client.access.list().catch(unless('permission_denied')), // read-only access may not list them
+  ]);
+  return {
+    manager: Name,
+    clusterId: Swarm.Cluster?.ID ?? '',
+    canChange: accesses !== undefined,
+    warnings: Warnings ?? [],
+    routes: routes?.Routes ?? [],
+  };
+}
+
+function unless(kind: 'not_found' | 'permission_denied') {
+  return (error: unknown): undefined => {
+    if (!isKind(error, kind)) throw error;
+  };
+}
+
+async function taskMoves(client: Client): Promise<Status[]> {
+  const run = await client.tasks.rebalancing();
+  const move = run.Moves[run.Done];
+  if (move === undefined) return [];
+  if (!isUnderWay(run)) return [{ level: 'warning', text: `The last rebalancing stopped: ${run.Err}` }];
+  return [{ level: 'busy', text: `Moving ${moveText(move)} (${run.Done + 1} of ${run.Moves.length})` }];
+}
+
+async function volumeMoves(client: Client): Promise<Status[]> {
+  return (await client.volumes.moves()).flatMap(({ Phase, Message }) =>
+    Phase === 'done' ? [] : { level: Phase === 'failed' ? 'warning' : 'busy', text: Message },
+  );
+}
+
 async function serviceDetails(client: Client, id: string): Promise<ServiceDetails> {
-  const [explanation, history, current] = await Promise.all([
+  const [{ Spec }, explanation, history, current, networks] = await Promise.all([
+    client.services.inspect(id, { insertDefaults: true }),
     client.services.explain(id),
     client.services.history(id),
-    client.tasks.list({ service: [id], 'desired-state': ['running'], '_up-to-date': ['true'] }),
+    client.tasks.list({ service: [id], '_up-to-date': ['true'] }),
+    networkNames(client),
   ]);
   return {
     explanation,
-    upToDate: current.filter(({ Status }) => Status.State === 'running').length,
-    revisions: history.map(({ Revision, Since, Spec }) => ({
-      number: Revision,
-      since: Date.parse(Since),
-      image: withoutDigest(Spec.TaskTemplate.ContainerSpec.Image),
-    })),
+    upToDate: current.filter((task) => task.DesiredState === 'running' && task.Status.State === 'running').length,
+    currentTaskIds: current.map(({ ID }) => ID),
+    definition: describeSpec(Spec, networks).map(withoutEnvironment),
+    revisions: history.map((revision, at) => {
+      const before = history[at + 1]?.Spec;
+      const image = withoutDigest(revision.Spec.TaskTemplate.ContainerSpec.Image);
+      return {
+        number: revision.Revision,
+        since: Date.parse(revision.Since),
+        by: revision.By ?? '',
+        outcome: outcomeText(revision),
+        changes: before === undefined ? [`image: ${image}`] : changesOf(before, revision.Spec, networks),
+      };
+    }),
   };
 }
 

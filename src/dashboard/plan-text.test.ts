@@ -17,9 +17,9 @@ test('a rollback names all that it undoes, and has the pace of the rollback conf
   const forecast = { ...nothing, Created: [on('web.1', 'n1'), on('web.2', '')], Replaced: 2, Removed: 1 };
   expect(describeUpdate(forecast, { from, to: { ...web(2), RollbackConfig }, rollback: true })).toEqual({
     effects: [
-      'Changes the image from web:2 to web:1.',
-      'Changes the replicas from 3 to 2.',
-      'Changes these settings: Env.',
+      'image: web:2 -> web:1',
+      'environment.A: (hidden) -> (none)',
+      'deploy.replicas: 3 -> 2',
       'Stops 1 task.',
       'Replaces 2 tasks at once.',
       'Each old task stops before its new one starts.',

@@ -2,9 +2,9 @@
 import { listed } from '../lib/listed.ts';
 import { count } from '../live/health.ts';
 import { effectiveUpdateConfig, replicasOf } from '../model/defaults.ts';
-import { sameSpec } from '../model/equal.ts';
 import type { Forecast } from '../model/messages/explain.ts';
 import type { ServiceSpec, UpdateConfig } from '../model/spec.ts';
+import { changeText, diffSpecs, type FieldChange } from '../model/spec-diff.ts';
 import { formatDuration } from '../model/values/duration.ts';
 import type { Plan } from './protocol.ts';
 
@@ -12,9 +12,11 @@ interface Update {
   readonly from: ServiceSpec;
   readonly to: ServiceSpec;
   readonly rollback: boolean;
+  /** Their names by id. */
+  readonly networks?: ReadonlyMap<string, string>;
 }
 
-export function describeUpdate(forecast: Forecast, { from, to, rollback }: Update): Plan {
+export function describeUpdate(forecast: Forecast, { from, to, rollback, networks }: Update): Plan {
   const { Created, More, Kept, Replaced, Removed } = forecast;
   const added = Created.length + More - Replaced;
   const config = rollback ? to.RollbackConfig : to.UpdateConfig;
@@ -25,7 +27,7 @@ export function describeUpdate(forecast: Forecast, { from, to, rollback }: Updat
   const hosts = hostsOf(forecast);
   return {
     effects: sentences(
-      ...differences(from, to),
+      ...changesOf(from, to, networks),
       added > 0 && `Starts ${count(added, 'new task')}${Replaced === 0 && hosts !== '' ? ` on ${hosts}` : ''}.`,
       Removed > 0 && `Stops ${count(Removed, 'task')}.`,
       ...(Replaced > 0 && !onlyScales ? pace(Replaced, config) : []),
@@ -41,32 +43,15 @@ export function describeUpdate(forecast: Forecast, { from, to, rollback }: Updat
   };
 }
 
-function differences(from: ServiceSpec, to: ServiceSpec): string[] {
-  const [before, after] = [fieldsOf(from), fieldsOf(to)];
-  const others = Object.keys({ ...before, ...after }).filter(
-    (key) => !sameSpec({ [key]: before[key] }, { [key]: after[key] }),
-  );
-  return sentences(
-    imageOf(from) !== imageOf(to) && `Changes the image from ${imageOf(from)} to ${imageOf(to)}.`,
-    replicasOf(from) !== replicasOf(to) && `Changes the replicas from ${replicasOf(from)} to ${replicasOf(to)}.`,
-    others.length > 0 && `Changes these settings: ${others.join(', ')}.`,
-  );
+export function changesOf(from: ServiceSpec, to: ServiceSpec, networks: Update['networks']): string[] {
+  return diffSpecs(from, to, networks).map(withoutEnvironment).map(changeText);
 }
 
-/** The settings that have no sentence of their own. */
-function fieldsOf({
-  TaskTemplate,
-  Mode: _mode,
-  Labels: ServiceLabels,
-  ...service
-}: ServiceSpec): Record<string, unknown> {
-  const { ContainerSpec, ForceUpdate: _force, ...task } = TaskTemplate;
-  const { Image: _image, ...container } = ContainerSpec;
-  return { ...service, ServiceLabels, ...task, ...container };
-}
-
-function imageOf({ TaskTemplate }: ServiceSpec): string {
-  return TaskTemplate.ContainerSpec.Image.replace(/@sha256:(.{12}).*/, ' ($1)');
+/** The CLI hides what looks like a password. A page may hang on a wall, so it gets none. */
+export function withoutEnvironment(change: FieldChange): FieldChange {
+  const { Field, Old, New } = change;
+  if (!Field.startsWith('environment.')) return change;
+  return { Field, ...(Old && { Old: '(hidden)' }), ...(New && { New: '(hidden)' }) };
 }
 
 function pace(replaced: number, config: UpdateConfig | undefined): string[] {

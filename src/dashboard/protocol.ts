@@ -1,18 +1,73 @@
 /** What the page and its server exchange. Both come from one package, so it has no versions. */
 
+import type { Level, Status } from '../live/health.ts';
 import type { Patch } from '../live/state.ts';
 import type { ApiEvent, ApiTask } from '../model/messages/api-types.ts';
+import type { Finding } from '../model/messages/doctor.ts';
 import type { ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
+import type { ApiRoute } from '../model/messages/routes.ts';
 import type { ClusterUsage } from '../model/messages/usage.ts';
+import type { FieldChange } from '../model/spec-diff.ts';
 
 /** The id of at most one object. Empty: the whole cluster. */
 export type Selection = { readonly service?: string; readonly task?: string; readonly node?: string };
 
-export type ActionKind = 'scale' | 'restart' | 'image' | 'rollback' | 'drain' | 'activate';
+export type ActionKind =
+  | 'scale'
+  | 'restart'
+  | 'image'
+  | 'rollback'
+  | 'revision'
+  | 'run'
+  | 'stop'
+  | 'start'
+  | 'stop-stack'
+  | 'start-stack'
+  | 'drain'
+  | 'activate'
+  | 'rebalance'
+  | 'move';
+
+export const listKinds = ['routes', 'volumes', 'images', 'networks', 'secrets', 'configs'] as const;
+export type ListKind = (typeof listKinds)[number];
+
+/** Of a table. Filters read `text`. Rows sort by `order`, `at` or `level`, then by `text`. */
+export interface Cell {
+  readonly text: string;
+  readonly order?: number;
+  /** A time, which is shown as an age. */
+  readonly at?: number;
+  readonly level?: Level;
+  /** Shown as links. */
+  readonly services?: readonly { readonly id: string; readonly name: string }[];
+}
+
+export interface Listing {
+  readonly rows: readonly {
+    readonly id: string;
+    readonly name: string;
+    /** By heading. */
+    readonly cells: Readonly<Record<string, Cell | string>>;
+    readonly canMove?: boolean;
+  }[];
+  readonly notes: readonly Status[];
+}
+
+export interface About {
+  /** The manager that answers, and the id of its cluster. */
+  readonly manager: string;
+  readonly clusterId: string;
+  /** False with read-only access. */
+  readonly canChange: boolean;
+  readonly warnings: readonly string[];
+  readonly routes: readonly ApiRoute[];
+}
 
 /** What an action would do. Nothing has changed yet. */
 export interface Plan {
   readonly effects: readonly string[];
+  /** There is nothing to confirm. */
+  readonly isEmpty?: boolean;
   readonly warnings: readonly string[];
 }
 
@@ -20,8 +75,17 @@ export interface ServiceDetails {
   readonly explanation: ServiceExplanation;
   /** Running tasks that have the current spec. */
   readonly upToDate: number;
+  /** All tasks that have it, ended ones too. */
+  readonly currentTaskIds: readonly string[];
+  readonly definition: readonly FieldChange[];
   /** Newest first. `since`: ms since the epoch. */
-  readonly revisions: readonly { readonly number: number; readonly since: number; readonly image: string }[];
+  readonly revisions: readonly {
+    readonly number: number;
+    readonly since: number;
+    readonly by: string;
+    readonly outcome: string;
+    readonly changes: readonly string[];
+  }[];
 }
 
 export interface TaskDetails {
@@ -38,6 +102,14 @@ export interface LogLine {
 
 /** `POST /api/NAME?PARAMS`. A failure is `{ message }`. */
 export interface Calls {
+  about: { params: Record<string, never>; result: About };
+  /** Repeats a recent report, unless that is the one made at `not`. */
+  doctor: { params: { not: string }; result: { readonly at: number; readonly findings: readonly Finding[] } };
+  list: { params: { kind: ListKind }; result: Listing };
+  /** Of the rows of all lists. */
+  names: { params: Record<string, never>; result: readonly { readonly kind: ListKind; readonly name: string }[] };
+  /** The moves of tasks or volumes that are under way or have failed. */
+  moves: { params: { of: 'tasks' | 'volumes' }; result: readonly Status[] };
   service: { params: { id: string }; result: ServiceDetails };
   task: { params: { id: string }; result: TaskDetails };
   /** What the node reports as wrong, such as a full disk. */

@@ -41,7 +41,7 @@ export class Dashboard {
     this.#options = options;
     this.#client = options.connect();
     this.#logins = new Logins(options.clock, options.random);
-    this.#calls = new Map(Object.entries(createCalls(this.#client, options.random)));
+    this.#calls = new Map(Object.entries(createCalls(this.#client, options.clock, options.random)));
     this.#http.on('request', (request, response) => this.#respond(request, response));
     this.#http.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head));
   }

@@ -37,8 +37,8 @@ export async function newPage(browser: Browser, errors: string[] = []): Promise<
 }
 
 /** Runs `tscluster dashboard`. */
-export async function startDashboard(socket: string) {
-  const child = spawn(process.execPath, [join(projectDir, 'bin/tscluster'), 'dashboard'], {
+export async function startDashboard(socket: string, flags: readonly string[] = []) {
+  const child = spawn(process.execPath, [join(projectDir, 'bin/tscluster'), ...flags, 'dashboard'], {
     env: { ...process.env, TSCLUSTER_HOST: `unix://${socket}` },
     stdio: ['pipe', 'pipe', 'inherit'],
   });
@@ -74,7 +74,7 @@ export async function visit(page: Page, name: string): Promise<void> {
 }
 
 /** Into `.cache/screenshots`, for people to look at. */
-export async function screenshot(page: Page, name: string): Promise<void> {
+export async function screenshot(page: Page, name: string, fullPage = false): Promise<void> {
   await page.mouse.move(0, 0);
-  await page.screenshot({ path: join(projectDir, `.cache/screenshots/${name}.png`), caret: 'initial' });
+  await page.screenshot({ path: join(projectDir, `.cache/screenshots/${name}.png`), caret: 'initial', fullPage });
 }

@@ -1,6 +1,8 @@
-/** The dashboard's shell, logs and usage on a real container. */
+/** The dashboard's shell, logs, usage, images and read-only access on a real host. */
+import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
 import {
   click,
   hasBrowser,
@@ -34,6 +36,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     hosts = await Hosts.up({ prefix: 'tsui', network: '10.99.171', count: 1 });
     const host = hosts.host(1);
     await serveLocalImages(hosts);
+    await host.start(['--api-addr', '0.0.0.0:2376']);
     await formCluster(hosts, 1);
     await host.ok(beCalm);
     await host.ok(['service', 'create', '-d', '--name', 'web', 'nginx']);
@@ -41,7 +44,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     page = await newPage(browser, errors);
     dashboard = await startDashboard(host.socket);
     await page.goto(dashboard.link);
-    await sees(page, 'All is well');
+    await sees(page, '1 task running');
     await visit(page, 'web.1');
   });
   afterEach(() => expect(errors.splice(0)).toEqual([]));
@@ -85,9 +88,43 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   test('the task shows its usage, and its timeline has the shell', async () => {
     await click(page, 'link', 'Summary');
     await region(page, 'Usage')
-      .getByRole('img', { name: /Memory: at most [\d.]+ [KM]iB/ })
+      .getByRole('img', { name: /Memory: at most [\d.]+[KM]iB/ })
       .waitFor();
     await sees(region(page, 'Timeline'), 'Command exited with code 7');
+  });
+
+  test('a node has the figure of its disk, and its images are listed', async () => {
+    await page.setViewportSize({ width: 1280, height: 720 });
+    await click(page, 'link', 'Nodes');
+    await sees(page.locator('[data-heading="Disk"]'), /\d[kMGT]B of [\d.]+[MGT]B/);
+    await click(page, 'link', 'Images');
+    await sees(page.getByRole('row', { name: /nginx:latest .*\dMB/ }), 'web');
+    await screenshot(page, 'images');
+  });
+
+  test('read-only access sees the screens, and is offered no action and no shell', async () => {
+    const { socket } = hosts.host(1);
+    const world = { env: { TSCLUSTER_HOST: `unix://${socket}` }, cwd: hosts.dir };
+    expect(await runCommand(['access', 'create', '--read-only', 'wall'], world)).toMatchObject({ code: 0 });
+    const limited = await startDashboard(socket, ['--context', join(hosts.dir, 'wall.tar')]);
+    onTestFinished(() => void limited.child.kill());
+    const wall = await newPage(browser, errors);
+    await wall.goto(limited.link);
+    await sees(wall, 'read-only');
+    const offers = wall.locator('[aria-haspopup], [role="alert"]').or(wall.getByText(/^(Shell|Check again|Connect)$/));
+    for (const [link, text] of [
+      ['Overview', 'Fullest disk'],
+      ['Nodes', 'Manager, leader'],
+      ['Networks', 'overlay'],
+      ['Services', 'nginx'],
+      ['web', 'web.1'],
+      ['web.1', 'Timeline'],
+    ]) {
+      await click(wall, 'link', link);
+      await sees(wall, text);
+      expect(await offers.allInnerTexts(), link).toEqual([]);
+    }
+    await wall.close();
   });
 
   test('a service with a terminal has logs, too', async () => {

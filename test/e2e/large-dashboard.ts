@@ -1,10 +1,12 @@
 /** The dashboard's real server on made-up lists: 300 nodes, 100 services, 5,000 tasks. */
+
 import type { Page } from 'playwright-core';
 import { createClient } from '../../src/client/index.ts';
 import { readAssets } from '../../src/dashboard/assets.ts';
 import { Dashboard } from '../../src/dashboard/server.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
 import { apiNode, apiService, apiTask, MemorySource } from '../../src/live/testing/source.ts';
+import { noUsage } from '../../src/model/messages/usage.ts';
 
 export async function largeDashboard() {
   const source = new MemorySource();
@@ -19,11 +21,29 @@ export async function largeDashboard() {
   for (let at = 0; at < 100; at++) source.put('service', apiService(`app${at}`, 50, 50));
   for (let at = 0; at < 5_000; at++) source.put('task', task(at));
   const { nodes, services, tasks } = source;
+  const rates = { ...noUsage, cpus: 3.96, memoryBytes: 2 ** 30, disk: { freeBytes: 2e9, totalBytes: 80e9 } };
+  /** Empty until `sicken`. */
+  const [usage, findings] = [{ nodes: {}, services: {}, tasks: {}, unreported: {}, history: [] }, [] as object[]];
+  const sicken = () => {
+    const Resources = { NanoCPUs: 4e9, MemoryBytes: 2 ** 33 };
+    source.put('node', apiNode('n6', { Description: { Hostname: 'n6', Resources } }));
+    source.put('node', apiNode('n99', { Status: { State: 'down', Message: 'heartbeat failure' } }));
+    const Ports = [{ PublishedPort: 8080, TargetPort: 80, Protocol: 'tcp' } as const];
+    source.put('service', { ...apiService('app7', 50, 50), Endpoint: { Ports } });
+    usage.nodes = { n6: rates };
+    const remedy = [{ on: 'n7', run: 'ufw allow 4789/udp' }];
+    findings.push({ check: 'firewall', node: 'n7', problem: 'n7 reports: ufw blocks udp/4789', remedy });
+  };
   const connect = () =>
     Object.assign(createClient({ socketPath: '/nonexistent' }), {
       nodes,
       services,
       tasks,
+      info: async () => ({ Name: 'n1', Swarm: { Cluster: { ID: 'made-up' } } }),
+      routes: { list: async () => ({ Routes: [] }) },
+      access: { list: async () => [] },
+      usage: async () => usage,
+      doctor: async () => ({ findings: [...findings] }),
       changes: source.changes.bind(source),
     });
   const dashboard = new Dashboard({ connect, clock: realClock, random: realRandom, assets: await readAssets() });
@@ -34,7 +54,7 @@ export async function largeDashboard() {
     source.put('task', task(at, 'failed'));
     await drawn(page, `[title="app0.${at + 1}: Failed"]`);
   };
-  return { dashboard, fail };
+  return { dashboard, fail, sicken };
 }
 
 /**

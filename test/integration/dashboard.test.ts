@@ -31,6 +31,9 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   let dashboard: Awaited<ReturnType<typeof startDashboard>>;
   const dialog = () => page.getByRole('dialog');
   const spec = async (name: string) => (await client.services.inspect(name)).Spec;
+  const ok = (line: string, ...rest: string[]) => host.ok([...line.split(' '), ...rest]);
+  const row = (name: string | RegExp) => page.getByRole('row', { name });
+  const names = () => page.locator('tbody td:first-child').allInnerTexts();
   const confirm = async (verb: string) => {
     await click(dialog(), 'button', verb);
     await dialog().waitFor({ state: 'detached' });
@@ -70,10 +73,16 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   });
 
   test('a deployed stack appears with a tile for each task, and a service can be highlighted', async () => {
+    await host.ok(['secret', 'create', 'db_password', '-'], 'hunter2');
+    await host.ok(['config', 'create', 'nginx_conf', '-'], 'hunter2');
     await host.ok(['stack', 'deploy', '-d', '-c', join(projectDir, 'test/fixtures/shop.yml'), 'shop']);
     await sees(page, 'All is well: 5 services on 5 nodes.');
     await expect.poll(() => page.getByRole('link', { name: ': Running' }).count(), { timeout: 60_000 }).toBe(30);
-    await screenshot(page, 'overview');
+    await sees(region(page, 'Usage'), /\d% of \d+ cores/);
+    await sees(region(page, 'Addresses'), /shop.localhost.*\/api/);
+    await sees(region(page, 'Recent changes'), 'Created');
+    await sees(page, 'Doctor checked');
+    await screenshot(page, 'overview', true);
     await click(page, 'button', 'Highlight the tasks of shop_api');
     const bright = `[...document.querySelectorAll('.tiles a')].filter((a) => getComputedStyle(a).opacity === '1').length`;
     expect(await page.evaluate(bright)).toBe(8);
@@ -99,7 +108,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await host.ok(['service', 'scale', '-d', 'shop_api=9']);
     await click(dialog(), 'button', 'Scale');
     await sees(dialog(), 'has changed since the preview');
-    await sees(dialog(), 'from 9 to 10');
+    await sees(dialog(), 'deploy.replicas: 9 -> 10');
     expect((await spec('shop_api')).Mode.Replicated?.Replicas).toBe(9);
     await confirm('Scale');
     await sees(page, '10/10');
@@ -117,7 +126,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await page.locator('canvas').first().waitFor();
     await screenshot(page, 'service');
     await click(page, 'button', 'Roll back');
-    await sees(dialog(), 'Changes the image from nginx:1.28 to nginx:1.27.');
+    await sees(dialog(), 'image: nginx:1.28 -> nginx:1.27');
     await confirm('Roll back');
     await sees(region(page, 'Rollout'), '10 of 10 up to date');
     expect((await spec('shop_web')).TaskTemplate.ContainerSpec).toMatchObject({
@@ -143,6 +152,51 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await page.keyboard.press('Enter'); // the button has the focus again
     await confirm('Restart');
     expect((await spec('shop_db')).TaskTemplate.ForceUpdate).toBe(1);
+  });
+
+  test('a service shows its definition, with the names of variables and secrets only', async () => {
+    await click(page, 'link', 'Definition');
+    const expected = {
+      Container: 'postgres:17',
+      Mounts: 'shop_data',
+      Networks: 'shop_default',
+      Secrets: 'db_password',
+      Resources: '2048M',
+      Placement: 'node.hostname==n4',
+      Updates: 'stop-first',
+    };
+    for (const [group, text] of Object.entries(expected)) await sees(region(page, group), text);
+    await screenshot(page, 'definition', true);
+    await visit(page, 'shop_web');
+    await click(page, 'link', 'Definition');
+    await sees(region(page, 'Routes and ports'), 'shop.localhost:80');
+    await sees(region(page, 'Environment'), 'PASSWORD');
+  });
+
+  test.each([
+    ['Routes', /shop.localhost.*api shop_api .*:8000 10\/10/],
+    ['Volumes', /shop_data n4 .*shop_db.1/],
+    ['Networks', /shop_default overlay shop_agent/],
+    ['Secrets', /db_password shop_api ?, shop_db/],
+    ['Configs', /nginx_conf shop_web/],
+  ])('%s has a list', async (name, text) => {
+    await click(page, 'link', name);
+    await row(text).waitFor();
+    await screenshot(page, name.toLowerCase());
+  });
+
+  test('lists sort and filter, and the search leads into them', async () => {
+    await click(page, 'link', 'Services');
+    await click(page, 'button', 'Tasks');
+    await expect.poll(names).toEqual(['shop_db', 'shop_agent', 'shop_queue', 'shop_api', 'shop_web']);
+    await click(page, 'button', 'Tasks');
+    await page.getByLabel('Filter services').fill('shop_a');
+    await expect.poll(names).toEqual(['shop_api', 'shop_agent']);
+    await click(page, 'button', 'Search');
+    await page.getByRole('combobox').fill('shop_d');
+    await page.getByRole('option', { name: 'shop_data volume' }).waitFor();
+    await page.getByRole('option', { name: 'shop_default network' }).click();
+    await expect.poll(names).toEqual(['shop_default']);
   });
 
   test('a task has its timeline, and a command that is not there says so', async () => {
@@ -176,6 +230,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(region(page, 'Failures'), /exit.*3/);
     await sees(page.getByLabel('Last output'), 'cannot reach smtp.internal:587');
     await sees(region(page, 'Pending'), 'restart delay');
+    await sees(row('mailer.1'), 'Restarting');
     await screenshot(page, 'failure');
   });
 
@@ -193,13 +248,12 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await screenshot(page, 'pending');
   });
 
-  test('nodes show what is allocated and used, and activity shows who changed what', async () => {
+  test('nodes show what is reserved and used, and activity shows who changed what', async () => {
     await page.keyboard.press('2');
     await sees(page.getByRole('table', { name: 'Services' }), 'MiB');
     await screenshot(page, 'services');
     await page.keyboard.press('3');
-    for (const text of [/\d% used/, /\d% allocated/]) await sees(page, text);
-    expect(await page.getByTitle(/^(128|256|384) MiB of/).count()).toBeGreaterThan(0);
+    for (const text of [/\d% of \d+ core/, /(128|256|384)MiB reserved/]) await sees(page, text);
     await screenshot(page, 'nodes');
     await page.keyboard.press('5');
     await sees(page.getByRole('listitem').filter({ hasText: 'Replicas 9 → 10' }), /socket.*@n1/);
@@ -207,17 +261,59 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await screenshot(page, 'activity');
   });
 
+  test('trouble heads the overview with reason, remedy and link, and heads the list of services', async () => {
+    await ok('service create -d --name upgrade --mode replicated-job --restart-condition none busybox sh -c', 'exit 4');
+    await click(page, 'link', 'Overview');
+    const problems = region(page, 'Problems');
+    for (const text of [/mailer.1: .*exit.*3/, 'tscluster service logs mailer', /^Failed$/, 'shop_data'])
+      await sees(problems, text);
+    await screenshot(page, 'trouble');
+    await click(problems, 'link', 'upgrade');
+    await sees(page.getByRole('status'), 'Failed');
+    await click(page, 'button', 'Run now');
+    await confirm('Run');
+    expect((await spec('upgrade')).TaskTemplate.ForceUpdate).toBe(1);
+    await click(page, 'link', 'Services');
+    await expect
+      .poll(async () => (await names()).slice(0, 2))
+      .toEqual(['mailer', expect.stringMatching(/upgrade|shop_db/)]);
+  });
+
   test('it follows the dark theme, fits a phone, and every control has a name', async () => {
     await page.emulateMedia({ colorScheme: 'dark' });
     expect(await page.evaluate('getComputedStyle(document.body).backgroundColor')).toBe('rgb(17, 18, 21)');
     await click(page, 'link', 'Overview');
     await page.getByRole('link', { name: 'mailer.1: Failed' }).waitFor();
+    await sees(region(page, 'Usage'), 'cores');
+    await sees(region(page, 'Recent changes'), 'drain');
     await screenshot(page, 'dark');
     await page.setViewportSize({ width: 375, height: 720 });
     await screenshot(page, 'phone');
-    for (const name of ['Overview', 'Activity', 'Stacks', 'Services', 'shop_api', 'shop_api.1', 'Nodes', 'n4']) {
+    await click(page, 'link', 'Volumes');
+    await sees(row('shop_data'), 'Move');
+    await screenshot(page, 'phone-list');
+    await visit(page, 'shop_web');
+    await click(page, 'link', 'Revisions');
+    await sees(page, 'Return to this');
+    await screenshot(page, 'phone-service');
+    for (const name of [
+      'Overview',
+      'Routes',
+      'Volumes',
+      'Images',
+      'Networks',
+      'Secrets',
+      'Configs',
+      'Activity',
+      'Stacks',
+      'Services',
+      'shop_api',
+      'shop_api.1',
+      'Nodes',
+      'n4',
+    ]) {
       await click(page, 'link', name);
-      await sees(page.getByRole('heading'), name === 'Overview' ? 'down' : name);
+      await sees(page.getByRole('heading'), name === 'Overview' ? 'attention' : name);
       expect(await page.evaluate('document.documentElement.scrollWidth'), name).toBe(375);
       expect(await page.locator('body').ariaSnapshot()).not.toMatch(/- (button|link|img|textbox|searchbox)(:|$)/m);
     }
@@ -231,9 +327,79 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(page, 'a=<img src=x onerror=alert(1)>');
   });
 
-  test('no environment variable has reached the browser', async () => {
+  test('a rebalance names its moves, and makes them', async () => {
+    await page.emulateMedia({ colorScheme: 'light' });
+    await page.setViewportSize({ width: 1280, height: 720 });
+    await ok('service rm upgrade shop_web shop_api');
+    await expect.poll(async () => (await client.tasks.rebalance([], { dryRun: true })).Moves.length).toBe(1);
+    await click(page, 'link', 'Nodes');
+    await click(page, 'button', 'Rebalance');
+    await sees(dialog(), /Moves shop_queue.\d from n\d to n4/);
+    await screenshot(page, 'rebalance');
+    await confirm('Rebalance');
+    await expect.poll(() => client.tasks.rebalancing()).toMatchObject({ Done: 1 });
+  });
+
+  test('a volume moves, unless its service may not follow', async () => {
+    await click(page, 'link', 'Volumes');
+    await click(row('shop_data'), 'button', 'Move');
+    await sees(dialog(), 'constraints not satisfied on node n1');
+    await ok('service update -q --constraint-rm node.hostname==n4 --update-monitor 1ms shop_db');
+    await dialog().getByLabel('To node').selectOption('n2');
+    await sees(dialog(), /from node n4 to n2; shop_db.1 would stop/);
+    await screenshot(page, 'move');
+    await confirm('Move');
+    await row(/shop_data n4 .*old copy/).waitFor();
+  });
+
+  test('earlier failures do not head a mended service, and it returns to any revision', async () => {
+    await ok('service update -d --image mailer:1.3 --restart-delay 1s --update-monitor 1ms mailer --args', 'sleep 1h');
+    await visit(page, 'mailer');
+    await sees(page.getByRole('status'), 'Running');
+    await sees(region(page, 'Earlier failures'), 'mailer:1.2');
+    expect(await region(page, 'Failures').count()).toBe(0);
+    await ok('service update -d --env-add GREETING=hunter2 mailer');
+    await ok('service update -d --reserve-cpu 0.1 --autoscale min=1,max=2,cpu=70 mailer');
+    await click(page, 'link', 'Definition');
+    await sees(region(page, 'Scale and schedule'), 'min=1,max=2,cpu=70');
+    await click(page, 'link', 'Revisions');
+    const second = row(/^2 applied .*image: mailer:1.2 -> mailer:1.3.*socket.*@n1/);
+    await second.waitFor();
+    await screenshot(page, 'revisions');
+    await click(second, 'button', 'Return to this');
+    await sees(dialog(), 'environment.GREETING: (hidden) -> (none)');
+    await confirm('Return');
+    await row(/^5 \(current\) rollback/).waitFor();
+    expect((await spec('mailer')).TaskTemplate.ContainerSpec.Env ?? []).toEqual([]);
+  });
+
+  test.each([['shop_queue'], ['shop']])('%s stops and starts', async (name) => {
+    await visit(page, name);
+    for (const [verb, status] of [
+      ['Stop', /^Stopped$/],
+      ['Start', /^Running$/],
+    ]) {
+      await click(page, 'button', verb);
+      await sees(dialog(), `${verb}s 6 tasks of shop_queue.`);
+      await confirm(verb);
+      await sees(page.getByRole('status'), status);
+    }
+  });
+
+  test('a scheduled job runs now, and lists its runs', async () => {
+    await ok('service create -d --name backup --mode replicated-job --schedule', '0 3 29 2 *', 'restic:0.18');
+    await visit(page, 'backup');
+    await sees(page, 'no run yet');
+    await click(page, 'button', 'Run now');
+    await sees(dialog(), 'Starts a run of backup now.');
+    await confirm('Run');
+    await row(/succeeded by hand/).waitFor();
+    await screenshot(page, 'job');
+  });
+
+  test('no value of a variable, secret or config has reached the browser', async () => {
     const all = received.join();
-    expect([all.includes('nginx:1.27'), all.includes('hunter2')]).toEqual([true, false]);
+    expect([all.includes('nginx:1.27'), /hunter2|aHVudGVyMg/.test(all)]).toEqual([true, false]);
   });
 
   test('it says when its manager is away, recovers, and ends with Ctrl-C', async () => {
@@ -263,6 +429,29 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
       .findLast(({ startOffset, endOffset }) => startOffset < at && at < endOffset);
     expect(render?.count).toBe(300 + 3);
     expect(await wide.locator('.tiles a').count()).toBe(5_000);
+    await wide.close();
+  });
+
+  test("doctor's findings follow what is down, a full node looks full, colours differ, and a port is found", async () => {
+    const large = await largeDashboard();
+    onTestFinished(() => large.dashboard.close());
+    const wide = await newPage(browser, errors);
+    await wide.goto(large.dashboard.newLink());
+    await sees(wide, 'Doctor checked');
+    large.sicken();
+    await wide.getByText('Check again').click();
+    await expect
+      .poll(() => wide.locator('.troubles code').allInnerTexts())
+      .toEqual(['n99# systemctl start tscluster', 'n7# ufw allow 4789/udp']);
+    await sees(wide.locator('[aria-label="n6"]'), 'CPU, Disk full');
     await screenshot(wide, 'large');
+    const colours = `[...document.querySelectorAll('.service-list .tile')].map((tile) => getComputedStyle(tile).backgroundColor)`;
+    expect(new Set((await wide.evaluate<string[]>(colours)).slice(0, 18)).size).toBe(18);
+    await wide.keyboard.press('3');
+    await click(wide, 'button', 'Disk');
+    await sees(wide.locator('tbody tr:first-child .critical'), '396.00% of 4 cores full');
+    await click(wide, 'button', 'Search');
+    await wide.getByRole('combobox').fill('8080');
+    await sees(wide.getByRole('option'), 'app7');
   });
 });

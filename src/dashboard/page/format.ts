@@ -1,19 +1,4 @@
-/** Numbers, times and links as the page writes them. */
-
-export function bytesText(bytes: number): string {
-  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
-  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${Number((bytes / 1024 ** power).toFixed(power === 0 ? 0 : 1))} ${units[power]}`;
-}
-
-/** 100% is one busy core, as in `docker stats`. */
-export function cpuText(cores: number): string {
-  return `${Number((cores * 100).toFixed(1))}%`;
-}
-
-export function coresText(cores: number): string {
-  return `${Number(cores.toFixed(2))} ${cores === 1 ? 'core' : 'cores'}`;
-}
+/** Times and links as the page writes them. */
 
 export function agoText(spanMs: number): string {
   const minutes = Math.floor(spanMs / 60_000);
@@ -29,4 +14,9 @@ export function timeText(at: number): string {
 
 export function linkTo(kind: 'service' | 'task' | 'node' | 'stack', id: string): string {
   return `#/${kind}s/${encodeURIComponent(id)}`;
+}
+
+/** A part of the address, which may have been typed by hand. */
+export function decoded(part: string): string {
+  return new URLSearchParams(`part=${part}`).get('part') ?? '';
 }

@@ -1,11 +1,12 @@
 /** Live data for components. A hidden tab asks for nothing. */
-import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { createContext } from 'preact';
+import { useContext, useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { type Cancel, sleep } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { Loop } from '../../lib/loop.ts';
 import { applyPatch, type ClusterState, emptyState } from '../../live/state.ts';
 import { usageStepMs } from '../../model/messages/usage.ts';
-import type { Calls, Selection, Streams } from '../protocol.ts';
+import type { About, Calls, Selection, Streams } from '../protocol.ts';
 import { call, follow } from './api.ts';
 import { clock } from './clock.ts';
 
@@ -75,6 +76,13 @@ export function useCall<Name extends keyof Calls>(
   }, [key]);
   useEffect(() => current.current?.trigger(), [key, revision]);
   return answer;
+}
+
+export const AboutContext = createContext<About | undefined>(undefined);
+
+/** Undefined until the manager has answered. */
+export function useAbout(): About | undefined {
+  return useContext(AboutContext);
 }
 
 export function useUsage(selection: Selection) {

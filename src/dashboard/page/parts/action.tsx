@@ -5,13 +5,15 @@ import { capitalized } from '../../../live/health.ts';
 import type { ActionKind, Calls } from '../../protocol.ts';
 import { call } from '../api.ts';
 import { clock } from '../clock.ts';
-import type { Answer } from '../hooks.ts';
+import { type Answer, useAbout } from '../hooks.ts';
 import { Dialog, Problem } from './basics.tsx';
 
 interface Props {
   kind: ActionKind;
   target: { id: string; name: string };
-  field?: { label: string; value: string };
+  /** Without a label the value is fixed. */
+  field?: { label?: string; value: string; choices?: readonly string[] };
+  onDone?(): void;
 }
 
 const verbs: Readonly<Record<ActionKind, string>> = {
@@ -19,9 +21,19 @@ const verbs: Readonly<Record<ActionKind, string>> = {
   restart: 'Restart',
   image: 'Update',
   rollback: 'Roll back',
+  revision: 'Return',
+  run: 'Run',
+  stop: 'Stop',
+  start: 'Start',
+  'stop-stack': 'Stop',
+  'start-stack': 'Start',
+  rebalance: 'Rebalance',
+  move: 'Move',
   drain: 'Drain',
   activate: 'Activate',
 };
+
+const buttons: Partial<typeof verbs> = { image: 'Update image', run: 'Run now', revision: 'Return to this' };
 
 /** A plan for an image asks a registry, so it waits until the user has stopped typing. */
 const typingMs = 400;
@@ -29,17 +41,18 @@ const typingMs = 400;
 export function Action(props: Props) {
   // An open dialog keeps its meaning when the cluster changes behind it.
   const [opened, setOpened] = useState<Props>();
+  if (!useAbout()?.canChange) return null;
   return (
     <>
       <button type="button" aria-haspopup="dialog" onClick={() => setOpened(props)}>
-        {props.kind === 'image' ? 'Update image' : verbs[props.kind]}
+        {buttons[props.kind] ?? verbs[props.kind]}
       </button>
       {opened && <Confirmation {...opened} onClose={() => setOpened(undefined)} />}
     </>
   );
 }
 
-function Confirmation({ kind, target, field, onClose }: Props & { onClose(): void }) {
+function Confirmation({ kind, target, field, onDone, onClose }: Props & { onClose(): void }) {
   const [value, setValue] = useState(field?.value ?? '');
   const [attempt, setAttempt] = useState({ number: 0, isRunning: false, error: '' });
   const { data: plan, error } = usePlan({ kind, id: target.id, value: value.trim() }, attempt.number);
@@ -48,26 +61,17 @@ function Confirmation({ kind, target, field, onClose }: Props & { onClose(): voi
     event.preventDefault();
     if (plan === undefined) return;
     setAttempt({ ...attempt, isRunning: true });
-    call('apply', { id: plan.id }).then(onClose, (cause: unknown) =>
-      setAttempt({ number: attempt.number + 1, isRunning: false, error: messageOf(cause) }),
-    );
+    call('apply', { id: plan.id })
+      .then(onDone)
+      .then(onClose, (cause: unknown) =>
+        setAttempt({ number: attempt.number + 1, isRunning: false, error: messageOf(cause) }),
+      );
   };
   return (
     <Dialog label={title} onClose={onClose}>
       <form class="confirmation" onSubmit={onSubmit}>
         <h2>{title}</h2>
-        {field && (
-          <label>
-            {field.label}
-            <input
-              type="text"
-              inputMode={kind === 'scale' ? 'numeric' : 'text'}
-              spellcheck={false}
-              value={value}
-              onInput={(event) => setValue(event.currentTarget.value)}
-            />
-          </label>
-        )}
+        {field?.label && <Field {...field} value={value} onChange={setValue} />}
         <Problem text={attempt.error} />
         <div class="plan" aria-live="polite">
           <h3>What will happen</h3>
@@ -88,12 +92,31 @@ function Confirmation({ kind, target, field, onClose }: Props & { onClose(): voi
           <button type="button" onClick={onClose}>
             Cancel
           </button>
-          <button type="submit" class="primary" disabled={plan === undefined || attempt.isRunning}>
+          <button type="submit" class="primary" disabled={plan === undefined || plan.isEmpty || attempt.isRunning}>
             {verbs[kind]}
           </button>
         </div>
       </form>
     </Dialog>
+  );
+}
+
+function Field({ label, value, choices, onChange }: NonNullable<Props['field']> & { onChange(value: string): void }) {
+  const onInput = (event: { currentTarget: { value: string } }) => onChange(event.currentTarget.value);
+  const control = { id: 'field', value, onInput };
+  return (
+    <label for="field">
+      {label}
+      {choices ? (
+        <select {...control}>
+          {choices.map((name) => (
+            <option key={name}>{name}</option>
+          ))}
+        </select>
+      ) : (
+        <input type="text" inputMode={label === 'Replicas' ? 'numeric' : 'text'} spellcheck={false} {...control} />
+      )}
+    </label>
   );
 }
 

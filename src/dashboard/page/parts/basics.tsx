@@ -1,6 +1,8 @@
 /** The small parts that all screens share. */
+
 import type { ComponentChildren } from 'preact';
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
+import { asSentence } from '../../../lib/text.ts';
 import { capitalized, type Status } from '../../../live/health.ts';
 import { clock } from '../clock.ts';
 import { agoText, linkTo } from '../format.ts';
@@ -21,9 +23,27 @@ export function Empty({ children }: Parent) {
 export function Problem({ text }: { text: string | undefined }) {
   return text ? (
     <p class="notice warning" role="alert">
-      {capitalized(text)}
+      {asSentence(text)}
     </p>
   ) : null;
+}
+
+export function Notes({ notes = [] }: { notes: readonly Status[] | undefined }) {
+  return notes.map(({ level, text }) => (
+    <p key={text} class={`notice ${level}`}>
+      {asSentence(text)}
+    </p>
+  ));
+}
+
+/** Opens a route of the cluster in a new tab. */
+export function Site({ url }: { url: string }) {
+  if (!/^https?:\/\/[^*]+$/.test(url)) return <span class="site">{url}</span>;
+  return (
+    <a class="site" href={url} target="_blank" rel="noreferrer">
+      {url}
+    </a>
+  );
 }
 
 export function Ago({ at }: { at: number }) {
@@ -144,48 +164,5 @@ export function Dialog({ label, onClose, children }: Parent & { label: string; o
     >
       {children}
     </dialog>
-  );
-}
-
-const pageRows = 100;
-
-interface TableProps<T> {
-  label: string;
-  rows: readonly T[];
-  /** Cells by heading. Small screens show only the first three. */
-  columns: Readonly<Record<string, (row: T) => ComponentChildren>>;
-}
-
-export function Table<T extends { readonly id: string }>({ label, rows, columns }: TableProps<T>) {
-  const [shown, setShown] = useState(pageRows);
-  if (rows.length === 0) return <Empty>No {label.toLowerCase()}.</Empty>;
-  return (
-    <div class="table">
-      <table aria-label={label}>
-        <thead>
-          <tr>
-            {Object.keys(columns).map((name) => (
-              <th key={name} scope="col">
-                {name}
-              </th>
-            ))}
-          </tr>
-        </thead>
-        <tbody>
-          {rows.slice(0, shown).map((row) => (
-            <tr key={row.id}>
-              {Object.entries(columns).map(([name, cell]) => (
-                <td key={name}>{cell(row)}</td>
-              ))}
-            </tr>
-          ))}
-        </tbody>
-      </table>
-      {rows.length > shown && (
-        <button type="button" onClick={() => setShown(shown + pageRows)}>
-          Show more ({rows.length - shown} left)
-        </button>
-      )}
-    </div>
   );
 }

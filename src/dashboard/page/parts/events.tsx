@@ -11,7 +11,7 @@ import { Badge, Empty, Filter, matches, Problem } from './basics.tsx';
 const dayFormat = new Intl.DateTimeFormat('en', { weekday: 'long', month: 'long', day: 'numeric' });
 
 /** What happened and who caused it, newest first. The timeline of a task reads from its start. */
-export function Events({ state, selection }: { state: ClusterState; selection: Selection }) {
+export function Events({ state, selection, latest }: { state: ClusterState; selection: Selection; latest?: number }) {
   const { items, error } = useFeed('events', selection, timeOf);
   const [filter, setFilter] = useState('');
   const isTimeline = selection.task !== undefined;
@@ -20,10 +20,11 @@ export function Events({ state, selection }: { state: ClusterState; selection: S
       const { name = '', by = '' } = event.Actor?.Attributes ?? {};
       return { event, by, name: name.replace(/\.\w{25}$/, ''), status: describeEvent(event) };
     })
-    .filter(({ event, name, by, status }) => matches(filter, name, by, status.text, event.Type ?? ''));
+    .filter(({ event, name, by, status }) => matches(filter, name, by, status.text, event.Type ?? ''))
+    .slice(0, latest);
   return (
     <>
-      {!isTimeline && (
+      {!isTimeline && latest === undefined && (
         <div class="toolbar">
           <Filter label="Filter events" value={filter} onChange={setFilter} />
         </div>

@@ -1,14 +1,16 @@
 import { useState } from 'preact/hooks';
 import { hasEnded, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState } from '../../../live/state.ts';
+import type { Calls } from '../../protocol.ts';
 import { linkTo } from '../format.ts';
+import { useCall } from '../hooks.ts';
 import { Dialog, matches } from './basics.tsx';
 
 const resultsMax = 10;
 
 export function Search({ state, onClose }: { state: ClusterState; onClose(): void }) {
   const [{ text, selected }, setQuery] = useState({ text: '', selected: 0 });
-  const results = find(state, text);
+  const results = find(state, useCall('names', {}, 0).data ?? [], text);
   const open = (at: number) => {
     if (results[at] === undefined) return;
     location.hash = results[at].link;
@@ -32,7 +34,7 @@ export function Search({ state, onClose }: { state: ClusterState; onClose(): voi
           aria-expanded="true"
           aria-controls="results"
           aria-activedescendant={`result-${selected}`}
-          placeholder="Go to a service, node, stack or task…"
+          placeholder="Go to a name, an address or a port…"
           value={text}
           onKeyDown={onKeyDown}
           onInput={(event) => setQuery({ text: event.currentTarget.value, selected: 0 })}
@@ -46,7 +48,7 @@ export function Search({ state, onClose }: { state: ClusterState; onClose(): voi
         </div>
         {results.length === 0 && (
           <p class="muted" role="status">
-            Nothing has this name or id.
+            Nothing has this name, port or id.
           </p>
         )}
       </div>
@@ -54,9 +56,16 @@ export function Search({ state, onClose }: { state: ClusterState; onClose(): voi
   );
 }
 
-function find(state: ClusterState, text: string) {
-  const among = (kind: Parameters<typeof linkTo>[0], rows: readonly { id: string; name: string }[]) =>
-    sortedByName(rows.filter(({ id, name }) => matches(text, name) || (text.length > 5 && id.startsWith(text))))
+function find(state: ClusterState, names: Calls['names']['result'], text: string) {
+  const among = (
+    kind: Parameters<typeof linkTo>[0],
+    rows: readonly { id: string; name: string; ports?: readonly string[] }[],
+  ) =>
+    sortedByName(
+      rows.filter(
+        ({ id, name, ports = [] }) => matches(text, name, ...ports) || (text.length > 5 && id.startsWith(text)),
+      ),
+    )
       .slice(0, resultsMax)
       .map(({ id, name }) => ({ kind, name, link: linkTo(kind, id) }));
   const services = [...state.services.values()];
@@ -69,6 +78,11 @@ function find(state: ClusterState, text: string) {
       'stack',
       stacks.map((name) => ({ id: name, name })),
     ),
+    ...sortedByName(names.filter(({ name }) => matches(text, name))).map(({ kind, name }) => ({
+      kind: kind.slice(0, -1),
+      name,
+      link: `#/${kind}/${encodeURIComponent(name)}`,
+    })),
     ...among(
       'task',
       tasks.map((task) => ({ id: task.id, name: taskName(state, task) })),

@@ -1,14 +1,16 @@
 /** Tasks as the screens of services, nodes and tasks show them. */
+import { binarySize, percent } from '../../../live/figures.ts';
 import { taskStatus } from '../../../live/health.ts';
 import { groupBy, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, TaskRow } from '../../../live/state.ts';
 import type { TaskExplanation } from '../../../model/messages/explain.ts';
 import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts';
 import type { TaskDetails } from '../../protocol.ts';
-import { bytesText, cpuText, linkTo, timeText } from '../format.ts';
-import { Ago, Badge, Link, Table } from './basics.tsx';
+import { linkTo, timeText } from '../format.ts';
+import { Ago, Badge, Link } from './basics.tsx';
+import { nameCell, Table } from './table.tsx';
 
-export function TaskLink({ state, task }: { state: ClusterState; task: TaskRow }) {
+function TaskLink({ state, task }: { state: ClusterState; task: TaskRow }) {
   return (
     <a class="name" href={linkTo('task', task.id)}>
       {taskName(state, task)}
@@ -17,15 +19,11 @@ export function TaskLink({ state, task }: { state: ClusterState; task: TaskRow }
 }
 
 export function usageColumns(rates: Readonly<Record<string, UsageRates>> = {}) {
-  const unknown = (
-    <span class="muted" title="Not reported">
-      –
-    </span>
-  );
-  return {
-    CPU: ({ id }: { id: string }) => (rates[id] ? cpuText(rates[id].cpus) : unknown),
-    Memory: ({ id }: { id: string }) => (rates[id] ? bytesText(rates[id].memoryBytes) : unknown),
-  };
+  const column =
+    (key: 'cpus' | 'memoryBytes', text: (value: number) => string) =>
+    ({ id }: { id: string }) =>
+      rates[id] ? { text: text(rates[id][key]), order: rates[id][key] } : '–';
+  return { CPU: column('cpus', percent), Memory: column('memoryBytes', binarySize) };
 }
 
 export function TaskTable({
@@ -42,12 +40,15 @@ export function TaskTable({
       label="Tasks"
       rows={sortedByName(tasks.map((task) => ({ ...task, name: taskName(state, task) })))}
       columns={{
-        Task: (task) => <TaskLink state={state} task={task} />,
-        State: (task) => <Badge status={taskStatus(task, state)} />,
-        Node: (task) => <Link kind="node" to={state.nodes.get(task.nodeId)} />,
+        Task: (task) => nameCell('task', task),
+        State: (task) => taskStatus(task, state),
+        Node: ({ nodeId }) => ({
+          text: state.nodes.get(nodeId)?.name ?? '',
+          view: <Link kind="node" to={state.nodes.get(nodeId)} />,
+        }),
         ...usageColumns(usage?.tasks),
-        Image: ({ image }) => <span class="muted wrap">{image}</span>,
-        Since: (task) => <Ago at={task.since} />,
+        Image: ({ image }) => image,
+        Since: ({ since }) => ({ text: '', at: since }),
       }}
     />
   );
@@ -102,6 +103,7 @@ export function Failure({
       <p class="failure">
         <TaskLink state={state} task={task} />
         <Badge status={{ level: 'critical', text: task.error || task.state }} />
+        <span class="muted">{task.image}</span>
         <Link kind="node" to={state.nodes.get(task.nodeId)} />
         <Ago at={task.since} />
       </p>

@@ -1,7 +1,8 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { binarySize, type Gauge, humanSize, percent } from '../../../live/figures.ts';
 import { count } from '../../../live/health.ts';
 import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts';
-import { bytesText, cpuText, timeText } from '../format.ts';
+import { timeText } from '../format.ts';
 import type { Answer } from '../hooks.ts';
 import { Empty, Section } from './basics.tsx';
 
@@ -14,12 +15,12 @@ interface Measure {
 }
 
 const measures: readonly Measure[] = [
-  { name: 'CPU', read: (rates) => rates.cpus, text: cpuText, floor: 0.05 },
-  { name: 'Memory', read: (rates) => rates.memoryBytes, text: bytesText, floor: 2 ** 20 },
+  { name: 'CPU', read: (rates) => rates.cpus, text: percent, floor: 0.05 },
+  { name: 'Memory', read: (rates) => rates.memoryBytes, text: binarySize, floor: 2 ** 20 },
   {
     name: 'Network in + out',
     read: (rates) => rates.receivedBytesPerS + rates.sentBytesPerS,
-    text: (value) => `${bytesText(value)}/s`,
+    text: (value) => `${humanSize(value)}/s`,
     floor: 2 ** 10,
   },
 ];
@@ -70,31 +71,22 @@ function Chart({ measure, history }: { measure: Measure; history: ClusterUsage['
   );
 }
 
-interface MeterProps {
-  /** Undefined: the node has not reported it. */
-  used: number | undefined;
-  allocated: number;
-  total: number;
-  text(value: number): string;
-}
-
-/** What a node uses, above what its tasks have reserved. The scheduler looks only at the latter. */
-export function Meter({ used, allocated, total, text }: MeterProps) {
-  const share = (value: number) => `${total > 0 ? Math.round((100 * value) / total) : 0}%`;
-  const bar = (name: string, value: number | undefined) => (
-    <>
+/** What is used, above what tasks have reserved. The scheduler looks only at the latter. */
+export function Meter({ used, reserved }: { used: Gauge | undefined; reserved?: Gauge | undefined }) {
+  const bar = (name: string, { share, level, text }: Gauge) => (
+    <span class={`meter ${level}`}>
+      <span class="spread">
+        {text} {level === 'critical' && <strong>full</strong>}
+      </span>
       <span class={`bar ${name}`}>
-        <span style={{ width: share(value ?? 0) }} />
+        <span style={{ width: `${100 * share}%` }} />
       </span>
-      <span title={value === undefined ? '' : `${text(value)} of ${text(total)}`}>
-        {value === undefined ? 'not reported' : `${share(value)} ${name}`}
-      </span>
-    </>
+    </span>
   );
   return (
-    <span class="meter">
-      {bar('used', used)}
-      {bar('allocated', allocated)}
-    </span>
+    <div>
+      {used ? bar('used', used) : <span class="meter">not reported</span>}
+      {reserved && reserved.share > 0 && bar('reserved', reserved)}
+    </div>
   );
 }

@@ -1,56 +1,43 @@
-import { useState } from 'preact/hooks';
-import { count, nodeStatus } from '../../../live/health.ts';
-import { allocated, drainBlocker, groupBy, hasEnded, sortedByName } from '../../../live/select.ts';
+import { binarySize, coresText, gauge, gaugesOf, resources } from '../../../live/figures.ts';
+import { count, nodeStatus, troubleFirst } from '../../../live/health.ts';
+import { allocated, drainBlocker, groupBy, hasEnded, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, NodeRow, TaskRow } from '../../../live/state.ts';
 import type { ClusterUsage } from '../../../model/messages/usage.ts';
-import { bytesText, coresText, linkTo } from '../format.ts';
-import { useCall, useUsage } from '../hooks.ts';
+import { linkTo } from '../format.ts';
+import { useCall, useTick, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
-import { Badge, Facts, Filter, Header, matches, Problem, Section, Table, Tabs } from '../parts/basics.tsx';
+import { Facts, Header, Notes, Problem, Section, Tabs } from '../parts/basics.tsx';
 import { Events } from '../parts/events.tsx';
-import { TaskLink, TaskTable } from '../parts/tasks.tsx';
+import { List, nameCell, Table } from '../parts/table.tsx';
+import { TaskTable } from '../parts/tasks.tsx';
 import { Meter, Usage } from '../parts/usage.tsx';
 
 /** With the tasks that have not ended. */
 type LoadedNode = NodeRow & { readonly tasks: readonly TaskRow[] };
 
 export function NodesScreen({ state }: { state: ClusterState }) {
-  const [filter, setFilter] = useState('');
+  const moves = useCall('moves', { of: 'tasks' }, useTick(2_000));
   const usage = useUsage({});
   const tasks = groupBy(
     [...state.tasks.values()].filter((task) => !hasEnded(task)),
     ({ nodeId }) => nodeId,
   );
-  const nodes = sortedByName(state.nodes.values())
-    .map((node) => ({ ...node, tasks: tasks.get(node.id) ?? [] }))
-    .filter((node) => matches(filter, node.name, roleOf(node), labelsOf(node), nodeStatus(node, node.tasks).text));
+  const nodes = sortedByName(state.nodes.values()).map((node) => ({ ...node, tasks: tasks.get(node.id) ?? [] }));
   return (
-    <>
-      <Header title="Nodes">
-        <Filter label="Filter nodes" value={filter} onChange={setFilter} />
-      </Header>
-      <Table
-        label="Nodes"
-        rows={nodes}
-        columns={{
-          Node: ({ id, name }) => (
-            <a class="name" href={linkTo('node', id)}>
-              {name}
-            </a>
-          ),
-          Status: (node) => <Badge status={nodeStatus(node, node.tasks)} />,
-          Tasks: (node) => node.tasks.length,
-          Role: (node) => <span class="muted">{roleOf(node)}</span>,
-          CPU: (node) => cpuMeter(node, usage.data),
-          Memory: (node) => memoryMeter(node, usage.data),
-          Capacity: ({ capacity }) => (
-            <span class="muted">
-              {coresText(capacity.cores)}, {bytesText(capacity.memoryBytes)}
-            </span>
-          ),
-        }}
-      />
-    </>
+    <List
+      label="Nodes"
+      rows={troubleFirst(nodes, (node) => nodeStatus(node, []))}
+      actions={<Action kind="rebalance" target={{ id: '', name: 'the cluster' }} />}
+      columns={{
+        Node: (node) => ({ ...nameCell('node', node), text: `${node.name} ${labelsOf(node)}` }),
+        Status: (node) => nodeStatus(node, node.tasks),
+        Tasks: (node) => `${node.tasks.length}`,
+        Role: roleOf,
+        ...Object.fromEntries(resources.map((name) => [name, (node: LoadedNode) => meterCell(name, node, usage.data)])),
+      }}
+    >
+      <Notes notes={moves.data} />
+    </List>
   );
 }
 
@@ -84,7 +71,7 @@ export function NodeScreen({ state, node, tab }: { state: ClusterState; node: No
 function Summary({ state, node }: { state: ClusterState; node: LoadedNode }) {
   const usage = useUsage({ node: node.id });
   const problems = useCall('problems', { id: node.id }, usage); // no event reports them
-  const { tasks, capacity } = node;
+  const { tasks } = node;
   return (
     <>
       {node.state !== 'ready' && <Problem text={node.message} />}
@@ -97,28 +84,20 @@ function Summary({ state, node }: { state: ClusterState; node: LoadedNode }) {
             label="Tasks left"
             rows={tasks}
             columns={{
-              Task: (task) => <TaskLink state={state} task={task} />,
-              'Why it is still here': (task) => <span class="wrap">{drainBlocker(state, task)}</span>,
+              Task: (task) => nameCell('task', { id: task.id, name: taskName(state, task) }),
+              'Why it is still here': (task) => drainBlocker(state, task),
             }}
           />
         </Section>
       )}
       <Section title="Capacity">
         <div class="charts">
-          <div class="card prose">
-            <p class="spread">
-              <span class="muted">CPU</span>
-              <strong>{coresText(capacity.cores)}</strong>
-            </p>
-            {cpuMeter(node, usage.data)}
-          </div>
-          <div class="card prose">
-            <p class="spread">
-              <span class="muted">Memory</span>
-              <strong>{bytesText(capacity.memoryBytes)}</strong>
-            </p>
-            {memoryMeter(node, usage.data)}
-          </div>
+          {resources.map((name) => (
+            <div key={name} class="card">
+              <h3>{name}</h3>
+              {meterCell(name, node, usage.data).view}
+            </div>
+          ))}
         </div>
       </Section>
       <Usage usage={usage} />
@@ -129,21 +108,19 @@ function Summary({ state, node }: { state: ClusterState; node: LoadedNode }) {
   );
 }
 
-function cpuMeter({ id, tasks, capacity }: LoadedNode, usage: ClusterUsage | undefined) {
-  return (
-    <Meter used={usage?.nodes[id]?.cpus} allocated={allocated(tasks).cores} total={capacity.cores} text={coresText} />
-  );
-}
-
-function memoryMeter({ id, tasks, capacity }: LoadedNode, usage: ClusterUsage | undefined) {
-  return (
-    <Meter
-      used={usage?.nodes[id]?.memoryBytes}
-      allocated={allocated(tasks).memoryBytes}
-      total={capacity.memoryBytes}
-      text={bytesText}
-    />
-  );
+function meterCell(
+  name: (typeof resources)[number],
+  { id, tasks, capacity }: LoadedNode,
+  usage: ClusterUsage | undefined,
+) {
+  const used = gaugesOf(capacity, usage?.nodes[id])[name];
+  const { cores, memoryBytes } = allocated(tasks);
+  const reserved = {
+    CPU: gauge(cores, capacity.cores, `${coresText(cores)} reserved`),
+    Memory: gauge(memoryBytes, capacity.memoryBytes, `${binarySize(memoryBytes)} reserved`),
+    Disk: undefined,
+  }[name];
+  return { text: '', order: used?.share ?? -1, view: <Meter used={used} reserved={reserved} /> };
 }
 
 function roleOf({ manager }: NodeRow): string {

@@ -1,57 +1,45 @@
 /** The whole cluster at a glance. A change of a task draws only the card of its node again. */
 import { Component } from 'preact';
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
-import {
-  count,
-  health,
-  nodeStatus,
-  quorumText,
-  replicasText,
-  type Status,
-  serviceStatus,
-  taskStatus,
-} from '../../../live/health.ts';
+import { fullText, gaugesOf, resources } from '../../../live/figures.ts';
+import { nodeStatus, replicasText, serviceStatus, taskStatus, troubleFirst } from '../../../live/health.ts';
 import { currentTasks, groupBy, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, NodeRow, ServiceRow, TaskRow } from '../../../live/state.ts';
+import { addUsage, type ClusterUsage, noUsage } from '../../../model/messages/usage.ts';
 import { linkTo } from '../format.ts';
-import { Badge, Empty, Section, useTitle } from '../parts/basics.tsx';
+import { useAbout, useUsage } from '../hooks.ts';
+import { Badge, Empty, Link, Section, Site, useTitle } from '../parts/basics.tsx';
+import { Events } from '../parts/events.tsx';
+import { Health } from '../parts/health.tsx';
+import { Meter } from '../parts/usage.tsx';
 
 const tilesMax = 500;
-const windowRows = 15;
-/** The style sheet defines them. None is red or amber, which mean trouble. */
-const colorCount = 8;
+const addressesMax = 8;
+/** None is red or amber, which mean trouble, or the grey of the legend. */
+const palette = [0.66, 0.83, 0.5].flatMap((light) =>
+  [255, 160, 345, 118, 302, 208].map((hue) => `oklch(${light} 0.13 ${hue})`),
+);
 /** By name, in the order of first appearance: a new service does not recolour the others. */
 const colors = new Map<string, number>();
 
-function colorOf(name = ''): string {
-  if (!colors.has(name)) colors.set(name, colors.size % colorCount);
-  return `color-${colors.get(name)}`;
-}
-
-/** By name. A list that is longer than a window starts with what is in trouble. */
-function inOrder<T extends { name: string }>(rows: ReadonlyMap<string, T>, statusOf: (row: T) => Status): T[] {
-  const rank = (row: T) => Number(rows.size > windowRows && ['critical', 'warning'].includes(statusOf(row).level));
-  return sortedByName(rows.values()).sort((a, b) => rank(b) - rank(a));
+function colorOf(name = '') {
+  if (!colors.has(name)) colors.set(name, colors.size % palette.length);
+  return { '--color': palette[colors.get(name) ?? 0] };
 }
 
 export function Overview({ state }: { state: ClusterState }) {
   useTitle('Overview');
-  const nodes = useMemo(() => inOrder(state.nodes, (node) => nodeStatus(node, [])), [state.nodes]);
+  const nodes = useMemo(
+    () => troubleFirst(sortedByName(state.nodes.values()), (node) => nodeStatus(node, [])),
+    [state.nodes],
+  );
   const tasks = useMemo(() => groupBy(currentTasks([...state.tasks.values()]), ({ nodeId }) => nodeId), [state.tasks]);
-  const running = [...state.services.values()].reduce((sum, service) => sum + service.running, 0);
+  const usage = useUsage({}).data;
   const unplaced = tasks.get('');
   return (
     <>
-      <header class="health">
-        <h1 aria-live="polite">
-          <Badge status={health(state)} />
-        </h1>
-        <p class="muted">
-          {state.error === ''
-            ? `${count(running, 'task')} running. ${quorumText(state)}`
-            : 'This is the last known state.'}
-        </p>
-      </header>
+      <Health state={state} />
+      <Totals nodes={nodes} usage={usage} />
       <div class="overview">
         <Section title="Services" note={state.services.size}>
           <ServiceList services={state.services} />
@@ -59,7 +47,13 @@ export function Overview({ state }: { state: ClusterState }) {
         <Section title="Nodes" note={nodes.length}>
           <div class="topology">
             {nodes.map((node) => (
-              <NodeCard key={node.id} state={state} node={node} tasks={tasks.get(node.id) ?? []} />
+              <NodeCard
+                key={node.id}
+                state={state}
+                node={node}
+                tasks={tasks.get(node.id) ?? []}
+                full={fullText(gaugesOf(node.capacity, usage?.nodes[node.id]))}
+              />
             ))}
             {unplaced && (
               <article class="card unplaced" aria-label="Waiting for a node">
@@ -73,14 +67,65 @@ export function Overview({ state }: { state: ClusterState }) {
             <i class="tile critical" /> Failed
           </p>
         </Section>
+        <Addresses state={state} />
+        <Section title="Recent changes" note={<a href="#/activity">Show all</a>}>
+          <Events state={state} selection={{}} latest={5} />
+        </Section>
       </div>
     </>
   );
 }
 
+/** Of the nodes that report. Disks do not add up: the fullest one matters. */
+function Totals({ nodes, usage }: { nodes: readonly NodeRow[]; usage: ClusterUsage | undefined }) {
+  const known = nodes.flatMap((node) =>
+    usage?.nodes[node.id] ? { ...node, rates: usage.nodes[node.id] ?? noUsage } : [],
+  );
+  const sum = (key: 'cores' | 'memoryBytes') => known.reduce((total, { capacity }) => total + capacity[key], 0);
+  const used = known[0] && known.map(({ rates }) => rates).reduce(addUsage, noUsage);
+  const [fullest] = known
+    .map(({ name, capacity, rates }) => ({ name, Disk: gaugesOf(capacity, rates).Disk }))
+    .sort((a, b) => (b.Disk?.share ?? 0) - (a.Disk?.share ?? 0));
+  const gauges = { ...gaugesOf({ cores: sum('cores'), memoryBytes: sum('memoryBytes') }, used), Disk: fullest?.Disk };
+  return (
+    <section class="charts totals" aria-label="Usage">
+      {resources
+        .filter((name) => name !== 'Disk' || gauges.Disk)
+        .map((name) => (
+          <div key={name} class="card">
+            <h3>{name === 'Disk' ? `Fullest disk: ${fullest?.name}` : name}</h3>
+            <Meter used={gauges[name]} />
+          </div>
+        ))}
+    </section>
+  );
+}
+
+function Addresses({ state: { services } }: { state: ClusterState }) {
+  const all = [
+    ...(useAbout()?.routes ?? []).map(({ URL, ServiceID }) => ({ address: URL, id: ServiceID })),
+    ...sortedByName(services.values()).flatMap(({ id, ports }) => ports.map((address) => ({ address, id }))),
+  ];
+  return (
+    <Section title="Addresses" note={all.length > addressesMax && `${addressesMax} of ${all.length}`}>
+      {all.length === 0 && <Empty>No routes or published ports.</Empty>}
+      <ul class="service-list">
+        {all.slice(0, addressesMax).map(({ address, id }) => (
+          <li key={address + id} class="spread">
+            <Site url={address} />
+            <span class="muted">
+              <Link kind="service" to={services.get(id)} />
+            </span>
+          </li>
+        ))}
+      </ul>
+    </Section>
+  );
+}
+
 function ServiceList({ services }: Pick<ClusterState, 'services'>) {
   const [picked, setPicked] = useState('');
-  const sorted = useMemo(() => inOrder(services, serviceStatus), [services]);
+  const sorted = useMemo(() => troubleFirst(sortedByName(services.values()), serviceStatus), [services]);
   useHighlight(services.has(picked) ? picked : '');
   if (services.size === 0)
     return (
@@ -99,13 +144,13 @@ function ServiceList({ services }: Pick<ClusterState, 'services'>) {
           aria-pressed={id === picked}
           onClick={() => setPicked(id === picked ? '' : id)}
         >
-          <i class={`tile ok ${colorOf(name)}`} />
+          <i class="tile ok" style={colorOf(name)} />
         </button>
         <a class="name" href={linkTo('service', id)}>
           {name}
         </a>
         {status.level !== 'ok' && <Badge status={status} />}
-        <span class="muted">{replicasText(service)}</span>
+        {!service.schedule && <span class="muted">{replicasText(service)}</span>}
       </li>
     );
   };
@@ -128,19 +173,21 @@ function useHighlight(serviceId: string): void {
 interface CardProps {
   state: ClusterState;
   node: NodeRow;
+  /** Such as `CPU, Disk`. */
+  full: string;
   tasks: readonly TaskRow[];
 }
 
 class NodeCard extends Component<CardProps> {
   override shouldComponentUpdate(next: CardProps): boolean {
-    const { state, node, tasks } = this.props;
+    const { state, node, tasks, full } = this.props;
     // Of a service a card shows only the name, which never changes.
     const differs = (task: TaskRow, at: number) =>
       task !== next.tasks[at] || state.services.has(task.serviceId) !== next.state.services.has(task.serviceId);
-    return node !== next.node || tasks.length !== next.tasks.length || tasks.some(differs);
+    return node !== next.node || full !== next.full || tasks.length !== next.tasks.length || tasks.some(differs);
   }
 
-  override render({ state, node, tasks }: CardProps) {
+  override render({ state, node, tasks, full }: CardProps) {
     const status = nodeStatus(node, tasks);
     return (
       <article class="card node-card" aria-label={node.name}>
@@ -152,13 +199,14 @@ class NodeCard extends Component<CardProps> {
           {status.level !== 'ok' && <Badge status={status} />}
         </header>
         <Tiles state={state} tasks={tasks} />
+        {full && <Badge status={{ level: 'critical', text: `${full} full` }} />}
       </article>
     );
   }
 }
 
 /** Tiles are no tab stops, since there may be thousands. The node's screen lists the same tasks. */
-function Tiles({ state, tasks }: Omit<CardProps, 'node'>) {
+function Tiles({ state, tasks }: Pick<CardProps, 'state' | 'tasks'>) {
   const named = sortedByName(tasks.slice(0, tilesMax).map((task) => ({ task, name: taskName(state, task) })));
   return (
     <div class="tiles">
@@ -168,7 +216,8 @@ function Tiles({ state, tasks }: Omit<CardProps, 'node'>) {
         return (
           <a
             key={task.id}
-            class={`tile ${level} ${color}`}
+            class={`tile ${level}`}
+            style={color}
             href={linkTo('task', task.id)}
             title={`${name}: ${text}`}
             data-service={task.serviceId}

@@ -1,13 +1,15 @@
-import { asSentence } from '../../../lib/text.ts';
-import { capitalized, replicasText, serviceStatus } from '../../../live/health.ts';
+import { capitalized, isTrouble, replicasText, serviceStatus } from '../../../live/health.ts';
+import { scheduleText } from '../../../live/schedule.ts';
 import { groupBy, hasEnded, hasFailed } from '../../../live/select.ts';
 import type { ClusterState, ServiceRow, TaskRow } from '../../../live/state.ts';
 import type { ServiceExplanation } from '../../../model/messages/explain.ts';
 import type { ServiceDetails } from '../../protocol.ts';
+import { clock } from '../clock.ts';
 import { linkTo } from '../format.ts';
-import { useCall, useUsage } from '../hooks.ts';
+import { useAbout, useCall, useUsage } from '../hooks.ts';
 import { Action } from '../parts/action.tsx';
-import { Ago, Facts, Header, Problem, Section, Table, Tabs } from '../parts/basics.tsx';
+import { Ago, Facts, Header, Notes, Problem, Section, Site, Tabs } from '../parts/basics.tsx';
+import { Definition, Revisions, Runs } from '../parts/definition.tsx';
 import { Events } from '../parts/events.tsx';
 import { Logs } from '../parts/logs.tsx';
 import { Failure, TaskTable, Waiting } from '../parts/tasks.tsx';
@@ -19,55 +21,58 @@ interface Props {
 }
 
 const cardsMax = 3;
+/** A service that crashes now and then looks healthy in between. */
+const recentMs = 10 * 60_000;
 
 export function ServiceScreen({ state, service, tab }: Props & { tab: string }) {
-  const { id, name, mode, stack, image } = service;
+  const { id, name, mode, stack, image, schedule, stopped } = service;
+  const tasks = [...state.tasks.values()].filter(({ serviceId }) => serviceId === id);
+  const { data, error } = useCall('service', { id }, JSON.stringify([service, tasks, state.error]));
+  const routes = useAbout()?.routes.filter(({ ServiceID }) => ServiceID === id) ?? [];
   return (
     <>
       <Header title={name} parent={<a href="#/services">Services</a>} status={serviceStatus(service)}>
-        {mode === 'replicated' && (
+        {mode === 'replicated' && !stopped && (
           <Action kind="scale" target={service} field={{ label: 'Replicas', value: `${service.desired}` }} />
         )}
         <Action kind="image" target={service} field={{ label: 'Image', value: image }} />
-        <Action kind="restart" target={service} />
+        {!stopped && <Action kind={mode === 'job' ? 'run' : 'restart'} target={service} />}
         {service.canRollBack && <Action kind="rollback" target={service} />}
+        <Action kind={stopped ? 'start' : 'stop'} target={service} />
       </Header>
       <Facts
         facts={{
-          [mode === 'job' ? 'Completed' : 'Running']: replicasText(service),
+          [mode === 'job' ? 'Completed' : 'Running']: !schedule && replicasText(service),
+          Schedule: schedule && scheduleText(schedule, clock.now()),
           Image: image,
           Mode: capitalized(mode),
+          Routes: routes.length > 0 && routes.map(({ URL }) => <Site key={URL} url={URL} />),
           Ports: service.ports.join(', '),
           Stack: stack && <a href={linkTo('stack', stack)}>{stack}</a>,
         }}
       />
-      <Tabs base={linkTo('service', id)} others={['logs', 'activity']} current={tab} />
-      {tab === '' && <Summary state={state} service={service} />}
+      <Tabs base={linkTo('service', id)} others={['definition', 'revisions', 'logs', 'activity']} current={tab} />
+      <Problem text={state.error === '' ? error : ''} />
+      {tab === '' && <Summary {...{ state, service, tasks, data }} />}
+      {tab === 'definition' && data && <Definition definition={data.definition} />}
+      {tab === 'revisions' && data && <Revisions service={service} revisions={data.revisions} />}
       {tab === 'logs' && <Logs state={state} selection={{ service: id }} />}
       {tab === 'activity' && <Events state={state} selection={{ service: id }} />}
     </>
   );
 }
 
-function Summary({ state, service }: Props) {
-  const tasks = [...state.tasks.values()].filter(({ serviceId }) => serviceId === service.id);
-  const { data, error } = useCall('service', { id: service.id }, JSON.stringify([service, tasks, state.error]));
+function Summary({ state, service, tasks, data }: Props & { tasks: TaskRow[]; data: ServiceDetails | undefined }) {
   const usage = useUsage({ service: service.id });
   const failures = tasks.filter(hasFailed).sort((a, b) => b.since - a.since);
-  const kinds = [...groupBy(failures, (task) => task.error).values()].slice(0, cardsMax);
+  const matters = ({ id, since }: TaskRow) =>
+    data?.currentTaskIds.includes(id) && (isTrouble(serviceStatus(service)) || clock.now() - since < recentMs);
   return (
     <>
-      <Problem text={state.error === '' ? error : ''} />
+      <Failures title="Failures" state={state} failures={failures.filter(matters)} />
       {data && <Rollout service={service} upToDate={data.upToDate} />}
       {data && <Pending state={state} explanation={data.explanation} />}
-      {failures.length > 0 && (
-        <Section
-          title="Failures"
-          note={failures.length > kinds.length && `${failures.length} recent, the latest of each kind`}
-        >
-          {kinds.map(([task]) => task && <LatestFailure key={task.error} state={state} task={task} />)}
-        </Section>
-      )}
+      {service.schedule && <Runs schedule={service.schedule} />}
       <Usage usage={usage} />
       <Section title="Tasks">
         <TaskTable
@@ -76,7 +81,7 @@ function Summary({ state, service }: Props) {
           usage={usage.data}
         />
       </Section>
-      {data && data.revisions.length > 1 && <Revisions revisions={data.revisions} />}
+      {data && <Failures title="Earlier failures" state={state} failures={failures.filter((task) => !matters(task))} />}
     </>
   );
 }
@@ -121,18 +126,21 @@ function Pending({
     const task = state.tasks.get(ID);
     return WaitsFor !== '' && task !== undefined && !hasEnded(task);
   });
-  if (findings.length + waiting.length === 0) return null;
   return (
-    <Section title="Pending">
-      {findings.map((text) => (
-        <p key={text} class="notice warning">
-          {asSentence(text)}
-        </p>
-      ))}
-      {[...groupBy(waiting, ({ WaitsFor }) => WaitsFor)].slice(0, cardsMax).map(([reason, tasks]) => (
-        <Waiting key={reason} tasks={tasks} />
-      ))}
-    </Section>
+    <>
+      {findings.length > 0 && (
+        <Section title="Findings">
+          <Notes notes={findings.map((text) => ({ level: 'warning', text }))} />
+        </Section>
+      )}
+      {waiting.length > 0 && (
+        <Section title="Pending">
+          {[...groupBy(waiting, ({ WaitsFor }) => WaitsFor)].slice(0, cardsMax).map(([reason, tasks]) => (
+            <Waiting key={reason} tasks={tasks} />
+          ))}
+        </Section>
+      )}
+    </>
   );
 }
 
@@ -140,22 +148,12 @@ function LatestFailure({ state, task }: { state: ClusterState; task: TaskRow }) 
   return <Failure state={state} task={task} details={useCall('task', { id: task.id }, task).data} />;
 }
 
-function Revisions({ revisions }: Pick<ServiceDetails, 'revisions'>) {
+function Failures({ title, state, failures }: { title: string; state: ClusterState; failures: readonly TaskRow[] }) {
+  const kinds = [...groupBy(failures, (task) => task.error).values()].slice(0, cardsMax);
+  if (kinds.length === 0) return null;
   return (
-    <Section title="Revisions">
-      <Table
-        label="Revisions"
-        rows={revisions.map((revision, at) => ({ ...revision, id: `${revision.number}`, isCurrent: at === 0 }))}
-        columns={{
-          Revision: ({ id, isCurrent }) => (
-            <>
-              {id} <span class="muted">{isCurrent && 'current'}</span>
-            </>
-          ),
-          Image: ({ image }) => <span class="wrap">{image}</span>,
-          Since: ({ since }) => <Ago at={since} />,
-        }}
-      />
+    <Section title={title} note={failures.length > kinds.length && `${failures.length}, the latest of each kind`}>
+      {kinds.map(([task]) => task && <LatestFailure key={task.error} state={state} task={task} />)}
     </Section>
   );
 }

@@ -3,7 +3,7 @@ import { hasEnded, hasFailed, taskName } from '../../../live/select.ts';
 import type { ClusterState, TaskRow } from '../../../live/state.ts';
 import type { TaskDetails } from '../../protocol.ts';
 import { linkTo } from '../format.ts';
-import { useCall, useUsage } from '../hooks.ts';
+import { useAbout, useCall, useUsage } from '../hooks.ts';
 import { Ago, Facts, Header, Link, Problem, Section, Tabs } from '../parts/basics.tsx';
 import { Events } from '../parts/events.tsx';
 import { Logs } from '../parts/logs.tsx';
@@ -18,6 +18,7 @@ interface Props {
 
 export function TaskScreen({ state, task, tab }: Props & { tab: string }) {
   const { data, error } = useCall('task', { id: task.id }, JSON.stringify([task, state.error]));
+  const canChange = useAbout()?.canChange;
   const node = state.nodes.get(task.nodeId);
   return (
     <>
@@ -36,14 +37,12 @@ export function TaskScreen({ state, task, tab }: Props & { tab: string }) {
           'Exit code': hasEnded(task) && data?.status.ContainerStatus?.ExitCode?.toString(),
         }}
       />
-      <Tabs base={linkTo('task', task.id)} others={['logs', 'shell']} current={tab} />
+      <Tabs base={linkTo('task', task.id)} others={canChange ? ['logs', 'shell'] : ['logs']} current={tab} />
       <Problem text={state.error === '' ? error : ''} />
       {tab === '' && <Summary state={state} task={task} details={data} />}
       {tab === 'logs' && <Logs state={state} selection={{ task: task.id }} />}
       {/* A look at the logs must not end the shell. */}
-      <div hidden={tab !== 'shell'}>
-        <Shell task={task} />
-      </div>
+      <div hidden={tab !== 'shell'}>{canChange && <Shell task={task} />}</div>
     </>
   );
 }

@@ -1,0 +1,110 @@
+/** The lists of what no event stream keeps up to date, in the words of the CLI's `ls` commands. */
+import type { ApiService, Client } from '../client/index.ts';
+import { humanSize } from '../live/figures.ts';
+import type { Status } from '../live/health.ts';
+import { copiesText, originText } from '../live/images.ts';
+import { answersText, certificateText, problemsOf, targetText, tasksText } from '../live/routes.ts';
+import { sortedByName } from '../live/select.ts';
+import { sizeText, usersText } from '../live/volumes.ts';
+import { routesOf } from '../model/routing.ts';
+import type { ServiceSpec } from '../model/spec.ts';
+import { shownImageName } from '../model/values/image-reference.ts';
+import type { Cell, Listing, ListKind } from './protocol.ts';
+
+/** `measure`: also what the nodes have to count first. */
+type Lister = (client: Client, options: { readonly now: number; readonly measure: boolean }) => Promise<Listing>;
+
+export const lists: Readonly<Record<ListKind, Lister>> = {
+  async routes(client, { now, measure }) {
+    const { Routes, Warnings } = await client.routes.list({ answers: measure });
+    const rows = Routes.map((route) => {
+      const level =
+        route.Problem !== undefined ? 'warning' : route.Pending ? 'busy' : route.Certificate ? 'ok' : 'idle';
+      const cells = {
+        Service: links([{ id: route.ServiceID, name: route.Service }]),
+        Certificate: { text: certificateText(route, now), level } as const,
+        Target: targetText(route),
+        Tasks: tasksText(route),
+        Answers: answersText(route),
+      };
+      return { id: route.URL, name: route.URL, cells };
+    });
+    return { rows, notes: warn([...Warnings, ...problemsOf(Routes)]) };
+  },
+  async volumes(client, { measure }) {
+    const { Volumes, Warnings } = await client.volumes.list({}, measure);
+    const rows = (Volumes ?? []).flatMap(({ Name, Driver = '', Options, CreatedAt, Status: status }) =>
+      (status?.Nodes?.length ? status.Nodes : [undefined]).map((copy) => ({
+        id: `${Name} ${copy?.Node}`,
+        name: Name,
+        canMove: copy !== undefined && !copy.Mark && Driver === 'local' && Object.keys(Options ?? {}).length === 0,
+        cells: {
+          Node: copy?.Node ?? '',
+          Size: { text: sizeText(copy), order: copy?.Size ?? -1 },
+          'Used by': usersText(copy),
+          Driver,
+          Created: age(copy?.CreatedAt ?? CreatedAt),
+        },
+      })),
+    );
+    return { rows, notes: warn(Warnings ?? []) };
+  },
+  async images(client) {
+    const { images, warnings } = await client.images.list();
+    const rows = images.map((image) => {
+      const { repository, tag = '<none>' } = shownImageName(image.name);
+      const cells = {
+        Node: image.hostname,
+        Size: { text: humanSize(image.sizeBytes), order: image.sizeBytes },
+        Origin: originText(image),
+        Copies: copiesText(image),
+        'Needed by': image.neededBy.join(', '),
+      };
+      return { id: `${image.name} ${image.digest} ${image.nodeId}`, name: `${repository}:${tag}`, cells };
+    });
+    return { rows, notes: warn(warnings) };
+  },
+  async networks(client) {
+    const [networks, services] = await Promise.all([client.networks.list(), client.services.list()]);
+    const rows = networks.map(({ Id, Name, Driver = '', Scope = '', Created }) => {
+      const users = usersOf(services, ({ TaskTemplate }) => TaskTemplate.Networks?.some(({ Target }) => Target === Id));
+      return { id: Id, name: Name, cells: { Driver, 'Used by': users, Scope, Created: age(Created) } };
+    });
+    return { rows, notes: [] };
+  },
+  secrets: (client) => files(client, 'secrets'),
+  configs: (client) => files(client, 'configs'),
+};
+
+/** Never their content. */
+async function files(client: Client, kind: 'secrets' | 'configs'): Promise<Listing> {
+  const [all, services] = await Promise.all([client[kind].list(), client.services.list()]);
+  const rows = all.map(({ ID, Spec: { Name }, CreatedAt, UpdatedAt }) => {
+    const users = usersOf(services, (spec) => {
+      const { Secrets, Configs } = spec.TaskTemplate.ContainerSpec;
+      if (kind === 'configs') return Configs?.some(({ ConfigID }) => ConfigID === ID);
+      return (
+        Secrets?.some(({ SecretID }) => SecretID === ID) ||
+        routesOf(spec).some(({ auth, certificate }) => [auth, certificate].includes(Name))
+      );
+    });
+    return { id: ID, name: Name, cells: { 'Used by': users, Updated: age(UpdatedAt), Created: age(CreatedAt) } };
+  });
+  return { rows, notes: [] };
+}
+
+function usersOf(services: readonly ApiService[], uses: (spec: ServiceSpec) => boolean | undefined): Cell {
+  return links(sortedByName(services.flatMap(({ ID, Spec }) => (uses(Spec) ? { id: ID, name: Spec.Name } : []))));
+}
+
+function links(services: NonNullable<Cell['services']>): Cell {
+  return { text: services.map(({ name }) => name).join(', '), services };
+}
+
+function age(time = ''): Cell {
+  return Date.parse(time) > 0 ? { text: '', at: Date.parse(time) } : { text: '' };
+}
+
+function warn(texts: readonly string[]): Status[] {
+  return texts.map((text) => ({ level: 'warning', text }));
+}

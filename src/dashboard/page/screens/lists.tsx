@@ -1,0 +1,57 @@
+/** Routes, volumes, images, networks, secrets and configs. The server makes their cells. */
+import { useState } from 'preact/hooks';
+import { capitalized } from '../../../live/health.ts';
+import { sortedByName } from '../../../live/select.ts';
+import type { ClusterState } from '../../../live/state.ts';
+import type { Listing, ListKind } from '../../protocol.ts';
+import { useCall, useTick } from '../hooks.ts';
+import { Action } from '../parts/action.tsx';
+import { Notes, Problem, Site } from '../parts/basics.tsx';
+import { List } from '../parts/table.tsx';
+
+type Row = Listing['rows'][number];
+
+interface Props {
+  kind: ListKind;
+  filter: string;
+  /** When it changes, the list is read again. */
+  revision?: string;
+  notes?: Listing['notes'] | undefined;
+  action?: Parameters<typeof List<Row>>[0]['action'];
+}
+
+export function ListScreen({ kind, filter, revision, notes, action }: Props) {
+  // Nodes walk their disks for these two.
+  const tick = useTick(kind === 'volumes' || kind === 'images' ? 60_000 : 10_000);
+  const { data, error } = useCall('list', { kind }, `${tick} ${revision}`);
+  const rows = sortedByName(data?.rows ?? []);
+  const columns = {
+    Name: ({ name }: Row) => ({
+      text: name,
+      view: <strong class="wrap">{kind === 'routes' ? <Site url={name} /> : name}</strong>,
+    }),
+    ...Object.fromEntries(Object.keys(rows[0]?.cells ?? {}).map((key) => [key, (row: Row) => row.cells[key] ?? ''])),
+  };
+  const empty = data ? undefined : error ? 'The list could not be read.' : 'Loading…';
+  return (
+    <List label={capitalized(kind)} {...{ rows, columns, filter, action, empty }}>
+      <Problem text={error} />
+      <Notes notes={[...(notes ?? []), ...(data?.notes ?? [])]} />
+    </List>
+  );
+}
+
+export function VolumesScreen({ state, filter }: { state: ClusterState; filter: string }) {
+  const [asked, setAsked] = useState(0);
+  const notes = useCall('moves', { of: 'volumes' }, `${useTick(2_000)} ${asked}`).data;
+  const nodes = sortedByName(state.nodes.values()).filter(
+    (one) => one.state === 'ready' && one.availability === 'active',
+  );
+  const action = ({ name, cells, canMove }: Row) => {
+    const choices = nodes.flatMap((node) => (node.name === cells['Node'] ? [] : node.name));
+    if (!canMove || choices[0] === undefined) return null;
+    const field = { label: 'To node', value: choices[0], choices };
+    return <Action kind="move" target={{ id: name, name }} field={field} onDone={() => setAsked(asked + 1)} />;
+  };
+  return <ListScreen kind="volumes" revision={`${asked} ${notes?.length ?? 0}`} {...{ filter, notes, action }} />;
+}
