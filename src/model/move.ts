@@ -22,6 +22,8 @@ export interface Move extends StoreObject, MoveRoute {
   readonly phase: MovePhase;
   /** A drain or a constraint began it, so it ends when that reason does. */
   readonly isAutomatic: boolean;
+  /** It began before a recovery, so the nodes may be further than its phase. */
+  readonly isRecovered?: true;
   readonly progress?: MoveProgress;
   /** Why it is undone or has failed. */
   readonly error?: string;

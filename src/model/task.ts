@@ -92,6 +92,8 @@ export interface Task extends StoreObject {
   readonly dataWarning?: string;
   /** A user chose this node for the slot's data: its tasks go there from now on (`task move`). */
   readonly movesTo?: string;
+  /** Its volume failed to leave this node, so it may start there in spite of a drain. */
+  readonly returnsTo?: string;
   /** The cluster's default when the task was created. Absent: its spec has one. */
   readonly logDriver?: NonNullable<TaskSpec['LogDriver']>;
   /** Only failed tasks have it, and older ones lose it (`manager/orchestrator/outputs.ts`). */

@@ -37,6 +37,8 @@ export function usesAfter(use: VolumeUse, before: VolumeUses | undefined): Volum
 export interface KnownVolume extends VolumeUses {
   readonly name: string;
   readonly mark?: CopyMark;
+  /** The cluster was recovered, and the node has not reported since. */
+  readonly isUnconfirmed?: true;
 }
 
 /** A move has sent this copy away (`old`), or still fills it (`partial`). No task starts on it. */

@@ -40,14 +40,15 @@ export interface Filter {
  * property also needs `NodeDescription`, `describeHost` and `rpc/codec.ts`.
  */
 export function filtersFor(task: Task): readonly Filter[] {
+  const returns = task.returnsTo !== undefined && task.nodeId === '';
   return [
-    readyFilter,
+    returns ? returnFilter(task) : readyFilter,
     ...resourceFilter(task),
     ...pluginFilter(task),
     ...encryptionFilter(task),
     ...hostFilters(task),
     ...constraintFilter(task),
-    ...neighboursFilter(task),
+    ...(returns ? [] : neighboursFilter(task)),
     ...platformFilter(task),
     ...portFilter(task),
     ...maxFilter(task),
@@ -60,6 +61,12 @@ export function firstRefusal(filters: readonly Filter[], info: NodeInfo): Filter
 }
 
 const readyFilter: Filter = { name: 'ready', passes: (info) => info.isReady };
+
+function returnFilter({ returnsTo }: Task): Filter {
+  const passes = ({ node }: NodeInfo) =>
+    node.id === returnsTo && node.status.state === 'ready' && node.spec.Availability !== 'pause';
+  return { name: 'ready', passes };
+}
 
 function resourceFilter(task: Task): readonly Filter[] {
   const reserved = task.spec.Resources?.Reservations;

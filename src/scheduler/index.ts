@@ -12,7 +12,7 @@ export { explainService, explainTask } from './explain.ts';
 export { filtersFor, firstRefusal, hasRoom } from './filters.ts';
 
 export { forecast } from './forecast.ts';
-export { mustLeave, planMove, tasksWith } from './move-plan.ts';
+export { canTakeData, mustLeave, planMove, tasksWith } from './move-plan.ts';
 export { forecastNodeRemoval, forecastNodeUpdate } from './node-forecast.ts';
 export { failureWindowMs, groupKey, NodeInfo } from './node-info.ts';
 

@@ -12,7 +12,7 @@ import { displayName, hostnameOf } from '../tasks/name.ts';
 import { isLive, isOnNode } from '../tasks/task.ts';
 import { isOutdated, isSettled } from '../tasks/up-to-date.ts';
 import { ownVolumes, volumesOf } from '../tasks/volumes.ts';
-import type { ClusterIndex } from './cluster-index.ts';
+import { ClusterIndex } from './cluster-index.ts';
 import { filtersFor } from './filters.ts';
 import type { NodeInfo } from './node-info.ts';
 import { reason } from './refusal-text.ts';
@@ -74,6 +74,14 @@ export function planLeaving(context: MoveContext, task: Task, home: Node): MoveP
     if (target !== undefined) return routeOf(party, target);
     return { refusal: refusals.slice(0, 3).join('; ') || 'no other node is available' };
   });
+}
+
+/** Whether the volumes of a running task could follow it to another node, now or later. */
+export function canTakeData(view: ClusterView, task: Task): boolean {
+  const home = view.get('node', task.nodeId);
+  const now = Number.POSITIVE_INFINITY;
+  const index = ClusterIndex.of(view.list('node'), view.list('task'), now);
+  return home !== undefined && !('refusal' in planLeaving({ view, index, now }, task, home));
 }
 
 /** The live tasks that use the volumes on this node, or wait to. */
@@ -212,7 +220,7 @@ function arrivalsOf(view: ClusterView, tasks: readonly Task[]): readonly Task[] 
 }
 
 /** The task that would start on the target. A running one may predate its service's constraints. */
-function arrivalOf(view: ClusterView, { handover: _, replaces: __, ...task }: Task): Task {
+function arrivalOf(view: ClusterView, { handover: _, replaces: __, returnsTo: ___, ...task }: Task): Task {
   const service = task.nodeId === '' ? undefined : view.get('service', task.serviceId);
   const isCurrent = service && (isSettled(task, service) || !isOutdated(task, service, view.get('node', task.nodeId)));
   return { ...task, id: `${task.id}-moved`, nodeId: '', spec: isCurrent ? service.spec.TaskTemplate : task.spec };

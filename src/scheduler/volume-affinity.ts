@@ -11,8 +11,9 @@ import type { ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { type Home, homeOf, homesOf, startEmptyText, waitText } from '../tasks/home.ts';
-import { activeMoves, markedFor, routeText, usesAny } from '../tasks/moves.ts';
+import { activeMoves, copyOn, failedMoveOf, markedFor, routeText, usesAny } from '../tasks/moves.ts';
 import { hostnameOf } from '../tasks/name.ts';
+import { isGone } from '../tasks/recovered-volumes.ts';
 import { isOnNode, isWanted } from '../tasks/task.ts';
 import { plainVolumes, volumesOf } from '../tasks/volumes.ts';
 import type { ClusterIndex } from './cluster-index.ts';
@@ -59,20 +60,30 @@ export function sendHome(tasks: readonly Task[], context: HomeContext): Returned
   for (const task of tasks) {
     // A removed service's task is about to go, too. Until then it must not start empty.
     if (context.spec === undefined && plainVolumes(context.view, task).length > 0) continue;
-    const { info, wait } = wayHome(task, context);
+    const { info, wait, returning = task } = wayHome(task, context);
     if (wait !== undefined) waiting.push(wait);
-    else if (info === undefined || placeAt(info, task) !== undefined) free.push(task);
-    else placed.push({ task, nodeId: info.node.id, generic: info.assignedTo(task.id) });
+    else if (info === undefined || placeAt(info, returning) !== undefined) free.push(task);
+    else placed.push({ task: returning, nodeId: info.node.id, generic: info.assignedTo(task.id) });
   }
   return { placed, waiting, free };
 }
 
+interface Way {
+  readonly info?: NodeInfo;
+  readonly wait?: Waiting;
+  /** The task as it goes back to a node that its volume failed to leave. */
+  readonly returning?: Task;
+}
+
 /** The home of a pending task, if it has one, and its wait for that node, if it waits. */
-export function wayHome(task: Task, context: HomeContext): { readonly info?: NodeInfo; readonly wait?: Waiting } {
+export function wayHome(task: Task, context: HomeContext): Way {
   const { view, index, now, spec } = context;
   const home = spec && homeOf(view, task, spec);
   const info = home && index.get(home.nodeId);
   if (home === undefined || info === undefined) return {};
+  const hasFailed = home.isOwn && mustLeave(task, info) && failedMoveOf(view, task, home.nodeId);
+  const returning = { ...task, returnsTo: home.nodeId };
+  if (hasFailed && mayReturn(view, returning, info)) return { info, returning };
   const moving = waitForMove(task, home, info, context);
   if (moving.wait !== undefined) return { info, wait: moving.wait };
   const { obstacle } = moving;
@@ -80,8 +91,8 @@ export function wayHome(task: Task, context: HomeContext): { readonly info?: Nod
     until > now ? { info, wait: { task, volume: home.volume, err, until, ...defined({ obstacle }) } } : { info };
   const marked = markedFor(task, info.node);
   if (marked !== undefined && !home.isOwn) return {};
-  if (marked !== undefined && info.node.status.state !== 'down')
-    return wait(`${waitText(info.node, marked, 'but only as a copy that a move left')}; ${startEmptyText(task)}`);
+  const doubt = home.isOwn && info.node.status.state !== 'down' ? doubtText(task, info.node) : undefined;
+  if (doubt !== undefined) return wait(doubt);
   const refusal = refusalAt(info, task);
   if (refusal === undefined) {
     const writer = home.isOwn ? otherWriter(view, task, home.nodeId) : undefined;
@@ -91,8 +102,32 @@ export function wayHome(task: Task, context: HomeContext): { readonly info?: Nod
   // An update must not replace a healthy task by one with an empty volume.
   if (task.handover === 'start-first' && refusalAt(info, { ...task, handover: 'stop-first' }) === undefined)
     return wait(`${text}: the old task must stop first, so update with --force --update-order stop-first`);
-  const until = waitsUntil(task, { ...home, node: info.node, refusal }, ownLabels.failoverDelay.read(spec?.Labels));
+  const delayMs = hasFailed ? undefined : ownLabels.failoverDelay.read(spec?.Labels);
+  const until = waitsUntil(task, { ...home, node: info.node, refusal }, delayMs);
   return wait(home.isOwn ? `${text}; ${startEmptyText(task)}${obstacleText(obstacle)}` : text, until);
+}
+
+/** Why the node may not have the task's present data. */
+function doubtText(task: Task, node: Node): string | undefined {
+  const copy = volumesOf(task, node)
+    .map(({ name }) => copyOn(node, name))
+    .find((one) => one?.mark ?? one?.isUnconfirmed);
+  if (copy === undefined) return undefined;
+  if (copy.isUnconfirmed) return waitText(node, copy.name, 'it has not reported since the recovery');
+  if (!isGone(copy))
+    return `${waitText(node, copy.name, 'but only as a copy that a move left')}; ${startEmptyText(task)}`;
+  const text = waitText(node, copy.name, 'by the backup, but it has moved or was deleted since');
+  return `${text}; to start it empty instead: tscluster volume rm --node ${hostnameOf(node)} ${copy.name}`;
+}
+
+/** A failed move has stopped the slot's task, and nothing but the reason to leave is in the way. */
+function mayReturn(view: ClusterView, task: Task, info: NodeInfo): boolean {
+  return (
+    task.jobIteration === undefined &&
+    !view.tasksOfSlot(task.serviceId, task.slot).some(isOnNode) &&
+    !activeMoves(view).some(({ phase, volumes }) => phase !== 'copying' && usesAny(task, volumes)) &&
+    (doubtText(task, info.node) ?? otherWriter(view, task, info.node.id) ?? refusalAt(info, task)) === undefined
+  );
 }
 
 export function obstacleText(obstacle: string | undefined): string {
@@ -177,7 +212,10 @@ export function dataWarningAt(nodeId: string, task: Task, view: ClusterView): st
 }
 
 /** A hypothetical next task of the slot, to run the scheduler on. */
-export function successorOf({ handover: _, replaces: __, rebalancesTo: ___, ...task }: Task, now: number): Task {
+export function successorOf(
+  { handover: _, replaces: __, rebalancesTo: ___, returnsTo: ____, ...task }: Task,
+  now: number,
+): Task {
   const meta = { ...task.meta, createdAt: now };
   return { ...task, id: `${task.id}-next`, meta, nodeId: '', desired: TaskState.ready };
 }

@@ -10,7 +10,7 @@ import { TaskState } from '../model/task-state.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { type KnownVolume, usesOf } from '../model/volume.ts';
-import { activeMoveOf, isReal, moveText } from './moves.ts';
+import { activeMoveOf, copyOn, isReal, moveText } from './moves.ts';
 import { displayName, hostnameOf } from './name.ts';
 import { currentTask, slotsOf } from './slot.ts';
 import { isLive, isLost, isOnNode, isPending, isRunningOn } from './task.ts';
@@ -39,7 +39,18 @@ export function homesOf(view: ClusterView, task: Task, spec: ServiceSpec): reado
     ...reportedHomes(view, task, volumes, isOwn),
     // If only an old copy is left, the task waits for its owner's decision.
     ...reportedHomes(view, task, own, isOwn, oldCopiesOf),
-  ];
+  ].map((home) => (isOwn ? { ...home, nodeId: heirOf(view, task, home) ?? home.nodeId } : home));
+}
+
+/** Where the data has gone by a move that a recovered store lacks. A spare copy is older. */
+function heirOf(view: ClusterView, task: Task, { nodeId, volume }: Home): string | undefined {
+  const left = copyOn(view.get('node', nodeId), volume);
+  if (left?.mark === undefined || activeMoveOf(view, volume) !== undefined) return undefined;
+  const slot = displayName(task, undefined);
+  const [heir, rival] = allCopiesOf(view, volume).filter(
+    (copy) => copy.mark === undefined && usesOf(copy).some((use) => use.usedBy === slot && use.usedAt > left.usedAt),
+  );
+  return rival === undefined ? heir?.node.id : undefined;
 }
 
 /** The first home that is still a node of the cluster. */

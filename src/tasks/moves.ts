@@ -41,6 +41,15 @@ export function usesAny(task: Task, volumes: readonly string[], node?: Node): bo
   return volumesOf(task, node).some(({ name }) => volumes.includes(name));
 }
 
+/** The last try to take the task's data from this node, if it failed. A drain begins anew. */
+export function failedMoveOf(view: ClusterView, task: Task, nodeId: string): Move | undefined {
+  const since = view.get('node', nodeId)?.drainedAt ?? 0;
+  const last = [...view.list('move')].findLast(
+    ({ from, phase, volumes }) => from === nodeId && hasEnded(phase) && usesAny(task, volumes),
+  );
+  return last?.phase === 'failed' && last.meta.updatedAt >= since ? last : undefined;
+}
+
 /** The move after a failure. Only from `verifying` on can the source have a mark to remove. */
 export function givenUp(move: Move, error: string): Move {
   return { ...move, phase: move.phase === 'copying' || move.phase === 'stopping' ? 'failed' : 'undoing', error };

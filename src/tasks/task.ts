@@ -78,7 +78,8 @@ export function endedByItself({ status: { state }, evictedAt }: Task): boolean {
 }
 
 /** When the task was evicted or its node began to drain. Undefined if it may stay. */
-export function leavingSince({ evictedAt }: Task, node: Node | undefined): number | undefined {
+export function leavingSince({ evictedAt, returnsTo, runningSince }: Task, node: Node | undefined): number | undefined {
+  if (returnsTo !== undefined && runningSince === undefined) return evictedAt;
   if (evictedAt !== undefined || node?.spec.Availability !== 'drain') return evictedAt;
   // Nodes drained by an older version have no `drainedAt`.
   return node.drainedAt ?? node.meta.updatedAt;

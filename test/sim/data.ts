@@ -165,8 +165,15 @@ export class Homes {
     const home = this.#homes.get(slot);
     const serves = task.status.state === TaskState.running && task.desired === TaskState.running;
     if (home === undefined && serves) this.#homes.set(slot, task.nodeId);
-    if (home !== undefined && before?.nodeId === '' && ![home, ''].includes(task.nodeId))
+    if (home !== undefined && before?.nodeId === '' && ![home, ''].includes(task.nodeId) && !this.#isAhead(task, home))
       this.#world.fail(`task ${task.id} of ${slot} is assigned to ${task.nodeId}, and its data is on ${home}`);
+  }
+
+  /** Its node has writes that the home lacks: a restored store has missed a move. */
+  #isAhead(task: Task, home: string): boolean {
+    const bytesOn = (node: string, volume: string) =>
+      this.#world.agents.find(({ name }) => name === node)?.volumes.disk.contents.get(volume)?.length ?? 0;
+    return volumesOf(task, undefined).some(({ name }) => bytesOn(task.nodeId, name) > bytesOn(home, name));
   }
 
   /** After every step. */

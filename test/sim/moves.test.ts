@@ -1,7 +1,9 @@
 /** Volumes move while their containers write. Every write checks that it finds all earlier ones. */
+import { buffer } from 'node:stream/consumers';
 import { describe, expect, test } from 'vitest';
 import { ClusterError } from '../../src/lib/errors.ts';
 import { between, seededRandom } from '../../src/lib/random.ts';
+import { keepsTask } from '../../src/manager/mover/decide.ts';
 import type { ControlMethod, ControlRequest } from '../../src/model/messages/control.ts';
 import { hasEnded, type MovePhase } from '../../src/model/move.ts';
 import type { Availability, ServiceSpec } from '../../src/model/spec.ts';
@@ -97,6 +99,24 @@ class Run {
     if (old === undefined) await this.call('service.create', { spec });
     else await this.call('service.update', { id: old.id, version: old.meta.version, spec });
     await this.world.pass(waitMs);
+  }
+
+  /** Returns what puts the cluster back to this moment. */
+  async backUp() {
+    const { world } = this;
+    const finish = (work: Promise<unknown>) => {
+      let isDone = false;
+      world.run(work.then(() => void (isDone = true)));
+      return world.until(() => (isDone ? undefined : 'the work goes on'), 30_000);
+    };
+    const { backend } = world.leader()?.process?.manager ?? expect.fail();
+    const backup = backend.backup().then(buffer);
+    await finish(backup);
+    return async () => {
+      for (const manager of world.managers) manager.crash();
+      await finish(world.managers[0].restore(await backup));
+      await this.until('it leads', () => world.leader());
+    };
   }
 
   waits() {
@@ -236,16 +256,107 @@ test('a drain that is taken back stops no task', async () => {
   expect(run.host('a1').executor.isRunning(first)).toBe(true);
 });
 
-test('a drain waits while no node has rsync and room, and tries again', async () => {
-  const run = await withDb({ withRsync: 2 });
-  run.host('a2').volumes.fault = 'full';
+test('a drain stops the task and waits while no other node fits', async () => {
+  const run = await withDb({ withRsync: 1 });
   await run.set('a1', 'drain');
-  await run.world.pass(60_000);
+  await run.world.pass(40_000);
   expect(run.at()).toBeUndefined();
   expect(run.waits()).toMatch(/it is drained.*needs rsync/);
-  expect(run.waits()).toContain('too full');
+});
+
+describe.each(['copying', 'verifying'] as const)('a drain whose move fails while %s', (phase) => {
+  test.each(['too full', 'is down'])('runs the task on the old node, and tries again (%s)', async (why) => {
+    const run = await withDb({ withRsync: 2, more: { Labels: { 'tscluster.failover-delay': '1s' } } });
+    const target = run.host('a2');
+    await run.set('a1', 'drain');
+    await run.reaches(phase);
+    if (why === 'is down') target.powerOff();
+    else target.volumes.fault = 'full';
+    await run.reaches('failed');
+    await run.until('it is back', () => run.at() === 'a1', 5_000);
+    const [id = ''] = run
+      .host('a1')
+      .executor.running()
+      .filter((one) => run.view.get('task', one)?.serviceName === 'db');
+    await run.world.pass(50_000);
+    expect(run.host('a1').executor.isRunning(id)).toBe(true);
+    expect(run.waits()).toContain('the volume cannot move');
+    expect(keepsTask(run.view, run.moves.at(-1) ?? expect.fail())).toBe(true);
+    target.volumes.fault = undefined;
+    target.start();
+    await run.until('it has moved', () => run.at() === 'a2');
+  });
+});
+
+test.each(['copying', 'verifying', 'switched'] as const)('removing the target while %s undoes it', async (phase) => {
+  const run = await withDb();
+  await run.move('a2');
+  await run.reaches(phase);
+  run.host('a2').powerOff();
+  await run.call('node.remove', { id: 'a2', force: true });
+  await run.reaches('failed');
+  await run.until('it is back', () => run.at() === 'a1');
+});
+
+test('a follower takes its own volume along, and runs on its old node while that fails', async () => {
+  const run = await withDb();
+  await run.put(specOf('side', ['cache'], ['node.services==db']));
+  await run.move('a2');
+  await run.until('it follows', () => run.moves[1]?.phase === 'stopping');
+  run.host('a2').volumes.fault = 'corrupt';
+  await run.reaches('failed');
+  await run.until('it is back', () => run.at('cache') === 'a1', 5_000);
   run.host('a2').volumes.fault = undefined;
-  await run.until('it runs', () => run.at() === 'a2');
+  await run.until('it has followed', () => run.at('cache') === 'a2');
+  expect(run.at()).toBe('a2');
+});
+
+describe('after a restore', () => {
+  test.each([
+    ['before', ['a2'], false],
+    ['before', ['a2'], true],
+    ['copying', ['a2', 'a3'], false],
+    ['verifying', ['a2'], false],
+    ['verifying', ['a2'], true],
+    ['switched', ['a2', 'a3'], false],
+    ['switched', ['a2', 'a1'], true],
+  ] as const)('of a backup from %s a move to %j, the task finds its data (pruned: %s)', async (when, way, prunes) => {
+    const run = await withDb();
+    if (when !== 'before') await run.move('a2').then(() => run.reaches(when));
+    const restore = await run.backUp();
+    for (const node of way) await run.move(node).then(() => run.until('it has moved', () => run.at() === node));
+    await run.world.pass(1_000);
+    const home = run.host(way.at(-1) ?? '');
+    if (prunes) await run.call('volume.remove', { name: 'data', node: way.at(-2) ?? 'a1', force: false });
+    home.powerOff();
+    await restore();
+    await run.world.pass(45_000);
+    home.start();
+    await run.until('it runs', () => run.at() === home.name);
+    await run.world.pass(1_000);
+  });
+
+  test.each(['copying', 'verifying', 'switched'] as const)('in the phase %s, the move ends', async (phase) => {
+    const run = await withDb();
+    await run.move('a2');
+    await run.reaches(phase);
+    await (await run.backUp())();
+    await run.until('it runs', () => run.moves.every((move) => hasEnded(move.phase)) && run.at());
+    await run.world.pass(1_000);
+  });
+
+  test('a task whose volume was deleted starts empty only when its owner says so', async () => {
+    const run = await withDb();
+    const restore = await run.backUp();
+    await run.put(specOf('db', []));
+    run.written.clear();
+    for (const id of run.host('a1').volumes.users.keys()) run.host('a1').volumes.disk.release(id);
+    expect(await run.call('volume.remove', { name: 'data', force: false })).toBe('');
+    await restore();
+    await run.until('it waits', () => run.waits().includes('tscluster volume rm --node a1 data'));
+    expect(await run.call('volume.remove', { name: 'data', node: 'a1', force: false })).toBe('');
+    await run.until('it runs', () => run.at() === 'a1');
+  });
 });
 
 test('services that share a volume move together with all their volumes, or are named', async () => {

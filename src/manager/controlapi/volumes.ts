@@ -21,6 +21,7 @@ import type { ClusterView } from '../../model/view.ts';
 import { checkMark, type VolumeFacts, type VolumeOnNode } from '../../model/volume.ts';
 import { copyOn, refuseMoving } from '../../tasks/moves.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
+import { isGone } from '../../tasks/recovered-volumes.ts';
 import { isOnNode } from '../../tasks/task.ts';
 import {
   definedBy,
@@ -30,6 +31,7 @@ import {
   type VolumeDefinition,
   volumesOf,
 } from '../../tasks/volumes.ts';
+import type { Transaction } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 
 const volumesMax = 10_000;
@@ -126,7 +128,9 @@ export const listVolumes: Handler<'volume.list'> = async ({ store, ask = nobody 
 
 /** The volumes that the node last reported. */
 function asKnown({ volumes = [] }: Node): readonly VolumeFacts[] {
-  return volumes.map((one) => ({ ...one, createdAt: one.usedAt, labels: {}, options: {} }));
+  return volumes
+    .filter((one) => !isGone(one))
+    .map((one) => ({ ...one, createdAt: one.usedAt, labels: {}, options: {} }));
 }
 
 function placeOf(node: Node): Pick<VolumeOnNode, 'nodeId' | 'hostname'> {
@@ -147,13 +151,12 @@ export const removeVolume: Handler<'volume.remove'> = async (options, { name, no
   if (only === undefined) refuseUsed(view, name);
   refuseMoving(view, name);
   if (moveId !== undefined) checkMark(copyOn(only, name)?.mark, moveId);
-  const { removed, failures, silent } = await removeFiles(
-    options,
-    name,
-    only === undefined ? [...view.list('node')] : [only],
-  );
+  const nodes = only === undefined ? [...view.list('node')] : [only];
+  const gone = nodes.filter((node) => isGone(copyOn(node, name)));
+  const { removed, failures, silent } = await removeFiles(options, name, nodes);
+  for (const { id } of gone) await store.transact((tx) => forgetGone(tx, id, name));
   const isKnown = only === undefined && view.get('volume', name) !== undefined;
-  if (removed + failures.length + silent.length === 0 && !isKnown && !force) {
+  if (removed + gone.length + failures.length + silent.length === 0 && !isKnown && !force) {
     throw new ClusterError('not_found', `get ${name}: no such volume`);
   }
   if (failures.length > 0) throw new ClusterError('conflict', `remove ${name}: ${failures.join('; ')}`);
@@ -167,6 +170,12 @@ export const removeVolume: Handler<'volume.remove'> = async (options, { name, no
   if (isKnown) await store.transact((tx) => (refuseUsed(tx, name), tx.remove('volume', name)));
   return {};
 };
+
+function forgetGone(tx: Transaction, nodeId: string, name: string): void {
+  const node = tx.get('node', nodeId);
+  if (node?.volumes !== undefined && isGone(copyOn(node, name)))
+    tx.update('node', { ...node, volumes: node.volumes.filter((one) => one.name !== name) });
+}
 
 /** Checks specs, not tasks: a service scaled to zero still uses its volumes. */
 function refuseUsed(view: ClusterView, name: string): void {

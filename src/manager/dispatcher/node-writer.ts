@@ -5,6 +5,7 @@ import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
 import type { NetworkProblem, NodeDescription, NodeState, NodeStatus } from '../../model/objects.ts';
 import type { KnownVolume } from '../../model/volume.ts';
+import { afterReport } from '../../tasks/recovered-volumes.ts';
 import type { Store, Transaction } from '../store/port.ts';
 
 /** Absent fields keep their value. */
@@ -85,7 +86,8 @@ function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined, 
   if (node === undefined || update === undefined) return;
   const { networkProblems: reported = [], volumes: known = [], readmission: asked, ...rest } = node;
   const { state = node.status.state, message = node.status.message, addr = node.status.addr } = update;
-  const { description = node.description, networkProblems = reported, volumes = known } = update;
+  const { description = node.description, networkProblems = reported } = update;
+  const volumes = update.volumes === undefined ? known : afterReport(known, update.volumes);
   const since = node.status.state === state ? node.status.since : tx.now;
   const isBraked = state === 'down' && (update.braked ?? node.status.braked) === true;
   const status: NodeStatus = { state, message, addr, since, ...(isBraked ? { braked: true } : {}) };

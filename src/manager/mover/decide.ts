@@ -3,10 +3,11 @@ import { isMoveText, type Move } from '../../model/move.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
+import type { KnownVolume } from '../../model/volume.ts';
 import { ClusterIndex, mustLeave, planMove, tasksWith } from '../../scheduler/index.ts';
-import { showsHome } from '../../tasks/home.ts';
-import { copyOn, givenUp, hostOf, usesAny } from '../../tasks/moves.ts';
-import { isKept, isLive, isOnNode, isPending, isWanted } from '../../tasks/task.ts';
+import { copiesOf, showsHome } from '../../tasks/home.ts';
+import { copyOn, failedMoveOf, givenUp, hostOf, usesAny } from '../../tasks/moves.ts';
+import { isKept, isLive, isOnNode, isPending, isWanted, leavingSince } from '../../tasks/task.ts';
 
 /** How the work of the present phase has ended. */
 export interface Outcome {
@@ -25,6 +26,7 @@ export interface Decision {
 export function decideMove(view: ClusterView, move: Move, outcome: Outcome | undefined, now: number): Decision {
   const [source, target] = [view.get('node', move.from), view.get('node', move.to)];
   const giveUp = (error: string) => ({ move: givenUp(move, error) });
+  if (move.isRecovered) return catchUp(view, move);
   if (move.phase === 'switched') {
     // No task has run on the target yet, so the source still has every byte.
     if (target === undefined) return giveUp('the target was removed');
@@ -32,11 +34,6 @@ export function decideMove(view: ClusterView, move: Move, outcome: Outcome | und
     if (!hasUnmarked(target, move)) return { works: isReady(target) };
     return { move: { ...move, phase: 'done' }, tasks: redirected(view, move, now) };
   }
-  // The store was put back to a backup, and tasks may have written to the target since.
-  if (source !== undefined && target !== undefined && hasMarked(source, move) && hasUnmarked(target, move))
-    return {
-      move: { ...move, phase: 'failed', error: 'the nodes have completed it: use "tscluster task move --node"' },
-    };
   if (move.phase === 'undoing')
     return source && outcome === undefined ? { works: isReady(source) } : { move: { ...move, phase: 'failed' } };
   if (source === undefined || target === undefined) return giveUp('one of the nodes was removed');
@@ -45,6 +42,36 @@ export function decideMove(view: ClusterView, move: Move, outcome: Outcome | und
   if (outcome?.error !== undefined) return giveUp(outcome.error);
   if (!isReady(source) || !isReady(target)) return {};
   return advance({ view, move, source, target, now }, outcome !== undefined);
+}
+
+/**
+ * Finds the phase of a recovered move in the nodes' marks. Until they tell, it must not
+ * be undone: tasks may have written to the target.
+ */
+function catchUp(view: ClusterView, { isRecovered: _, ...move }: Move): Decision {
+  const copiesOn = (nodeId: string) => move.volumes.map((name) => copyOn(view.get('node', nodeId), name));
+  const [sent, received] = [copiesOn(move.from), copiesOn(move.to)];
+  const isOurs = (copy: KnownVolume | undefined) => copy?.mark?.moveId === move.id;
+  const isUnmarked = (copy: KnownVolume | undefined) => copy !== undefined && !copy.mark && !copy.isUnconfirmed;
+  const error = 'the cluster was recovered';
+  if (sent.some((copy) => copy?.isUnconfirmed)) return {};
+  if (sent.every(isUnmarked) || view.get('node', move.to) === undefined)
+    return { move: { ...move, phase: 'failed', error } };
+  if (received.some((copy) => copy?.isUnconfirmed)) return {};
+  if (received.every(isOurs) && (move.phase !== 'switched' || sent.some(Boolean)))
+    return { move: { ...move, phase: 'undoing', error } };
+  if (received.every((copy) => isOurs(copy) || isUnmarked(copy))) return { move: { ...move, phase: 'switched' } };
+  const hasMovedOn = move.volumes.every((name) => copiesOf(view, name).some(isUnmarked));
+  return hasMovedOn ? { move: { ...move, phase: 'done' } } : {};
+}
+
+/** A task stays on a node that it should leave for as long as the store has this failure. */
+export function keepsTask(view: ClusterView, { id, from, phase }: Move): boolean {
+  const node = view.get('node', from);
+  if (phase !== 'failed' || node === undefined) return false;
+  return [...view.tasksOfNode(from)].some(
+    (task) => leavingSince(task, node) !== undefined && failedMoveOf(view, task, from)?.id === id,
+  );
 }
 
 interface Situation {

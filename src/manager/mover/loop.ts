@@ -10,7 +10,7 @@ import { activeMoves, copyOn, moveText, usesAny } from '../../tasks/moves.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import { beginMove } from '../store/moves.ts';
 import type { LeaderLoop, Store, Transaction } from '../store/port.ts';
-import { decideMove, isHeld } from './decide.ts';
+import { decideMove, isHeld, keepsTask } from './decide.ts';
 import { Work, type WorkOptions } from './work.ts';
 
 export interface MoverOptions extends Omit<WorkOptions, 'view'> {
@@ -79,9 +79,9 @@ export class Mover implements LeaderLoop {
     for (const { id } of activeMoves(view)) await this.#write((tx) => this.#step(tx, id));
     if (this.#loop.isStopped) return;
     this.#assignWork();
-    const ended = [...view.list('move')].filter(({ phase }) => hasEnded(phase));
+    const ended = [...view.list('move')].filter((move) => hasEnded(move.phase) && !keepsTask(view, move));
+    for (const move of view.list('move')) if (move.phase === 'failed') this.#clean(move);
     for (const [at, move] of ended.entries()) {
-      if (move.phase === 'failed') this.#clean(move);
       if (at >= ended.length - keptMax && clock.now() < move.meta.updatedAt + keptMs) continue;
       await this.#write((tx) => tx.remove('move', move.id));
       this.#cleaned.delete(move.id);
@@ -147,7 +147,9 @@ export class Mover implements LeaderLoop {
     const [source, target] = [store.view.get('node', from), store.view.get('node', to)];
     if (this.#cleaned.has(id) || source?.status.state !== 'ready' || target?.status.state !== 'ready') return;
     for (const name of volumes) {
-      if (copyOn(target, name)?.mark?.moveId !== id || copyOn(source, name) === undefined) continue;
+      const original = copyOn(source, name);
+      if (copyOn(target, name)?.mark?.moveId !== id || original === undefined) continue;
+      if (original.mark !== undefined || original.isUnconfirmed) continue;
       this.#cleaned.add(id);
       ask(to, { kind: 'removeVolume', name, moveId: id }).catch(() => this.#cleaned.delete(id));
     }

@@ -1,7 +1,7 @@
 /** Moves the tasks of a service with `node.services` once the services that it names have moved. */
 import type { Service, Task } from '../../model/objects.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
-import { fitsElsewhere } from '../../scheduler/index.ts';
+import { canTakeData, fitsElsewhere } from '../../scheduler/index.ts';
 import { followedBy, hasNeighbours, mayFollow } from '../../tasks/neighbours.ts';
 import { isRunningOn } from '../../tasks/task.ts';
 import { isSettled } from '../../tasks/up-to-date.ts';
@@ -13,10 +13,10 @@ import { mayMove } from './restart-policy.ts';
 
 /**
  * The next task to evict. One moves at a time, and only if a node has room for it: a task in the
- * wrong place is better than none. One with its own volume stays with its data.
+ * wrong place is better than none. One with its own volume goes only with its data.
  */
 function leftBehind(view: ClusterView, service: Service): Task | undefined {
-  if (service.spec.Mode.Replicated === undefined || ownsVolume(view, service.spec)) return undefined;
+  if (service.spec.Mode.Replicated === undefined) return undefined;
   const tasks = [...view.tasksOfService(service.id)].filter((task) => isRunningOn(task, view.get('node', task.nodeId)));
   if (tasks.some(({ evictedAt }) => evictedAt !== undefined)) return undefined;
   const task = tasks.find(
@@ -26,7 +26,8 @@ function leftBehind(view: ClusterView, service: Service): Task | undefined {
       isSettled(one, service) &&
       !hasNeighbours(view, service.spec, one.nodeId),
   );
-  return task !== undefined && mayFollow(view, service) && fitsElsewhere(view, service, task) ? task : undefined;
+  if (task === undefined || !mayFollow(view, service) || !fitsElsewhere(view, service, task)) return undefined;
+  return !ownsVolume(view, service.spec) || canTakeData(view, task) ? task : undefined;
 }
 
 /** Knows the followers, and which of them a change concerns. */

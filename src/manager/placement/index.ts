@@ -304,7 +304,8 @@ function write(tx: Transaction, item: Placement | Refused): void {
   if (task.movesTo !== item.task.movesTo) return;
   const node = tx.get('node', item.nodeId);
   // Check the node again, since it may have changed. Its tasks are checked only in the index.
-  const filters = filtersFor(task).filter(({ name }) => name !== 'neighbours');
+  const back = defined({ returnsTo: item.task.returnsTo });
+  const filters = filtersFor({ ...task, ...back }).filter(({ name }) => name !== 'neighbours');
   if (node === undefined || firstRefusal(filters, new NodeInfo(node)) !== undefined) {
     throw new ClusterError('conflict', `node ${item.nodeId} is not available for new tasks any more`);
   }
@@ -313,7 +314,7 @@ function write(tx: Transaction, item: Placement | Refused): void {
   const message = task.pinned === true ? confirmedMessage : assignedMessage;
   const status = { ...task.status, state: TaskState.assigned, timestamp: tx.now, message, err: '' };
   const warning = defined({ dataWarning: dataWarningAt(item.nodeId, task, tx) });
-  tx.update('task', { ...draft, ...generic, ...warning, nodeId: item.nodeId, status });
+  tx.update('task', { ...draft, ...generic, ...warning, ...back, nodeId: item.nodeId, status });
 }
 
 function writeRefusal(tx: Transaction, task: Task, err: string): void {

@@ -13,6 +13,7 @@ import { newNode, signNode } from '../../manager/ca/ca.ts';
 import type { Member } from '../../manager/raft/members.ts';
 import { seedGroup } from '../../manager/raft/seed.ts';
 import { openRaftStorage } from '../../manager/raft/storage.ts';
+import { doubtVolumes } from '../../manager/store/moves.ts';
 import type { Store } from '../../manager/store/port.ts';
 import { MemoryStore } from '../../manager/store/store.ts';
 import type { Node } from '../../model/objects.ts';
@@ -47,6 +48,7 @@ function managerAddrs(nodes: readonly Node[]): readonly string[] {
  */
 export function recordRecovery({ nodeId, raftId, addr }: Member, recoveredAt: number): (store: Store) => Promise<void> {
   return async (store) => {
+    if (store.view.cluster()?.recoveredAt !== recoveredAt) await doubtVolumes(store);
     await store.transact((tx) => {
       const cluster = tx.cluster();
       if (cluster === undefined || cluster.recoveredAt === recoveredAt) return;

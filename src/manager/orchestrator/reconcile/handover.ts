@@ -13,6 +13,7 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { ownLabels } from '../../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused, isUpdating, updateConfigOf } from '../../../model/update.ts';
+import { failedMoveOf } from '../../../tasks/moves.ts';
 import { slotOf } from '../../../tasks/slot.ts';
 import { endedByItself, isLiveOn, isLost, isWanted, leavingSince } from '../../../tasks/task.ts';
 import { isOutdated } from '../../../tasks/up-to-date.ts';
@@ -102,10 +103,11 @@ function decideOptional({ old, fresh }: Pair, context: SlotContext): SlotDecisio
 }
 
 /** A user who drains a node wants it empty, whether or not the task can run elsewhere. */
-function givesUpAt({ old, fresh }: Pair, { service, nodeOf }: SlotContext): number {
+function givesUpAt({ old, fresh }: Pair, { service, view, nodeOf }: SlotContext): number {
   const since = leavingSince(old, nodeOf(old.nodeId));
   // The move of its volume stops it, when little is left to copy.
   if (since === undefined || isMoveText(fresh.status.err)) return Number.POSITIVE_INFINITY;
+  if (failedMoveOf(view, old, old.nodeId) !== undefined) return Number.POSITIVE_INFINITY;
   return isStuck(fresh) ? since + drainPatienceMs : moveDeadline(fresh.moveBegunAt ?? since, service);
 }
 
