@@ -3,21 +3,25 @@
  * that is new to the dependant waits until the migration's current spec has succeeded. Code that
  * has run before never waits, so a failed migration keeps no service down. Pure.
  */
-import { sameTaskSpec } from '../model/equal.ts';
+import { autoscaleOf } from '../model/autoscale.ts';
+import { sameSpec, sameTaskSpec } from '../model/equal.ts';
 import { hasSchedule } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { Labels, TaskSpec } from '../model/spec.ts';
 import { isStopped } from '../model/stopped.ts';
 import { TaskState } from '../model/task-state.ts';
+import { isScaled } from '../model/update.ts';
 import type { ClusterView } from '../model/view.ts';
 import { serviceProgress } from './progress.ts';
 import { isJob, slotOf } from './slot.ts';
-import { endedByItself, isKept, isWanted } from './task.ts';
+import { endedByItself, isKept, isLive, isWanted } from './task.ts';
 import { isUpToDate } from './up-to-date.ts';
 
 /** A client may send the migration's update this long after that of its dependant. */
 const reorderMs = 2_000;
+/** The same for a new image. Docker's client asks a registry between any two services. */
+const imageReorderMs = 30_000;
 
 export interface Hold {
   readonly text: string;
@@ -54,8 +58,50 @@ export function holdOf(
   if (holds.length > 0) return holds.find(({ hasFailed }) => hasFailed) ?? holds[0];
   // Its migration may have failed, and a later one says nothing about it.
   if (!sameCode(spec, service.spec.TaskTemplate)) return { text: 'a newer spec replaces this task', hasFailed: false };
-  const until = revisedAt(service) + reorderMs;
+  const until = revisedAt(service) + patienceMs(view, service);
   return until > now ? { text: `service ${names[0]} has to complete first`, hasFailed: false, until } : undefined;
+}
+
+/** How long a changed service waits for changes of its migrations that may still be on their way. */
+function patienceMs(view: ClusterView, service: Service): number {
+  const { id, spec, deployed, revision = 1 } = service;
+  // `tscluster stack deploy` sends them first.
+  if (deployed?.After.Revision === revision) return 0;
+  const ran = [...view.tasksOfService(id)].filter(hasRun);
+  const { Image } = spec.TaskTemplate.ContainerSpec;
+  if (isRolledBack(service) || ran.some((task) => task.spec.ContainerSpec.Image === Image)) return reorderMs;
+  const hasArrived = (job: Service | undefined) => {
+    if (job === undefined) return false;
+    const sentAt = job.jobStatus?.lastExecution ?? revisedAt(job);
+    return ran.every(({ runningSince = 0 }) => runningSince < sentAt);
+  };
+  return migrationsOf(spec.Labels).every((name) => hasArrived(view.serviceByName(name))) ? reorderMs : imageReorderMs;
+}
+
+/** Tells the client that has just changed `service` of a wait that it would notice. */
+export function orderNotice(view: ClusterView, service: Service, now: number): string[] {
+  const { until = now } = holdOf(view, service, now) ?? {};
+  if (until - now <= reorderMs) return [];
+  const { Name, Labels } = service.spec;
+  return [
+    `service ${Name} waits up to ${imageReorderMs / 1000}s for a new version of ${migrationsOf(Labels).join(', ')}`,
+  ];
+}
+
+/** While the spec of a service is held: the task of its old code that a new slot copies. */
+export function standInOf(view: ClusterView, service: Service): Task | undefined {
+  if (isJob(service) || holdOf(view, service) === undefined) return undefined;
+  const { id, spec, previousSpec = spec } = service;
+  // Replicas and nodes that come with the new code may not suit the old one.
+  const isResized = !isScaled(previousSpec, spec) && !sameSpec(previousSpec.Mode, spec.Mode);
+  if (isResized && autoscaleOf(spec) === undefined) return undefined;
+  return [...view.tasksOfService(id)].findLast(
+    (task) =>
+      isLive(task) &&
+      sameSpec(task.spec.Placement?.Constraints ?? [], spec.TaskTemplate.Placement?.Constraints ?? []) &&
+      !sameCode(task.spec, spec.TaskTemplate) &&
+      hasRunBefore(view, service, task.spec),
+  );
 }
 
 function holdBy(view: ClusterView, job: Service | undefined, dependant: Service): Hold | undefined {

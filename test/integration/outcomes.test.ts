@@ -65,7 +65,10 @@ describe.concurrent('outcomes', () => {
       ...end,
       stdout: expect.stringContaining('runs again'),
     });
+    await passes(run(`service scale ${stack}_app=2`));
+    expect((await run(`service history ${stack}_app`)).stdout).toMatch(/x:2 .*held by a migration/);
     await passes(deploy(stack, file('x:3', ['true'])));
+    expect((await run(`service history ${stack}_app`)).stdout).toMatch(/x:2 .*overtaken/);
   });
 
   test.each([

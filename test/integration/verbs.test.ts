@@ -163,7 +163,7 @@ describe.each([
   ['job', job],
   ['service that does not restart', { UpdateConfig: { Parallelism: 1, FailureAction: 'rollback' } }],
 ] as const)('a migration that is a %s', (_, mode) => {
-  async function released(order: readonly string[] = ['migrate', 'web']) {
+  async function released(order: readonly string[] = ['migrate', 'web'], gapMs = 1_000) {
     const all = await cluster();
     const { world, update, end, images } = all;
     await world.spec('web', {
@@ -176,7 +176,7 @@ describe.each([
     await end('migrate', TaskState.complete);
     for (const id of order) {
       await update(id, image('app:2', {}, id === 'web' ? {} : never));
-      await world.advance(1_000);
+      await world.advance(gapMs);
     }
     return { ...all, hold: () => holdOf(all.view, world.get('web') ?? expect.fail()) };
   }
@@ -184,7 +184,7 @@ describe.each([
   test.each(['migrate web', 'web migrate'])(
     'holds its dependant beyond the progress deadline and an election: %s',
     async (order) => {
-      const { world, images, end, hold } = await released(order.split(' '));
+      const { world, images, end, hold } = await released(order.split(' '), 20_000);
       await world.stop();
       await world.start();
       await world.advance(3_600_000);
@@ -201,16 +201,60 @@ describe.each([
     expect(world.get('migrate')?.updateStatus?.state).not.toBe('paused');
   });
 
-  test('and fails leaves the old code running and restarting, until a later one succeeds', async () => {
+  test('and fails leaves the old code running, restarting and scaling, until a later one succeeds', async () => {
     const { world, images, end, update, hold } = await released();
     await end('migrate', TaskState.failed);
     await end('web', TaskState.failed);
     await update('web', replicas(2));
     await world.advance(3_600_000);
-    expect([images('web'), hold()?.text]).toEqual([['app:1'], 'service migrate has to complete first, but has failed']);
+    expect([images('web'), hold()?.text]).toEqual([
+      ['app:1', 'app:1'],
+      'service migrate has to complete first, but has failed',
+    ]);
     await update('migrate', image('app:3', {}, never));
     await end('migrate', TaskState.complete);
     expect(images('web')).toEqual(['app:2', 'app:2']);
+  });
+
+  test('and fails lets the old code leave a node that drains or is down', async () => {
+    const { world, running, end } = await released();
+    await end('migrate', TaskState.failed);
+    for (const fate of [{ availability: 'drain' }, { state: 'down' }] as const) {
+      const { nodeId } = running('web')[0] ?? expect.fail();
+      await world.node(nodeId, fate);
+      await world.advance(120_000);
+      expect(running('web').filter((task) => task.nodeId !== nodeId)).toMatchObject([{ specVersion: 1 }]);
+    }
+  });
+
+  test('gives the old code no replica that came with the new one', async () => {
+    const { images, update } = await released(['migrate']);
+    await update('web', { ...image('app:2'), ...replicas(2) });
+    expect(images('web')).toEqual(['app:1']);
+  });
+
+  test('and stays as it is delays a new image, unless a deploy has sent that', async () => {
+    const { world, call, images, update } = await released([]);
+    expect((await update('web', image('app:2'))).warnings).toEqual([expect.stringContaining('waits up to 30s')]);
+    await world.advance(40_000);
+    expect(images('web')).toEqual(['app:2']);
+    const { spec, meta } = world.get('web') ?? expect.fail();
+    const step = { Number: 1, Step: 1, Removed: [], Next: '' };
+    await call('service.update', { id: 'web', version: meta.version, spec: { ...spec, ...image('app:3') }, step });
+    await world.advance(500);
+    expect(images('web')).toEqual(['app:3']);
+  });
+
+  test('does not run again for a new password', async () => {
+    const { view, world, call, images, update, end } = await released([]);
+    const spec = { Name: 'pw', Labels: {}, Data: btoa('one') };
+    const { id } = await call('secret.create', { spec });
+    await update('migrate', image('app:1', { Secrets: [{ File, SecretID: id, SecretName: 'pw' }] }, never));
+    await end('migrate', TaskState.complete);
+    const version = view.get('secret', id)?.meta.version ?? 0;
+    await call('secret.update', { id, version, spec: { ...spec, Data: btoa('two') }, roll: true });
+    await world.advance(20_000);
+    expect(images('migrate')).toEqual([]);
   });
 
   test('and fails holds neither a rollback nor a restart', async () => {

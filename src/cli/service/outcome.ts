@@ -18,7 +18,7 @@ export interface Target {
   readonly spec?: ServiceSpec;
   /** The time that its tasks have run already counts towards the monitor period. */
   readonly isUnchanged?: boolean;
-  /** Its update was paused before and stays so. Tasks of any version count. */
+  /** Its update was paused or held before and stays so. Tasks of any version count. */
   readonly staysPaused?: boolean;
 }
 
@@ -103,7 +103,7 @@ export class Outcome {
     return [`rollback: ${status.Message ?? ''}`];
   }
 
-  #failure({ service, now }: Look, progress: Progress, isOther: boolean): string | undefined {
+  #failure({ service, tasks, now }: Look, progress: Progress, isOther: boolean): string | undefined {
     if (service.Stopped || service.Schedule) return undefined;
     const { State = '', Message = '' } = service.UpdateStatus ?? {};
     if (State.endsWith('paused') && this.target.staysPaused !== true) {
@@ -112,12 +112,17 @@ export class Outcome {
     if (this.#rollback !== undefined) return State === 'rollback_started' ? undefined : '';
     if (isOther) return 'another change has replaced this one';
     const held = service.ServiceStatus?.Held;
-    if (held?.HasFailed && !progress.converged) return held.Message;
+    if (held?.HasFailed && !progress.converged && this.#needsNewCode(tasks, held.Message)) return held.Message;
     if (progress.converged || isUpdating(service)) return undefined;
     if (progress.isGivenUp && now >= this.#doubtsUntil)
       return 'a task has failed, and its restart policy allows no further attempt';
     const blocker = this.#dependencies().find(({ verdict }) => typeof verdict === 'object');
     return blocker && !progress.hasBegun ? `it waits for ${blocker.name}, which has failed` : undefined;
+  }
+
+  /** Scaling makes do with the old code, unless a task says that it is held. */
+  #needsNewCode(tasks: readonly ApiTask[], hold: string): boolean {
+    return !this.target.staysPaused || tasks.some(({ Status }) => Status.State === 'pending' && Status.Err === hold);
   }
 
   /** The same tasks must run for the monitor period. */

@@ -108,7 +108,7 @@ async function lookAt(ctx: Context, open: readonly Outcome[], named: boolean): P
 }
 
 /** Only a list says whether a service waits for a migration. */
-async function withHold(client: Client, service: ApiService): Promise<ApiService> {
+export async function withHold(client: Client, service: ApiService): Promise<ApiService> {
   if (migrationsOf(service.Spec.Labels).length === 0) return service;
   return (await client.services.list({ id: [service.ID] }, { status: true }))[0] ?? service;
 }

@@ -8,7 +8,7 @@ import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import type { Target as WaitTarget } from './outcome.ts';
-import { addTimeoutOption, type WaitOptions, waitForServices } from './progress.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices, withHold } from './progress.ts';
 
 interface Options extends WaitOptions {
   readonly detach?: boolean;
@@ -51,7 +51,9 @@ async function scale(ctx: Context, targets: readonly Target[], options: Options)
       ctx.stdout.write(`${target.name} scaled to ${target.count}\n`);
       const paused = status?.State === 'paused' || status?.State === 'rollback_paused';
       if (paused) ctx.stderr.write(`${target.name}: its update stays paused: ${status.Message ?? ''}\n`);
-      scaled.push({ ref: target.name, before, staysPaused: paused });
+      const held = before.ServiceStatus?.Held;
+      if (held?.HasFailed) ctx.stderr.write(`${target.name}: its update stays held: ${held.Message}\n`);
+      scaled.push({ ref: target.name, before, staysPaused: paused || held?.HasFailed === true });
     } catch (error) {
       ctx.stderr.write(`${target.name}: ${describeError(error)}\n`);
       ctx.fail(1);
@@ -70,7 +72,7 @@ interface Scaled {
 /** Tries again after a conflict. */
 async function scaleOne(client: Client, target: Target): Promise<Scaled> {
   for (let attempt = 1; ; attempt++) {
-    const service = await client.services.inspect(target.name);
+    const service = await withHold(client, await client.services.inspect(target.name));
     const refusal = whatDecides(service.Spec);
     if (refusal !== undefined) throw invalid(refusal);
     const spec = { ...service.Spec, Mode: scaledMode(service.Spec.Mode, target.count) };

@@ -80,7 +80,8 @@ async function checkService(options: ControlApiOptions, tx: Transaction, { id, s
   const spec = withIds(tx, named);
   if (id === undefined) return createService(options, { spec });
   const version = tx.get('service', id)?.meta.version ?? 0;
-  const { warnings } = await updateService(options, { id, version, spec });
+  const step = { Number: 0, Step: 0, Removed: [], Next: '' }; // it gets the warnings of a deploy
+  const { warnings } = await updateService(options, { id, version, spec, step });
   // As the allocator will: of the ports outside the spec, the service keeps the automatic ones.
   const { meta: _, endpoint, ...draft } = lookup(tx, 'service', id);
   const automatic = new Set(

@@ -15,6 +15,8 @@ import type { ConfigSpec, SecretSpec } from '../../model/spec.ts';
 import { respecced } from '../../model/update.ts';
 import { checkFileName } from '../../model/values/names.ts';
 import { checkTemplate } from '../../model/values/template.ts';
+import { isMigration } from '../../tasks/migration.ts';
+import { isJob } from '../../tasks/slot.ts';
 import type { Transaction } from '../store/port.ts';
 import { keepRevision } from '../store/revisions.ts';
 import { type ControlApiOptions, checkVersion, type Handler } from './context.ts';
@@ -75,7 +77,10 @@ function update(
     if (known === undefined) tx.create(kind, { id, spec });
     else tx.update(kind, { id, spec });
     const earlier = versionsOf(tx, kind, spec.Name).filter((version) => version.id !== id);
-    const behind = usersOf(tx, kind, earlier).filter((service) => !isOneOff(service.spec.Labels));
+    // A migration that is no job would run again with any new spec. It waits for the next deploy.
+    const behind = usersOf(tx, kind, earlier).filter(
+      (service) => !isOneOff(service.spec.Labels) && (isJob(service) || !isMigration(tx, service)),
+    );
     for (const service of request.roll === true ? behind : []) {
       const draft = respecced(service, withVersion(service.spec, kind, spec.Name, id), tx.now);
       keepRevision(tx, service);

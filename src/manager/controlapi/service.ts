@@ -18,6 +18,7 @@ import { spreadLevels } from '../../model/values/constraint.ts';
 import { logWarnings } from '../../model/values/log-options.ts';
 import { fixedHostPortsOf } from '../../model/values/ports.ts';
 import { olderNodeWarnings } from '../../tasks/cluster-images.ts';
+import { orderNotice } from '../../tasks/migration.ts';
 import { isDriverKnown, ownDrivers, waitsForData } from '../../tasks/volumes.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import { quarantineAddresses } from '../store/quarantine.ts';
@@ -62,6 +63,7 @@ export const updateService: Handler<'service.update'> = async ({ store }, reques
         ...updateWarnings(tx, spec),
         ...tieNotice(tx, spec, service.spec),
         ...scaleNotice(given, service.spec),
+        ...orderNotice(tx, lookup(tx, 'service', service.id), tx.now),
       ],
     };
   });

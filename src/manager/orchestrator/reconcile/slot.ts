@@ -15,6 +15,7 @@ import { isStopped } from '../../../model/stopped.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused } from '../../../model/update.ts';
+import { standInOf } from '../../../tasks/migration.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { endedByItself, isKept, isLost, isWanted, leavingSince, mayRunOn } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
@@ -150,8 +151,10 @@ function stopsBy({ stopAskedAt, spec, serviceLabels }: Task, now: number): numbe
  */
 function fillEmptySlot(kept: readonly Task[], context: SlotContext): readonly Action[] {
   const last = kept.at(-1);
-  if (last === undefined || startsAfresh(last, context.service))
-    return [{ kind: 'create', desired: goalOf(context.service), restarts: [] }];
+  if (last === undefined || startsAfresh(last, context.service)) {
+    const like = standInOf(context.view, context.service)?.id;
+    return [{ kind: 'create', desired: goalOf(context.service), restarts: [], ...defined({ like }) }];
+  }
   if (endedByItself(last) && !shouldRestart(last)) return [];
   // A global task that was stopped because of its node is recreated whatever the restart policy.
   if (!mayMove(last) && last.pinned !== true) return [];
