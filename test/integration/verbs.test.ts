@@ -219,12 +219,25 @@ describe.each([
   test('and fails lets the old code leave a node that drains or is down', async () => {
     const { world, running, end } = await released();
     await end('migrate', TaskState.failed);
-    for (const fate of [{ availability: 'drain' }, { state: 'down' }] as const) {
+    for (const fate of [{ Availability: 'drain' }, { state: 'down' }] as const) {
       const { nodeId } = running('web')[0] ?? expect.fail();
       await world.node(nodeId, fate);
       await world.advance(120_000);
       expect(running('web').filter((task) => task.nodeId !== nodeId)).toMatchObject([{ specVersion: 1 }]);
     }
+  });
+
+  test('and fails leaves the old code to the second attempt of a move', async () => {
+    const { world, running, images, end } = await released();
+    await end('migrate', TaskState.failed);
+    const { nodeId } = running('web')[0] ?? expect.fail();
+    const others = ['n1', 'n2', 'n3'].filter((id) => id !== nodeId);
+    for (const id of others) await world.node(id, { Availability: 'pause' });
+    await world.node(nodeId, { Availability: 'drain' });
+    await world.report((world.tasks('web').at(-1) ?? expect.fail()).id, TaskState.rejected);
+    for (const id of others) await world.node(id, { Availability: 'active' });
+    await world.advance(120_000);
+    expect(images('web')).toEqual(['app:1']);
   });
 
   test('gives the old code no replica that came with the new one', async () => {

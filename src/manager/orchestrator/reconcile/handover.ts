@@ -16,7 +16,7 @@ import { isPaused, isUpdating, updateConfigOf } from '../../../model/update.ts';
 import { failedMoveOf } from '../../../tasks/moves.ts';
 import { slotOf } from '../../../tasks/slot.ts';
 import { endedByItself, isLiveOn, isLost, isWanted, leavingSince } from '../../../tasks/task.ts';
-import { isOutdated } from '../../../tasks/up-to-date.ts';
+import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
 import { failuresAfter, mayMove, restartDueAt, restartsAfter, shouldRestart } from '../restart-policy.ts';
 import type { Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
@@ -147,10 +147,12 @@ function retryEnded(pair: Pair, context: SlotContext): SlotDecision {
   if (!shouldRestart(fresh)) return { actions: canStay(pair.old, context) ? [end] : [] };
   // A task can fail while being prepared during its delay. Wait out the delay to avoid a hot loop.
   if (fresh.notBefore !== undefined && fresh.notBefore > now) return { actions: [], wakeAt: fresh.notBefore };
-  const failures = failuresAfter(fresh, service.specVersion);
+  const creation = successor(pair, context);
+  const { specVersion } = creation.like === undefined ? service : fresh;
+  const failures = failuresAfter(fresh, specVersion);
   const next = {
-    ...successor(pair, now),
-    restarts: restartsAfter(fresh, service.specVersion, now),
+    ...creation,
+    restarts: restartsAfter(fresh, specVersion, now),
     ...(failures === 0 ? {} : { failures }),
     notBefore: restartDueAt(fresh, now),
   };
@@ -158,11 +160,11 @@ function retryEnded(pair: Pair, context: SlotContext): SlotDecision {
 }
 
 /** Replaces a new task that lost its node or must leave it. This does not count as a restart. */
-function retryElsewhere(pair: Pair, { now }: SlotContext): SlotDecision {
-  return { actions: [desire(pair.fresh, TaskState.shutdown), successor(pair, now)] };
+function retryElsewhere(pair: Pair, context: SlotContext): SlotDecision {
+  return { actions: [desire(pair.fresh, TaskState.shutdown), successor(pair, context)] };
 }
 
-function successor({ old, fresh }: Pair, now: number): Creation {
+function successor({ old, fresh }: Pair, { now, service }: SlotContext): Creation {
   const { restarts, handover, updateBegunAt, moveBegunAt, notBefore = 0 } = fresh;
   return {
     kind: 'create',
@@ -170,6 +172,8 @@ function successor({ old, fresh }: Pair, now: number): Creation {
     restarts,
     notBefore: Math.max(now, notBefore),
     replaces: old.id,
+    // A move keeps the old spec in every attempt: the new one may be held, or have failed.
+    ...(moveBegunAt !== undefined && !isSettled(fresh, service) && { like: fresh.id }),
     ...defined({ handover, updateBegunAt, moveBegunAt }),
   };
 }
