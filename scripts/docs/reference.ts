@@ -53,7 +53,7 @@ const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {
     'The command failed, is unknown, or has the wrong number of arguments. Also: `recover` without `--force`, and a `--dry-run` that finds no node for a task.',
   template: 'A `--format` template cannot be parsed. A template that names an unknown field exits with 1.',
   flag: 'A flag is unknown, or its value is invalid.',
-  interrupted: 'Ctrl-C ended `attach`.',
+  interrupted: 'Ctrl-C ended `attach`, or a wait for work that the cluster continues.',
 };
 
 function commands(root: CommandInfo): readonly string[] {
@@ -71,7 +71,7 @@ function commands(root: CommandInfo): readonly string[] {
       Object.entries(exitCodes).map(([name, value]) => [String(value), meanings.get(name) ?? '']),
     ),
     '`exec`, `attach` and `service run` exit with the code of the process in the container.',
-    '`stack diff` exits with 1 for changes and 2 for an error. Ctrl-C ends a wait for services with 130.',
+    '`stack diff` exits with 1 for changes and 2 for an error.',
     ...allCommands(root).flatMap((command) => commandSection(command, root)),
   ];
 }

@@ -5,13 +5,18 @@ import { printableLines } from '../lib/text.ts';
 /** The text of an error. Messages from the daemon are marked, like in Docker's client. */
 export function describeError(error: unknown): string {
   const message = printableLines(messageOf(error));
-  if (error instanceof DaemonError) return `Error response from daemon: ${sayCluster(message)}`;
+  if (error instanceof DaemonError) return `Error response from daemon: ${sayCluster(message)}${adviceFor(error)}`;
   return /^(Cannot connect to|permission denied while)/.test(message) ? message : `Error: ${message}`;
 }
 
 /** Like `describeError`, for use after a prefix such as `failed to update config x: `. */
 export function causeText(error: unknown): string {
   return error instanceof DaemonError ? `Error response from daemon: ${sayCluster(error.message)}` : messageOf(error);
+}
+
+/** A daemon answers so to a route of a later version. */
+function adviceFor({ message }: DaemonError): string {
+  return message === 'page not found' ? ': this command needs a newer tscluster on the managers' : '';
 }
 
 /** The API keeps Docker's sentences, because clients match them. This client says "cluster". */

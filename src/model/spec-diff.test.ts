@@ -56,6 +56,10 @@ test.each(Object.values(ownLabels).filter(({ stackKey }) => stackKey))(
 test.each<(word: string) => ServiceSpec>([
   (word) => container({ Env: [`DB_PASSWORD=${word}`] }),
   (word) => container({ Env: [`URL=postgres://me:${word}@db/x`] }),
+  (word) => container({ Env: [`REPO=https://${word}@git.example.com/x`] }),
+  (word) => container({ Env: [`SLACK_WEBHOOK=https://example.com/${word}`] }),
+  (word) => container({ Env: [`HASH_SALT=${word}`] }),
+  (word) => container({ Env: [`PAYMENTS=live_8fj29dk3Hs7d${word}`] }),
   (word) => container({ Args: ['redis-server', '--requirepass', word] }),
   (word) => task({ LogDriver: { Name: 'splunk', Options: { 'splunk-token': word } } }),
   (word) =>

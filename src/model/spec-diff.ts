@@ -67,7 +67,7 @@ function compare(before: readonly Setting[], after: readonly Setting[]): FieldCh
   });
 }
 
-const secretWord = 'pass(?!host)|pwd|secret|token|key|credential|auth';
+const secretWord = 'pass(?!host)|pwd|_pw|secret|token|key|cred|auth|salt|pepper|dsn|hook|private|cookie';
 const secretField = new RegExp(
   `^(environment|labels|deploy\\.labels|logging\\.options|volumes\\..*\\.options)\\..*(${secretWord})`,
   'is',
@@ -77,10 +77,17 @@ const secretValue = new RegExp(
   'gi',
 );
 
+const userOfUrl = /(:\/\/(?:[^\s/:@]*:|(?=[^\s/:@]+@)))[^\s@]{1,500}@/g;
+
+/** As a generated key does: a long word with both letters and digits. */
+function looksRandom(text: string): boolean {
+  return text.split(/[^\w+=-]/).some((word) => word.length >= 20 && /\d/.test(word) && /[a-z]/i.test(word));
+}
+
 /** A diff ends up in the logs of CI jobs. */
 function shown({ field, text }: Setting): string {
-  if (secretField.test(field)) return '(hidden)';
-  return text.replace(/(:\/\/[^\s/:@]*:)[^\s@]{1,500}@/g, '$1(hidden)@').replace(secretValue, '$1(hidden)') || '""';
+  if (secretField.test(field) || (field.startsWith('environment.') && looksRandom(text))) return '(hidden)';
+  return text.replace(userOfUrl, '$1(hidden)@').replace(secretValue, '$1(hidden)') || '""';
 }
 
 function settingsOf(spec: ServiceSpec, networks: ReadonlyMap<string, string>): readonly Setting[] {

@@ -11,6 +11,7 @@ import type { Forecast, PlannedTask } from '../model/messages/explain.ts';
 import { encryptionOf } from '../model/network.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
+import { isStopped } from '../model/stopped.ts';
 import { TaskState } from '../model/task-state.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
@@ -92,6 +93,7 @@ function planOf(view: ClusterView, proposal: Proposal): Plan {
   const { service } = proposal;
   const present = service === undefined ? [] : slotsOf(view.tasksOfService(service.id), (id) => view.get('node', id));
   const { GlobalJob, ReplicatedJob } = Mode;
+  if (isStopped(service ?? {})) return anew([], []);
   if (hasSchedule(proposal.spec.Labels)) {
     // A run that is going stays, unless the job gets its schedule only now.
     if (service?.jobStatus?.schedule === undefined) return anew([], present);

@@ -25,6 +25,8 @@ export interface ServiceOperation extends Common {
   readonly isInterim?: boolean;
   /** The service has left the file, and stays. */
   readonly isStray?: boolean;
+  /** A job that runs again with the same spec. */
+  readonly isRerun?: boolean;
 }
 
 export interface FileOperation extends Common {
@@ -52,6 +54,8 @@ export interface Present extends Referenced {
   readonly outdated: readonly string[];
   /** Ids of the services that have failed for good. */
   readonly failed: readonly string[];
+  /** Ids of the jobs without a schedule that have succeeded. */
+  readonly succeeded: readonly string[];
 }
 
 /** In the order in which they are applied. */
@@ -64,13 +68,23 @@ export function operationsOf(plan: StackPlan, present: Present, prune: boolean):
       if (prune) return { ...common, action: 'removed' };
       return { ...common, action: 'unchanged', isStray: true, note: 'not in the file: --prune removes it' };
     });
-  return [
+  const operations = [
     ...strays,
     ...plan.networks.map((network) => networkOperation(network, present)),
     ...plan.secrets.map((file) => fileOperation('secret', file, present)),
     ...plan.configs.map((file) => fileOperation('config', file, present)),
     ...inOrder(plan.services.map(({ spec }) => serviceOperation(spec, present))),
   ];
+  const hasChanges = operations.some(({ action }) => action !== 'unchanged');
+  return operations.map((one) => (one.kind === 'service' ? withRerun(one, present, hasChanges) : one));
+}
+
+/** As in Docker, a deploy runs the jobs again. Only a stack that is known to be unchanged does not. */
+function withRerun(one: ServiceOperation, { succeeded }: Present, hasChanges: boolean): ServiceOperation {
+  if (one.action !== 'unchanged' || one.isStray || !succeeded.includes(one.existing?.ID ?? '')) return one;
+  if (hasChanges) return { ...one, isRerun: true, note: 'the job runs again' };
+  if (one.spec.TaskTemplate.ContainerSpec.Image.includes('@')) return one;
+  return { ...one, isRerun: true, note: 'the job runs again: its image has no digest, and may have changed' };
 }
 
 function networkOperation({ IPAM, ...plan }: NetworkPlan, { networks }: Present): Operation {
@@ -105,7 +119,8 @@ function fileOperation(kind: FileOperation['kind'], plan: FilePlan, present: Pre
     ...(present.outdated.includes(existing.ID) ? [content] : []),
     ...diffLabels(existing.Spec.Labels ?? {}, plan.Labels),
   ];
-  return { ...common, existing, action: changes.length === 0 ? 'unchanged' : 'changed', changes };
+  const note = common.spec.Data === '' && { note: 'the file is empty, so the stored content stays' };
+  return { ...common, existing, action: changes.length === 0 ? 'unchanged' : 'changed', changes, ...note };
 }
 
 function serviceOperation(written: ServiceSpec, present: Present): ServiceOperation {

@@ -1,6 +1,7 @@
 /** What commands that wait come to, with real managers and the runtime of `tscluster dev`. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { runCommand } from '../../src/cli/testing/fake-daemon.ts';
+import type { ApiService } from '../../src/client/index.ts';
 import { realClock } from '../../src/lib/real.ts';
 import { beCalm, leaderOf } from '../e2e/cluster.ts';
 import { type DevHost, DevHosts } from '../e2e/dev.ts';
@@ -78,6 +79,19 @@ describe.concurrent('outcomes', () => {
     ['--timeout 1s --reserve-memory 900000G x', /timeout of 1s.*no task runs/s],
   ])('service create -q %s fails', async (flags, end) => {
     expect(await run(`service create -q ${flags}`)).toMatchObject(failure(end));
+  });
+
+  test('a job runs at every deploy, unless the stack is known to be unchanged', async () => {
+    const job = (image: string) => ({ image, command: ['true'], deploy: { mode: 'replicated-job' } });
+    const jobs = { tag: job('x:latest'), digest: job(`x@sha256:${'a'.repeat(64)}`) };
+    const rerunsAfter = async (image: string) => {
+      await passes(deploy('jobs', { ...jobs, web: { ...good, image } }));
+      const found: ApiService[] = JSON.parse((await run('service inspect jobs_tag jobs_digest')).stdout);
+      return found.map(({ JobStatus }) => JobStatus?.JobIteration?.Index ?? 0);
+    };
+    expect(await rerunsAfter('x:1')).toEqual([0, 0]);
+    expect(await rerunsAfter('x:1')).toEqual([1, 0]);
+    expect(await rerunsAfter('x:2')).toEqual([2, 1]);
   });
 
   test('a second deploy ends the wait of the first', async () => {

@@ -153,6 +153,12 @@ describe('ca', () => {
     expect(stderr).toContain('Operation continuing in background.');
   });
 
+  test('fails when the time is over', async () => {
+    serve([[begun, tlsInfo(one)]]);
+    const result = await daemon.run(['ca', '--rotate', '-q', '--timeout', '1ms']);
+    expect(result).toEqual({ code: 1, stdout: '', stderr: expect.stringContaining('the rotation goes on') });
+  });
+
   test('K41: --quiet waits and prints nothing', async () => {
     serve([
       [begun, tlsInfo(one)],

@@ -39,7 +39,7 @@ export async function applyOperations(ctx: Context, deploy: Deploy): Promise<rea
     const isRefreshed =
       (!isJobSpec(spec) || hasSchedule(spec.Labels)) &&
       (auth !== undefined || before?.UpdateStatus?.State === 'rollback_completed');
-    if (step !== undefined || isRefreshed) {
+    if (step !== undefined || isRefreshed || one.isRerun) {
       const expected = targets.get(name)?.spec ?? before?.Spec;
       const { Warnings } = await during(ctx, one, () =>
         expected === undefined
@@ -47,7 +47,7 @@ export async function applyOperations(ctx: Context, deploy: Deploy): Promise<rea
           : update(client, { spec, expected, auth, step }),
       );
       for (const warning of Warnings ?? []) ctx.stderr.write(`${warning}\n`);
-    }
+    } else announce(ctx, one);
     targets.set(name, { ref: name, spec, isUnchanged: one.action === 'unchanged', ...defined({ before }) });
   }
   return [...targets.values()];
@@ -123,14 +123,20 @@ const verbs = {
   new: ['Creating', 'create'],
   changed: ['Updating', 'update'],
   removed: ['Removing', 'remove'],
-  unchanged: ['', 'update'],
+  unchanged: ['Updating', 'update'],
 } as const;
 
-/** Announces an operation in Docker's words, and names it in an error. */
+/** Docker's line. Scripts read the services of a stack from it, so an unchanged one has it too. */
+function announce(ctx: Context, one: Operation): void {
+  const [doing] = verbs[one.action];
+  const id = one.kind === 'service' && doing === 'Updating' ? ` (id: ${one.existing?.ID})` : '';
+  ctx.stdout.write(`${doing} ${one.kind} ${one.name}${id}\n`);
+}
+
+/** Announces an operation, and names it in an error. */
 export async function during<T>(ctx: Context, one: Operation, act: () => Promise<T>): Promise<T> {
-  const [doing, verb] = verbs[one.action];
-  const id = one.kind === 'service' && one.action === 'changed' ? ` (id: ${one.existing?.ID})` : '';
-  if (doing !== '') ctx.stdout.write(`${doing} ${one.kind} ${one.name}${id}\n`);
+  const [, verb] = verbs[one.action];
+  announce(ctx, one);
   try {
     return await oncePortsAreFree(ctx, act);
   } catch (error) {

@@ -4,9 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { TestApi } from '../../api/testing/fake-node.ts';
+import { DaemonError } from '../../client/errors.ts';
 import { createClient } from '../../client/index.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import type { World } from '../context.ts';
+import { describeError } from '../describe-error.ts';
 import { runCommand } from '../testing/fake-daemon.ts';
 
 async function cluster() {
@@ -62,7 +64,8 @@ describe('stack diff', () => {
     const stdout =
       '  network app_default: unchanged\n  service app_a: unchanged\n  service app_b: unchanged\n0 new, 0 changed, 0 removed, 3 unchanged\n';
     expect(await diff(both('x:1'))).toEqual({ code: 0, stdout, stderr: '' });
-    expect(await deploy(both('x:1'))).toEqual({ code: 0, stdout, stderr: '' });
+    const lines = ['a', 'b'].map((key) => `Updating service app_${key} (id: ${stored(key).id})\n`);
+    expect(await deploy(both('x:1'))).toEqual({ code: 0, stdout: stdout + lines.join(''), stderr: '' });
     expect(stored('a')).toBe(before);
     const errors = [diff(both('')), diff(both('x:1'), '--format yaml '), diff({}, '--what '), run('stack diff')];
     expect((await Promise.all(errors)).map(({ code }) => code)).toEqual([2, 2, 2, 2]);
@@ -86,6 +89,15 @@ describe('stack diff', () => {
     const one = { image: 'x:1', ports: [{ target: 80, published: 80, mode: 'host' }] };
     const { stdout } = await diff({ services: { a: one, b: one } });
     expect(stdout.match(/would not fit: \S+/g)).toEqual(['would not fit: app_b.1:']);
+  });
+
+  test('forecasts no task for a stopped service or a scheduled job', async () => {
+    const { diff, deploy, run } = await cluster();
+    await deploy({ services: { a: { image: 'x:1' } } });
+    await run('service stop -d app_a');
+    const b = { image: 'x:2', 'x-schedule': '0 3 * * *', deploy: { mode: 'replicated-job' } };
+    const { stdout } = await diff({ services: { a: { image: 'x:2' }, b } });
+    expect(stdout.match(/tasks: .*/g)).toEqual(['tasks: none', 'tasks: none']);
   });
 
   test('says that a network stays as it is, and escapes values', async () => {
@@ -119,8 +131,13 @@ test('a changed secret rolls its users, is never shown, and comes back with a ro
     stdout: '',
     stderr: expect.stringMatching(/secrets.pw: .*512000/),
   });
+  expect((await diff({ ...file(''), secrets: { pw: { file: '/dev/null' } } })).stdout).toContain('the file is empty');
   await run('stack rollback -d app');
   expect(content()).toBe('hush-1');
+});
+
+test('a verb that the daemon does not know asks for its upgrade', () => {
+  expect(describeError(new DaemonError(404, 'page not found'))).toContain('needs a newer tscluster');
 });
 
 describe('rollback', () => {

@@ -17,6 +17,7 @@ import {
   networkNames,
   type Operation,
   operationsOf,
+  type Present,
   type Referenced,
   requestOf,
   withData,
@@ -108,7 +109,7 @@ export async function planDeploy(
     networks: [...external, ...known.networks],
     services,
     outdated,
-    failed: await failedForGood(client, services),
+    ...(await ended(client, services)),
   };
   const operations = operationsOf({ ...plan, services: pinned }, present, options.prune === true);
   const checked = await check(requestOf(operations));
@@ -142,19 +143,22 @@ async function inBatches<T, R>(items: readonly T[], act: (item: T) => Promise<R>
   return results;
 }
 
-async function failedForGood(client: Client, services: readonly ApiService[]): Promise<readonly string[]> {
+async function ended(client: Client, services: readonly ApiService[]): Promise<Pick<Present, 'failed' | 'succeeded'>> {
   const suspects = services.filter(
     ({ Spec, Stopped }) => !Stopped && !hasSchedule(Spec.Labels) && (mayGiveUp(Spec) || isJobSpec(Spec)),
   );
   const nodes = suspects.length === 0 ? [] : await client.nodes.list();
   const found = await inBatches(suspects, async (service) => {
     const tasks = await client.tasks.list({ service: [service.ID], '_up-to-date': ['true'] });
-    const { isGivenUp, job, done, isWorking } = progressOf(service, tasks, nodes);
+    const { isGivenUp, job, done, isWorking, converged } = progressOf(service, tasks, nodes);
     // Only a new run gives a job the login that its image needs.
     const cannotStart = job && done === 0 && !isWorking && tasks.some(({ Status }) => Status.State === 'rejected');
-    return isGivenUp || cannotStart ? [service.ID] : [];
+    return { id: service.ID, hasFailed: isGivenUp || cannotStart, hasSucceeded: job && converged };
   });
-  return found.flat();
+  return {
+    failed: found.flatMap(({ id, hasFailed }) => (hasFailed ? id : [])),
+    succeeded: found.flatMap(({ id, hasSucceeded }) => (hasSucceeded ? id : [])),
+  };
 }
 
 /** Pins the tag to a digest. With `changed`, an unchanged image keeps its own. */
