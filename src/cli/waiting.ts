@@ -68,6 +68,14 @@ export class Waker {
     return !this.#interrupt.signal.aborted;
   }
 
+  /** Undefined: the user stopped waiting for it. */
+  unlessInterrupted<T>(work: Promise<T>): Promise<T | undefined> {
+    return new Promise((resolve, reject) => {
+      this.#interrupt.signal.onabort = () => resolve(undefined);
+      work.then(resolve, reject);
+    });
+  }
+
   stop(): void {
     this.#cancelInterrupt();
     this.#stop.abort();

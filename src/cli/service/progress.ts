@@ -5,11 +5,12 @@
 
 import type { Command } from 'commander';
 import type { ApiService, Client } from '../../client/index.ts';
+import { deadline } from '../../lib/clock.ts';
 import { isKind } from '../../lib/errors.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import { migrationsOf } from '../../tasks/migration.ts';
 import type { Context } from '../context.ts';
-import { exitCodes } from '../failure.ts';
+import { CliError, exitCodes } from '../failure.ts';
 import { duration } from '../options.ts';
 import { Display } from '../output/display.ts';
 import { OutageTolerance, Waker } from '../waiting.ts';
@@ -68,7 +69,7 @@ async function watch(ctx: Context, all: readonly Outcome[], waker: Waker, option
   const endsAt = ctx.clock.monotonic() + (timeout / 1e6 || Number.POSITIVE_INFINITY);
   const open = () => all.filter(({ verdict }) => verdict === undefined);
   while (open().length > 0) {
-    const news = await tolerance.read(() => lookAt(ctx, open(), named));
+    const news = await tolerance.read(() => waker.unlessInterrupted(answered(ctx, endsAt, lookAt(ctx, open(), named))));
     display.show(
       all.flatMap((one) => linesOf(one, named)),
       !named,
@@ -85,6 +86,16 @@ async function watch(ctx: Context, all: readonly Outcome[], waker: Waker, option
     );
     return ctx.fail(exitCodes.interrupted);
   }
+}
+
+const lastAnswerMs = 10_000;
+
+/** A manager that falls silent must not prolong the wait by the minutes that a request may take. */
+function answered<T>({ clock }: Context, endsAt: number, look: Promise<T>): Promise<T> {
+  if (!Number.isFinite(endsAt)) return look;
+  const silence = () =>
+    new CliError('Error: the change is stored, but the timeout has passed and the manager does not answer');
+  return deadline(clock, endsAt - clock.monotonic() + lastAnswerMs, look, silence);
 }
 
 /** Returns what is new. */

@@ -140,6 +140,24 @@ test('a verb that the daemon does not know asks for its upgrade', () => {
   expect(describeError(new DaemonError(404, 'page not found'))).toContain('needs a newer tscluster');
 });
 
+test.each([
+  ['the timeout', '1m', 1],
+  ['Ctrl-C', '0', 130],
+])('%s ends the wait for a manager that has fallen silent', async (_, timeout, code) => {
+  const { run } = await cluster();
+  let interrupt = () => {};
+  const world: Partial<World> = {
+    onInterrupt: (handle) => ((interrupt = handle), () => {}),
+    async createClient(endpoint) {
+      const client = createClient(endpoint);
+      client.tasks.list = () => new Promise(() => code === 130 && interrupt());
+      return client;
+    },
+  };
+  const result = await run(`stack deploy --detach=false --timeout ${timeout} -c - app`, both('x:1'), world);
+  expect(result).toMatchObject({ code, stderr: expect.stringMatching(/does not answer|continuing in background/) });
+});
+
 describe('rollback', () => {
   test('of a service returns to the last different spec, and says which', async () => {
     const { deploy, run, images } = await cluster();
