@@ -79,7 +79,7 @@ export function operationsOf(plan: StackPlan, present: Present, prune: boolean):
   return operations.map((one) => (one.kind === 'service' ? withRerun(one, present, hasChanges) : one));
 }
 
-/** As in Docker, a deploy runs the jobs again. Only a stack that is known to be unchanged does not. */
+/** As in Docker, a deploy runs the jobs again, unless the stack is known to be unchanged. */
 function withRerun(one: ServiceOperation, { succeeded }: Present, hasChanges: boolean): ServiceOperation {
   if (one.action !== 'unchanged' || one.isStray || !succeeded.includes(one.existing?.ID ?? '')) return one;
   if (hasChanges) return { ...one, isRerun: true, note: 'the job runs again' };

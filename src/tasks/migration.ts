@@ -62,7 +62,7 @@ export function holdOf(
   return until > now ? { text: `service ${names[0]} has to complete first`, hasFailed: false, until } : undefined;
 }
 
-/** How long a changed service waits for changes of its migrations that may still be on their way. */
+/** How long a changed service waits for a change of its migrations that is still to come. */
 function patienceMs(view: ClusterView, service: Service): number {
   const { id, spec, deployed, revision = 1 } = service;
   // `tscluster stack deploy` sends them first.
