@@ -114,7 +114,7 @@ function partyOf(view: ClusterView, source: Node, names: readonly string[], extr
 
 type User = Parameters<typeof volumesOf>[0];
 
-/** A slot without a task needs its volumes on one node, too, when it starts again. */
+/** A slot without a task needs its own volumes on one node, too, when it starts again. */
 function pastUsers(view: ClusterView, source: Node, name: string): readonly User[] {
   const copy = copyOn(source, name);
   return (copy === undefined ? [] : usesOf(copy)).flatMap(({ usedBy }) => {
@@ -122,7 +122,8 @@ function pastUsers(view: ClusterView, source: Node, name: string): readonly User
     const service = view.serviceByName(serviceName);
     if (service === undefined) return [];
     const { Labels: serviceLabels, TaskTemplate: spec } = service.spec;
-    return [{ id: '', nodeId: '', serviceId: service.id, serviceName, serviceLabels, slot: Number(slot), spec }];
+    const user = { id: '', nodeId: '', serviceId: service.id, serviceName, serviceLabels, slot: Number(slot), spec };
+    return ownVolumes(view, user, service.spec).includes(name) ? [user] : [];
   });
 }
 

@@ -1,10 +1,11 @@
 /** docs/schedules.md on real containers. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { splitWords } from '../../src/stack/values.ts';
 import { buildImage, busyboxFiles, programFiles, pushImage } from '../fixtures/images.ts';
 import { postgresImage } from '../fixtures/postgres.ts';
+import { serveRestic } from '../fixtures/restic-server.ts';
 import { beCalm, formCluster, running } from './cluster.ts';
 import { execute, Hosts, hangMs } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
@@ -48,16 +49,18 @@ beforeAll(async () => {
 });
 afterAll(() => hosts?.down());
 
-test('the commands of the page back up a database that is being written, and restore it', async () => {
+test('the commands of the page back up a database that is being written, and restore it on another node', async () => {
   const [registry] = hosts.mirrors;
   const restic = buildImage({ files: { ...busyboxFiles(), ...programFiles('/usr/bin/restic') }, config: {} });
   await pushImage(registry, 'restic/restic:0.18.0', restic);
   await pushImage(registry, 'library/postgres:17-alpine', postgresImage());
+  const repository = await serveRestic(hosts.outside);
+  onTestFinished(repository.close);
   const section = readFileSync('docs/schedules.md', 'utf8').split('### Back up')[1];
   const [setUp, restore] = [...section.matchAll(/```sh\n(.*?)\n```/gs)].map(([, block]) => block.split('\n'));
   const follow = async (lines: string[]) => {
     for (const line of lines)
-      await ok(line.replace(/^.*?tscluster /, ''), /REPO/.test(line) ? '/tools/repo\n' : 'word\n');
+      await ok(line.replace(/^.*?tscluster /, ''), /REPO/.test(line) ? `${repository.url}\n` : 'word\n');
   };
   const sql = (text: string) => `exec shop_db.1 psql -U postgres -Atc "${text}"`;
   await follow(setUp);
@@ -69,8 +72,13 @@ test('the commands of the page back up a database that is being written, and res
   expect(await ok('service run shop_backup')).toMatch(/snapshot \w+ saved/);
   await ok(sql('drop table orders'));
   expect((await writing).stderr).toContain('"orders" does not exist');
+  const home = (await ok('service ps --format {{.Node}} shop_db')).trim();
+  const other = (await ok('node ls --format {{.Hostname}}')).split('\n').find((name) => name !== home);
+  await ok(`volume move shop_data ${other}`);
+  await eventually(sql('select 1')).toBe('1\n');
   await follow(restore);
   await eventually(sql('select count(distinct id), sum(id) from orders')).toBe('1000|500500\n');
+  expect(await ok('service run shop_backup')).toMatch(/snapshot \w+ saved.*keep 2 snapshots/s);
 });
 
 test('a job runs when it is due, and its runs keep their exit codes and logs', async () => {
