@@ -129,6 +129,21 @@ test('a route answers once ufw admits it, and its proxy outlives a restart of th
   await host1.ok(['service', 'update', '--detach', '--route-rm', 'web.test', 'web']);
 });
 
+test("a volume moves within the unit's restrictions, and needs no rule in ufw", async () => {
+  await twoNodes();
+  const here = 'node.hostname==host1';
+  const flags = ['--init', '--constraint', here, '--mount', 'source=notes,target=/data'];
+  await create(host1, 'notes', [...flags, 'busybox', 'sleep', '86400']);
+  await inside(host1, 'notes.1', 'cd /data; echo kept > a; ln a b; chown 12:34 a; chmod 4750 a');
+  await host1.ok(['service', 'update', '--detach', '--constraint-rm', here, 'notes']);
+  await eventually(() => host1.ok(['volume', 'move', '--dry-run', 'notes', 'host2']));
+  await host1.ok(['volume', 'move', 'notes', 'host2']);
+  await eventually(async () => expect(await nodesOf(host1, 'notes')).toEqual(['host2']));
+  expect(await inside(host1, 'notes.1', 'cat /data/b; stat -c %u:%g:%a:%h /data/b')).toBe('kept\n12:34:4750:2');
+  await host1.ok(['service', 'rm', 'notes']);
+  await eventually(() => host1.ok(['volume', 'rm', 'notes']));
+});
+
 test('a third guest joins and answers the port, and nothing else changes', async () => {
   await twoNodes();
   const before = await webPids();
