@@ -40,6 +40,7 @@ import type {
 } from './port.ts';
 import { type ManagerMethod, managerMethods, messageBytesMax } from './services.ts';
 import { fromServiceError } from './status.ts';
+import { http2WindowBytes } from './window.ts';
 
 const callLimitMs = 10_000;
 /** The extra time of calls for which the leader asks nodes, so that a silent node fails none. */
@@ -78,6 +79,7 @@ export class GrpcPeer implements Peer {
         'grpc.keepalive_time_ms': keepaliveMs,
         'grpc.keepalive_timeout_ms': 3_000,
         'grpc.use_local_subchannel_pool': 1,
+        'grpc-node.flow_control_window': http2WindowBytes,
         'grpc.enable_channelz': 0,
         'grpc.enable_retries': 0, // callers repeat what fails, so gRPC need not keep their messages
       });

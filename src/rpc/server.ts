@@ -45,6 +45,7 @@ import { isRaftSocket } from './raft-socket.ts';
 import { type ManagerMethod, managerMethods, messageBytesMax } from './services.ts';
 import { toStatus } from './status.ts';
 import { type TlsClient, TlsListener } from './tls-listener.ts';
+import { widenWindow } from './window.ts';
 
 const methodNames = new Map(
   Object.entries(managerMethods).map(([name, { path }]) => [path, name as ManagerMethod] as const),
@@ -149,7 +150,7 @@ export class RpcServer {
   }
 
   /** One server per kind of caller, because gRPC's limits are per server. */
-  #serve({ messageBytesMax: receivedMax, callsMax }: Rights): GrpcServer {
+  #serve({ messageBytesMax: receivedMax, callsMax, methods }: Rights): GrpcServer {
     const server = new GrpcServer({
       'grpc.max_receive_message_length': receivedMax,
       'grpc.max_send_message_length': messageBytesMax,
@@ -160,6 +161,7 @@ export class RpcServer {
       'grpc.max_concurrent_streams': callsMax,
       interceptors: [this.#guard],
     });
+    if (methods.includes('stream')) widenWindow(server);
     server.addService(managerMethods as unknown as ServiceDefinition, this.#implementation());
     for (const { definition, implementation } of this.#options.extra ?? [])
       server.addService(definition, implementation);

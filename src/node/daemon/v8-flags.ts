@@ -8,6 +8,6 @@ export function tuneV8(): void {
   setFlagsFromString('--no-flush-bytecode');
   // Little survives a minor collection, so waking other threads costs more than they save.
   setFlagsFromString('--no-parallel-scavenge');
-  // For `worker/system/spent-buffers.ts`.
+  // For `rpc/spent-buffers.ts`.
   setFlagsFromString('--expose-gc');
 }

@@ -4,8 +4,8 @@
  */
 import { ClusterError, type ErrorKind, isKind } from '../../lib/errors.ts';
 import { type BlobStore, type BlobWriter, type DiskRoom, freePercent } from '../../model/blob-store.ts';
+import { noteSpent } from '../../rpc/spent-buffers.ts';
 import type { NodeImages } from '../executor/port.ts';
-import { noteSpent } from '../system/spent-buffers.ts';
 import type { Containerd } from './client.ts';
 import { inFlightMax, message, Writer } from './content.ts';
 import { ContentService, WriteAction } from './gen/containerd/content.ts';

@@ -4,7 +4,7 @@ import { type Clock, sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
-import { noteSpent } from '../system/spent-buffers.ts';
+import { noteSpent } from '../../rpc/spent-buffers.ts';
 import type { Containerd, Exchange } from './client.ts';
 import type { WriteContentRequest } from './gen/containerd/content.ts';
 import { ContentService, WriteAction, type WriteContentResponse } from './gen/containerd/content.ts';

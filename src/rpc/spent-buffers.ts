@@ -1,6 +1,6 @@
 /**
  * Frees the buffers of a large transfer early. They are outside V8's heap and hardly fill it, so
- * tens of megabytes would pile up until its next collection. A minor one takes about a millisecond.
+ * tens of megabytes would pile up and cause full collections. A minor one takes about 1 ms.
  */
 import { runInNewContext } from 'node:vm';
 

@@ -1,0 +1,17 @@
+/** HTTP/2's default window holds one chunk of a stream, so each chunk would cost a round trip. */
+import type { Http2Server } from 'node:http2';
+import type { Server } from '@grpc/grpc-js';
+
+/** More would keep the pings of a slow link waiting behind the data. */
+export const http2WindowBytes = 256 * 1024;
+
+/** grpc-js has an option for clients only, so this wraps a private method. */
+export function widenWindow(server: Server): void {
+  const inner = server as unknown as { createHttp2Server(credentials: unknown): Http2Server };
+  const create = inner.createHttp2Server;
+  inner.createHttp2Server = (credentials) => {
+    const http2 = create.call(server, credentials);
+    http2.updateSettings({ initialWindowSize: http2WindowBytes });
+    return http2.on('session', (session) => session.setLocalWindowSize(http2WindowBytes));
+  };
+}
