@@ -1,4 +1,6 @@
+import { once } from 'node:events';
 import { expect, onTestFinished, test } from 'vitest';
+import { createClient } from '../client/index.ts';
 import { FakeDaemon, fail } from './testing/fake-daemon.ts';
 
 const election = fail(503, 'no leader');
@@ -37,4 +39,21 @@ test('the run of a scheduled job outlasts an election, and gives its exit code',
     .on('POST', '/tscluster/services/id/runs', () => ({ Iteration: 1 }))
     .run(['service', 'run', 'job']);
   expect(result).toMatchObject({ code: 3, stderr: expect.stringContaining('run 1 of job failed') });
+});
+
+test('the run of a scheduled job does not wait for the log of a lost node', async () => {
+  const job = { ID: 'id', Spec: { Name: 'job' }, Schedule: { Runs: [{ Iteration: 1, Outcome: 'succeeded' }] } };
+  const Status = { State: 'running', ContainerStatus: { ContainerID: 'c' } };
+  async function* logs(_kind, _id, _query, signal) {
+    yield { stream: 'stdout', payload: 'begun' };
+    if (!signal.aborted) await once(signal, 'abort');
+  }
+  const result = await (await started())
+    .on('GET', /^\/services\//, () => job)
+    .on('GET', '/tasks', () => [{ NodeID: 'n1', JobIteration: { Index: 1 }, DesiredState: 'shutdown', Status }])
+    .on('GET', '/containers/c/json', () => ({ Id: 'c', Config: {} }))
+    .on('GET', '/nodes', () => [{ Status: { State: 'down' } }])
+    .on('POST', '/tscluster/services/id/runs', () => ({ Iteration: 1 }))
+    .run(['service', 'run', 'job'], { createClient: async (to) => Object.assign(createClient(to), { logs }) });
+  expect(result).toMatchObject({ code: 0, stderr: 'run 1 of job lacks output: Error: its node is down\n' });
 });

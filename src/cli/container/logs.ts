@@ -23,12 +23,16 @@ export function define(command: Command, ctx: Context): void {
     .action(async (name: string, options: Options) => void (await showContainerLogs(ctx, name, options)));
 }
 
-/** Resolves to false when the user has left with Ctrl-C. */
-export async function showContainerLogs(ctx: Context, name: string, options: Options): Promise<boolean> {
+/** Resolves to false when the user has left with Ctrl-C, or the caller with `leave`. */
+export async function showContainerLogs(
+  ctx: Context,
+  name: string,
+  options: Options,
+  leave = new AbortController(),
+): Promise<boolean> {
   checkTail(options.tail);
   const client = await ctx.client();
   const { Id, Config } = await client.containers.inspect(name);
-  const leave = new AbortController();
   const cancelInterrupt = ctx.onInterrupt(() => leave.abort());
   const { follow, tail, timestamps, since } = options;
   const from = since === undefined ? {} : { since: secondsOf(since, { flag: 'since', now: ctx.clock.now() }) };
