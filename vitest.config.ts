@@ -39,7 +39,7 @@ const more = {
     'test/sim/{seeds-*,moves,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
   ],
   contract: [
-    'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy,volume-move,volume-plugins}.test.ts',
+    'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy,volume-archives,volume-move,volume-plugins}.test.ts',
   ],
   e2e: ['test/e2e/!(cluster).test.ts'],
 };

@@ -392,6 +392,18 @@ export const nouns: readonly Noun[] = [
     verbs: [
       { name: 'create', summary: 'Create a volume for all nodes', load: () => import('./volume/create.ts') },
       {
+        name: 'export',
+        summary: 'Save the files of a volume as a tar archive',
+        examples: ['tscluster volume export data -o data.tar'],
+        load: () => import('./volume/export.ts'),
+      },
+      {
+        name: 'import',
+        summary: 'Fill a new or empty volume from a tar archive',
+        examples: ['tscluster volume import data -i data.tar --node host3'],
+        load: () => import('./volume/import.ts'),
+      },
+      {
         name: 'inspect',
         summary: 'Display detailed information on one or more volumes',
         load: () => import('./volume/inspect.ts'),

@@ -41,8 +41,8 @@ export class SwarmClient {
   }
 
   /** An encrypted copy of the whole state. Throws when it is not complete. */
-  backup(): AsyncGenerator<Buffer> {
-    return this.#http.stream('GET', `/v${apiVersion}/tscluster/backup`);
+  backup(signal?: AbortSignal): AsyncGenerator<Buffer> {
+    return this.#http.stream('GET', `/v${apiVersion}/tscluster/backup`, { signal });
   }
 
   /** Makes this manager the only one, after quorum loss. */

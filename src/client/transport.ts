@@ -9,6 +9,7 @@ import type { Readable } from 'node:stream';
 import { defined } from '../lib/defined.ts';
 import { messageOf } from '../lib/errors.ts';
 import { isPackaged } from '../lib/installation.ts';
+import { errorTrailer } from '../model/messages/api-types.ts';
 import { userHeader, userPattern } from '../model/messages/event.ts';
 import { type Address, formatAddress, type SshAddress } from './address.ts';
 import { ConnectionError, DaemonError } from './errors.ts';
@@ -84,6 +85,8 @@ export class Transport {
     } finally {
       response.destroy();
     }
+    const failure = response.trailers[errorTrailer];
+    if (failure !== undefined) throw new DaemonError(500, decodeURIComponent(failure));
   }
 
   /** An endpoint of the versioned API. Its answer is JSON, or empty. */

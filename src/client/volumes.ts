@@ -1,7 +1,20 @@
-import type { ApiVolume, ApiVolumes, NewVolume } from '../model/messages/api-types.ts';
+import type { Readable } from 'node:stream';
+import {
+  type ApiVolume,
+  type ApiVolumes,
+  errorTrailer,
+  type NewVolume,
+  type VolumeImported,
+} from '../model/messages/api-types.ts';
 import type { MoveDocument } from '../model/move.ts';
+import { DaemonError } from './errors.ts';
 import { enc, type Filters, filterText } from './request.ts';
-import type { Transport } from './transport.ts';
+import { apiVersion, type Call, type Method, type Transport } from './transport.ts';
+
+interface ArchiveOptions {
+  readonly node?: string | undefined;
+  readonly signal?: AbortSignal;
+}
 
 export class VolumesClient {
   readonly #http: Transport;
@@ -39,6 +52,30 @@ export class VolumesClient {
   /** Those under way, and those of the last hour. */
   moves(): Promise<readonly MoveDocument[]> {
     return this.#http.json('GET', '/tscluster/volumes/moves');
+  }
+
+  /** A tar archive. Unless `live`, the volume's tasks are paused until it is read. */
+  export(
+    name: string,
+    { node, live, signal }: ArchiveOptions & { readonly live?: boolean } = {},
+  ): AsyncGenerator<Buffer> {
+    return this.#archive('GET', name, { query: { node, live }, headers: { [errorTrailer]: '1' }, signal });
+  }
+
+  /** Fills a new or empty volume from a tar archive, plain or with gzip. */
+  async import(name: string, upload: Readable, { node, signal }: ArchiveOptions = {}): Promise<VolumeImported> {
+    const parts: Buffer[] = [];
+    for await (const part of this.#archive('PUT', name, { query: { node }, upload, signal })) parts.push(part);
+    return JSON.parse(Buffer.concat(parts).toString()) as VolumeImported;
+  }
+
+  async *#archive(method: Method, name: string, call: Call): AsyncGenerator<Buffer> {
+    try {
+      yield* this.#http.stream(method, `/v${apiVersion}/tscluster/volumes/${enc(name)}/archive`, call);
+    } catch (error) {
+      if (!(error instanceof DaemonError && error.message === 'page not found')) throw error;
+      throw new DaemonError(501, 'this manager is too old to export or import volumes: upgrade it');
+    }
   }
 
   prune(filters?: Filters): Promise<{ VolumesDeleted?: readonly string[] | null; SpaceReclaimed?: number }> {

@@ -16,6 +16,9 @@ export interface VolumeUses extends VolumeUse {
   readonly earlier?: readonly VolumeUse[];
 }
 
+/** `usedBy` of an import. No slot has such a name. */
+export const importUser = '(import)';
+
 export const earlierUsesMax = 8;
 
 /** Newest first. */

@@ -9,11 +9,11 @@ import type { ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
-import { type KnownVolume, usesOf } from '../model/volume.ts';
+import { importUser, type KnownVolume, usesOf } from '../model/volume.ts';
 import { activeMoveOf, copyOn, isReal, moveText } from './moves.ts';
 import { displayName, hostnameOf } from './name.ts';
 import { currentTask, slotsOf } from './slot.ts';
-import { isLive, isLost, isOnNode, isPending, isRunningOn } from './task.ts';
+import { isKept, isLive, isLost, isOnNode, isPending, isRunningOn } from './task.ts';
 import { ownsVolume, ownVolumes, plainVolumes, volumesOf } from './volumes.ts';
 
 export interface Home {
@@ -75,7 +75,11 @@ function lastNodeOfSlot(view: ClusterView, task: Task, name: string): readonly s
     .filter((other) => volumesOf(other, undefined).some((volume) => volume.name === name));
   // A task that returned with its node may have outlived its replacement.
   const last = earlier.findLast((other) => isRunningOn(other, view.get('node', other.nodeId))) ?? earlier.at(-1);
-  return last === undefined ? [] : [last.movesTo ?? last.nodeId];
+  if (last === undefined) return [];
+  // A dead node never confirms the removal of a task, which must not hide an import.
+  const isLeftOver = !isKept(last) && view.get('node', last.nodeId)?.status.state === 'down';
+  if (isLeftOver && copiesOf(view, name).some(({ usedBy }) => usedBy === importUser)) return [];
+  return [last.movesTo ?? last.nodeId];
 }
 
 /**
@@ -90,10 +94,14 @@ function reportedHomes(
   find = copiesOf,
 ): readonly Home[] {
   const slot = displayName(task, undefined);
+  // An import is for the first task that asks. After that it counts for those that fit its node.
+  const isOwnUse = (copy: Copy, usedBy: string) =>
+    usedBy === slot || (usedBy === importUser && (copy.usedBy === importUser || mayTake(copy.node)));
+  const mayTake = (node: Node) => isOwn && constraintsMatch(task.spec.Placement?.Constraints, node);
   return names
     .flatMap((name) => find(view, name))
-    .map((copy) => ({ ...copy, ownAt: usesOf(copy).find(({ usedBy }) => usedBy === slot)?.usedAt ?? -1 }))
-    .filter(({ node, ownAt }) => ownAt >= 0 || (isOwn && constraintsMatch(task.spec.Placement?.Constraints, node)))
+    .map((copy) => ({ ...copy, ownAt: usesOf(copy).find(({ usedBy }) => isOwnUse(copy, usedBy))?.usedAt ?? -1 }))
+    .filter(({ node, ownAt }) => ownAt >= 0 || mayTake(node))
     .sort((one, other) => other.ownAt - one.ownAt || other.usedAt - one.usedAt)
     .map(({ node, name }) => ({ nodeId: node.id, volume: name, isOwn }));
 }

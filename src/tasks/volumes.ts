@@ -53,7 +53,7 @@ export function plainVolumes(view: Volumes, task: Named): readonly string[] {
     .map(({ name }) => name);
 }
 
-function isRemote(definition: VolumeDefinition | undefined): boolean {
+export function isRemote(definition: VolumeDefinition | undefined): boolean {
   return definition !== undefined && (definition.driver !== 'local' || Object.keys(definition.options).length > 0);
 }
 

@@ -124,6 +124,8 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'PUT /v2/*': 'full',
   'DELETE /v2/*': 'full',
   'GET /tscluster/volumes/moves': 'read',
+  'GET /tscluster/volumes/:id/archive': 'full', // shows all data, and pauses tasks
+  'PUT /tscluster/volumes/:id/archive': 'full',
   'POST /tscluster/volumes/:id/move': 'full',
   'GET /version': 'read',
   'GET /volumes': 'read',

@@ -94,7 +94,7 @@ async function transferOf(open: () => Promise<NodeStream>, request: CopyRequest)
   }
 }
 
-async function* exchange(stream: NodeStream, input: Readable | undefined): AsyncGenerator<Buffer> {
+export async function* exchange(stream: NodeStream, input: Readable | undefined): AsyncGenerator<Buffer> {
   let isDone = false;
   stream.onMessage(({ kind }) => {
     isDone ||= kind === 'exit';
@@ -131,7 +131,7 @@ function statHeader(name: string, { mode, size, changedAt, linkTarget }: PathSta
  * Waits for the first chunk, so that an early failure can still become an HTTP error. A later one
  * only cuts the connection, and goes to `onFailure`.
  */
-async function begun(
+export async function begun(
   archive: AsyncGenerator<Buffer>,
   onFailure: (error: unknown) => void,
 ): Promise<AsyncIterable<Buffer>> {

@@ -12,6 +12,7 @@ import { type ApiContext, freshView, manager } from '../context.ts';
 import { type Filters, parseFilters } from '../filters.ts';
 import { patternMatcher } from '../patterns.ts';
 import { flag, param, pathId } from '../query.ts';
+import { volumeArchiveRoutes } from './archive.ts';
 import { type VolumeDocument, volumeDocuments } from './convert.ts';
 
 const volumeSpec = object<VolumeSpec>(
@@ -23,6 +24,7 @@ const pruneKeys = new Set(['all', 'label', 'label!']);
 
 export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
   const { respond } = context;
+  volumeArchiveRoutes(app, context);
 
   app.get('/volumes', async (request, reply) => {
     const filters = parseFilters(param(request, 'filters'), filterKeys);

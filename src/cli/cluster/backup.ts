@@ -2,13 +2,12 @@ import { lstat } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
-import { writeAtomically } from '../../lib/atomic-file.ts';
 import { isKind } from '../../lib/errors.ts';
-import { writeTo } from '../../lib/write-to.ts';
 import { checkBackupFormat } from '../../pki/backup.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { fileError, readData } from '../read-data.ts';
+import { readData } from '../read-data.ts';
+import { writeData } from '../write-data.ts';
 
 export const secretPrompt = 'Enter the join token of managers, or the unlock key: ';
 
@@ -35,19 +34,9 @@ of their data directory. "verify" starts a manager from a backup, without a netw
 
 async function backup(ctx: Context, file: string): Promise<void> {
   const client = await ctx.client();
-  if (file === '-') {
-    if (ctx.stdout.isTTY === true)
-      throw new CliError('Error: a backup is no text: give a file, or pipe it to a program');
-    for await (const chunk of client.swarm.backup()) await writeTo(ctx.stdout, chunk);
-    return;
-  }
+  await writeData(ctx, file, 'a backup', (signal) => client.swarm.backup(signal));
+  if (file === '-') return;
   const path = resolve(ctx.cwd, file);
-  // The backup replaces whatever has that name, which must not be /dev/null or /dev/stdout.
-  if ((await lstat(path).catch(() => undefined))?.isFile() === false)
-    throw new CliError(`Error: ${file} is not a regular file: give a file name, or - for standard output`);
-  await writeAtomically(path, client.swarm.backup(), { shared: true }).catch((error) => {
-    throw error instanceof Error && 'syscall' in error ? fileError(file, error) : error;
-  });
   ctx.stdout.write(`Backup written to ${file} (${Math.ceil((await lstat(path)).size / 1024)} KiB).
 To restore it you need today's join token of managers (tscluster join-token manager)${await orUnlockKey(client)}: keep it with your passwords.
 `);

@@ -425,3 +425,12 @@ export interface JoinBody {
   readonly JoinToken: string;
   readonly Availability: string;
 }
+
+export interface VolumeImported {
+  /** Its hostname. */
+  readonly Node: string;
+  readonly Warnings: readonly string[];
+}
+
+/** With this header, a client asks for a trailer of this name that says why a stream broke off. */
+export const errorTrailer = 'x-tscluster-error';

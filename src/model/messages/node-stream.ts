@@ -10,6 +10,7 @@ import type { ByteStream } from '../../lib/byte-stream.ts';
 import type { ImageSummary } from '../image.ts';
 import type { LogRead } from '../log-read.ts';
 import type { RouteAnswers } from '../proxy.ts';
+import type { Labels } from '../spec.ts';
 import type { VolumeFacts } from '../volume.ts';
 import type { NodeFacts, ProbeResult } from './doctor.ts';
 import type { NodeReply, NodeRequest } from './node-request.ts';
@@ -69,6 +70,11 @@ export interface MoveStep {
   /** The tasks have stopped: the source marks its copy first, and both nodes verify. */
   readonly isFinal: boolean;
 }
+
+/** A tar archive flows from or to the node, and `exit` follows if all went well. */
+export type ArchiveRequest =
+  | { readonly kind: 'exportVolume'; readonly name: string; readonly isLive: boolean }
+  | { readonly kind: 'importVolume'; readonly name: string; readonly labels: Labels };
 
 export interface PathStat {
   /** The raw `st_mode`. */
@@ -155,6 +161,7 @@ export type ToNode =
   | { readonly kind: 'copies'; readonly copies: readonly ImageSummary[] }
   | ExecRequest
   | CopyRequest
+  | ArchiveRequest
   | MoveStep
   /** After `claimed`. `volume`: what the source said of it. */
   | { readonly kind: 'proceed'; readonly volume?: VolumeFacts }

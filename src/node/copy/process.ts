@@ -3,17 +3,17 @@
  * root as its own, see `worker/containerd/copy-root.ts`. It prints the `PathStat`, and exchanges
  * the archive with the daemon over a socket. It reports a failure as JSON on standard error.
  */
+
 import { once } from 'node:events';
 import { lstatSync, readlinkSync, readSync, realpathSync, statSync, writeSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { posix } from 'node:path';
-import { pipeline as pipe } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import { createGunzip } from 'node:zlib';
 import { ClusterError, invalid, messageOf, toClusterError } from '../../lib/errors.ts';
 import { toByteString, toBytes } from '../../lib/tar.ts';
 import type { PathStat } from '../../model/messages/node-stream.ts';
 import type { CopyJob } from '../../worker/containerd/copy-root.ts';
+import { uncompressed } from '../../worker/system/uncompressed.ts';
 import { cannot, hasCode } from './failure.ts';
 import { pack } from './pack.ts';
 import { unpack } from './unpack.ts';
@@ -82,19 +82,5 @@ function resolved(path: string, links = 0): string {
     return resolved(posix.resolve(folder, readlinkSync(toBytes(own), 'latin1')), links + 1);
   } catch {
     return own;
-  }
-}
-
-async function* uncompressed(socket: Socket): AsyncGenerator<Buffer> {
-  await once(socket, 'readable');
-  const first = socket.read() as Buffer | null;
-  if (first === null) return;
-  socket.unshift(first);
-  // One byte tells: this one is a control character, with which no name begins.
-  if (first[0] !== 0x1f) return yield* socket;
-  try {
-    yield* pipe(socket, createGunzip(), () => {});
-  } catch (error) {
-    throw invalid(`cannot read the archive: gzip: ${messageOf(error)}`);
   }
 }

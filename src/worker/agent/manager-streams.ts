@@ -30,6 +30,7 @@ import type { Examiner } from '../executor/examiner.ts';
 import type { Connection, Execution, Executor } from '../executor/port.ts';
 import { MoveSteps } from './move-steps.ts';
 import type { UsageHistory } from './usage-history.ts';
+import { serveArchive } from './volume-archives.ts';
 
 export interface ManagerStreamsOptions {
   readonly executor: Pick<
@@ -97,6 +98,8 @@ export class ManagerStreams {
     exec: (stream, request) => this.#exec(stream, request),
     copy: (stream, request) => this.#copy(stream, request),
     moveVolume: (stream, step) => this.#moveSteps.serve(this.#options.executor.volumes, stream, step),
+    exportVolume: (stream, request) => serveArchive(stream, request, this.#options),
+    importVolume: (stream, request) => serveArchive(stream, request, this.#options),
     forward: (stream, request) => this.#forward(stream, request),
     readBlob: (stream, request) => sendBlob(stream, request, { ...this.#options, blobs: this.#options.executor.blobs }),
     readLogs: (stream, request) => this.#logs(stream, request),

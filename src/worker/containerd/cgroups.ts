@@ -1,5 +1,5 @@
 /** The host's cgroups, of version 1 or 2. */
-import { existsSync, readdirSync, readFileSync, rmdirSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 
 /** `ip netns exec` remounts /sys. The host's is still reachable through pid 1. */
 const hostRoots = ['/sys/fs/cgroup', '/proc/1/root/sys/fs/cgroup'];
@@ -63,6 +63,18 @@ export function readCgroup(cgroupsPath: string, controller: string, one: string,
     if (text !== undefined) return text;
   }
   return '';
+}
+
+/** Asks the kernel to freeze or thaw a cgroup. Returns whether all its processes are frozen now. */
+export function setFrozen(cgroupsPath: string, isFrozen: boolean): boolean {
+  for (const root of hostRoots) {
+    const [one, two] = [`${root}/freezer${cgroupsPath}/freezer.state`, `${root}${cgroupsPath}/cgroup.freeze`];
+    if (existsSync(one)) writeFileSync(one, isFrozen ? 'FROZEN' : 'THAWED');
+    else if (existsSync(two)) writeFileSync(two, isFrozen ? '1' : '0');
+    else continue;
+    return /^(FROZEN|frozen 1)$/m.test(readCgroup(cgroupsPath, 'freezer', 'freezer.state', 'cgroup.events'));
+  }
+  return false;
 }
 
 /** Removes the containers' parent cgroup, which runc creates but never removes. */

@@ -45,7 +45,7 @@ export class ContainerHealth {
   }
 
   async #probe({ args, timeoutMs }: HealthPlan, signal: AbortSignal): Promise<number> {
-    const { clock, states } = this.#context;
+    const { clock, states, pauses } = this.#context;
     const { id } = this.#container;
     const outputPipe = join(states.home(id), 'probe');
     const startedAt = clock.now();
@@ -53,7 +53,8 @@ export class ContainerHealth {
     const finish = await captureOutput(clock, outputPipe).catch(() => undefined);
     let failure: string | undefined;
     const limit = { timeoutMs, signal, ...(finish && { outputPipe }) };
-    const exitCode = await execute(this.#context, id, args, limit).catch(async (error: unknown) => {
+    const run = () => execute(this.#context, id, args, limit);
+    const exitCode = await pauses.probe(id, run).catch(async (error: unknown) => {
       if (isKind(error, 'unavailable')) {
         await finish?.();
         throw error;

@@ -15,6 +15,7 @@ import type { AppArmor } from './apparmor.ts';
 import type { Containerd } from './client.ts';
 import type { DeviceOptions } from './devices.ts';
 import type { ImageStore } from './image-store.ts';
+import type { Pauses } from './pauses.ts';
 import type { Runtime } from './runtime.ts';
 import type { OciRuntimes } from './runtimes.ts';
 import type { HostFacts } from './spec.ts';
@@ -31,6 +32,7 @@ export interface ExecutorContext {
   readonly random: Random;
   readonly log: Log;
   readonly runtime: Runtime;
+  readonly pauses: Pauses;
   readonly ociRuntimes: OciRuntimes;
   readonly images: ImageStore;
   readonly network: NetworkDriver;

@@ -100,7 +100,8 @@ export class ContainerController implements Controller {
       return record?.health === undefined ? undefined : checkEarlyExit(exit);
     }
     checkStillAllowed(this.#context, this.#task);
-    const start = () => this.#startProcess().then(() => this.#pid);
+    const { pauses } = this.#context;
+    const start = () => pauses.start(this.#task.id, signal, () => this.#startProcess()).then(() => this.#pid);
     await (this.oneOff?.start(signal, { start, shutdown: () => this.shutdown() }) ?? start());
     const healthy = this.#watchHealth();
     const ended = this.#watchExit();
@@ -130,6 +131,7 @@ export class ContainerController implements Controller {
     await this.#load();
     const { runtime } = this.#context;
     const { id } = this.#task;
+    await this.#context.pauses.beforeStop(id);
     const process = await runtime.process(id);
     if (process?.status === Status.STOPPED) return;
     if (process === undefined || process.status === Status.CREATED) {

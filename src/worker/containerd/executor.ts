@@ -45,7 +45,7 @@ import { readOrUndefined } from '../system/files.ts';
 import type { ApiRelay } from './api-relay.ts';
 import { AppArmor } from './apparmor.ts';
 import { ContainerdBlobs } from './blobs.ts';
-import { processIn, removeEmptyCgroup } from './cgroups.ts';
+import { processIn, removeEmptyCgroup, setFrozen } from './cgroups.ts';
 import { Containerd } from './client.ts';
 import { Commands } from './commands.ts';
 import { Connections } from './connections.ts';
@@ -57,6 +57,7 @@ import { describeNode, watchNode } from './description.ts';
 import { Status } from './gen/containerd/task.ts';
 import { describeHost, hostFacts, initProgram, limitWarnings, Runc } from './host.ts';
 import { ImageStore, type ResolvedImage } from './image-store.ts';
+import { Pauses } from './pauses.ts';
 import { taskLabel } from './preparation.ts';
 import { Runtime } from './runtime.ts';
 import { OciRuntimes } from './runtimes.ts';
@@ -182,10 +183,10 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     const { platform } = describeHost(options.hostname, { version: options.version, labels: {} });
     this.forwarding = new LogForwarding({ clock, random, log, node: { hostname: options.hostname, platform } });
     const states = new TaskStates(join(stateDir, 'tasks'));
-    const earlierUsersOf = (name: string) => states.usersOf(name);
-    const hasProcess = async (id: string) =>
-      ((await this.#context.runtime.process(id))?.status ?? Status.STOPPED) !== Status.STOPPED;
-    this.volumes = new Volumes({ directory: join(stateDir, 'volumes'), clock, earlierUsersOf, hasProcess });
+    const runtime = new Runtime(this.#containerd, clock);
+    const freeze = (id: string, isFrozen: boolean) => setFrozen(`${this.#context.cgroupParent}/${id}`, isFrozen);
+    const pauses = new Pauses({ runtime, states, clock, log, freeze });
+    this.volumes = volumesIn(join(stateDir, 'volumes'), { runtime, states, clock, pauses });
     this.watchdog = new ShellWatchdog({ stateDir, clock, cgroupOf: (id) => `${this.#context.cgroupParent}/${id}` });
     const broken = (path: string, reason: string) => log.warn('a description of devices is left out', { path, reason });
     this.#context = {
@@ -197,7 +198,8 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
       host,
       images,
       snapshotter,
-      runtime: new Runtime(this.#containerd, clock),
+      runtime,
+      pauses,
       ociRuntimes: new OciRuntimes(options.runtimes),
       states,
       volumes: this.volumes,
@@ -336,6 +338,7 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
 
   async close(): Promise<void> {
     this.#stopped.abort(new ClusterError('cancelled', 'the agent stops'));
+    await this.#context.pauses.close();
     await this.forwarding.stop();
     await Promise.all([...this.#logs.values()].map((log) => log.close()));
     removeEmptyCgroup(this.#context.cgroupParent);
@@ -370,10 +373,12 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
   }
 
   async #remove(taskId: string): Promise<void> {
-    const { runtime, states, network, taskFiles, volumes } = this.#context;
+    const { runtime, states, network, taskFiles, volumes, pauses } = this.#context;
     const record = await states.container(taskId);
     const snapshotter = record?.snapshotter ?? (await this.#chooseSnapshotter());
+    await pauses.beforeStop(taskId);
     await runtime.removeRecord(taskId, snapshotter);
+    pauses.forget(taskId);
     this.watchdog.remove(taskId);
     await network.detach(taskId);
     await Promise.all([taskFiles.remove(taskId), this.#options.apiRelay?.release(taskId)]);
@@ -400,6 +405,17 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     this.#accounts.set(key, accounts);
     return accounts;
   }
+}
+
+function volumesIn(directory: string, context: Pick<ExecutorContext, 'runtime' | 'states' | 'clock' | 'pauses'>) {
+  const { runtime, states, clock, pauses } = context;
+  return new Volumes({
+    directory,
+    clock,
+    earlierUsersOf: (name) => states.usersOf(name),
+    hasProcess: async (id) => ((await runtime.process(id))?.status ?? Status.STOPPED) !== Status.STOPPED,
+    pause: (taskIds, failure, work) => pauses.during(taskIds, failure, work),
+  });
 }
 
 function notRunning(taskId: string): ClusterError {

@@ -101,7 +101,7 @@ export async function watchHealth(options: HealthOptions, signal: AbortSignal): 
       .probe(plan.timeoutMs, signal)
       .catch((error: unknown) => (isKind(error, 'unavailable') ? undefined : -1));
     if (signal.aborted) return;
-    if (code === undefined) continue; // containerd is away, which says nothing about the container
+    if (code === undefined) continue; // containerd is away, or the container is paused
     if (code !== 0 && !counts) continue;
     failures = code === 0 ? 0 : failures + 1;
     options.count(failures);

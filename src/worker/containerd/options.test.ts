@@ -172,6 +172,11 @@ async function carriedOut(spec: TaskSpec): Promise<string> {
       kill: (_id: string, _signal: number, all: boolean) => all && ended.resolve({ exitStatus: 0, at: 0 }),
       deleteTask: Promise.resolve(),
     }),
+    pauses: {
+      start: (_id: string, _signal: AbortSignal, start: () => unknown) => start(),
+      probe: (_id: string, probe: () => unknown) => probe(),
+      beforeStop: () => {},
+    },
     ociRuntimes: { get: () => ({ shim: 'runc' }) },
     states: port({ openInput: '/input' }),
     network: port({ attach: Promise.resolve(sandbox), detach: Promise.resolve() }),

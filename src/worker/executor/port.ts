@@ -25,7 +25,7 @@ import type {
 } from '../../model/messages/node-stream.ts';
 import type { Throttling } from '../../model/messages/usage.ts';
 import type { ContainerStatus, NetworkProblem, NodeDescription } from '../../model/objects.ts';
-import type { PortConfig } from '../../model/spec.ts';
+import type { Labels, PortConfig } from '../../model/spec.ts';
 import type { CopyMark, VolumeFacts } from '../../model/volume.ts';
 import type { BlobFetch } from '../../rpc/blobs.ts';
 
@@ -142,8 +142,27 @@ export interface NodeVolumes {
   remove(name: string, moveId?: string): Promise<boolean>;
   /** Absent: they cannot move. */
   readonly moves?: VolumeMoves;
+  /** Absent: they have no files. */
+  readonly archives?: VolumeArchives;
   /** Calls `handle` when a volume was made, used or removed. A move waits for an urgent change. */
   onChange(handle: (isUrgent?: boolean) => void): void;
+}
+
+/** Plain volumes as tar archives. */
+export interface VolumeArchives {
+  /** If it fails, the archive lacks its end. */
+  export(request: VolumeExport): Promise<void>;
+  /** All files or none. Errors: `conflict` if the volume is in use or not empty. */
+  import(request: VolumeImport): Promise<void>;
+}
+
+export interface VolumeExport extends Pick<Transfer, 'name' | 'write' | 'signal'> {
+  /** Its tasks are not paused. */
+  readonly isLive: boolean;
+}
+
+export interface VolumeImport extends Pick<Transfer, 'name' | 'input' | 'signal'> {
+  readonly labels: Labels;
 }
 
 /** What a move needs of a node's disk. Every change is durable when it resolves. */

@@ -16,12 +16,14 @@ import { type CopyMark, checkMark, checkUnmarked, isPlainVolume, type VolumeFact
 import type { NodeVolumes, Transfer, VolumeMoves } from '../executor/port.ts';
 import { namesIn, removeTree } from '../system/files.ts';
 import { memoryFolderName } from '../system/memory-folder.ts';
+import { Archives } from './archives.ts';
+import { checkRoom, refuseInnerMounts } from './confined.ts';
 import { copyUp } from './copy-up.ts';
 import { FilePrograms } from './file-programs.ts';
 import { isRemote, mountsIn, mountTable } from './mount-table.ts';
 import { PluginVolumes } from './plugin-volumes.ts';
 import { Plugins } from './plugins.ts';
-import { checkRoom, rsync } from './rsync.ts';
+import { rsync } from './rsync.ts';
 import { VolumeMounts } from './volume-mounts.ts';
 import {
   checkPlain,
@@ -67,6 +69,8 @@ export interface VolumesOptions {
   readonly earlierUsersOf?: (name: string) => Promise<readonly string[]>;
   /** Whether such a task still has a process. One that never started leaves no exit. */
   readonly hasProcess?: (taskId: string) => Promise<boolean>;
+  /** See `Pauses.during`. */
+  readonly pause?: (taskIds: readonly string[], failure: AbortController, work: () => Promise<void>) => Promise<void>;
 }
 
 export class Volumes implements NodeVolumes {
@@ -81,6 +85,7 @@ export class Volumes implements NodeVolumes {
   readonly #records: VolumeRecords;
   /** Two tasks that use a new volume at once: the second waits until the first has filled it. */
   readonly #queues = new SerialQueues<string>();
+  readonly archives: Archives;
   readonly moves: VolumeMoves = {
     facts: (name, withSize) => this.#factsOf(name, withSize),
     create: (original, mark) => this.#queues.run(original.name, () => this.#createMarked(original, mark)),
@@ -97,6 +102,12 @@ export class Volumes implements NodeVolumes {
     this.#plugins = new PluginVolumes(options.plugins ?? new Plugins(clock), join(directory, '.plugin-mounts.json'));
     const mounts = `/run/${memoryFolderName(directory)}`;
     this.#mounts = new VolumeMounts({ directory: mounts, programs: this.#programs, clock });
+    this.archives = new Archives({
+      ...{ directory, clock, records: this.#records, queues: this.#queues },
+      refuseUsed: (name) => this.#refuseUsed(name, options.hasProcess),
+      pauseUsers: async (name, failure, work) => options.pause?.(await this.#usersOf(name), failure, work) ?? work(),
+      changed: () => this.#changed(true),
+    });
   }
 
   /**
@@ -112,6 +123,7 @@ export class Volumes implements NodeVolumes {
    */
   async use(request: VolumeRequest, withImage: WithImage, signal?: AbortSignal): Promise<string> {
     checkVolumeName(request.name);
+    await this.archives.untilImported(request.name, signal);
     return this.#queues.run(request.name, async () => {
       signal?.throwIfAborted();
       checkUnmarked(request.name, await this.#records.mark(request.name));
@@ -145,7 +157,9 @@ export class Volumes implements NodeVolumes {
   }
 
   async list(withSizes: boolean): Promise<readonly VolumeFacts[]> {
-    const found = await this.#records.facts();
+    const arriving = this.archives.arriving();
+    const stored = (await this.#records.facts()).filter(({ name }) => !arriving.some((one) => one.name === name));
+    const found = [...arriving, ...stored];
     const plain = found.filter(isPlainVolume);
     const sizes = withSizes ? await this.#measure(plain.map(({ name }) => name)) : new Map<string, number>();
     return found.map((facts) => ({ ...facts, ...defined({ sizeBytes: sizes.get(facts.name) }) }));
@@ -154,6 +168,7 @@ export class Volumes implements NodeVolumes {
   /** Deletes the volume and its local data. Remote data is never deleted. */
   async remove(name: string, moveId?: string): Promise<boolean> {
     checkVolumeName(name);
+    this.archives.refuseBusy(name);
     const isThere = await this.#queues.run(name, async () => {
       const mark = await this.#records.mark(name);
       if (mark === undefined) await this.#refuseUsed(name);
@@ -168,11 +183,16 @@ export class Volumes implements NodeVolumes {
     return isThere;
   }
 
-  async #refuseUsed(name: string, counts = async (_taskId: string) => true): Promise<void> {
+  async #usersOf(name: string, counts = async (_taskId: string) => true): Promise<readonly string[]> {
     const users = new Set([...this.#used].filter(([, names]) => names.has(name)).map(([taskId]) => taskId));
     for (const taskId of (await this.#options.earlierUsersOf?.(name)) ?? [])
       if (await counts(taskId)) users.add(taskId);
-    if (users.size > 0) throw new ClusterError('conflict', `volume is in use - [${[...users].join(', ')}]`);
+    return [...users];
+  }
+
+  async #refuseUsed(name: string, counts?: VolumesOptions['hasProcess']): Promise<void> {
+    const users = await this.#usersOf(name, counts);
+    if (users.length > 0) throw new ClusterError('conflict', `volume is in use - [${users.join(', ')}]`);
   }
 
   async #factsOf(name: string, withSize: boolean): Promise<VolumeFacts | undefined> {
@@ -203,10 +223,7 @@ export class Volumes implements NodeVolumes {
 
   async #transfer(transfer: Transfer): Promise<string> {
     if (!transfer.sends) await makeFolder(this.#dataOf(transfer.name));
-    // rsync would not see the files of a mount, and the new copy would lack them.
-    const data = await realpath(this.#dataOf(transfer.name));
-    const inner = mountsIn(data, await mountTable()).find((path) => path !== data);
-    if (inner !== undefined) throw new ClusterError('failed_precondition', `${inner} is mounted: unmount it first`);
+    await refuseInnerMounts(join(this.#directory, transfer.name));
     return rsync(join(this.#directory, transfer.name), transfer, this.#options.clock);
   }
 

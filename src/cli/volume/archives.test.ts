@@ -1,0 +1,32 @@
+import { readdirSync } from 'node:fs';
+import { afterEach, beforeEach, expect, test } from 'vitest';
+import { FakeDaemon, fail } from '../testing/fake-daemon.ts';
+
+let daemon: FakeDaemon;
+beforeEach(async () => {
+  daemon = await FakeDaemon.start();
+});
+afterEach(() => daemon.stop());
+const failure = (why: string) => ({ code: 1, stderr: expect.stringContaining(why) });
+
+test('no archive goes to a terminal, or comes from one', async () => {
+  const terminals = { stdout: { isTTY: true, write: () => {} }, terminal: { isTTY: true } };
+  expect(await daemon.run(['volume', 'export', 'data'], terminals)).toMatchObject(failure('is no text'));
+  expect(await daemon.run(['volume', 'import', 'data'], terminals)).toMatchObject(failure('no archive'));
+  expect(daemon.requests).toEqual([]);
+});
+
+test('Ctrl-C leaves no file', async () => {
+  let interrupt = () => {};
+  daemon.on('GET', /archive$/, () => (interrupt(), { raw: Buffer.from('part') }));
+  const onInterrupt = (handle: () => void) => ((interrupt = handle), () => {});
+  expect(await daemon.run(['volume', 'export', 'data', '-o', 'f'], { onInterrupt })).toMatchObject(
+    failure('interrupted'),
+  );
+  expect(readdirSync(daemon.dir)).toEqual(['api.sock']);
+});
+
+test('an older manager is named as the cause', async () => {
+  daemon.on('GET', /archive$/, () => fail(404, 'page not found'));
+  expect(await daemon.run(['volume', 'export', 'data'])).toMatchObject(failure('manager is too old'));
+});

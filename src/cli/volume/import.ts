@@ -1,0 +1,30 @@
+import { createReadStream } from 'node:fs';
+import { resolve } from 'node:path';
+import { Readable } from 'node:stream';
+import type { Command } from 'commander';
+import { invalid } from '../../lib/errors.ts';
+import { printable } from '../../lib/text.ts';
+import { fileError } from '../../lib/user-file.ts';
+import type { Context } from '../context.ts';
+
+export function define(command: Command, ctx: Context): void {
+  command
+    .usage('[OPTIONS] VOLUME')
+    .argument('<volume>')
+    .option('-i, --input <file>', 'Read the archive from a file instead of standard input')
+    .option('--node <node>', 'Put the volume on this node')
+    .action(async (name: string, { input = '-', node }: { input?: string; node?: string }) => {
+      if (input === '-' && ctx.terminal.isTTY) throw invalid('there is no archive: pipe one in, or use --input FILE');
+      const { volumes } = await ctx.client();
+      const ended = new AbortController();
+      const { signal } = ended;
+      const upload: Readable =
+        input === '-'
+          ? Readable.from(ctx.terminal.read(signal))
+          : createReadStream(resolve(ctx.cwd, input), { signal });
+      upload.on('error', (error) => ended.abort(fileError(input, error)));
+      const { Node, Warnings } = await volumes.import(name, upload, { node, signal }).finally(() => ended.abort());
+      for (const warning of Warnings) ctx.stderr.write(`WARNING: ${printable(warning)}\n`);
+      ctx.stdout.write(`imported volume "${name}" on node ${printable(Node)}\n`);
+    });
+}

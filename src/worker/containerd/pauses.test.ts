@@ -1,0 +1,58 @@
+import { expect, test } from 'vitest';
+import { deferred } from '../../lib/deferred.ts';
+import { silentLog } from '../../lib/log.ts';
+import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
+import { Status } from './gen/containerd/task.ts';
+import { Pauses } from './pauses.ts';
+
+function rig(status: Status = Status.RUNNING) {
+  const [clock, { signal }] = [new VirtualClock(), new AbortController()];
+  const task = { status };
+  const runtime = { process: async () => task };
+  const freeze = (_id: string, isFrozen: boolean) => {
+    if (task.status !== Status.CREATED) task.status = isFrozen ? Status.PAUSED : Status.RUNNING;
+    return isFrozen;
+  };
+  const pauses = new Pauses({ runtime, states: { list: async () => [] }, clock, log: silentLog, freeze });
+  /** Returns what ends the export. */
+  const hold = async () => {
+    const [begun, over] = [deferred<void>(), deferred<void>()];
+    const done = pauses.during(['t'], new AbortController(), () => (begun.resolve(), over.promise));
+    await Promise.race([begun.promise, done]);
+    return () => (over.resolve(), clock.settle(done));
+  };
+  return { task, pauses, hold, signal, clock };
+}
+
+test('a task with two exported volumes goes on after the last export', async () => {
+  const { task, hold } = rig();
+  const [first, second] = [await hold(), await hold()];
+  await first();
+  expect(task.status).toBe(Status.PAUSED);
+  await second();
+  expect(task.status).toBe(Status.RUNNING);
+});
+
+test('a prepared task starts only after the export', async () => {
+  const { task, pauses, hold, signal, clock } = rig(Status.CREATED);
+  const end = await hold();
+  const started = pauses.start('t', signal, async () => void (task.status = Status.RUNNING));
+  await clock.advance(1_000);
+  expect(task.status).toBe(Status.CREATED);
+  await Promise.all([end(), started]);
+  expect(task.status).toBe(Status.RUNNING);
+});
+
+test('a task in its grace period is not paused', async () => {
+  const { task, pauses, hold } = rig();
+  await pauses.beforeStop('t');
+  await expect(hold()).rejects.toThrow('is stopping');
+  expect(task.status).toBe(Status.RUNNING);
+});
+
+test('a probe that began before a pause does not count, and the next one does', async () => {
+  const { pauses, hold } = rig();
+  const probe = pauses.probe('t', async () => (await (await hold())(), 1));
+  await expect(probe).rejects.toMatchObject({ kind: 'unavailable' });
+  expect(await pauses.probe('t', async () => 1)).toBe(1);
+});

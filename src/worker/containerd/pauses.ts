@@ -1,0 +1,130 @@
+/**
+ * Pauses containers while their volume is exported. It uses the kernel's freezer itself: after
+ * containerd's `Pause` amid health probes, a shim may answer no call, and so resume nothing.
+ */
+import { abortable } from '../../lib/abortable.ts';
+import { type Clock, sleep } from '../../lib/clock.ts';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
+import type { Log } from '../../lib/log.ts';
+import { SerialQueues } from '../../lib/serial-queue.ts';
+import { Signal } from '../../lib/signal.ts';
+import { Status } from './gen/containerd/task.ts';
+import type { Runtime } from './runtime.ts';
+import type { TaskStates } from './task-state.ts';
+
+interface Context {
+  readonly runtime: Runtime;
+  readonly states: TaskStates;
+  readonly clock: Clock;
+  readonly log: Log;
+  /** See `setFrozen`. */
+  readonly freeze: (taskId: string, isFrozen: boolean) => boolean;
+}
+
+const freezing = { tries: 600, everyMs: 50 };
+
+export class Pauses {
+  readonly #context: Context;
+  /** The tasks of each export, by what makes that export fail. */
+  readonly #holds = new Map<AbortController, readonly string[]>();
+  readonly #released = new Signal();
+  /** Those that may be paused. */
+  readonly #paused = new Set<string>();
+  readonly #stopping = new Set<string>();
+  readonly #counts = new Map<string, number>();
+  readonly #queues = new SerialQueues<string>();
+  readonly #recovered: Promise<void>;
+
+  constructor(context: Context) {
+    this.#context = context;
+    this.#recovered = this.#recover().catch((error: unknown) =>
+      context.log.warn('looking for paused containers', { reason: messageOf(error) }),
+    );
+  }
+
+  /** None of the tasks runs during `work`. If one has to, `failure` aborts first. */
+  async during(taskIds: readonly string[], failure: AbortController, work: () => Promise<void>): Promise<void> {
+    this.#holds.set(failure, taskIds);
+    try {
+      for (const id of taskIds) await this.#queues.run(id, () => this.#pause(id));
+      await work();
+    } finally {
+      this.#holds.delete(failure);
+      this.#released.notify();
+      for (const id of taskIds) if (!this.#isHeld(id)) this.#resume(id);
+    }
+  }
+
+  /** Starts a prepared container once no export holds it. */
+  async start(id: string, signal: AbortSignal, start: () => Promise<void>): Promise<void> {
+    while (this.#isHeld(id)) await abortable(this.#released.next(), signal);
+    this.#stopping.delete(id); // a halted task starts again
+    await this.#queues.run(id, start);
+  }
+
+  /** A paused process takes no signal. A stop may be urgent, so the export gives way. */
+  async beforeStop(id: string): Promise<void> {
+    await this.#recovered;
+    this.#stopping.add(id);
+    if (!this.#paused.has(id)) return;
+    for (const [failure, ids] of this.#holds) if (ids.includes(id)) failure.abort(stops(id));
+    this.#resume(id);
+  }
+
+  /** Errors: `unavailable` if a pause met the probe, which then says nothing about health. */
+  async probe<T>(id: string, probe: () => Promise<T>): Promise<T> {
+    const count = this.#counts.get(id);
+    const check = () => {
+      if (this.#paused.has(id) || this.#counts.get(id) !== count) throw new ClusterError('unavailable', 'it is paused');
+    };
+    check();
+    return probe().finally(check);
+  }
+
+  /** Its container is gone. */
+  forget(id: string): void {
+    this.#stopping.delete(id);
+    this.#counts.delete(id);
+  }
+
+  async close(): Promise<void> {
+    await Promise.allSettled([...this.#paused].map((id) => this.beforeStop(id)));
+  }
+
+  /** An earlier daemon may have died during an export. */
+  async #recover(): Promise<void> {
+    for (const id of await this.#context.states.list()) if (!this.#isHeld(id)) this.#resume(id);
+  }
+
+  #isHeld(id: string): boolean {
+    return [...this.#holds.values()].some((ids) => ids.includes(id));
+  }
+
+  async #pause(id: string): Promise<void> {
+    const { runtime, freeze, clock } = this.#context;
+    const status = this.#paused.has(id) ? Status.PAUSED : ((await runtime.process(id))?.status ?? Status.STOPPED);
+    if (status === Status.STOPPED || status === Status.CREATED) return;
+    this.#paused.add(id);
+    this.#counts.set(id, (this.#counts.get(id) ?? 0) + 1);
+    for (let tries = 0; tries < freezing.tries; tries++) {
+      // A pause would use up its grace period.
+      if (this.#stopping.has(id)) throw stops(id);
+      if (freeze(id, true)) return;
+      await sleep(clock, freezing.everyMs);
+    }
+    throw new ClusterError('failed_precondition', `task ${id} cannot be paused: try again, stop it, or use --live`);
+  }
+
+  #resume(id: string): void {
+    this.#paused.delete(id);
+    try {
+      this.#context.freeze(id, false);
+    } catch (error) {
+      this.#context.log.warn('resuming a container', { task: id, reason: messageOf(error) });
+    }
+  }
+}
+
+function stops(id: string): ClusterError {
+  return new ClusterError('conflict', `task ${id}, which uses the volume, is stopping: try again`);
+}

@@ -1,0 +1,150 @@
+/** Exports and imports of this node's plain volumes. */
+import { mkdtemp, realpath, rename } from 'node:fs/promises';
+import { join } from 'node:path';
+import { abortable } from '../../lib/abortable.ts';
+import { makeFolder, syncFolder } from '../../lib/atomic-file.ts';
+import { type Clock, sleep } from '../../lib/clock.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import type { SerialQueues } from '../../lib/serial-queue.ts';
+import { checkVolumeName } from '../../model/values/volume-options.ts';
+import { checkUnmarked, importUser, type VolumeFacts } from '../../model/volume.ts';
+import type { VolumeArchives, VolumeExport, VolumeImport } from '../executor/port.ts';
+import { namesIn, removeTree } from '../system/files.ts';
+import { checkRoom, refuseInnerMounts } from './confined.ts';
+import { mountsIn, mountTable } from './mount-table.ts';
+import { pack, unpack } from './tar.ts';
+import { isPlain, type VolumeRecords } from './volume-records.ts';
+
+export interface ArchivesOptions {
+  readonly directory: string;
+  readonly clock: Clock;
+  readonly records: VolumeRecords;
+  /** By volume. A task that asks for one waits here. */
+  readonly queues: SerialQueues<string>;
+  readonly refuseUsed: (name: string) => Promise<void>;
+  readonly pauseUsers: (name: string, failure: AbortController, work: () => Promise<void>) => Promise<void>;
+  readonly changed: () => void;
+}
+
+/** The time for the managers to learn of a failed import, before they place its task again. */
+const reportMs = 2_000;
+
+export class Archives implements VolumeArchives {
+  readonly #options: ArchivesOptions;
+  readonly #busy = new Set<string>();
+  readonly #imports = new Map<string, { readonly facts: VolumeFacts; readonly done: Promise<void> }>();
+  /** Archives are unpacked here, so a volume gets all files or none. */
+  readonly #drafts: string;
+  readonly #swept: Promise<void>;
+
+  constructor(options: ArchivesOptions) {
+    this.#options = options;
+    this.#drafts = join(options.directory, '.imports');
+    this.#swept = removeTree(this.#drafts).catch(() => {}); // the next start tries again
+  }
+
+  export(request: VolumeExport): Promise<void> {
+    const { directory, queues, pauseUsers, clock } = this.#options;
+    const { name, isLive, write } = request;
+    const failure = new AbortController();
+    const signal = AbortSignal.any([request.signal, failure.signal]);
+    const work = async () => {
+      const end = await pack(join(directory, name), { ...request, signal }, clock);
+      await this.#checkSource(name); // an anonymous volume goes with its task
+      await write(end);
+    };
+    return this.#alone(name, async () => {
+      await this.#checkSource(name);
+      await (isLive ? work() : queues.run(name, () => pauseUsers(name, failure, work)));
+    });
+  }
+
+  import(request: VolumeImport): Promise<void> {
+    const { queues, clock, changed } = this.#options;
+    const { name, labels } = request;
+    const work = async () => {
+      await this.#checkTarget(name);
+      const facts = { name, labels, options: {}, createdAt: clock.now(), usedBy: importUser, usedAt: clock.now() };
+      const done = this.#fill(request, facts);
+      this.#imports.set(name, { facts, done });
+      changed();
+      await done.finally(() => (this.#imports.delete(name), changed()));
+    };
+    return this.#alone(name, () => queues.run(name, work));
+  }
+
+  /** Listed from the start, or a service that is deployed meanwhile would begin empty elsewhere. */
+  arriving(): readonly VolumeFacts[] {
+    return [...this.#imports.values()].map(({ facts }) => facts);
+  }
+
+  /** A task that came for an import must not start without it. */
+  async untilImported(name: string, signal: AbortSignal = new AbortController().signal): Promise<void> {
+    const done = this.#imports.get(name)?.done;
+    if (done === undefined) return;
+    await abortable(done, signal).catch(async () => {
+      await sleep(this.#options.clock, reportMs, signal);
+      throw refused(`the import of volume "${name}" has failed`);
+    });
+  }
+
+  refuseBusy(name: string): void {
+    if (this.#busy.has(name))
+      throw new ClusterError('conflict', 'an export or import of the volume is under way: try again after it');
+  }
+
+  async #alone(name: string, work: () => Promise<void>): Promise<void> {
+    checkVolumeName(name);
+    this.refuseBusy(name);
+    this.#busy.add(name);
+    await work().finally(() => this.#busy.delete(name));
+  }
+
+  async #checkSource(name: string): Promise<void> {
+    const { directory, records } = this.#options;
+    const [record, mark] = [await records.read(name), await records.mark(name)];
+    if (record === undefined || !isPlain(record)) throw new ClusterError('not_found', 'it has no such plain volume');
+    if (mark?.state !== 'old') checkUnmarked(name, mark);
+    await refuseInnerMounts(join(directory, name));
+  }
+
+  async #checkTarget(name: string): Promise<void> {
+    const { directory, records, refuseUsed } = this.#options;
+    checkUnmarked(name, await records.mark(name));
+    if (!isPlain((await records.read(name)) ?? {})) throw refused('its volume of this name is not a plain one');
+    await refuseUsed(name);
+    await makeFolder(directory);
+    const [mount] = mountsIn(join(await realpath(directory), name), await mountTable());
+    if (mount !== undefined) throw refused(`${mount} is mounted: unmount it first`);
+    if ((await namesIn(join(directory, name, '_data'))).length > 0)
+      throw new ClusterError(
+        'conflict',
+        'the volume is not empty: use another name, or delete its files with "tscluster volume rm --node"',
+      );
+    await checkRoom(directory, 0);
+  }
+
+  async #fill(request: VolumeImport, { name, labels, createdAt, usedBy }: VolumeFacts): Promise<void> {
+    const { directory, records, clock } = this.#options;
+    await this.#swept;
+    await makeFolder(this.#drafts, 0o700);
+    const draft = await mkdtemp(`${this.#drafts}/`);
+    try {
+      await makeFolder(join(draft, '_data'));
+      await unpack(draft, request, clock);
+      await checkRoom(directory, 0);
+      await makeFolder(join(directory, name));
+      await rename(join(draft, '_data'), join(directory, name, '_data'));
+      await records.writeUse(name, { usedBy, usedAt: clock.now() });
+      // With a new time of creation, `prune` does not take an old copy for one of these files.
+      await records.write({ name, labels, ...(await records.read(name)), createdAt });
+      await syncFolder(directory);
+    } finally {
+      await removeTree(draft);
+    }
+  }
+}
+
+function refused(message: string): ClusterError {
+  return new ClusterError('failed_precondition', message);
+}

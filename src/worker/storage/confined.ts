@@ -1,0 +1,129 @@
+/** Runs a program on the files of a volume, which it cannot leave, and passes its bytes. */
+
+import { once } from 'node:events';
+import { open, realpath, statfs } from 'node:fs/promises';
+import { createServer, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { abortable } from '../../lib/abortable.ts';
+import { type Clock, sleep } from '../../lib/clock.ts';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { removeTree } from '../system/files.ts';
+import { start } from '../system/run.ts';
+import { mountsIn, mountTable } from './mount-table.ts';
+
+/**
+ * Runs a command in the volume's folder, with the daemon's socket as descriptor 3. A container may
+ * swap a folder for a link at any time, so on this private mount the kernel follows no link, opens
+ * no device and runs no code. `mount_setattr` (442) does that since Linux 5.14, while `mount` of
+ * Ubuntu 22.04 may not know the option. The lock waits for the program of a daemon that died.
+ */
+const confined = String.raw`
+use Socket;
+$^F = 4;
+chdir shift or die "chdir: $!\n";
+socket(my $link, AF_UNIX, SOCK_STREAM, 0) or die "socket: $!\n";
+fileno $link == 3 and connect($link, pack_sockaddr_un(shift)) or die "connect: $!\n";
+open(my $lock, '<', '.') or die "open: $!\n";
+flock($lock, 2) or die "flock: $!\n";
+system('mount', '-i', '--bind', '_data', '_data') == 0 or exit 1;
+my ($data, $attributes) = ('_data', pack 'Q4', 0x20000e, 0, 0, 0);
+syscall(442, -100, $data, 0, $attributes, 32) == 0 or die "copying a volume needs Linux 5.14: $!\n";
+exec @ARGV or die "exec: $!\n";`.replaceAll('\n', ' ');
+
+export interface Confined {
+  /** It has the volume's `_data`. */
+  readonly folder: string;
+  /** Of the socket. */
+  readonly name: string;
+  /** For `sh`. Descriptor 3 reads `input`, and writes to `write`. */
+  readonly script: string;
+  readonly input?: AsyncIterable<Uint8Array>;
+  /** Gets empty bytes at the end. */
+  readonly write?: (bytes: Uint8Array) => Promise<void>;
+  readonly onLine: (line: string) => void;
+  /** It is killed before the disk is full. */
+  readonly fills?: boolean;
+  /** After a failure, its output still flows for this long. */
+  readonly lingerMs?: number;
+  readonly signal: AbortSignal;
+  readonly clock: Clock;
+}
+
+/** Errors: those of `input`, `write` and `signal`; else `failed_precondition`. */
+export async function runConfined(options: Confined): Promise<void> {
+  const { folder, script, onLine, clock } = options;
+  const ended = new AbortController();
+  const fail = (error: unknown) => ended.abort(error);
+  const signal = AbortSignal.any([options.signal, ended.signal]);
+  const server = createServer({ allowHalfOpen: true });
+  const output = new Promise<void>((resolve) =>
+    server.once('connection', (socket) => resolve(connect(socket, { ...options, signal }, fail))),
+  );
+  const name = `${options.name}.sock`;
+  // The path of a socket has at most 107 bytes.
+  const handle = await open(folder);
+  try {
+    await removeTree(join(folder, name));
+    await once(server.listen(`/proc/self/fd/${handle.fd}/${name}`), 'listening');
+    signal.throwIfAborted();
+    const running = start('unshare', ['--mount', 'perl', '-e', confined, folder, name, 'sh', '-c', script], onLine);
+    signal.addEventListener('abort', running.kill);
+    if (options.fills === true) watchRoom(folder, clock, signal).catch(fail);
+    await running.ended.catch(async (cause: unknown) => {
+      signal.throwIfAborted();
+      await sleep(clock, options.lingerMs ?? 0, signal);
+      throw new ClusterError('failed_precondition', messageOf(cause).replaceAll('\n', '; '), { cause });
+    });
+    signal.throwIfAborted();
+    await abortable(output, signal);
+  } finally {
+    ended.abort();
+    server.close();
+    await handle.close();
+  }
+}
+
+/** Resolves when the output is sent. If the socket breaks, the program's exit says why. */
+async function connect(socket: Socket, { input, write, signal }: Confined, fail: (error: unknown) => void) {
+  const hangUp = () => void socket.destroy();
+  socket.on('error', hangUp);
+  if (signal.aborted) return hangUp();
+  signal.addEventListener('abort', hangUp);
+  const feed = async () => {
+    for await (const bytes of input ?? []) await new Promise((resolve) => socket.write(bytes, resolve));
+    socket.end();
+  };
+  const drain = async () => {
+    for await (const bytes of socket) await write?.(bytes as Uint8Array).catch(fail);
+  };
+  feed().catch(fail);
+  await drain().catch(hangUp);
+  await write?.(new Uint8Array()).catch(hangUp);
+}
+
+/** The program would not see the files of a mount, and the copy would lack them. */
+export async function refuseInnerMounts(folder: string): Promise<void> {
+  const data = await realpath(join(folder, '_data'));
+  const inner = mountsIn(data, await mountTable()).find((path) => path !== data);
+  if (inner !== undefined) throw new ClusterError('failed_precondition', `${inner} is mounted: unmount it first`);
+}
+
+/** A full disk would stop the target's daemon and harm its tasks. */
+const reserveBytesMax = 1e9;
+const roomCheckMs = 250;
+
+/** Errors: `failed_precondition` unless `bytes` more leave a reserve on the disk. */
+export async function checkRoom(folder: string, bytes: number): Promise<void> {
+  const { bavail, blocks, bsize } = await statfs(folder);
+  const [free, needed] = [bavail * bsize, bytes + Math.min(reserveBytesMax, (blocks * bsize) / 20)];
+  if (free >= needed) return;
+  const text = `its disk is too full: ${Math.floor(free / 1e6)} MB are free, and ${Math.ceil(needed / 1e6)} MB are needed`;
+  throw new ClusterError('failed_precondition', text);
+}
+
+async function watchRoom(folder: string, clock: Clock, signal: AbortSignal): Promise<never> {
+  for (;;) {
+    await sleep(clock, roomCheckMs, signal);
+    await checkRoom(folder, 0);
+  }
+}

@@ -1,0 +1,63 @@
+/** GNU tar on the `_data` of a folder. */
+import { Readable } from 'node:stream';
+import type { Clock } from '../../lib/clock.ts';
+import { ClusterError, invalid } from '../../lib/errors.ts';
+import { blockBytes } from '../../lib/tar.ts';
+import type { VolumeExport, VolumeImport } from '../executor/port.ts';
+import { uncompressed } from '../system/uncompressed.ts';
+import { runConfined } from './confined.ts';
+
+/** ACLs travel as attributes, since `--acls` would name users as this host does. */
+const tar = "cd _data && TAR_OPTIONS= tar --file - --numeric-owner --xattrs --xattrs-include='*'";
+/** The end of an archive: two empty blocks, and what fills their record of twenty. */
+const endBytesMax = 21 * blockBytes;
+const complaintsMax = 3;
+
+/** tar also ends an archive that lacks files. So the end is returned, for the caller to send. */
+export async function pack(folder: string, { isLive, write, signal }: VolumeExport, clock: Clock): Promise<Buffer> {
+  const quiet = ['ignored', ...(isLive ? ['changed', 'removed', 'shrank'] : [])].map(
+    (one) => `--warning=no-file-${one}`,
+  );
+  // Code 1: files have changed meanwhile.
+  const script = `${tar} --create --format=posix --sparse ${quiet.join(' ')} . 2>&1 >&3 || [ $? = 1 ]`;
+  let end = Buffer.alloc(0);
+  const writeAllButEnd = async (bytes: Uint8Array) => {
+    const all = Buffer.concat([end, bytes]);
+    end = all.subarray(-endBytesMax);
+    if (all.length > endBytesMax) await write(all.subarray(0, -endBytesMax));
+  };
+  const complaints: string[] = [];
+  const onLine = (line: string) => void (complaints.length < complaintsMax && complaints.push(line));
+  await runConfined({ folder, name: 'tar', script, onLine, write: writeAllButEnd, signal, clock }).finally(() => {
+    signal.throwIfAborted();
+    if (complaints.length > 0) throw new ClusterError('failed_precondition', complaints.join('; '));
+  });
+  return end;
+}
+
+export async function unpack(folder: string, { input: bytes, signal }: VolumeImport, clock: Clock): Promise<void> {
+  const input = uncompressed(Readable.from(bytes, { objectMode: false }));
+  const options = '--extract --block-number --warning=no-timestamp --warning=no-unknown-keyword';
+  // gzip's checksum comes after the end of the archive.
+  const script = `${tar} ${options} <&3 2>&1 && cat <&3 >/dev/null && sync -f .`;
+  const complaints: string[] = [];
+  let isWhole = false;
+  // tar succeeds if its input ends between two files, or if it has to drop an attribute.
+  const onLine = (line: string) => {
+    isWhole ||= /^block \d+: \*\* Block of NULs \*\*$/.test(line);
+    const isHarmless = /^block \d+: |^tar: (Removing leading|Exiting|Error is not)|Cannot set 'com\.apple\./.test(line);
+    if (!isHarmless && complaints.length < complaintsMax) complaints.push(line);
+  };
+  await runConfined({ folder, name: 'tar', script, onLine, input, fills: true, signal, clock }).finally(() => {
+    signal.throwIfAborted();
+    const text = complaints.join('; ');
+    if (/Wrote only|No space left/.test(text)) throw new ClusterError('failed_precondition', 'its disk is too full');
+    if (/not look like a tar|is compressed/.test(text)) throw invalid('this is no tar archive, plain or with gzip');
+    if (text !== '') throw /Unexpected EOF|lone zero block/.test(text) ? cut() : invalid(text);
+  });
+  if (!isWhole) throw cut();
+}
+
+function cut(): Error {
+  return invalid('the archive is cut off or damaged');
+}

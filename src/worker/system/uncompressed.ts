@@ -1,0 +1,19 @@
+import { once } from 'node:events';
+import { pipeline, type Readable } from 'node:stream';
+import { createGunzip } from 'node:zlib';
+import { invalid, messageOf } from '../../lib/errors.ts';
+
+/** A tar archive that may be compressed with gzip. */
+export async function* uncompressed(input: Readable): AsyncGenerator<Buffer> {
+  await once(input, 'readable');
+  const first = input.read() as Buffer | null;
+  if (first === null) return;
+  input.unshift(first);
+  // One byte tells: this one is a control character, with which no name begins.
+  if (first[0] !== 0x1f) return yield* input;
+  try {
+    yield* pipeline(input, createGunzip(), () => {});
+  } catch (error) {
+    throw invalid(`cannot read the archive: gzip: ${messageOf(error)}`);
+  }
+}
