@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Transport } from '../../src/client/transport.ts';
 import { VolumesClient } from '../../src/client/volumes.ts';
 import { beCalm, beQuick, formCluster, nodeTable, running } from './cluster.ts';
-import { Hosts, must, until } from './hosts.ts';
+import { Hosts, must, projectDir, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -63,6 +63,21 @@ test('the task rests during an export, and stays healthy; with --live it goes on
   await expectWrites();
   await buffer(live);
   expect(await tasks()).toMatchObject([{ id }]);
+});
+
+test('a pause that meets the start of a command ends as any other', async () => {
+  const [{ id }] = await tasks();
+  for (let round = 0; round < 8; round++)
+    await Promise.all([cli('exec db.1 true'), pause(10 * round).then(() => ok(`volume export data -o ${file}`))]);
+  await expectWrites();
+  expect(await tasks()).toMatchObject([{ id }]);
+});
+
+test('an export can be piped into an import', async () => {
+  const volume = `${join(projectDir, 'bin/tscluster')} -H unix://${hosts.host(1).socket} volume`;
+  await must('bash', ['-o', 'pipefail', '-c', `${volume} export data | gzip -1 | ${volume} import --node n1 piped`]);
+  await must('cmp', [pathOn(1, 'piped/_data/big'), pathOn(2, 'data/_data/big')]);
+  await ok('volume rm piped');
 });
 
 test('the task goes on when the client leaves, or the daemon is stopped or killed', async () => {
