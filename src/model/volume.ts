@@ -48,6 +48,8 @@ export interface KnownVolume extends VolumeUses {
 export interface CopyMark {
   readonly state: 'old' | 'partial';
   readonly moveId: string;
+  /** A partial copy arrives beside the old one that this move left. */
+  readonly replaces?: string;
 }
 
 /** Errors: `failed_precondition` if a task must not use the copy. */

@@ -148,7 +148,7 @@ const line = shape({ taskId: text, time: timeText, text, stream: (value) => valu
 const networkProblem = shape({ serviceId: optional(short), networkId: optional(short), message: short });
 
 const volumeUse = { usedBy: short, usedAt: timestamp };
-const mark = optional(shape({ state: short, moveId: short }));
+const mark = optional(shape({ state: short, moveId: short, replaces: optional(short) }));
 const knownVolume = { name: short, mark, ...volumeUse, earlier: optional(list(shape(volumeUse), earlierUsesMax)) };
 const volumeFacts = shape({
   ...{ ...knownVolume, createdAt: timestamp, labels: dictionary(text), options: dictionary(text) },

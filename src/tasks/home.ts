@@ -114,7 +114,9 @@ export function copiesOf(view: ClusterView, name: string): Copy[] {
 }
 
 function oldCopiesOf(view: ClusterView, name: string): Copy[] {
-  return allCopiesOf(view, name).filter((copy) => copy.mark?.state === 'old' && !isReal(view, copy));
+  return allCopiesOf(view, name).filter(
+    (copy) => (copy.mark?.replaces ?? copy.mark?.state === 'old') && !isReal(view, copy),
+  );
 }
 
 function allCopiesOf(view: ClusterView, name: string): Copy[] {

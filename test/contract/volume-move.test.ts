@@ -128,6 +128,25 @@ test('a target without room says so, before the copy and during it', async () =>
   await expect(target.moves.create(facts, { state: 'partial', moveId: 'n' })).rejects.toThrow('too full');
 });
 
+test('an old copy stays until the one that moves back is real', async () => {
+  const moveBack = async (moveId: string) => {
+    await target.moves.create(await source.moves.facts('data', true), { state: 'partial', moveId, replaces: 'm' });
+    await pass(true);
+  };
+  sh(original, 'echo old > file');
+  await pass(true);
+  await target.moves.mark('data', { state: 'old', moveId: 'm' });
+  sh(original, 'echo new > file; chown 12:34 .');
+  await moveBack('failed');
+  await target.remove('data', 'failed', true);
+  expect(await target.list(false)).toMatchObject([{ mark: { state: 'old', moveId: 'm' } }]);
+  await moveBack('next');
+  expect(sh(copy, 'cat file')).toBe('old\n');
+  await target.moves.mark('data', undefined);
+  expect(sh(copy, archive)).toBe(sh(original, archive));
+  await expect.poll(() => sh('b/data', 'ls -d */')).toBe('_data/\n');
+});
+
 test('a volume with a mount inside is refused', async () => {
   sh(original, 'mkdir inner; mount -t tmpfs none inner');
   await expect(pass(false).finally(() => sh(original, 'umount inner'))).rejects.toThrow('inner is mounted');

@@ -59,7 +59,7 @@ export class HostVolumes {
       ...(this.hasRsync && { describe: async () => ({ ...(await executor.describe()), movesVolumes: true }) }),
       volumes: {
         list: (withSizes) => process.outside(() => disk.list(withSizes)),
-        remove: (name, moveId) => process.outside(() => disk.remove(name, moveId)),
+        remove: (...which) => process.outside(() => disk.remove(...which)),
         onChange: (handle) => disk.onChange(handle),
         moves: {
           facts: (name, withSize) => process.outside(() => disk.moves.facts(name, withSize)),

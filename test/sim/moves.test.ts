@@ -213,6 +213,26 @@ test.each([
   await run.until('it is back', () => run.at() === 'a1' && run.view.get('node', 'a2')?.volumes === undefined);
 });
 
+test.each(['fails', 'loses its source'])('a move back that %s keeps the old copy', async (how) => {
+  const run = await withDb();
+  await run.move('a2');
+  await run.until('it runs', () => run.at() === 'a2');
+  const { volumes } = run.host('a1');
+  const old = volumes.disk.contents.get('data');
+  await run.move('a1');
+  await run.reaches('stopping');
+  if (how === 'fails') volumes.fault = 'corrupt';
+  else {
+    run.host('a2').powerOff();
+    await run.call('node.remove', { id: 'a2', force: true });
+  }
+  await run.reaches('failed');
+  await run.world.pass(10_000);
+  expect(volumes.disk.contents.get('data')).toBe(old);
+  expect(run.view.get('node', 'a1')?.volumes).toMatchObject([{ mark: { state: how === 'fails' ? 'old' : 'partial' } }]);
+  expect(run.at()).toBe(how === 'fails' ? 'a2' : undefined);
+});
+
 test('naming the source cancels a move, and nothing else may touch the volume meanwhile', async () => {
   const run = await withDb();
   run.host('a2').volumes.passMs = 10_000;

@@ -145,13 +145,13 @@ export class Mover implements LeaderLoop {
   #clean({ id, volumes, from, to }: Move): void {
     const { store, ask } = this.#options;
     const [source, target] = [store.view.get('node', from), store.view.get('node', to)];
-    if (this.#cleaned.has(id) || source?.status.state !== 'ready' || target?.status.state !== 'ready') return;
+    if (this.#cleaned.has(id) || target?.status.state !== 'ready') return;
     for (const name of volumes) {
-      const original = copyOn(source, name);
-      if (copyOn(target, name)?.mark?.moveId !== id || original === undefined) continue;
-      if (original.mark !== undefined || original.isUnconfirmed) continue;
+      const [original, mark] = [copyOn(source, name), copyOn(target, name)?.mark];
+      const isAtHand = source?.status.state === 'ready' && original && !original.mark && !original.isUnconfirmed;
+      if (mark?.moveId !== id || !isAtHand) continue;
       this.#cleaned.add(id);
-      ask(to, { kind: 'removeVolume', name, moveId: id }).catch(() => this.#cleaned.delete(id));
+      ask(to, { kind: 'removeVolume', name, moveId: id, keepsOld: true }).catch(() => this.#cleaned.delete(id));
     }
   }
 }

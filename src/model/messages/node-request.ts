@@ -5,8 +5,8 @@ import type { ImageInventory } from './image.ts';
 
 export type VolumeQuestion =
   | { readonly kind: 'listVolumes'; readonly withSizes: boolean }
-  /** `moveId`: that of the copy's mark. */
-  | { readonly kind: 'removeVolume'; readonly name: string; readonly moveId?: string };
+  /** `moveId`: that of the copy's mark. `keepsOld`: only what that move has brought. */
+  | { readonly kind: 'removeVolume'; readonly name: string; readonly moveId?: string; readonly keepsOld?: true };
 
 export type ImageQuestion =
   | { readonly kind: 'listImages' }

@@ -60,9 +60,10 @@ async function makeRoom(
     // The old copy of an earlier volume of this name may be all that is left of it.
     if (own.mark === undefined || own.createdAt !== original.createdAt)
       throw refused(`it has other files in a volume "${name}": delete them with "tscluster volume rm --node"`);
-    await volumes.remove(name, own.mark.moveId);
+    if (own.mark.state === 'partial') await volumes.remove(name, own.mark.moveId, true);
   }
-  await moves.create({ ...original, name }, { state: 'partial', moveId });
+  const replaces = own?.mark?.state === 'old' ? own.mark.moveId : own?.mark?.replaces;
+  await moves.create({ ...original, name }, { state: 'partial', moveId, ...defined({ replaces }) });
 }
 
 function transferOf(stream: ManagerStream, { name, action, isFinal }: MoveStep): Transfer {

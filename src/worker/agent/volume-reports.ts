@@ -76,7 +76,7 @@ export async function answerTo(volumes: NodeVolumes | undefined, request: Volume
     case 'listVolumes':
       return { volumes: ((await volumes?.list(request.withSizes)) ?? []).slice(0, volumeFactsMax) };
     case 'removeVolume':
-      return { removed: (await volumes?.remove(request.name, request.moveId)) ?? false };
+      return { removed: (await volumes?.remove(request.name, request.moveId, request.keepsOld)) ?? false };
     default:
       request satisfies never;
       return { error: 'this node is older than the managers, and does not know how' };

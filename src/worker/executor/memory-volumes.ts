@@ -22,10 +22,13 @@ export class MemoryVolumes implements NodeVolumes {
   readonly #used = new Map<string, readonly string[]>();
   #changed: (isUrgent?: boolean) => void = () => {};
   readonly contents = new Map<string, string>();
+  /** What arrives beside old copies. */
+  readonly #incoming = new Map<string, string>();
   readonly moves: VolumeMoves = {
     facts: async (name) => this.#volumes.get(name),
     create: async (original, mark) => {
-      if (this.#volumes.has(original.name)) throw new ClusterError('failed_precondition', 'the volume exists');
+      if (mark.replaces !== undefined) checkMark(this.#volumes.get(original.name)?.mark, mark.replaces);
+      else if (this.#volumes.has(original.name)) throw new ClusterError('failed_precondition', 'the volume exists');
       this.#volumes.set(original.name, { ...original, usedAt: this.#options.clock.now(), mark });
       this.#changed(true);
     },
@@ -33,6 +36,7 @@ export class MemoryVolumes implements NodeVolumes {
       const before = this.#volumes.get(name);
       if (before === undefined) throw new ClusterError('not_found', `no volume "${name}"`);
       if (mark !== undefined) this.#refuseUsed(name);
+      else if (before.mark?.replaces) this.contents.set(name, this.#incoming.get(name) ?? '');
       const { mark: _, ...rest } = before;
       this.#volumes.set(name, { ...rest, ...defined({ mark }) });
       this.#changed(true);
@@ -74,16 +78,17 @@ export class MemoryVolumes implements NodeVolumes {
   }
 
   async #transfer({ name, sends, input, write }: Transfer): Promise<string> {
+    const contents = this.#volumes.get(name)?.mark?.replaces ? this.#incoming : this.contents;
     if (sends) {
       await write(Buffer.from(this.contents.get(name) ?? ''));
       await write(new Uint8Array());
     } else {
       const parts: Uint8Array[] = [];
-      this.contents.delete(name);
+      contents.delete(name);
       for await (const bytes of input) parts.push(bytes);
-      this.contents.set(name, Buffer.concat(parts).toString());
+      contents.set(name, Buffer.concat(parts).toString());
     }
-    return String(this.contents.get(name)?.length ?? 0);
+    return String(contents.get(name)?.length ?? 0);
   }
 
   #refuseUsed(name: string): void {
@@ -91,9 +96,12 @@ export class MemoryVolumes implements NodeVolumes {
     if (users.length > 0) throw new ClusterError('conflict', `volume is in use - [${users.join(', ')}]`);
   }
 
-  async remove(name: string, moveId?: string): Promise<boolean> {
+  async remove(name: string, moveId?: string, keepsOld = false): Promise<boolean> {
     this.#refuseUsed(name);
     if (this.#volumes.has(name)) checkMark(this.#volumes.get(name)?.mark, moveId);
+    this.#incoming.delete(name);
+    const old = this.#volumes.get(name)?.mark?.replaces;
+    if (keepsOld && old) return this.moves.mark(name, { state: 'old', moveId: old }).then(() => true);
     this.contents.delete(name);
     const isThere = this.#volumes.delete(name);
     if (isThere) this.#changed(true);

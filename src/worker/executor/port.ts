@@ -139,7 +139,7 @@ export interface NodeVolumes {
    * Deletes the volume and its data. False if it does not exist. Errors: `conflict` while in use,
    * or unless `moveId` is that of its mark.
    */
-  remove(name: string, moveId?: string): Promise<boolean>;
+  remove(name: string, moveId?: string, keepsOld?: boolean): Promise<boolean>;
   /** Absent: they cannot move. */
   readonly moves?: VolumeMoves;
   /** Absent: they have no files. */
@@ -168,7 +168,10 @@ export interface VolumeImport extends Pick<Transfer, 'name' | 'input' | 'signal'
 /** What a move needs of a node's disk. Every change is durable when it resolves. */
 export interface VolumeMoves {
   facts(name: string, withSize: boolean): Promise<VolumeFacts | undefined>;
-  /** Makes an empty, marked volume like `original`. Errors: `failed_precondition` if one exists. */
+  /**
+   * Makes an empty, marked volume like `original`. Errors: `failed_precondition` if one exists that
+   * the mark does not replace.
+   */
   create(original: VolumeFacts, mark: CopyMark): Promise<void>;
   /** Sets or removes the mark. Errors: `conflict` while a container has the volume. */
   mark(name: string, mark: CopyMark | undefined): Promise<void>;

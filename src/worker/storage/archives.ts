@@ -104,7 +104,7 @@ export class Archives implements VolumeArchives {
     const { directory, records } = this.#options;
     const [record, mark] = [await records.read(name), await records.mark(name)];
     if (record === undefined || !isPlain(record)) throw new ClusterError('not_found', 'it has no such plain volume');
-    if (mark?.state !== 'old') checkUnmarked(name, mark);
+    if (mark?.state !== 'old' && mark?.replaces === undefined) checkUnmarked(name, mark);
     await refuseInnerMounts(join(directory, name));
   }
 

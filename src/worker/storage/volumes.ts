@@ -20,6 +20,7 @@ import { Archives } from './archives.ts';
 import { checkRoom, refuseInnerMounts } from './confined.ts';
 import { copyUp } from './copy-up.ts';
 import { FilePrograms } from './file-programs.ts';
+import { acceptIncoming, incomingOf } from './incoming.ts';
 import { isRemote, mountsIn, mountTable } from './mount-table.ts';
 import { PluginVolumes } from './plugin-volumes.ts';
 import { Plugins } from './plugins.ts';
@@ -166,7 +167,7 @@ export class Volumes implements NodeVolumes {
   }
 
   /** Deletes the volume and its local data. Remote data is never deleted. */
-  async remove(name: string, moveId?: string): Promise<boolean> {
+  async remove(name: string, moveId?: string, keepsOld = false): Promise<boolean> {
     checkVolumeName(name);
     this.archives.refuseBusy(name);
     const isThere = await this.#queues.run(name, async () => {
@@ -176,7 +177,7 @@ export class Volumes implements NodeVolumes {
       if (record === undefined && mark === undefined) return false;
       if (record !== undefined) checkMark(mark, moveId);
       if (record?.plugin !== undefined) await this.#plugins.remove(record.plugin.driver, name);
-      await this.#removeFolder(name);
+      await (keepsOld && mark?.replaces ? this.#dropIncoming(name, mark.replaces) : this.#removeFolder(name));
       return true;
     });
     if (isThere) this.#changed(true);
@@ -195,6 +196,11 @@ export class Volumes implements NodeVolumes {
     if (users.length > 0) throw new ClusterError('conflict', `volume is in use - [${users.join(', ')}]`);
   }
 
+  async #dropIncoming(name: string, moveId: string): Promise<void> {
+    await removeTree(incomingOf(join(this.#directory, name)));
+    await this.#records.writeMark(name, { state: 'old', moveId });
+  }
+
   async #factsOf(name: string, withSize: boolean): Promise<VolumeFacts | undefined> {
     checkVolumeName(name);
     const [facts] = await this.#records.facts([name]);
@@ -205,7 +211,10 @@ export class Volumes implements NodeVolumes {
   async #createMarked(original: VolumeFacts, mark: CopyMark): Promise<void> {
     const { name, labels, createdAt, sizeBytes = 0 } = original;
     const present = await namesIn(join(this.#directory, name));
-    if (present.includes('_data') || present.includes('volume.json'))
+    if (mark.replaces !== undefined) {
+      checkMark(await this.#records.mark(name), mark.replaces);
+      await this.#refuseMounts(name);
+    } else if (present.includes('_data') || present.includes('volume.json'))
       throw new ClusterError('failed_precondition', `it has other files in ${join(this.#directory, name)}`);
     await makeFolder(this.#directory);
     await checkRoom(this.#directory, sizeBytes);
@@ -217,14 +226,17 @@ export class Volumes implements NodeVolumes {
 
   async #mark(name: string, mark: CopyMark | undefined): Promise<void> {
     if (mark !== undefined) await this.#refuseUsed(name, this.#options.hasProcess);
+    else if ((await this.#records.mark(name))?.replaces) await acceptIncoming(join(this.#directory, name));
     await this.#records.writeMark(name, mark);
     this.#changed(true);
   }
 
   async #transfer(transfer: Transfer): Promise<string> {
-    if (!transfer.sends) await makeFolder(this.#dataOf(transfer.name));
-    await refuseInnerMounts(join(this.#directory, transfer.name));
-    return rsync(join(this.#directory, transfer.name), transfer, this.#options.clock);
+    const own = join(this.#directory, transfer.name);
+    const folder = (await this.#records.mark(transfer.name))?.replaces ? incomingOf(own) : own;
+    if (!transfer.sends) await makeFolder(join(folder, '_data'));
+    await refuseInnerMounts(folder);
+    return rsync(folder, transfer, this.#options.clock);
   }
 
   /** Runs one `du` with a timeout, keeping the sizes printed until then. */
@@ -334,14 +346,18 @@ export class Volumes implements NodeVolumes {
     await this.#records.write(record);
   }
 
+  async #refuseMounts(name: string): Promise<void> {
+    const [left] = mountsIn(join(await realpath(this.#directory), name), await mountTable());
+    if (left !== undefined) throw new ClusterError('failed_precondition', `${left} is still mounted: unmount it first`);
+  }
+
   /** Unmounts first, so that remote data is never deleted. */
   async #removeFolder(name: string): Promise<void> {
     // The mount table has real paths, and the data directory may be a symlink.
     const folder = join(await realpath(this.#directory), name);
     for (const path of mountsIn(folder, await mountTable()))
       await this.#programs.run('umount', ['-i', '-c', '--', path]);
-    const [left] = mountsIn(folder, await mountTable());
-    if (left !== undefined) throw new ClusterError('failed_precondition', `${left} is still mounted: unmount it first`);
+    await this.#refuseMounts(name);
     // The record goes last, so that a volume whose removal fails is still listed.
     await removeTree(join(folder, '_data'));
     await removeTree(join(folder, 'volume.json')); // before the mark
