@@ -1,0 +1,23 @@
+import { expect, test } from 'vitest';
+import { serviceRow } from '../../live/rows.ts';
+import { apiService } from '../../live/testing/source.ts';
+import { noUsage } from '../../model/messages/usage.ts';
+import { cellsOf, tableOf } from './table.ts';
+
+function shown(NanoCPUs: number) {
+  const web = apiService('web', 1, 1);
+  const TaskTemplate = { ...web.Spec.TaskTemplate, Resources: { Limits: { NanoCPUs } } };
+  const all = [apiService('db', 1, 1), { ...web, Spec: { ...web.Spec, TaskTemplate } }];
+  const state = { services: new Map(all.map((one) => [one.ID, serviceRow(one)])), tasks: new Map(), nodes: new Map() };
+  const usage = { services: { web: { ...noUsage, throttled: 0.25 } } };
+  const { headers, rows } = tableOf({ list: 'services', filter: '', sort: 'name' }, { state, usage });
+  return rows.map((row) => Object.fromEntries(cellsOf(row).map((cell, at) => [headers[at], cell])));
+}
+
+test('a CPU limit adds its column and that of throttling', () => {
+  expect(shown(5e8)).toMatchObject([
+    { 'CPU LIMIT': '--', THROTTLED: '--' },
+    { 'CPU LIMIT': '50.00%', THROTTLED: '25.00%' },
+  ]);
+  expect(shown(0)[1]).not.toHaveProperty('THROTTLED');
+});
