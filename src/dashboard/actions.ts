@@ -11,7 +11,6 @@ import { count } from '../live/health.ts';
 import { whatDecides } from '../model/autoscale.ts';
 import { replicasOf } from '../model/defaults.ts';
 import { sameService, sameSpec } from '../model/equal.ts';
-import { isJobSpec } from '../model/job.ts';
 import { moveText } from '../model/rebalancing.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import type { ServiceSpec } from '../model/spec.ts';
@@ -37,7 +36,7 @@ export function prepareAction(client: Client, request: Request): Promise<Action>
   if (kind === 'drain' || kind === 'activate') return nodeAction(client, request);
   if (kind === 'run') return repeatable('job', () => run(client, id));
   if (kind === 'rebalance') return repeatable('cluster', () => rebalance(client));
-  if (kind === 'move') return move(client, id, value);
+  if (kind === 'move') return repeatable('volume', () => move(client, id, value));
   const verb = kind.replace(/-stack$/, '');
   const of = verb === kind ? 'service' : 'stack';
   if (verb === 'stop' || verb === 'start') return repeatable(of, () => stopOrStart(client, verb, of, id));
@@ -69,10 +68,7 @@ async function stopOrStart(
   const changing = all.filter(({ Stopped = false }) => Stopped !== stops);
   const effects = changing.map(({ Spec, Schedule }) => {
     if (Schedule !== undefined) return `${stops ? 'Suspends' : 'Resumes'} the schedule of ${Spec.Name}.`;
-    const tasks =
-      Spec.Mode.Replicated === undefined
-        ? `the ${isJobSpec(Spec) ? 'unfinished ' : ''}tasks`
-        : count(replicasOf(Spec), 'task');
+    const tasks = Spec.Mode.Replicated === undefined ? 'the tasks' : count(replicasOf(Spec), 'task');
     return `${stops ? 'Stops' : 'Starts'} ${tasks} of ${Spec.Name}.`;
   });
   return {
@@ -105,18 +101,8 @@ async function rebalance(client: Client): Promise<Action> {
 }
 
 async function move(client: Client, volume: string, node: string): Promise<Action> {
-  const preview = () => client.volumes.move(volume, { node, dryRun: true });
-  const shown = await preview();
-  // Not the message, which has the size of a volume that may grow.
-  const gist = ({ From, Volumes, Tasks }: typeof shown) => JSON.stringify([From, Volumes, Tasks]);
-  return {
-    effects: [asSentence(shown.Message)],
-    warnings: [],
-    async apply() {
-      if (gist(await preview()) !== gist(shown)) throw changedSince('volume');
-      await client.volumes.move(volume, { node });
-    },
-  };
+  const { Message } = await client.volumes.move(volume, { node, dryRun: true });
+  return { effects: [`${asSentence(Message)}.`], warnings: [], apply: () => client.volumes.move(volume, { node }) };
 }
 
 /** As in `service rollback --to`, the number of replicas stays. */

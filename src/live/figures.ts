@@ -51,17 +51,13 @@ export function gauge(used: number, total: number, text: string): Gauge {
 /** What is not reported is absent. A disk is full when its node warns of it. */
 export function gaugesOf({ cores, memoryBytes }: Amount, rates: UsageRates | undefined): Gauges {
   if (rates === undefined) return {};
-  const CPU = gauge(rates.cpus, cores, `${percent(rates.cpus)} of ${coresText(cores)}`);
-  const Memory = gauge(
-    rates.memoryBytes,
-    memoryBytes,
-    `${binarySize(rates.memoryBytes)} of ${binarySize(memoryBytes)}`,
-  );
+  const CPU = gauge(rates.cpus, cores, `${percent(rates.cpus)} / ${Math.round(cores * 100)}%`);
+  const Memory = gauge(rates.memoryBytes, memoryBytes, `${binarySize(rates.memoryBytes)} / ${binarySize(memoryBytes)}`);
   if (rates.disk === undefined) return { CPU, Memory };
   const { totalBytes, freeBytes } = rates.disk;
   const [used, free] = [totalBytes - freeBytes, freePercent(rates.disk)];
   const level = free < fullBelowPercent ? 'critical' : free < shortBelowPercent ? 'warning' : 'ok';
-  return { CPU, Memory, Disk: { ...gauge(used, totalBytes, `${humanSize(used)} of ${humanSize(totalBytes)}`), level } };
+  return { CPU, Memory, Disk: { ...gauge(used, totalBytes, `${humanSize(used)} / ${humanSize(totalBytes)}`), level } };
 }
 
 /** `CPU, Disk`: what is full. */

@@ -53,7 +53,7 @@ function ofService(state: ClusterState, subject: ServiceRow, tasks: readonly Tas
   return [
     ...(isTrouble(status)
       ? [{ ...status, subject, ...causeOf(state, subject, tasks) }]
-      : warning('Data', subject.dataWarning)),
+      : warning('Volume', subject.dataWarning)),
     ...warning('Route', subject.routeProblem, 'tscluster route ls'),
     ...warning('Crowded', subject.crowded),
   ];

@@ -74,7 +74,7 @@ export async function visit(page: Page, name: string): Promise<void> {
 }
 
 /** Into `.cache/screenshots`, for people to look at. */
-export async function screenshot(page: Page, name: string, fullPage = false): Promise<void> {
+export async function screenshot(page: Page, name: string): Promise<void> {
   await page.mouse.move(0, 0);
-  await page.screenshot({ path: join(projectDir, `.cache/screenshots/${name}.png`), caret: 'initial', fullPage });
+  await page.screenshot({ path: join(projectDir, `.cache/screenshots/${name}.png`), caret: 'initial' });
 }

@@ -96,7 +96,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
   test('a node has the figure of its disk, and its images are listed', async () => {
     await page.setViewportSize({ width: 1280, height: 720 });
     await click(page, 'link', 'Nodes');
-    await sees(page.locator('[data-heading="Disk"]'), /\d[kMGT]B of [\d.]+[MGT]B/);
+    await sees(page.locator('[data-heading="Disk"]'), /\d[kMGT]B \/ [\d.]+[MGT]B/);
     await click(page, 'link', 'Images');
     await sees(page.getByRole('row', { name: /nginx:latest .*\dMB/ }), 'web');
     await screenshot(page, 'images');

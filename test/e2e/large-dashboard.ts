@@ -24,6 +24,12 @@ export async function largeDashboard() {
   const rates = { ...noUsage, cpus: 3.96, memoryBytes: 2 ** 30, disk: { freeBytes: 2e9, totalBytes: 80e9 } };
   /** Empty until `sicken`. */
   const [usage, findings] = [{ nodes: {}, services: {}, tasks: {}, unreported: {}, history: [] }, [] as object[]];
+  const route = { Service: 'app1', ServiceID: 'app1', Port: 80, TLS: 'auto', RunningTasks: 50, DesiredTasks: 50 };
+  const Certificate = { Issuer: "Let's Encrypt", ExpiresAt: '2099-03-01T00:00:00Z' };
+  const routes = [
+    { ...route, URL: 'https://shop.example.com', Certificate, Answers: { '2xx': 310, '5xx': 2 } },
+    { ...route, URL: 'https://new.example.com', Pending: true },
+  ];
   const sicken = () => {
     const Resources = { NanoCPUs: 4e9, MemoryBytes: 2 ** 33 };
     source.put('node', apiNode('n6', { Description: { Hostname: 'n6', Resources } }));
@@ -40,7 +46,7 @@ export async function largeDashboard() {
       services,
       tasks,
       info: async () => ({ Name: 'n1', Swarm: { Cluster: { ID: 'made-up' } } }),
-      routes: { list: async () => ({ Routes: [] }) },
+      routes: { list: async () => ({ Routes: routes, Warnings: [] }) },
       access: { list: async () => [] },
       usage: async () => usage,
       doctor: async () => ({ findings: [...findings] }),

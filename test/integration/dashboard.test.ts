@@ -78,11 +78,11 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await host.ok(['stack', 'deploy', '-d', '-c', join(projectDir, 'test/fixtures/shop.yml'), 'shop']);
     await sees(page, 'All is well: 5 services on 5 nodes.');
     await expect.poll(() => page.getByRole('link', { name: ': Running' }).count(), { timeout: 60_000 }).toBe(30);
-    await sees(region(page, 'Usage'), /\d% of \d+ cores/);
+    await sees(region(page, 'Usage'), /\d% \/ \d+00%/);
     await sees(region(page, 'Addresses'), /shop.localhost.*\/api/);
     await sees(region(page, 'Recent changes'), 'Created');
     await sees(page, 'Doctor checked');
-    await screenshot(page, 'overview', true);
+    await screenshot(page, 'overview');
     await click(page, 'button', 'Highlight the tasks of shop_api');
     const bright = `[...document.querySelectorAll('.tiles a')].filter((a) => getComputedStyle(a).opacity === '1').length`;
     expect(await page.evaluate(bright)).toBe(8);
@@ -166,7 +166,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
       Updates: 'stop-first',
     };
     for (const [group, text] of Object.entries(expected)) await sees(region(page, group), text);
-    await screenshot(page, 'definition', true);
+    await screenshot(page, 'definition');
     await visit(page, 'shop_web');
     await click(page, 'link', 'Definition');
     await sees(region(page, 'Routes and ports'), 'shop.localhost:80');
@@ -253,7 +253,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(page.getByRole('table', { name: 'Services' }), 'MiB');
     await screenshot(page, 'services');
     await page.keyboard.press('3');
-    for (const text of [/\d% of \d+ core/, /(128|256|384)MiB reserved/]) await sees(page, text);
+    for (const text of [/\d% \/ \d+00%/, /(128|256|384)MiB reserved/]) await sees(page, text);
     await screenshot(page, 'nodes');
     await page.keyboard.press('5');
     await sees(page.getByRole('listitem').filter({ hasText: 'Replicas 9 → 10' }), /socket.*@n1/);
@@ -267,7 +267,6 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     const problems = region(page, 'Problems');
     for (const text of [/mailer.1: .*exit.*3/, 'tscluster service logs mailer', /^Failed$/, 'shop_data'])
       await sees(problems, text);
-    await screenshot(page, 'trouble');
     await click(problems, 'link', 'upgrade');
     await sees(page.getByRole('status'), 'Failed');
     await click(page, 'button', 'Run now');
@@ -285,7 +284,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await click(page, 'link', 'Overview');
     await page.getByRole('link', { name: 'mailer.1: Failed' }).waitFor();
     await sees(region(page, 'Usage'), 'cores');
-    await sees(region(page, 'Recent changes'), 'drain');
+    await sees(region(page, 'Recent changes'), /\d\d:\d\d/);
     await screenshot(page, 'dark');
     await page.setViewportSize({ width: 375, height: 720 });
     await screenshot(page, 'phone');
@@ -331,6 +330,10 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await page.emulateMedia({ colorScheme: 'light' });
     await page.setViewportSize({ width: 1280, height: 720 });
     await ok('service rm upgrade shop_web shop_api');
+    // A preview holds only while the cluster stays as it is.
+    const running = async () => (await client.tasks.list()).filter(({ Status }) => Status.State === 'running');
+    await expect.poll(async () => new Set((await client.tasks.list()).map(({ ServiceID }) => ServiceID)).size).toBe(4);
+    await expect.poll(running).toHaveLength(5 + 6 + 1);
     await expect.poll(async () => (await client.tasks.rebalance([], { dryRun: true })).Moves.length).toBe(1);
     await click(page, 'link', 'Nodes');
     await click(page, 'button', 'Rebalance');
@@ -358,6 +361,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(page.getByRole('status'), 'Running');
     await sees(region(page, 'Earlier failures'), 'mailer:1.2');
     expect(await region(page, 'Failures').count()).toBe(0);
+    await expect.poll(async () => (await client.services.history('mailer'))[0]?.Outcome).toBe('applied');
     await ok('service update -d --env-add GREETING=hunter2 mailer');
     await ok('service update -d --reserve-cpu 0.1 --autoscale min=1,max=2,cpu=70 mailer');
     await click(page, 'link', 'Definition');
@@ -432,7 +436,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await wide.close();
   });
 
-  test("doctor's findings follow what is down, a full node looks full, colours differ, and a port is found", async () => {
+  test("doctor's findings follow what is down, a full node looks full, and colours, certificates and ports show", async () => {
     const large = await largeDashboard();
     onTestFinished(() => large.dashboard.close());
     const wide = await newPage(browser, errors);
@@ -449,7 +453,10 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     expect(new Set((await wide.evaluate<string[]>(colours)).slice(0, 18)).size).toBe(18);
     await wide.keyboard.press('3');
     await click(wide, 'button', 'Disk');
-    await sees(wide.locator('tbody tr:first-child .critical'), '396.00% of 4 cores full');
+    await sees(wide.locator('tbody tr:first-child .critical'), '396.00% / 400% full');
+    await wide.keyboard.press('6');
+    await sees(wide.getByRole('row', { name: 'shop.example.com' }), "Let's Encrypt, until 2099-03-01");
+    await screenshot(wide, 'routes');
     await click(wide, 'button', 'Search');
     await wide.getByRole('combobox').fill('8080');
     await sees(wide.getByRole('option'), 'app7');

@@ -21,7 +21,7 @@ function cluster() {
   const usage: Client['usage'] = async (query): Promise<ClusterUsage> => ({
     ...{
       tasks: { 'web.1': rates },
-      services: { web: rates },
+      services: { web: { ...rates, throttled: 0.9 } },
       nodes: { n1: { ...rates, disk: { freeBytes: 2e9, totalBytes: 40e9 } } },
     },
     unreported: { n2: 'node n2 is down' },
@@ -122,7 +122,16 @@ test('trouble comes first, a full disk is named, and the footer has filter and s
   const { press, source } = await start();
   source.put('service', apiService('worker', 1, 2));
   expect(await press('')).toMatch(/db +Down.*worker +Degraded.*web +Running.*\/ filter {2}s sort.*e explain.*q quit$/s);
-  expect(await press('n')).toMatch(/FULL +DISK.*n1 .* Disk +38GB of 40GB/s);
+  expect(await press('n')).toMatch(/FULL +DISK.*n1 .* Disk +38GB \/ 40GB/s);
+});
+
+test('the CPU limit and throttling have columns once a service has a limit', async () => {
+  const { press, source } = await start({}, 110);
+  expect(await press('')).not.toContain('THROTTLED');
+  const web = apiService('web', 1, 1);
+  const TaskTemplate = { ...web.Spec.TaskTemplate, Resources: { Limits: { NanoCPUs: 6e8 } } };
+  source.put('service', { ...web, Spec: { ...web.Spec, TaskTemplate } });
+  expect(await press('')).toMatch(/CPU LIMIT +THROTTLED.*1\/1 +60.00% +90.00%/s);
 });
 
 test('a narrow terminal keeps the tasks and the way to the help', async () => {

@@ -28,11 +28,14 @@ const groups = Object.entries({
   Restarts: /^deploy\.restart_policy\./,
   Labels: /^(?=(deploy\.)?labels\.)/,
 });
-/** What the head of the screen shows, and what is the same for all services. */
-const obvious = /^deploy\.(name|runtime)$|^isolation$|labels\.com\.docker\.stack\./;
+/** What the head of the screen shows, and defaults that nobody looks for. */
+const obvious = [
+  /^(deploy\.(name|runtime)|isolation|forced restarts)=|labels\.com\.docker\.stack\./,
+  /(\.mode=default|endpoint_mode=vip|\.propagation=rprivate|driver_config\.name=local|\.type=volume)$/,
+];
 
 export function Definition({ definition }: Pick<ServiceDetails, 'definition'>) {
-  const settings = definition.filter(({ Field }) => !obvious.test(Field));
+  const settings = definition.filter(({ Field, New }) => !obvious.some((one) => one.test(`${Field}=${New}`)));
   const byGroup = groupBy(settings, ({ Field }) => groups.findLast(([, prefix]) => prefix.test(Field))?.[0] ?? '');
   return (
     <div class="definition">
@@ -43,7 +46,7 @@ export function Definition({ definition }: Pick<ServiceDetails, 'definition'>) {
             <dl>
               {byGroup.get(title)?.map(({ Field, New }) => (
                 <div key={Field + New}>
-                  <dt>{Field.replace(prefix, '')}</dt>
+                  <dt>{Field.replace(prefix, '').replace(/^(\/.*)\.source$/, '$1')}</dt>
                   <dd>{New}</dd>
                 </div>
               ))}

@@ -53,6 +53,7 @@ export function NodeScreen({ state, node, tab }: { state: ClusterState; node: No
         facts={{
           Role: roleOf(node),
           Address: node.address,
+          Capacity: `${coresText(node.capacity.cores)}, ${binarySize(node.capacity.memoryBytes)}`,
           Platform: node.platform,
           Version: node.version,
           Labels: labelsOf(node),

@@ -1,7 +1,7 @@
 /** The whole cluster at a glance. A change of a task draws only the card of its node again. */
 import { Component } from 'preact';
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
-import { fullText, gaugesOf, resources } from '../../../live/figures.ts';
+import { coresText, fullText, gaugesOf, resources } from '../../../live/figures.ts';
 import { nodeStatus, replicasText, serviceStatus, taskStatus, troubleFirst } from '../../../live/health.ts';
 import { currentTasks, groupBy, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, NodeRow, ServiceRow, TaskRow } from '../../../live/state.ts';
@@ -86,14 +86,19 @@ function Totals({ nodes, usage }: { nodes: readonly NodeRow[]; usage: ClusterUsa
   const [fullest] = known
     .map(({ name, capacity, rates }) => ({ name, Disk: gaugesOf(capacity, rates).Disk }))
     .sort((a, b) => (b.Disk?.share ?? 0) - (a.Disk?.share ?? 0));
+  const titles = {
+    CPU: used ? `CPU: ${coresText(sum('cores'))}` : 'CPU',
+    Memory: 'Memory',
+    Disk: `Fullest disk: ${fullest?.name}`,
+  };
   const gauges = { ...gaugesOf({ cores: sum('cores'), memoryBytes: sum('memoryBytes') }, used), Disk: fullest?.Disk };
   return (
-    <section class="charts totals" aria-label="Usage">
+    <section class="charts" aria-label="Usage">
       {resources
         .filter((name) => name !== 'Disk' || gauges.Disk)
         .map((name) => (
           <div key={name} class="card">
-            <h3>{name === 'Disk' ? `Fullest disk: ${fullest?.name}` : name}</h3>
+            <h3>{titles[name]}</h3>
             <Meter used={gauges[name]} />
           </div>
         ))}
