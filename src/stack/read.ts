@@ -14,6 +14,7 @@ import { locatedError, type Path, PathError } from './location.ts';
 import { mergeFiles, mergeService, without } from './merge.ts';
 import { scopedName } from './names.ts';
 import { type ParsedSource, parseSource } from './parse.ts';
+import { atRoute } from './routes.ts';
 import { ignoredDependsOn, stackWarnings } from './warnings.ts';
 
 export interface ReadRequest {
@@ -130,7 +131,9 @@ export function locatedRefusal(stack: string, { file, located }: LoadedStack, er
   const key = Object.keys(file[section]).find(
     (each) => name === scopedName(stack, each, section === 'services' ? undefined : file[section][each]),
   );
-  return key === undefined ? error : located(new PathError([section, key], `: ${reason}`, error));
+  const holder = /^route \S+ is already in use by service (\S+)$/.exec(reason ?? '')?.[1];
+  const advice = holder?.startsWith(`${stack}_`) ? ': if that has left the file, --prune removes it' : '';
+  return key === undefined ? error : located(new PathError([section, key], `: ${reason}${advice}`, error));
 }
 
 /** Files that are read with one directory and one set of variables. */
@@ -275,6 +278,10 @@ function namedAt(path: Path, error: unknown): unknown {
 /** Finds the last file that contains the longest part of the error's path. */
 function locate(parts: readonly ParsedSource[], error: unknown): unknown {
   if (!(error instanceof PathError)) return error;
+  for (const part of parts.toReversed()) {
+    const exact = atRoute(part.file, error);
+    if (exact !== undefined) return locatedError(exact, { ...part, ...part.locate(exact.path) });
+  }
   const [best] = parts
     .toReversed()
     .map((part) => ({ name: part.name, unset: part.unset, ...part.locate(error.path) }))

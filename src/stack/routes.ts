@@ -6,7 +6,8 @@ import { checkRoutesApart, formatRoute, parseRoute, type Route, routeAddress, ro
 import { routesOf } from '../model/routing.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { Labels, ServiceSpec } from '../model/spec.ts';
-import { at } from './location.ts';
+import type { StackFile } from './document.ts';
+import { at, PathError } from './location.ts';
 import { type ConvertInput, scopedName } from './names.ts';
 
 export function routeOfEntry(entry: unknown): Route {
@@ -21,6 +22,15 @@ export function addressOfEntry(entry: unknown): string {
   } catch {
     return JSON.stringify(entry);
   }
+}
+
+/** An error of a service that names one of its routes, at that route. Undefined: the file lacks it. */
+export function atRoute({ services }: StackFile, { path, reason, cause }: PathError): PathError | undefined {
+  const [section, key = ''] = path;
+  const address = /^: route ([^\s:]+)/.exec(reason)?.[1];
+  if (section !== 'services' || address === undefined) return undefined;
+  const index = asList(services[key]?.['x-routes']).map(addressOfEntry).lastIndexOf(address);
+  return index < 0 ? undefined : new PathError([section, key, 'x-routes', String(index)], reason, cause);
 }
 
 export function routeLabels(key: string, { file, stack }: ConvertInput): Labels {

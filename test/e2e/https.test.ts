@@ -1,8 +1,8 @@
 /** From a stack file to an HTTPS address, with HAProxy, Pebble and Chromium. */
 import { createHash } from 'node:crypto';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http';
+import { createServer, get } from 'node:http';
 import { join } from 'node:path';
 import { connect } from 'node:tls';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -174,6 +174,65 @@ test('internal and own certificates are served, and follow their secrets', async
   const second = await give('update', 'two');
   await serves('https://a.own.test', second, '-u', 'ann:two');
   expect(await ask('https://a.own.test', second, '-u', 'ann:one')).toMatch(/^HTTP\S+ 401/);
+});
+
+test('a bad route is refused with its value and line, and every site serves on', async () => {
+  const year = 365 * 86_400_000;
+  const root = createInternalRoot(Date.now() - year);
+  const [good, old] = [0, year].map((age) => issueSite(root, 'new.test', Date.now() - age));
+  await manager.ok(['secret', 'create', 'odd', '-'], good.chainPem + root.keyPem);
+  await manager.ok(['secret', 'create', 'old', '-'], old.chainPem + old.keyPem);
+  const secrets = 'secrets: { pem: { external: true }, odd: { external: true }, old: { external: true } }';
+  for (const [route, reason, more = ''] of [
+    ['shop.test:81', 'route shop.test is already in use by service shop_web'],
+    ['shop.test/x:80,tls=off', 'shop.test of service shop_web has "tls: auto"'],
+    ['new.test:80', 'route new.test of service bad_web needs the ports 80 and 443', 'ports: ["443:443"]'],
+    ['a;b.test:80', '"a;b.test" is not a host name'],
+    ['new.test/..:80', '"/.." is not a path'],
+    ['new.test:0', '"0" is not a number'],
+    ['new.test:80', 'route new.test: a job cannot have routes', 'deploy: { mode: replicated-job }'],
+    ['new.test:80', 'route new.test cannot lead to network "host"', 'network_mode: host'],
+    ['*.new.test:80', 'route *.new.test: a wildcard cannot be ordered'],
+    ['new.test:80,certificate=odd', 'secret odd: its key does not belong'],
+    ['new.test:80,certificate=pem', 'secret pem: its certificate is not for new.test'],
+    ['new.test:80,certificate=old', 'secret old: its certificate expired'],
+  ]) {
+    const text = `services:\n  web:\n    image: nginx\n    x-routes:\n      - "${route}"\n    ${more}\n${secrets}`;
+    const { code, stderr } = await manager.cli(['stack', 'deploy', '-c', file('bad.yml', text), 'bad']);
+    expect([code, stderr, stderr]).toEqual([
+      1,
+      expect.stringContaining('bad.yml:5: '),
+      expect.stringContaining(reason),
+    ]);
+  }
+  const front = await manager.cli(['service', 'create', '-d', '--name', 'front', '-p', '80:80', 'nginx']);
+  expect(front.stderr).toContain('of service shop_web needs the ports 80 and 443, and service front publishes tcp/80');
+  expect((await manager.cli(['secret', 'rm', 'pem'])).stderr).toContain('in use by route *.own.test');
+  expect(await manager.ok(['service', 'ls', '--format', '{{.Name}}'])).toBe('shop_web\n');
+  expect(await ask('https://shop.test')).toMatch(/^HTTP\S+ 200/);
+});
+
+test('an order is finished, once, when its leader is killed while the CA validates', async ({ onTestFinished }) => {
+  const managers = [manager, hosts.host(2)];
+  const ca = new EventEmitter();
+  const killed = once(ca, 'validates').then(() => Promise.all(managers.map((host) => host.stop('SIGKILL'))));
+  // The CA gets its answer from a proxy whose daemon is dead.
+  const relay = createServer(({ url: path, headers }, response) => {
+    const pass = () => get({ host: manager.address, path, headers }, (answer) => answer.pipe(response));
+    if (path.includes('tscluster-checks')) pass();
+    else {
+      ca.emit('validates');
+      void killed.then(pass);
+    }
+  }).listen(80, hosts.outside);
+  onTestFinished(() => void relay.close());
+  const [orders, issued] = [pebble.orders(), pebble.issued()];
+  await pebble.point('cut.test', hosts.outside);
+  await manager.ok(['service', 'update', '-d', '--route-add', 'cut.test:80', 'shop_web']);
+  await killed;
+  await Promise.all(managers.map(start));
+  await serves('https://cut.test');
+  expect([pebble.orders(), pebble.issued()]).toEqual([orders + 1, issued + 1]);
 });
 
 test('neither a removed stack nor a restore costs an order, and no disk has a readable key', async () => {

@@ -26,4 +26,20 @@ test('tscluster dev serves routes as plain HTTP', async () => {
   await expect.poll(async () => [await ask('web', '/apiary'), await ask('WEB')].toSorted()).toEqual(['web.1', 'web.2']);
   expect(await ask('www', '/a?b')).toBe(`http://web.localhost:${port}/a?b`);
   expect([await ask('web', '/api'), await ask('other'), await ask('a.none')]).toEqual([401, 404, 503]);
+  expect(await node.ok(['route', 'ls'])).toMatch(
+    new RegExp(`http://www.localhost:${port} +web +web.localhost +3xx=1\\b`),
+  );
+
+  const deploy = (route: string) =>
+    node.cli(
+      ['stack', 'deploy', '-c', '-', 'shop'],
+      `services:\n  web:\n    image: nginx\n    x-routes:\n      - ${route}\n`,
+    );
+  expect((await deploy('shop.localhost:80')).stdout).toContain(`shop_web: http://shop.localhost:${port}\n`);
+  await expect.poll(() => ask('shop')).toBe('shop_web.1');
+  // This cluster has the default CA, and never calls it.
+  for (const host of ['shop', 'a.internal', 'a.local', 'a.test'])
+    expect((await deploy(`${host}:80`)).stderr).toContain(
+      `:5: services.web.x-routes.0: route ${host}: Let's Encrypt signs only public names`,
+    );
 });
