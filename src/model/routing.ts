@@ -37,6 +37,13 @@ export function routesOf(spec: Pick<ServiceSpec, 'Labels'>): readonly Route[] {
   return routes;
 }
 
+/** A port that the service publishes, and that routes would need. */
+export function proxyPortOf({ EndpointSpec: endpoint }: ServiceSpec): number | undefined {
+  return endpoint?.Ports?.find(
+    ({ Protocol, PublishedPort = 0 }) => Protocol !== 'udp' && [80, 443].includes(PublishedPort),
+  )?.PublishedPort;
+}
+
 export interface ServiceRoute {
   readonly service: Service;
   readonly route: Route;

@@ -21,7 +21,7 @@ export interface ServiceOperation extends Common {
   /** Objects that the deploy has yet to create are in it by name alone. */
   readonly spec: ServiceSpec;
   readonly existing?: ApiService;
-  /** It only frees ports for another service. The service's real operation follows. */
+  /** It only frees ports, or takes routes early. The service's real operation follows. */
   readonly isInterim?: boolean;
   /** The service has left the file, and stays. */
   readonly isStray?: boolean;

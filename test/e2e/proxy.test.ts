@@ -64,6 +64,37 @@ test('an update, a scaling, another route and a drain cost no request', async ()
   expect(await lostIn(drain)).toEqual([]);
 });
 
+test('a deploy that swaps two addresses, and its rollback, cost no request', async () => {
+  const deploy = (...names: string[]) => {
+    const [blue, green] = names.map((name) => ({ image: 'whoami', 'x-routes': [`${name}.test:80,tls=internal`] }));
+    return manager.ok(['stack', 'deploy', '-c', '-', 'pair'], JSON.stringify({ services: { blue, green } }));
+  };
+  const answers = async (name: string, service: string) => {
+    await expect.poll(() => running(manager, service)).toHaveLength(1);
+    const [{ id }] = await running(manager, service);
+    await expect.poll(() => askRoute(manager.address, `${name}.test`)).toContain(`200 ${id.slice(0, 12)}`);
+  };
+  await deploy('live', 'next');
+  await answers('live', 'pair_blue');
+  await answers('next', 'pair_green');
+  const { lost } = await underLoad([manager.address], 'live.test', async () => {
+    await deploy('next', 'live');
+    await answers('live', 'pair_green');
+    await ok('stack rollback -d pair');
+    await answers('live', 'pair_blue');
+  });
+  expect(lost).toEqual([]);
+  await ok('stack rm pair');
+});
+
+test('a route to a port on which no task listens is pointed out', async () => {
+  await ok('service update -d --route-add wrong.test:81,tls=internal web');
+  await expect.poll(() => askRoute(manager.address, 'wrong.test')).toMatch(/^503 No task/);
+  await expect
+    .poll(async () => (await manager.cli(['route', 'ls'])).stderr)
+    .toContain('https://wrong.test has answered with 5xx and never with 2xx: check that web listens on 0.0.0.0:81');
+});
+
 test('the same proxy serves on while its daemon is killed and comes back', async () => {
   const before = await listeners(manager);
   const restart = async () => {
@@ -95,6 +126,9 @@ test('the proxy follows --route-nodes once its port is free, and keeps its keys 
   await expect.poll(async () => (await worker.run('ss', ['-Hltn', 'sport = :80'])).stdout).not.toBe('');
   await ok('update --route-nodes node.role==worker');
   await expect.poll(warnings).toContain(`node ${worker.name}: routes: another program has tcp/80`);
+  expect((await manager.cli(['route', 'ls'])).stderr).toContain(
+    `proxy node ${worker.name}: another program has tcp/80`,
+  );
   other.kill();
   await expect.poll(() => askRoute(worker.address, site)).toMatch(/^200/);
   await expect.poll(() => listeners(manager)).toEqual([]);

@@ -27,10 +27,11 @@ export function siteRoutes(app: FastifyInstance, context: ApiContext): void {
     const proxies = proxyNodes(view);
     const counted = isUsed && flag(request, 'answers') ? await readRouteAnswers(context, proxies) : undefined;
     const warnings = proxies.flatMap((node) => proxyWarnings(node, counted?.unreported[node.id]));
+    const routes = listRoutes(view, counted?.answers);
     return context.respond.json(reply, {
-      Routes: listRoutes(view, counted?.answers),
+      Routes: routes,
       Proxies: proxies.map((node) => ({ Name: hostnameOf(node), Addr: node.status.addr })),
-      Warnings: isUsed ? [...(proxies.length === 0 ? [noProxy] : []), ...warnings] : [],
+      Warnings: isUsed ? [...(proxies.length === 0 ? [noProxy] : []), ...warnings, ...routes.flatMap(portWarning)] : [],
       Acme: acmeOf(view),
     } satisfies ApiRoutes);
   });
@@ -67,6 +68,12 @@ function proxyWarnings(node: Node, unreported: string | undefined): readonly str
   return problems.length > 0 || unreported === undefined
     ? problems
     : [`the answers of ${name} are not counted: ${unreported}`];
+}
+
+/** A wrong port, or a program that listens on localhost, shows nowhere else: its tasks run. */
+function portWarning({ URL, Service, Port, RunningTasks, Answers }: ApiRoute): readonly string[] {
+  if (RunningTasks === 0 || !Answers?.['5xx'] || Answers['1xx'] + Answers['2xx'] > 0) return [];
+  return [`${URL} has answered with 5xx and never with 2xx: check that ${Service} listens on 0.0.0.0:${Port}`];
 }
 
 function listRoutes(view: ClusterView, answers: RouteAnswers = {}): readonly ApiRoute[] {

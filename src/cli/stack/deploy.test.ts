@@ -7,6 +7,7 @@ import { TestApi } from '../../api/testing/fake-node.ts';
 import { DaemonError } from '../../client/errors.ts';
 import { createClient } from '../../client/index.ts';
 import { ClusterError } from '../../lib/errors.ts';
+import { clusterRoutes } from '../../model/routing.ts';
 import type { World } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { runCommand } from '../testing/fake-daemon.ts';
@@ -204,6 +205,58 @@ describe('rollback', () => {
       expect([(await run(line)).code, images('a')]).toEqual([0, 'x:1']);
     },
   );
+});
+
+describe('one deploy', () => {
+  const at = (...hosts: string[]) => ({ image: 'x:1', 'x-routes': hosts.map((host) => `${host}:80,tls=off`) });
+  const front = { image: 'x:1', ports: ['443:443'] };
+  const served = ({ node }: TestApi) =>
+    clusterRoutes(node.store.view)
+      .map(({ route, service }) => `${route.host}>${service.spec.Name.slice(4)}`)
+      .toSorted();
+
+  test.each([
+    ['moves an address up', { a: at(), b: at('x') }, { a: at('x'), b: at() }, ['x>a']],
+    ['moves an address down', { a: at('x'), b: at() }, { a: at(), b: at('x') }, ['x>b']],
+    ['swaps two addresses', { a: at('x'), b: at('y') }, { a: at('y'), b: at('x') }, ['x>b', 'y>a']],
+    [
+      'rotates three',
+      { a: at('x'), b: at('y'), c: at('z') },
+      { a: at('y'), b: at('z'), c: at('x') },
+      ['x>c', 'y>a', 'z>b'],
+    ],
+  ])('%s, a rollback undoes it, and no address is ever missing', async (_what, before, after, expected) => {
+    const { deploy, run, api } = await cluster();
+    await deploy({ services: before });
+    const [first, counts] = [served(api), new Set<number>()];
+    api.node.store.subscribe(() => counts.add(served(api).length));
+    expect([(await deploy({ services: after })).stderr, served(api)]).toEqual(['', expected]);
+    expect([(await run('stack rollback -d app')).stderr, served(api)]).toEqual(['', first]);
+    expect([...counts]).toEqual([first.length]);
+  });
+
+  test.each([
+    ['gives an address to a new service', { b: at('x') }, { a: at('x'), b: at() }, ['x>a']],
+    ['renames a service', { b: at('x') }, { a: at('x') }, ['x>a']],
+    ['replaces port 443 by a route', { a: at(), b: front }, { a: at('x'), b: at() }, ['x>a']],
+    ['replaces a route by port 443', { a: at(), b: at('x') }, { a: front, b: at() }, []],
+  ])('%s', async (_what, before, after, expected) => {
+    const { deploy, api } = await cluster();
+    expect((await deploy({ services: before })).code).toBe(0);
+    expect([(await deploy({ services: after })).stderr, served(api)]).toEqual(['', expected]);
+  });
+
+  test('takes no address from a service that keeps it', async () => {
+    const { deploy, run, api } = await cluster();
+    await deploy({ services: { a: at(), b: at('x') } });
+    const taking = async (stack: string) =>
+      (await run(`stack deploy --resolve-image never -c - ${stack}`, { services: { a: at('w', 'x') } })).stderr;
+    const taken = 'route x is already in use by service app_b';
+    expect(await taking('app')).toContain(`services.a.x-routes.1: ${taken}: if that has left the file, --prune`);
+    expect(await taking('other')).toContain(`${taken}\n`);
+    expect((await run('service update -d --route-add x:80,tls=off app_a')).stderr).toContain(taken);
+    expect(served(api)).toEqual(['x>b']);
+  });
 });
 
 describe('in the middle of a deploy', () => {

@@ -4,6 +4,7 @@ import { printable } from '../../lib/text.ts';
 import { keepingReplicas } from '../../model/autoscale.ts';
 import type { ApiNetwork } from '../../model/messages/api-types.ts';
 import { modeBefore } from '../../model/revisions.ts';
+import { routesOf } from '../../model/routing.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import { isMigration, lastDeployOf } from '../../stack/last-deploy.ts';
 import { changeOf, requestOf, type ServiceOperation } from '../../stack/operations.ts';
@@ -113,7 +114,9 @@ async function undo(client: Client, { name, spec, isInterim, existing }: Service
     ID,
     Version: { Index: version },
   } = await client.services.inspect(name);
-  if (isInterim) return client.services.update(ID, spec, { version });
-  const { Number: deploy = 0, Before } = existing?.TsCluster?.Deployed ?? {};
+  const { Number: deploy = 0, Before, Step = 0, Next = '', Removed = [] } = existing?.TsCluster?.Deployed ?? {};
+  // Only a step of a deploy may take a route that another service still has.
+  const step = routesOf(spec).length > 0 && { step: { Number: deploy, Step, Next, Removed } };
+  if (isInterim) return client.services.update(ID, spec, { version, ...step });
   return client.services.rollback(ID, { version, to: Before?.Revision ?? 0, deploy });
 }

@@ -12,15 +12,23 @@ import { checkRoutes } from './routes.ts';
 import { checkPortsFree, resolveNetworks } from './service-networking.ts';
 import { checkVolumes } from './volumes.ts';
 
-/** Returns the spec with network ids in place of names. `serviceId` is absent for a new service. */
-export function resolveReferences(view: Transaction, spec: ServiceSpec, serviceId?: string): ServiceSpec {
+/**
+ * Returns the spec with network ids in place of names. `serviceId` is absent for a new service.
+ * `isStep`: the write is part of a stack's deploy or rollback.
+ */
+export function resolveReferences(
+  view: Transaction,
+  spec: ServiceSpec,
+  serviceId?: string,
+  isStep = false,
+): ServiceSpec {
   const { Secrets: secrets = [], Configs: configs = [] } = spec.TaskTemplate.ContainerSpec;
   const secretFiles = secrets.map(({ SecretID: id, SecretName: name, File: file }) => ({ id, name, file }));
   const configFiles = configs.map(({ ConfigID: id, ConfigName: name, File: file }) => ({ id, name, file }));
   checkFiles(view, 'secret', secretFiles);
   checkFiles(view, 'config', configFiles);
   checkPortsFree(view, spec, serviceId);
-  checkRoutes(view, spec, serviceId);
+  checkRoutes(view, spec, serviceId, isStep);
   checkVolumes(view, spec, serviceId);
   const networks = resolveNetworks(view, spec);
   return networks === undefined ? spec : { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks: networks } };

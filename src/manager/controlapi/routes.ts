@@ -3,7 +3,7 @@ import { ClusterError, invalid } from '../../lib/errors.ts';
 import type { Secret } from '../../model/objects.ts';
 import { routeSettings, whyNoCaSigns } from '../../model/route-settings.ts';
 import { checkRoutesApart, formatRoute, type Route, routeAddress, routesMax } from '../../model/routes.ts';
-import { credentialsIn, externalAccountIn, routesOf, secretText } from '../../model/routing.ts';
+import { credentialsIn, externalAccountIn, proxyPortOf, routesOf, secretText } from '../../model/routing.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { Labels, ServiceSpec } from '../../model/spec.ts';
 import { isEncrypted } from '../../model/values/network-options.ts';
@@ -14,8 +14,12 @@ import type { Transaction } from '../store/port.ts';
 
 type Content = Pick<Secret, 'spec'>;
 
-/** Only what is new is checked, so an expired certificate blocks no other change. */
-export function checkRoutes(tx: Transaction, spec: ServiceSpec, serviceId = ''): void {
+/**
+ * Only what is new is checked, so an expired certificate blocks no other change. A step of a deploy
+ * may take an address that another service of its stack still has, so that no request finds it
+ * missing. `checkRoutesHandedOver` has seen the deploy's end.
+ */
+export function checkRoutes(tx: Transaction, spec: ServiceSpec, serviceId = '', isStep = false): void {
   const routes = routesOf(spec);
   if (routes.length === 0 && proxyPortOf(spec) === undefined) return;
   const others = [...tx.list('service')].filter(({ id }) => id !== serviceId).map((other) => other.spec);
@@ -24,8 +28,7 @@ export function checkRoutes(tx: Transaction, spec: ServiceSpec, serviceId = ''):
     checkPorts(other, spec);
   }
   const before = routesOf(tx.get('service', serviceId)?.spec ?? { Labels: {} });
-  const known = new Set(before.map(formatRoute));
-  const added = routes.filter((route) => !known.has(formatRoute(route)));
+  const added = newAmong(routes, before);
   const count = routes.length + others.flatMap(routesOf).length;
   const last = added.at(-1);
   if (last !== undefined && count > routesMax)
@@ -35,17 +38,25 @@ export function checkRoutes(tx: Transaction, spec: ServiceSpec, serviceId = ''):
   const stack = spec.Labels[stackLabel];
   const hosts = new Set(before.map(({ host }) => host));
   for (const other of others) {
-    // A deploy changes the `tls` of a shared host in one service after the other.
     const isSibling = stack !== undefined && other.Labels[stackLabel] === stack;
+    if (isSibling && isStep) continue;
+    // Docker's client changes the `tls` of a shared host in one service after the other.
     checkRoutesApart(added, routesOf(other), `service ${other.Name}`, isSibling ? hosts : undefined);
   }
   for (const route of added) within(`route ${routeAddress(route)}`, () => checkSources(tx, route));
 }
 
-function proxyPortOf({ EndpointSpec: endpoint }: ServiceSpec): number | undefined {
-  return endpoint?.Ports?.find(
-    ({ Protocol, PublishedPort = 0 }) => Protocol !== 'udp' && [80, 443].includes(PublishedPort),
-  )?.PublishedPort;
+/** The new routes of a service conflict with none that are left after a whole plan. */
+export function checkRoutesHandedOver(before: ClusterView, after: ClusterView, name: string): void {
+  const routesIn = (view: ClusterView) => routesOf(view.serviceByName(name)?.spec ?? { Labels: {} });
+  const added = newAmong(routesIn(after), routesIn(before));
+  for (const { spec } of added.length === 0 ? [] : after.list('service'))
+    if (spec.Name !== name) checkRoutesApart(added, routesOf(spec), `service ${spec.Name}`);
+}
+
+function newAmong(routes: readonly Route[], before: readonly Route[]): readonly Route[] {
+  const known = new Set(before.map(formatRoute));
+  return routes.filter((route) => !known.has(formatRoute(route)));
 }
 
 function checkPorts(routed: ServiceSpec, publishing: ServiceSpec): void {

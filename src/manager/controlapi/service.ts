@@ -38,7 +38,7 @@ export const createService: Handler<'service.create'> = async ({ store, random }
     const given = normal({ ...request.spec, Name: name });
     checkSpec(given);
     if (tx.serviceByName(name) !== undefined) throw nameTaken('service', name);
-    const spec = resolveReferences(tx, keepingReplicas(given));
+    const spec = resolveReferences(tx, keepingReplicas(given), undefined, request.step !== undefined);
     const more = { ...defined({ registryAuth: auth }), ...jobStatusAfter(undefined, spec, tx.now) };
     tx.create('service', recorded({ id, spec, specVersion: 1, ...more }, undefined, request, tx.now));
     return { id, warnings: [...updateWarnings(tx, spec), ...tieNotice(tx, spec)] };
@@ -54,7 +54,7 @@ export const updateService: Handler<'service.update'> = async ({ store }, reques
     checkVersion(service, request.version);
     checkImmutable(service, given);
     checkSpec(given);
-    const spec = resolveReferences(tx, keepingReplicas(given, service.spec), service.id);
+    const spec = resolveReferences(tx, keepingReplicas(given, service.spec), service.id, request.step !== undefined);
     const draft = respecced(service, spec, tx.now, auth ?? keptAuth(service, spec, request.registryAuthFrom));
     if (draft.revision !== service.revision) keepRevision(tx, service);
     tx.update('service', recorded(draft, service, request, tx.now));
@@ -109,14 +109,20 @@ export const rollbackService: Handler<'service.rollback'> = async ({ store }, re
  */
 function rollBack(
   store: Store,
-  request: { readonly id: string; readonly version: number; readonly registryAuth?: string; readonly by?: string },
+  request: {
+    readonly id: string;
+    readonly version: number;
+    readonly registryAuth?: string;
+    readonly by?: string;
+    readonly deploy?: number;
+  },
   choose: (tx: Transaction, service: Service) => ServiceSpec,
 ): Promise<{ warnings: string[] }> {
   const auth = givenAuth(request.registryAuth);
   return store.transact((tx) => {
     const service = lookup(tx, 'service', request.id);
     checkVersion(service, request.version);
-    const spec = restored(tx, service, choose(tx, service));
+    const spec = restored(tx, service, choose(tx, service), request.deploy !== undefined);
     keepRevision(tx, service, !isScaled(service.spec, spec));
     const rollback = { spec, message: manualRollbackMessage, startedAt: tx.now, by: 'user' } as const;
     const draft = recorded(rolledBack(service, rollback, tx.now), service, { by: request.by }, tx.now);
@@ -125,9 +131,9 @@ function rollBack(
   });
 }
 
-function restored(tx: Transaction, { id, spec }: Service, earlier: ServiceSpec): ServiceSpec {
+function restored(tx: Transaction, { id, spec }: Service, earlier: ServiceSpec, isStep: boolean): ServiceSpec {
   try {
-    return resolveReferences(tx, withPresentNetworks(tx, id, earlier), id);
+    return resolveReferences(tx, withPresentNetworks(tx, id, earlier), id, isStep);
   } catch (error) {
     const { kind, message } = toClusterError(error);
     const advice = kind === 'not_found' ? 'create it again' : 'use an update instead';
