@@ -14,6 +14,7 @@ import { allFollowed } from '../../tasks/neighbours.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { createNetwork } from './network.ts';
+import { checkRoutesHandedOver } from './routes.ts';
 import { createConfig, createSecret, updateConfig, updateSecret } from './secrets-and-configs.ts';
 import { createService, removeService, updateService } from './service.ts';
 
@@ -36,10 +37,11 @@ export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
   const after = new Set(fileIds(tx, plan));
   const checked: { readonly service: Service; readonly warnings: CheckedService['warnings'] }[] = [];
   for (const planned of plan.services ?? []) {
-    const step = `${planned.id === undefined ? 'create' : 'update'} service ${planned.spec.Name}`;
-    const { id, warnings } = await during(step, () => checkService(dryRun, tx, planned));
+    const { id, warnings } = await during(stepName(planned), () => checkService(dryRun, tx, planned));
     checked.push({ service: lookup(tx, 'service', id), warnings });
   }
+  for (const planned of plan.services ?? [])
+    await during(stepName(planned), async () => checkRoutesHandedOver(options.store.view, tx, planned.spec.Name));
   // A follower finds its nodes only after those that it follows, and each of these follows fewer.
   const order = checked.map((one, at) => ({ ...one, at, follows: allFollowed(tx, one.service).size }));
   const services: CheckedService[] = [];
@@ -49,6 +51,10 @@ export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
   }
   return { outdated: before.filter((id) => !after.has(id)), services };
 };
+
+function stepName({ id, spec }: PlannedService): string {
+  return `${id === undefined ? 'create' : 'update'} service ${spec.Name}`;
+}
 
 /** Other content moves a name to another id. */
 function fileIds(tx: Transaction, { secrets = [], configs = [] }: PlanRequest): readonly string[] {
@@ -78,9 +84,9 @@ async function checkFiles(options: ControlApiOptions, tx: Transaction, plan: Pla
 
 async function checkService(options: ControlApiOptions, tx: Transaction, { id, spec: named }: PlannedService) {
   const spec = withIds(tx, named);
-  if (id === undefined) return createService(options, { spec });
+  const step = { Number: 0, Step: 0, Removed: [], Next: '' }; // it gets the checks of a deploy
+  if (id === undefined) return createService(options, { spec, step });
   const version = tx.get('service', id)?.meta.version ?? 0;
-  const step = { Number: 0, Step: 0, Removed: [], Next: '' }; // it gets the warnings of a deploy
   const { warnings } = await updateService(options, { id, version, spec, step });
   // As the allocator will: of the ports outside the spec, the service keeps the automatic ones.
   const { meta: _, endpoint, ...draft } = lookup(tx, 'service', id);
