@@ -86,6 +86,8 @@ export interface Task extends StoreObject {
   readonly attachments?: readonly NetworkAddresses[];
   /** One of its networks is encrypted, so its node must be able to encrypt. */
   readonly encrypted?: true;
+  /** Its image was pushed to the managers, so its node must be able to fetch from them. */
+  readonly hasPushedImage?: true;
   /** Plugins of volumes that its spec only names: `volume create` or another service chose them. */
   readonly volumeDrivers?: readonly string[];
   /** For users: the scheduler assigned it to another node than the one with its local volume. */

@@ -14,6 +14,7 @@ import { isStopped } from '../model/stopped.ts';
 import { isTerminal, stateName, TaskState } from '../model/task-state.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
+import { imageOriginOf } from '../tasks/cluster-images.ts';
 import { countTasks } from '../tasks/count.ts';
 import { dataNotes, homeOf } from '../tasks/home.ts';
 import { holdOf } from '../tasks/migration.ts';
@@ -99,6 +100,7 @@ function asTask({ id, spec, specVersion }: Service, { view, now }: FitContext): 
     desired: TaskState.running,
     status: { state: TaskState.pending, timestamp: now, message: '', err: '' },
     restarts: [],
+    ...imageOriginOf(spec.TaskTemplate, view),
     ...encryptionOf(spec.TaskTemplate, view),
   };
 }

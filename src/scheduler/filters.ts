@@ -3,6 +3,7 @@
  * reason.
  */
 
+import { kindsReadBy } from '../model/kinds.ts';
 import type { Node, Task } from '../model/objects.ts';
 import { type HostAccess, hostAccess, hostLabelNames, missingGrants } from '../model/rules/host.ts';
 import { matcherOf } from '../model/values/constraint.ts';
@@ -25,6 +26,7 @@ export type FilterName =
   | 'constraint'
   | 'neighbours'
   | 'platform'
+  | 'pushedImage'
   | 'hostPort'
   | 'maxReplicas';
 
@@ -50,6 +52,7 @@ export function filtersFor(task: Task): readonly Filter[] {
     ...constraintFilter(task),
     ...(returns ? [] : neighboursFilter(task)),
     ...platformFilter(task),
+    ...pushedImageFilter(task),
     ...portFilter(task),
     ...maxFilter(task),
   ];
@@ -185,6 +188,13 @@ function platformFilter(task: Task): readonly Filter[] {
     return actual !== undefined && platforms.some((platform) => platformMatches(platform, actual));
   };
   return [{ name: 'platform', passes }];
+}
+
+/** An older agent would ask a registry, where the name may be a stranger's. */
+function pushedImageFilter({ hasPushedImage }: Task): readonly Filter[] {
+  return hasPushedImage === true
+    ? [{ name: 'pushedImage', passes: ({ node }) => kindsReadBy(node).includes('image') }]
+    : [];
 }
 
 function portFilter(task: Task): readonly Filter[] {

@@ -15,6 +15,7 @@ import { isStopped } from '../model/stopped.ts';
 import { TaskState } from '../model/task-state.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
+import { imageOriginOf } from '../tasks/cluster-images.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
 import { rank } from '../tasks/rank.ts';
@@ -32,7 +33,7 @@ import { sendHome, withoutMarked } from './volume-affinity.ts';
 const tasksMax = 200;
 
 /** The spec to forecast. */
-export interface Proposal extends Pick<Task, 'encrypted'> {
+export interface Proposal extends Pick<Task, 'encrypted' | 'hasPushedImage'> {
   readonly spec: ServiceSpec;
   /** The service as it is; absent: it would be created. */
   readonly service?: Service;
@@ -52,7 +53,8 @@ export function forecast(
     spec: proposal.spec,
     isExplained: false,
   };
-  const plan = planOf(view, { ...proposal, ...encryptionOf(proposal.spec.TaskTemplate, view) });
+  const template = proposal.spec.TaskTemplate;
+  const plan = planOf(view, { ...proposal, ...encryptionOf(template, view), ...imageOriginOf(template, view) });
   for (const task of plan.gone) world.index.changeTask(task, undefined);
   const found = [...placed(plan.made, world), ...takenOver(plan.beside ?? [], proposal.spec, world)];
   const planned = found.map((one) => one.planned);
@@ -205,7 +207,10 @@ interface Where {
 }
 
 /** A task that would be created. */
-function draft({ spec, service, now, encrypted }: Proposal, { slot = 0, nodeId = '', old }: Where): Task {
+function draft(
+  { spec, service, now, encrypted, hasPushedImage }: Proposal,
+  { slot = 0, nodeId = '', old }: Where,
+): Task {
   return {
     id: `${service?.id ?? ''}${nodeId}/${slot}`,
     meta: { version: 0, createdAt: now, updatedAt: now },
@@ -224,7 +229,7 @@ function draft({ spec, service, now, encrypted }: Proposal, { slot = 0, nodeId =
     desired: TaskState.ready,
     status: { state: TaskState.pending, timestamp: now, message: '', err: '' },
     restarts: [],
-    ...defined({ encrypted }),
+    ...defined({ encrypted, hasPushedImage }),
   };
 }
 

@@ -86,6 +86,8 @@ export function refusalWords(filter: FilterName, info: NodeInfo, task: Task, vie
       return runtimeWords(info.node, task);
     case 'device':
       return deviceWords(info.node, task);
+    case 'pushedImage':
+      return { reason: 'its version cannot fetch pushed images', remedy: 'upgrade tscluster on it' };
     case 'exclusive':
       return { reason: 'its version cannot run exclusive tasks', remedy: 'upgrade tscluster on it' };
     case 'constraint':

@@ -25,8 +25,8 @@ const proxyKeys = Object.values(proxyPorts).map((port) =>
 
 /**
  * A service comes after those that it depends on, so that the managers know of a migration before
- * its dependants change. It also comes after the service whose port it takes, and after the one that
- * takes its route. Where that is impossible, as in a swap, an interim write does just that first.
+ * its dependants change. It also comes after the service whose port it takes, and after the one
+ * that takes its route. Where that is impossible, as in a swap, an interim write does that first.
  */
 export function inOrder<W extends Write>(writes: readonly W[]): readonly W[] {
   const left = new Map(writes.map((write) => [write.spec.Name, write]));

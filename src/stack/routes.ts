@@ -24,7 +24,7 @@ export function addressOfEntry(entry: unknown): string {
   }
 }
 
-/** An error of a service that names one of its routes, at that route. Undefined: the file lacks it. */
+/** An error that names a route, located at that route. Undefined: the file lacks it. */
 export function atRoute({ services }: StackFile, { path, reason, cause }: PathError): PathError | undefined {
   const [section, key = ''] = path;
   const address = /^: route ([^\s:]+)/.exec(reason)?.[1];

@@ -2,7 +2,7 @@
 
 import { isDigest } from '../model/blob-store.ts';
 import { kindsReadBy } from '../model/kinds.ts';
-import type { Image, Node } from '../model/objects.ts';
+import type { Image, Node, Task } from '../model/objects.ts';
 import type { ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { shownImageName } from '../model/values/image-reference.ts';
 import type { ClusterView } from '../model/view.ts';
@@ -29,6 +29,10 @@ export function pushedImage(view: ClusterView, reference: string): Image | undef
   if (reference.includes('@')) return view.get('image', pinnedDigest(reference) ?? '');
   const name = shortName(reference);
   return [...view.list('image')].findLast(({ names }) => names.includes(name));
+}
+
+export function imageOriginOf({ ContainerSpec }: TaskSpec, view: ClusterView): Pick<Task, 'hasPushedImage'> {
+  return pushedImage(view, ContainerSpec.Image) === undefined ? {} : { hasPushedImage: true };
 }
 
 /** Undefined: only a registry knows it. */
@@ -87,5 +91,7 @@ export function olderNodeWarnings(view: ClusterView, reference: string): readonl
   const older = [...view.list('node')].filter((node) => node.description && !kindsReadBy(node).includes('image'));
   if (older.length === 0) return [];
   const names = older.map(hostnameOf).sort().join(', ');
-  return [`older nodes ask a registry for ${reference}, not the managers: upgrade tscluster on ${names}`];
+  return [
+    `older nodes cannot fetch ${reference} from the managers, and get no task of it: upgrade tscluster on ${names}`,
+  ];
 }

@@ -103,7 +103,7 @@ describe('without random faults', () => {
     expect(world.leader().blobs.pins.size).toBe(0);
   });
 
-  test('a service with a pushed image warns of older workers', async () => {
+  test('a service with a pushed image warns of older workers, and its task waits for their upgrade', async () => {
     await world.push(one);
     expect((await world.deploy(pinned(one))).warnings).toEqual([]);
     const { store } = world.leader().process;
@@ -113,6 +113,12 @@ describe('without random faults', () => {
     expect((await world.deploy(pinned(one), 'a2')).warnings).toEqual([
       expect.stringMatching(/upgrade tscluster on a2$/),
     ]);
+    const isRefused = ({ nodeId, status }) => nodeId === '' && /too old for pushed images on 1 node/.test(status.err);
+    await world.reach('the reason', () => [...store.view.list('task')].some(isRefused));
+    await world.finish(
+      store.transact((tx) => tx.update('node', { ...tx.get('node', 'a2'), description: node.description })),
+    );
+    await world.runs(pinned(one), 'a2');
   });
 
   test('failover and rollback of pulled images need no registry, and copies write nothing', async () => {

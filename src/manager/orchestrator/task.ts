@@ -42,6 +42,7 @@ export interface NewTask {
   readonly updateBegunAt?: number;
   readonly moveBegunAt?: number;
   readonly rebalancesTo?: string;
+  readonly hasPushedImage?: true;
   readonly logDriver?: NonNullable<TaskSpec['LogDriver']>;
 }
 

@@ -305,7 +305,10 @@ function write(tx: Transaction, item: Placement | Refused): void {
   const node = tx.get('node', item.nodeId);
   // Check the node again, since it may have changed. Its tasks are checked only in the index.
   const back = defined({ returnsTo: item.task.returnsTo });
-  const filters = filtersFor({ ...task, ...back }).filter(({ name }) => name !== 'neighbours');
+  // A push may come between two tasks of a group, and then the first one has decided for both.
+  const filters = filtersFor({ ...task, ...back }).filter(
+    ({ name }) => name !== 'neighbours' && name !== 'pushedImage',
+  );
   if (node === undefined || firstRefusal(filters, new NodeInfo(node)) !== undefined) {
     throw new ClusterError('conflict', `node ${item.nodeId} is not available for new tasks any more`);
   }

@@ -10,6 +10,7 @@ import type { Random } from '../../../lib/random.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
+import { imageOriginOf } from '../../../tasks/cluster-images.ts';
 import type { Slot } from '../../../tasks/slot.ts';
 import { slotKey, tasksInSlot } from '../../../tasks/slot.ts';
 import { isWanted, mayRunOn } from '../../../tasks/task.ts';
@@ -77,7 +78,14 @@ function create(
   const logDriver = template.spec.LogDriver === undefined ? tx.cluster()?.spec.TaskDefaults.LogDriver : undefined;
   const waits =
     startsAtOnce(action) && isOccupied(tx, service, slot) ? { desired: TaskState.ready, notBefore: tx.now } : {};
-  const options = { id, ...rest, ...waits, ...iteration, ...defined({ logDriver }) };
+  const options = {
+    id,
+    ...rest,
+    ...waits,
+    ...iteration,
+    ...defined({ logDriver }),
+    ...imageOriginOf(template.spec, tx),
+  };
   const task = newTask({ serviceId: service.id, slot, now: tx.now, template, ...options });
   const volumeDrivers = inheritedDrivers(tx, task);
   tx.create('task', volumeDrivers.length === 0 ? task : { ...task, volumeDrivers });
