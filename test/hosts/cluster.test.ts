@@ -144,6 +144,34 @@ test("a volume moves within the unit's restrictions, and needs no rule in ufw", 
   await eventually(() => host1.ok(['volume', 'rm', 'notes']));
 });
 
+test("an export freezes its task through systemd's cgroups, and another guest imports it", async () => {
+  await twoNodes();
+  const on = (host, volume) => [
+    '--init',
+    '--constraint',
+    `node.hostname==${host}`,
+    '--mount',
+    `source=${volume},target=/data`,
+  ];
+  await create(host1, 'saved', [...on('host1', 'saved'), 'busybox', 'sleep', '86400']);
+  // More than all buffers hold, so that the export waits for its reader.
+  const sum = await inside(
+    host1,
+    'saved.1',
+    'cd /data; dd if=/dev/urandom of=a bs=1M count=16; chown 12:34 a; md5sum a',
+  );
+  const frozen = "grep -rqs --include=cgroup.events 'frozen 1' /sys/fs/cgroup";
+  await host1.sh(
+    `tscluster volume export saved | { timeout 50 sh -c "until ${frozen}; do sleep 1; done" && cat >/var/tmp/saved.tar; }`,
+  );
+  expect(await inside(host1, 'saved.1', 'echo thawed')).toBe('thawed');
+  await host1.ok(['volume', 'import', 'copy', '--node', 'host2', '-i', '/var/tmp/saved.tar']);
+  await create(host1, 'copy', [...on('host2', 'copy'), 'busybox', 'sleep', '86400']);
+  expect(await inside(host1, 'copy.1', 'cd /data; md5sum a; stat -c %u:%g a')).toBe(`${sum}\n12:34`);
+  await host1.ok(['service', 'rm', 'saved', 'copy']);
+  for (const volume of ['saved', 'copy']) await eventually(() => host1.ok(['volume', 'rm', volume]));
+});
+
 test('a third guest joins and answers the port, and nothing else changes', async () => {
   await twoNodes();
   const before = await webPids();
