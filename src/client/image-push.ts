@@ -1,7 +1,6 @@
 /** Sends an image to a manager's `/v2/`, without the blobs that it has. */
 import { Readable } from 'node:stream';
 import { createGzip } from 'node:zlib';
-import { ClusterError } from '../lib/errors.ts';
 import { Semaphore } from '../lib/semaphore.ts';
 import type { ManifestName } from '../model/messages/cluster-images.ts';
 import type { ArchiveFile } from './archive-files.ts';
@@ -31,16 +30,18 @@ export async function pushImage(
   const layers = new Map(parts.flatMap((part) => part.layers).map((layer) => [layer.digest, layer]));
   const sent = await sendMissing(http, base, [...layers.values(), ...parts.flatMap(({ config }) => config ?? [])]);
   const put = async ({ mediaType, body }: LocalImage, as: string) => {
-    const call = { headers: { 'Content-Type': mediaType }, upload: Readable.from(body) };
-    return (await http.send('PUT', `${base}/manifests/${as}`, call)).headers.warning?.replace(/^299 - "|"$/g, '');
+    for (let waits = 1; ; waits++) {
+      try {
+        const call = { headers: { 'Content-Type': mediaType }, upload: Readable.from(body) };
+        return await http.send('PUT', `${base}/manifests/${as}`, call);
+      } catch (error) {
+        if (!(error instanceof DaemonError) || error.status !== 429 || waits === waitsMax) throw error;
+        onWait(error.message);
+      }
+    }
   };
   for (const child of image.children) await put(child, child.digest);
-  for (let waits = 1; ; waits++) {
-    const warning = await put(image, reference);
-    if (warning === undefined) break;
-    if (waits === waitsMax) throw new ClusterError('deadline', warning);
-    onWait(warning);
-  }
+  await put(image, reference);
   const sizes = sent.filter(({ digest }) => layers.has(digest)).map(({ size }) => size);
   return { layers: layers.size, sentLayers: sizes.length, sentBytes: sizes.reduce((sum, size) => sum + size, 0) };
 }

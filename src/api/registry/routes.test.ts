@@ -54,5 +54,5 @@ test('a push waits until a majority holds the image, and fails if none ever does
   putManifest.mockResolvedValueOnce(alone).mockResolvedValueOnce({ digest: 'sha256:1' });
   await push();
   expect(waits).toEqual([alone.warning]);
-  await expect(push()).rejects.toMatchObject({ kind: 'deadline', message: alone.warning });
+  await expect(push()).rejects.toMatchObject({ status: 429, message: alone.warning });
 });

@@ -165,12 +165,12 @@ async function putManifest({ images, request, repository, reference, by }: Asked
   }
   const manifest = { mediaType: request.headers['content-type']?.split(';')[0] ?? '', body: Buffer.concat(parts) };
   const { digest, warning } = await images.putManifest({ repository, reference }, manifest, by);
-  const headers = {
-    location: `/v2/${repository}/manifests/${digest}`,
-    'docker-content-digest': digest,
-    ...(warning !== undefined && { warning: `299 - ${JSON.stringify(warning.replace(/[^ -~]/g, '?'))}` }),
+  // Not 503: Docker shows the reason of a 4xx only, and this one says that a retry may succeed.
+  if (warning !== undefined) return refusal(429, 'UNAVAILABLE', warning);
+  return {
+    status: 201,
+    headers: { location: `/v2/${repository}/manifests/${digest}`, 'docker-content-digest': digest },
   };
-  return { status: 201, headers };
 }
 
 /** A reader that stops early leaves the connection open, for the answer. */
