@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { expect, onTestFinished, test } from 'vitest';
 import { createClient } from '../client/index.ts';
+import { Outcome } from './service/outcome.ts';
 import { FakeDaemon, fail } from './testing/fake-daemon.ts';
 
 const election = fail(503, 'no leader');
@@ -56,4 +57,39 @@ test('the run of a scheduled job does not wait for the log of a lost node', asyn
     .on('POST', '/tscluster/services/id/runs', () => ({ Iteration: 1 }))
     .run(['service', 'run', 'job'], { createClient: async (to) => Object.assign(createClient(to), { logs }) });
   expect(result).toMatchObject({ code: 0, stderr: 'run 1 of job lacks output: Error: its node is down\n' });
+});
+
+test.each([
+  ['goes on', (answer) => answer],
+  ['is not reported any more', () => election],
+])('--timeout ends the wait for a move that %s', async (_what, reply) => {
+  const run = { Number: 1, Moves: [{ Name: 'web.1', From: 'n1', To: 'n2' }], Done: 0 };
+  const move = { ID: 'm', Phase: 'copying', Message: 'copying' };
+  const first = inTurn(run);
+  const daemon = (await started())
+    .on('GET', '/tscluster/rebalance', () => first() ?? reply(run))
+    .on('POST', /move$/, () => move)
+    .on('GET', '/tscluster/volumes/moves', () => reply([move]));
+  for (const command of ['rebalance', 'volume move data n2']) {
+    const result = await daemon.run([...command.split(' '), '--timeout', '500ms']);
+    expect(result).toMatchObject({ code: 1, stderr: expect.stringContaining('within the timeout of 500ms') });
+  }
+});
+
+test.each([
+  ['assigned', 'ready', undefined],
+  ['running', 'unknown', undefined],
+  ['running', 'down', 'done'],
+  ['shutdown', 'ready', 'done'],
+])('a stop with a task that is %s on a node that is %s: %s', (task, node, verdict) => {
+  const Spec = { Name: 'db', Labels: {}, Mode: { Replicated: { Replicas: 1 } }, TaskTemplate: { ContainerSpec: {} } };
+  const outcome = new Outcome({ ref: 'db' }, [], false);
+  outcome.see({
+    service: { Spec, Stopped: true },
+    tasks: [{ NodeID: 'n1', Slot: 1, DesiredState: 'shutdown', Status: { State: task } }],
+    nodes: [{ ID: 'n1', Spec: {}, Status: { State: node } }],
+    now: 0,
+    date: 0,
+  });
+  expect(outcome.verdict).toBe(verdict);
 });

@@ -1,9 +1,11 @@
 /** For commands that wait for work which the cluster has accepted. */
+
 import { ConnectionError } from '../client/errors.ts';
 import type { Client } from '../client/index.ts';
-import type { Cancel, Clock } from '../lib/clock.ts';
+import { type Cancel, type Clock, deadline } from '../lib/clock.ts';
 import { isKind } from '../lib/errors.ts';
 import { Signal } from '../lib/signal.ts';
+import { formatDuration } from '../model/values/duration.ts';
 import type { Context } from './context.ts';
 import { describeError } from './describe-error.ts';
 import { CliError } from './failure.ts';
@@ -46,6 +48,17 @@ export class OutageTolerance {
   }
 }
 
+/** Passes one step of a wait on, and fails when the time for all steps is over. */
+export type TimeLimit = <T>(step: Promise<T>) => Promise<T>;
+
+/** `timeout` is in nanoseconds, and 0 sets no limit. */
+export function timeLimit({ clock }: Context, timeout: number): TimeLimit {
+  const endsAt = clock.monotonic() + timeout / 1e6;
+  const late = () =>
+    new CliError(`Error: not done within the timeout of ${formatDuration(timeout)}; the cluster goes on`);
+  return (step) => (timeout === 0 ? step : deadline(clock, Math.max(0, endsAt - clock.monotonic()), step, late));
+}
+
 /** Sleeps until the time is over, an event of `type` came, or the user pressed Ctrl-C. */
 export class Waker {
   readonly #clock: Clock;
@@ -79,6 +92,7 @@ export class Waker {
   stop(): void {
     this.#cancelInterrupt();
     this.#stop.abort();
+    this.#changed.notify();
   }
 
   async #listen(client: Client, type: string): Promise<void> {

@@ -37,6 +37,8 @@ const leaderSlackMs = 10_000;
 /** A failure that the first look finds may be that of an earlier attempt, about to be replaced. */
 const reactionMs = 5_000;
 
+const onItsNode = ['assigned', 'accepted', 'preparing', 'ready', 'starting', 'running'];
+
 export class Outcome {
   readonly target: Target;
   /** Undefined while it is open. */
@@ -126,12 +128,8 @@ export class Outcome {
   }
 
   /** The same tasks must run for the monitor period. */
-  #verify({ service, tasks, now, date }: Look, progress: Progress, isFirst: boolean): string[] {
-    if (service.Stopped) {
-      if (tasks.some(({ Status }) => ['starting', 'running'].includes(Status.State))) return [];
-      this.verdict = 'done';
-      return [`Service ${this.target.ref} is stopped`];
-    }
+  #verify({ service, tasks, nodes, now, date }: Look, progress: Progress, isFirst: boolean): string[] {
+    if (service.Stopped) return this.#verifyStop(tasks, nodes);
     if (service.Schedule) {
       this.verdict = 'done';
       return [`job scheduled: ${scheduleText(service.Schedule, date)}`];
@@ -157,6 +155,16 @@ export class Outcome {
     if (now - this.#stable.since < monitorMs || isUpdating(service) || service.TsCluster?.EndpointError) return news;
     this.verdict = 'done';
     return [...news, `verify: Service ${this.target.ref} converged`];
+  }
+
+  /** A task that its node has may start before the node hears of the stop. */
+  #verifyStop(tasks: readonly ApiTask[], nodes: readonly ApiNode[]): string[] {
+    const hosts = new Set(tasks.filter(({ Status }) => onItsNode.includes(Status.State)).map(({ NodeID }) => NodeID));
+    const busy = nodes.filter(({ ID }) => hosts.has(ID));
+    if (busy.some(({ Status }) => Status.State !== 'down')) return [];
+    this.verdict = 'done';
+    const but = busy.length === 0 ? '' : '; a node that is down stops its tasks when it returns';
+    return [`Service ${this.target.ref} is stopped${but}`];
   }
 
   /** The deadline counts from the last progress. A job may run for any time, and be waited for. */

@@ -1,24 +1,24 @@
 /** Prints the progress of moves. The leader does them, so they go on when the command ends. */
+
 import { sleep } from '../../lib/clock.ts';
-import { messageOf } from '../../lib/errors.ts';
 import { printable } from '../../lib/text.ts';
 import { hasEnded, type MoveDocument } from '../../model/move.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { OutageTolerance, type TimeLimit, timeLimit } from '../waiting.ts';
 
 const pollMs = 200;
-/** Outlasts an election, or a restart of the manager. */
-const silenceLimitMs = 60_000;
 /** A drain begins the next move of a service when the task before it runs. */
 const quietMs = 30_000;
 
-export async function followMove(ctx: Context, first: MoveDocument): Promise<void> {
+export async function followMove(ctx: Context, first: MoveDocument, timeout: number): Promise<void> {
+  const inTime = timeLimit(ctx, timeout);
   let move = first;
   for (let shown = ''; move.Phase !== 'failed'; ) {
     if (move.Message !== shown) ctx.stdout.write(`${printable(move.Message)}\n`);
     if (move.Phase === 'done') return;
     shown = move.Message;
-    const next = (await poll(ctx)).find(({ ID }) => ID === first.ID);
+    const next = (await poll(ctx, inTime)).find(({ ID }) => ID === first.ID);
     if (next === undefined) throw new CliError('the cluster no longer knows the move: see "tscluster volume ls"');
     move = next;
   }
@@ -43,15 +43,11 @@ export async function followDrain(ctx: Context, slots: readonly string[], earlie
     ctx.stderr.write(`WARNING: the data of ${[...left].join(', ')} has not moved yet: see "tscluster service ls"\n`);
 }
 
-async function poll(ctx: Context): Promise<readonly MoveDocument[]> {
-  const began = ctx.clock.monotonic();
+async function poll(ctx: Context, inTime: TimeLimit = (step) => step): Promise<readonly MoveDocument[]> {
+  const [client, tolerance] = [await ctx.client(), new OutageTolerance(ctx)];
   for (;;) {
-    await sleep(ctx.clock, pollMs);
-    try {
-      return await (await ctx.client()).volumes.moves();
-    } catch (error) {
-      if (ctx.clock.monotonic() - began > silenceLimitMs)
-        throw new CliError(`${messageOf(error)}. The move goes on: see "tscluster volume ls"`);
-    }
+    await inTime(sleep(ctx.clock, pollMs));
+    const moves = await tolerance.read(() => inTime(client.volumes.moves()));
+    if (moves !== undefined) return moves;
   }
 }

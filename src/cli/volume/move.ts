@@ -1,7 +1,14 @@
 import type { Command } from 'commander';
 import { printable } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
+import { duration } from '../options.ts';
 import { followMove } from './follow.ts';
+
+interface Options {
+  readonly detach?: true;
+  readonly dryRun?: true;
+  readonly timeout?: number;
+}
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -10,11 +17,12 @@ export function define(command: Command, ctx: Context): void {
     .argument('<node>')
     .option('-d, --detach', 'Exit at once instead of waiting for the move to end')
     .option('--dry-run', 'Show what would move, and change nothing')
-    .action(async (name: string, node: string, { detach, dryRun }: { detach?: true; dryRun?: true }) => {
+    .option('--timeout <duration>', 'Fail after waiting this long (default: no limit)', duration)
+    .action(async (name: string, node: string, { detach, dryRun, timeout = 0 }: Options) => {
       const move = await (await ctx.client()).volumes.move(name, { node, dryRun });
       if (dryRun) ctx.stdout.write('Dry run, nothing was changed.\n');
       const isCancelled = move.Phase === 'undoing' || move.Phase === 'failed';
       if (detach || dryRun || isCancelled) ctx.stdout.write(`${printable(move.Message)}\n`);
-      else await followMove(ctx, move);
+      else await followMove(ctx, move, timeout);
     });
 }
