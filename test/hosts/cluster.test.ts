@@ -165,7 +165,7 @@ test("an export freezes its task through systemd's cgroups, and another guest im
     `tscluster volume export saved | { timeout 50 sh -c "until ${frozen}; do sleep 1; done" && cat >/var/tmp/saved.tar; }`,
   );
   expect(await inside(host1, 'saved.1', 'echo thawed')).toBe('thawed');
-  await host1.ok(['volume', 'import', 'copy', '--node', 'host2', '-i', '/var/tmp/saved.tar']);
+  await host1.sh('tscluster volume import copy --node host2 -i /var/tmp/saved.tar');
   await create(host1, 'copy', [...on('host2', 'copy'), 'busybox', 'sleep', '86400']);
   expect(await inside(host1, 'copy.1', 'cd /data; md5sum a; stat -c %u:%g a')).toBe(`${sum}\n12:34`);
   await host1.ok(['service', 'rm', 'saved', 'copy']);
