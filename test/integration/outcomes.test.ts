@@ -101,6 +101,26 @@ describe.concurrent('outcomes', () => {
     expect(await first).toMatchObject(failure(/another change has replaced this one/));
   });
 
+  test('a bad release that swaps routes rolls back to what was before it', async ({ expect }) => {
+    const [one, two] = ['a.localhost:80', 'b.localhost:80'];
+    const state = async () => {
+      const services: ApiService[] = JSON.parse((await run('service inspect swap_a swap_b')).stdout);
+      return services.map(({ Spec }) => Spec);
+    };
+    await passes(deploy('swap', { a: { ...good, 'x-routes': [one] }, b: { ...good, 'x-routes': [two] } }));
+    const before = await state();
+    const policies = { update_config: { failure_action: 'rollback', monitor: '1m' }, rollback_config: quick };
+    const bad = { image: 'x:2', command: crash, deploy: policies };
+    const result = await deploy('swap', { a: { ...bad, 'x-routes': [two] }, b: { ...bad, 'x-routes': [one] } });
+    expect(result).toMatchObject(failure(/rolled back/));
+    await expect.poll(state).toEqual(before);
+
+    const half = { a: { ...good, 'x-routes': [two] }, b: { ...bad, 'x-routes': [one] } };
+    expect(await deploy('swap', half)).toMatchObject(failure(/rolled back/));
+    await passes(run('stack rollback swap'));
+    await expect.poll(state).toEqual(before);
+  });
+
   test('ports follow a rename, a move, a swap and its rollback', async ({ expect }) => {
     const on = (...ports: number[]) => ({ ...good, ports: ports.map((port) => `${port}:80`) });
     const ports = async () => (await run('stack services --format {{.Ports}} ports')).stdout.match(/\d{5}/g);

@@ -1,4 +1,6 @@
 /** What a change of a service leaves for `service history` and `stack rollback`. */
+import { defined } from '../../lib/defined.ts';
+import { sameEndpoint } from '../../model/equal.ts';
 import type { DeployStep, Service } from '../../model/service.ts';
 
 type Draft = Omit<Service, 'meta'>;
@@ -15,10 +17,23 @@ export function recorded(draft: Draft, before: Service | undefined, { by, step }
   // A deploy may write a service twice.
   const Before = before?.deployed?.Number === step?.Number ? before?.deployed?.Before : before && pointOf(before);
   return {
-    ...draft,
+    ...(before && step && followsInterim(before, step) ? withPreviousOf(before, draft) : draft),
     ...(isRevised && by !== undefined && { author: { revision: After.Revision, name: by } }),
     ...(step && { deployed: { ...step, At: now, After, ...(Before && { Before }) } }),
   };
+}
+
+/** Whether the service's last change was an earlier step of this deploy, as in a swap of routes. */
+function followsInterim({ deployed, revision, spec, previousSpec }: Service, step: DeployStep): boolean {
+  // A step that freed ports stands: another service may hold them by now.
+  if (!sameEndpoint(spec.EndpointSpec, previousSpec?.EndpointSpec)) return false;
+  return deployed?.Number === step.Number && deployed.Step < step.Step && deployed.After.Revision === revision;
+}
+
+/** Nobody asked for an interim spec, so a failed update must not return to it. */
+function withPreviousOf({ previousSpec, previousRegistryAuth }: Service, draft: Draft): Draft {
+  const { previousRegistryAuth: _, ...rest } = draft;
+  return { ...rest, ...defined({ previousSpec, previousRegistryAuth }) };
 }
 
 function pointOf({ revision = 1, spec }: Draft) {
