@@ -72,8 +72,21 @@ export function planLeaving(context: MoveContext, task: Task, home: Node): MoveP
     if (placed !== undefined) index.release(placed.nodeId, placed.task.id);
     const target = view.get('node', placed?.nodeId ?? '');
     if (target !== undefined) return routeOf(party, target);
-    return { refusal: refusals.slice(0, 3).join('; ') || 'no other node is available' };
+    return { refusal: summaryOf(refusals.flatMap((one) => one ?? [])) || 'no other node is available' };
   });
+}
+
+/** The first few reasons. One that several nodes share is said once. */
+function summaryOf(refusals: readonly string[]): string {
+  const groups = new Map<string, { readonly text: string; readonly count: number }>();
+  for (const text of refusals) {
+    const key = text.replace(/ on node \S+/, ' on NODES');
+    groups.set(key, { text, count: (groups.get(key)?.count ?? 0) + 1 });
+  }
+  return [...groups]
+    .slice(0, 3)
+    .map(([key, { text, count }]) => (count === 1 ? text : key.replace(' on NODES', ` on ${count} nodes`)))
+    .join('; ');
 }
 
 /** Whether the volumes of a running task could follow it to another node, now or later. */

@@ -17,6 +17,11 @@ beforeAll(async () => {
 });
 afterAll(() => dev?.down('SIGKILL'));
 
+test('a reason that all other nodes share is said once', async () => {
+  const { stdout, stderr } = await cli('node update --dry-run --availability drain n1');
+  expect(stdout + stderr).toContain('cannot move: db.1: scheduling constraints not satisfied on 2 nodes\n');
+});
+
 test.each([
   ['nothing n2', 'no node has a plain volume "nothing"'],
   ['data n9', 'n9 not found'],
