@@ -4,7 +4,7 @@ import { rmSync } from 'node:fs';
 import { build, transform } from 'esbuild';
 import { installedPath } from '../../src/lib/installation.ts';
 import { type Bundle, bundles, licences } from './bundle.ts';
-import { programFiles, writeFiles } from './tree.ts';
+import { exampleStacks, programFiles, writeFiles } from './tree.ts';
 
 const root = installedPath('');
 const folder = installedPath('dist/npm');
@@ -23,6 +23,7 @@ writeFiles(`${folder}/program`, {
   ...programFiles(await Promise.all(all.map(shrink))),
   'licenses.txt': licences(all.flatMap(({ inputs }) => inputs)),
 });
+writeFiles(folder, exampleStacks('.'));
 
 await build({
   absWorkingDir: root,

@@ -46,6 +46,7 @@ export async function tree(prefix: string, { bundles, runtime, epochS }: Content
     [`share/zsh/${zshFolder}/_tscluster`]: completionScripts.zsh,
     'share/fish/vendor_completions.d/tscluster.fish': completionScripts.fish,
     'share/doc/tscluster/copyright': [read('LICENSE'), runtime.licence, dependencies].join('\n'),
+    ...exampleStacks('share/doc/tscluster'),
     'share/doc/tscluster/changelog.gz': gzipSync(read('CHANGELOG.md')),
     ...Object.fromEntries(
       allCommands(await commandTree()).map((command) => [
@@ -64,6 +65,11 @@ export function programFiles(bundles: readonly Bundle[]): Files {
     ...bundles.map(({ name, code }) => [`dist/cli/${name}.js`, code]),
     ...assets.flatMap(filesIn).map((path) => [path, read(path)]),
   ]);
+}
+
+/** The folder `stacks`, which the guides deploy from, below `parent`. */
+export function exampleStacks(parent: string): Files {
+  return Object.fromEntries(filesIn('stacks').map((path) => [join(parent, path), read(path)]));
 }
 
 export function packageJson({ isPackaged }: { readonly isPackaged: boolean }): string {

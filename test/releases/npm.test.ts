@@ -66,6 +66,7 @@ test.each([
     'dist',
     'package.json',
   ]);
+  expect(readdirSync(join(lib, 'node_modules/tscluster/dist/npm/stacks'))).toContain('backup.yml');
 
   const host = await started(tscluster, ['dev'], /unix:\S+(?=\s)/);
   await ok(dir, `${tscluster} -H ${host} service create --replicas 3 nginx`);

@@ -69,6 +69,10 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     expect(readFileSync(`${dir}/usr/share/doc/tscluster/copyright`, 'utf8')).toMatch(/==== fastify .*\n\nMIT License/);
   });
 
+  test('carry the stacks of the guides', () => {
+    expect(readFileSync(`${dir}/usr/share/doc/tscluster/stacks/backup.yml`, 'utf8')).toContain('pg_basebackup');
+  });
+
   test('recommend HAProxy, and install without it', async () => {
     expect(await ok('dpkg-deb', '-f', packages[0], 'Recommends')).toContain('haproxy');
     expect(await ok('dpkg-deb', '-f', packages[0], 'Depends')).not.toContain('haproxy');
