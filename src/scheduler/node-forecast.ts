@@ -110,7 +110,7 @@ export function forecastNodeRemoval(view: ClusterView, node: Node): NodeForecast
     dataOf(view, service)
       .filter((slot) => slot.node.id === node.id)
       .map(({ task, volume }) => {
-        const others = homesOf(view, task, service.spec).filter(({ nodeId }) => nodeId !== node.id);
+        const others = homesOf(view, task, service.spec, node.id).filter(({ nodeId }) => nodeId !== node.id);
         const [next] = others.flatMap(({ nodeId }) => view.get('node', nodeId) ?? []);
         if (next !== undefined && markedFor(task, next) !== undefined)
           return `${nameOf(task)} loses its volume "${volume}" with node ${hostnameOf(node)}, and waits: only an old copy is left, on node ${hostnameOf(next)}.`;

@@ -397,5 +397,8 @@ describe('the preview of a node', () => {
     ]);
     await keeps(world, 'n2');
     expect((await preview(world)).Warnings[0]).toContain('starts with the other copy on node n2');
+    await keeps(world, 'n1', 'db.1', 2);
+    await reports(world, 'n2', [{ name: 'data', usedBy: 'db.1', usedAt: 1, mark: { state: 'old', moveId: 'm' } }]);
+    expect((await preview(world)).Warnings[0]).toContain('waits: only an old copy is left, on node n2');
   });
 });

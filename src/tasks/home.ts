@@ -26,9 +26,9 @@ export interface Home {
 
 /**
  * Where the task's slot used its volume last, and where else a copy is: the best first. Empty: the
- * task has no data yet. `spec` is the service's.
+ * task has no data yet. `spec` is the service's. `lostId`: a node about to be removed, which is no heir.
  */
-export function homesOf(view: ClusterView, task: Task, spec: ServiceSpec): readonly Home[] {
+export function homesOf(view: ClusterView, task: Task, spec: ServiceSpec, lostId?: string): readonly Home[] {
   if (task.pinned === true || !ownLabels.sticky.read(spec.Labels)) return [];
   const own = ownVolumes(view, task, spec);
   const isOwn = own.length > 0;
@@ -39,7 +39,10 @@ export function homesOf(view: ClusterView, task: Task, spec: ServiceSpec): reado
     ...reportedHomes(view, task, volumes, isOwn),
     // If only an old copy is left, the task waits for its owner's decision.
     ...reportedHomes(view, task, own, isOwn, oldCopiesOf),
-  ].map((home) => (isOwn ? { ...home, nodeId: heirOf(view, task, home) ?? home.nodeId } : home));
+  ].map((home) => {
+    const heir = isOwn ? heirOf(view, task, home) : undefined;
+    return heir === undefined || heir === lostId ? home : { ...home, nodeId: heir };
+  });
 }
 
 /** Where the data has gone by a move that a recovered store lacks. A spare copy is older. */
