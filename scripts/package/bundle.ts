@@ -19,6 +19,9 @@ const omitted = {
   names: ['./src/cli/run.ts', './src/cli/world.ts', './src/cli/completion/complete.ts'],
 };
 
+/** Fastify loads these only for schemas, its own log and `inject`. The program uses none. */
+const unused = ['@fastify/ajv-compiler', '@fastify/fast-json-stringify-compiler', 'pino', 'light-my-request'];
+
 export interface Bundle {
   readonly name: string;
   readonly code: string;
@@ -35,7 +38,7 @@ async function bundle(name: string, external: string[]): Promise<Bundle> {
     absWorkingDir: installedPath(''),
     entryPoints: ['src/cli/main.ts'],
     bundle: true,
-    external,
+    external: [...external, ...unused],
     platform: 'node',
     target: 'node20',
     format: 'cjs',
