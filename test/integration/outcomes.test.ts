@@ -132,6 +132,24 @@ describe.concurrent('outcomes', () => {
     await passes(run('stack rollback ports'));
     await expect.poll(ports).toEqual(['18971', '18972']);
   });
+
+  test.for([
+    ['a', 18973],
+    ['b', 18975],
+    ['ab', 18977],
+  ])('a swap of ports in which %s rolls back is undone by stack rollback', async ([failing, first], { expect }) => {
+    const stack = `failed-${failing}`;
+    const policies = { update_config: { failure_action: 'rollback', monitor: '1m' }, rollback_config: quick };
+    const bad = { image: 'x:2', command: crash, deploy: policies };
+    const on = (port, isBad) => ({ ...(isBad ? bad : good), ports: [`${port}:80`] });
+    const ports = async () => (await run(`stack services --format {{.Ports}} ${stack}`)).stdout.match(/\d{5}/g);
+    await passes(deploy(stack, { a: on(first), b: on(first + 1) }));
+    const swapped = { a: on(first + 1, failing.includes('a')), b: on(first, failing.includes('b')) };
+    // A quick rollback takes its port back before the other service gets it.
+    expect(await deploy(stack, swapped)).toMatchObject(failure(/rolled back|already in use/));
+    await passes(run(`stack rollback ${stack}`));
+    await expect.poll(ports).toEqual([`${first}`, `${first + 1}`]);
+  });
 });
 
 test('the wait outlasts the leader', async () => {

@@ -1,6 +1,5 @@
 /** What a change of a service leaves for `service history` and `stack rollback`. */
 import { defined } from '../../lib/defined.ts';
-import { sameEndpoint } from '../../model/equal.ts';
 import type { DeployStep, Service } from '../../model/service.ts';
 
 type Draft = Omit<Service, 'meta'>;
@@ -23,10 +22,8 @@ export function recorded(draft: Draft, before: Service | undefined, { by, step }
   };
 }
 
-/** Whether the service's last change was an earlier step of this deploy, as in a swap of routes. */
-function followsInterim({ deployed, revision, spec, previousSpec }: Service, step: DeployStep): boolean {
-  // A step that freed ports stands: another service may hold them by now.
-  if (!sameEndpoint(spec.EndpointSpec, previousSpec?.EndpointSpec)) return false;
+/** Whether the service's last change was an earlier step of this deploy, as in a swap. */
+function followsInterim({ deployed, revision }: Service, step: DeployStep): boolean {
   return deployed?.Number === step.Number && deployed.Step < step.Step && deployed.After.Revision === revision;
 }
 

@@ -1,10 +1,11 @@
 /** Checks the networks and published ports of a service against the rest of the cluster. */
+
 import { ClusterError, invalid, unsupported } from '../../lib/errors.ts';
 import { find } from '../../model/lookup.ts';
 import { hasIngressPorts, isPseudoNetwork } from '../../model/network.ts';
-import type { NetworkAttachmentConfig, PortConfig, ServiceSpec } from '../../model/spec.ts';
+import { portConflict } from '../../model/port-conflict.ts';
+import type { NetworkAttachmentConfig, ServiceSpec } from '../../model/spec.ts';
 import { overlaps } from '../../model/values/ip.ts';
-import { collide, portInUse, portKey, publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { subnetsOf } from './network.ts';
 
@@ -80,31 +81,6 @@ function checkExclusive(name: string, count: number, { EndpointSpec: endpoint }:
 
 /** `serviceId` is absent for a new service. */
 export function checkPortsFree(view: ClusterView, spec: ServiceSpec, serviceId?: string): void {
-  const wanted = published(spec.EndpointSpec?.Ports);
-  if (wanted.length === 0) return;
-  const byKey = grouped(wanted);
-  for (const service of view.list('service')) {
-    if (service.id === serviceId) continue;
-    const theirs = [...published(service.spec.EndpointSpec?.Ports), ...published(service.endpoint?.ports)];
-    for (const other of theirs) {
-      const port = byKey.get(keyOf(other))?.find((one) => collide(one, other));
-      if (port === undefined) continue;
-      const owner = { name: service.spec.Name, id: service.id, mode: publishMode(other) };
-      throw invalid(portInUse(port.PublishedPort ?? 0, owner));
-    }
-  }
-}
-
-function published(ports: readonly PortConfig[] | undefined): readonly PortConfig[] {
-  return (ports ?? []).filter((port) => Boolean(port.PublishedPort));
-}
-
-function keyOf(port: PortConfig): string {
-  return portKey(port, port.PublishedPort ?? 0);
-}
-
-function grouped(ports: readonly PortConfig[]): ReadonlyMap<string, readonly PortConfig[]> {
-  const groups = new Map<string, PortConfig[]>();
-  for (const port of ports) groups.set(keyOf(port), [...(groups.get(keyOf(port)) ?? []), port]);
-  return groups;
+  const conflict = portConflict(view, spec, serviceId);
+  if (conflict !== undefined) throw invalid(conflict);
 }

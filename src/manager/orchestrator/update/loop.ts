@@ -5,6 +5,7 @@
  */
 
 import type { Node, Service, Task } from '../../../model/objects.ts';
+import { portConflict } from '../../../model/port-conflict.ts';
 import { isStopped } from '../../../model/stopped.ts';
 import { isPaused, isUpdating, rolledBack, updateConfigOf } from '../../../model/update.ts';
 import type { ChangeEvent } from '../../../model/view.ts';
@@ -250,11 +251,15 @@ function slotsIn(marked: Map<string, Set<Slot>>, serviceId: string): Set<Slot> {
 
 function applyChange(tx: Transaction, service: Service, change: ServiceChange): void {
   if (change.kind === 'rollback') {
-    const { previousSpec: spec, updateStatus } = service;
-    if (spec === undefined) return;
+    const { previousSpec, updateStatus } = service;
+    if (previousSpec === undefined) return;
+    // The old tasks would wait for ever for a port that another service has taken since.
+    const conflict = portConflict(tx, previousSpec, service.id);
+    const spec = conflict ? { ...previousSpec, EndpointSpec: service.spec.EndpointSpec ?? {} } : previousSpec;
+    const message = conflict ? `${change.message}; it keeps its new ports, because ${conflict}` : change.message;
     keepRevision(tx, service, true);
     const startedAt = updateStatus?.startedAt ?? tx.now;
-    tx.update('service', rolledBack(service, { spec, message: change.message, startedAt, by: 'failure' }, tx.now));
+    tx.update('service', rolledBack(service, { spec, message, startedAt, by: 'failure' }, tx.now));
     return;
   }
   const { meta: _, updateProgress: __, ...draft } = service;
