@@ -136,7 +136,7 @@ function announce(ctx: Context, one: Operation): void {
 /** Announces an operation, and names it in an error. */
 export async function during<T>(ctx: Context, one: Operation, act: () => Promise<T>): Promise<T> {
   const [, verb] = verbs[one.action];
-  announce(ctx, one);
+  if (one.kind !== 'service' || !one.isInterim) announce(ctx, one);
   try {
     return await oncePortsAreFree(ctx, act);
   } catch (error) {

@@ -230,7 +230,9 @@ describe('one deploy', () => {
     await deploy({ services: before });
     const [first, counts] = [served(api), new Set<number>()];
     api.node.store.subscribe(() => counts.add(served(api).length));
-    expect([(await deploy({ services: after })).stderr, served(api)]).toEqual(['', expected]);
+    const { stdout, stderr } = await deploy({ services: after });
+    expect([stderr, served(api)]).toEqual(['', expected]);
+    expect(stdout.match(/^Updating service/gm)).toHaveLength(Object.keys(after).length);
     expect([(await run('stack rollback -d app')).stderr, served(api)]).toEqual(['', first]);
     expect([...counts]).toEqual([first.length]);
   });
