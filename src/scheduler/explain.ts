@@ -4,7 +4,6 @@
  */
 
 import { defined } from '../lib/defined.ts';
-import { effectiveRestartPolicy } from '../model/defaults.ts';
 import { isBetweenRuns } from '../model/job.ts';
 import type { NodeFit, ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
 import { encryptionOf, needsAllocation, networksOf } from '../model/network.ts';
@@ -21,6 +20,7 @@ import { holdOf } from '../tasks/migration.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
 import { outputField } from '../tasks/output.ts';
+import { restartPolicyOf } from '../tasks/restarts.ts';
 import { currentTask, isGlobal, slotOf, slotsOf, tasksInSlot } from '../tasks/slot.ts';
 import { isOnNode, isPending, isRunningOn, isWanted } from '../tasks/task.ts';
 import { ClusterIndex } from './cluster-index.ts';
@@ -300,9 +300,9 @@ function networkFindings(view: ClusterView, service: Service): readonly string[]
   return more > 0 ? [...shown, `and ${more} more of this kind`] : shown;
 }
 
-function givenUpText(service: Service, tasks: readonly Task[]): string {
-  const { condition, maxAttempts } = effectiveRestartPolicy(service.spec.TaskTemplate.RestartPolicy);
-  const why = maxAttempts > 0 ? `${condition}, at most ${maxAttempts} attempts` : condition;
+function givenUpText({ spec }: Service, tasks: readonly Task[]): string {
+  const { condition, maxAttempts } = restartPolicyOf({ spec: spec.TaskTemplate, serviceLabels: spec.Labels });
+  const why = maxAttempts > 0 && condition !== 'none' ? `${condition}, at most ${maxAttempts} attempts` : condition;
   return `${plural(tasks.length, 'slot')} not restarted, as the restart policy says (${why})`;
 }
 

@@ -5,11 +5,10 @@
  *
  * Each replacement carries the restart history, which therefore survives a leader change. Pure.
  */
-import { type EffectiveRestartPolicy, effectiveRestartPolicy } from '../../model/defaults.ts';
-import { hasSchedule } from '../../model/job.ts';
+import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import type { Task } from '../../model/objects.ts';
-import { retriesDefault } from '../../model/runs.ts';
 import { TaskState } from '../../model/task-state.ts';
+import { restartPolicyOf } from '../../tasks/restarts.ts';
 
 /** After this many quick failures in a row, each restart doubles the delay. */
 const failuresBeforeBackOff = 3;
@@ -22,16 +21,9 @@ const backOffLeastMs = 1_000;
 const healthyRunMs = 10_000;
 const failuresMax = 30;
 
-/** A run that was retried for ever would keep all later ones from starting. */
-function policyOf({ spec, serviceLabels }: Task): EffectiveRestartPolicy {
-  const policy = effectiveRestartPolicy(spec.RestartPolicy);
-  if (policy.maxAttempts > 0 || !hasSchedule(serviceLabels)) return policy;
-  return { ...policy, maxAttempts: retriesDefault, windowMs: 0 };
-}
-
 /** Whether a task that ended by itself gets a successor. The answer for a task never changes. */
 export function shouldRestart(task: Task): boolean {
-  const policy = policyOf(task);
+  const policy = restartPolicyOf(task);
   if (policy.condition === 'none') return false;
   const onlyFailures = policy.condition === 'on-failure' || task.jobIteration !== undefined;
   if (onlyFailures && task.status.state === TaskState.complete) return false;
@@ -88,7 +80,7 @@ export function failuresAfter(task: Task, specVersion: number): number {
 
 /** The restart history of a successor made now. A new spec version starts afresh. */
 export function restartsAfter(task: Task, specVersion: number, now: number): readonly number[] {
-  const { maxAttempts } = policyOf(task);
+  const { maxAttempts } = restartPolicyOf(task);
   const past = task.specVersion === specVersion ? task.restarts : [];
   return [...past, now].slice(-Math.max(maxAttempts, 1));
 }
