@@ -53,13 +53,14 @@ export function serviceStatus({
   if (running === 0 && done > 0 && done >= desired) return { level: 'idle', text: 'Complete' };
   if (desired === 0) return { level: 'idle', text: 'No tasks' };
   if (done === 0) return { level: 'critical', text: 'Down' };
-  const steady: Status = done < desired ? { level: 'warning', text: 'Degraded' } : { level: 'ok', text: 'Running' };
+  const text = update?.state === 'rollback_completed' ? 'Rolled back' : 'Running';
+  const steady: Status = done < desired ? { level: 'warning', text: 'Degraded' } : { level: 'ok', text };
   return updateStatuses[blocked ? 'paused' : (update?.state ?? '')] ?? steady;
 }
 
-/** `2/3`. For a job it counts completions. */
-export function replicasText({ mode, running, desired, done }: ServiceRow): string {
-  return `${mode === 'job' ? done : running}/${desired}`;
+/** `2/3`. For a job without a schedule it counts completions. */
+export function replicasText({ mode, running, desired, done, schedule }: ServiceRow): string {
+  return `${mode === 'job' && !schedule ? done : running}/${desired}`;
 }
 
 /** `tasks`: those of the node. */
@@ -82,8 +83,8 @@ export function taskStatus(task: TaskRow, { nodes, tasks }: ClusterState): Statu
   return { level: task.error === '' ? 'busy' : 'warning', text };
 }
 
-/** The cluster in one sentence, the worst news first. */
-export function health({ loaded, error, nodes, services }: ClusterState): Status {
+/** The cluster in one sentence, the worst news first. `warnings`: those of `info`. */
+export function health({ loaded, error, nodes, services }: ClusterState, warnings: readonly string[] = []): Status {
   if (error !== '') return { level: 'critical', text: 'The state of the cluster is unknown.' };
   if (!loaded) return { level: 'idle', text: 'Connecting…' };
   const hosts = (level: Level) => [...nodes.values()].filter((node) => nodeStatus(node, []).level === level);
@@ -111,6 +112,7 @@ export function health({ loaded, error, nodes, services }: ClusterState): Status
     return { level, text: `${capitalized(list)}.${data === undefined ? '' : ` ${data}`}` };
   }
   if (data !== undefined) return { level: 'warning', text: data };
+  if (warnings[0] !== undefined) return { level: 'warning', text: capitalized(warnings[0]) };
   const crowded = [...services.values()].find((one) => one.crowded)?.crowded;
   if (crowded !== undefined) return { level: 'warning', text: crowded };
   if (services.size === 0) return { level: 'ok', text: 'The cluster is ready for its first service.' };

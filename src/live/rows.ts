@@ -7,6 +7,7 @@ import { isJobSpec } from '../model/job.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import type { Resources } from '../model/spec.ts';
 import { isOneShot, serviceProgress } from '../tasks/progress.ts';
+import { portText } from './ports.ts';
 import { completedSlots, isGivenUp } from './select.ts';
 import type { Amount, ClusterState, NodeRow, ServiceRow, TaskRow } from './state.ts';
 
@@ -51,11 +52,9 @@ export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): S
     mode: Spec.Mode.Replicated !== undefined ? 'replicated' : Spec.Mode.Global !== undefined ? 'global' : 'job',
     image: withoutDigest(Spec.TaskTemplate.ContainerSpec.Image),
     running,
-    desired: total,
+    desired: service.Stopped || service.Schedule ? desired : total,
     done,
-    ports: (service.Endpoint?.Ports ?? []).map(
-      (port) => `${port.PublishedPort ?? '*'}:${port.TargetPort}/${port.Protocol}`,
-    ),
+    ports: (service.Endpoint?.Ports ?? []).map(portText),
     ...defined({ crowded: ServiceStatus?.Crowded }),
     ...defined({ stopped: service.Stopped }),
     ...(ServiceStatus?.Held?.HasFailed === true && { blocked: true }),

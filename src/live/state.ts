@@ -42,7 +42,7 @@ export interface ServiceRow {
   readonly desired: number;
   /** Slots that run, or have completed for good. For a job only the latter. */
   readonly done: number;
-  /** Such as `8080:80/tcp`. */
+  /** Such as `*:8080->80/tcp`. */
   readonly ports: readonly string[];
   readonly canRollBack: boolean;
   readonly stopped?: true;

@@ -29,3 +29,15 @@ test('a cause is told once for each node, and an old report does not keep a node
     { subject: { name: 'n2' }, text: 'Warning', reason: full(94) },
   ]);
 });
+
+test('a warning is left out where doctor has the same remedy for that node', () => {
+  const run = 'ufw allow 4789/udp';
+  const findings = [
+    { check: 'overlay', node: 'n1', problem: 'packets are lost', remedy: [{ on: 'n1', run }] },
+  ] as const;
+  const warnings = ['n1', 'n2'].map((host) => `node ${host}: firewall: ufw blocks udp/4789. Run: ${run}`);
+  expect(troublesOf(state, findings, warnings)).toMatchObject([
+    { subject: { name: 'n1' }, text: 'Doctor: overlay' },
+    { subject: { name: 'n2' }, text: 'Warning' },
+  ]);
+});

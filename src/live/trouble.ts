@@ -33,6 +33,7 @@ export function troublesOf(state: ClusterState, findings: readonly Finding[], wa
   }
   for (const warning of warnings) {
     const [, host, reason = warning] = /^node (\S+): (.*)/s.exec(warning) ?? [];
+    if (findings.some(({ remedy }) => remedy.some(({ on, run }) => on === host && reason.endsWith(run)))) continue;
     add({ text: 'Warning', reason, remedy: [] }, host);
   }
   return troubleFirst(troubles, (one) => one);

@@ -2,6 +2,7 @@
 
 import type { ApiService } from '../../client/index.ts';
 import { compareStrings } from '../../lib/compare.ts';
+import { hostText } from '../../live/ports.ts';
 import { scheduleText } from '../../live/schedule.ts';
 import { updateText } from '../../live/update-text.ts';
 import { isJobSpec } from '../../model/job.ts';
@@ -93,10 +94,4 @@ export function portsText(ports: readonly PortConfig[]): string {
         `${head}:${range(published, count)}->${range(target, count)}/${tail}`,
     )
     .join(', ');
-}
-
-/** The host address of a port. `*`: all addresses. */
-export function hostText(address = ''): string {
-  if (address === '') return '*';
-  return address.includes(':') ? `[${address}]` : address;
 }

@@ -2,12 +2,11 @@
 
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
 import { printableLines } from '../../lib/text.ts';
-import type { PortConfig } from '../../model/spec.ts';
+import { portText } from '../../live/ports.ts';
 import { displayName, taskName } from '../../tasks/name.ts';
 import type { Context } from '../context.ts';
 import { readTask } from '../read-task.ts';
 import { outputLines } from './explain.ts';
-import { hostText } from './services.ts';
 import { type Column, printList } from './table.ts';
 import { capitalize, imageWithoutDigest, naturally, shortId } from './text.ts';
 import { ago } from './time.ts';
@@ -145,8 +144,4 @@ function errorText(task: ApiTask, options: TaskListOptions): string {
   const quoted = [...error];
   const cut = options.trunc && quoted.length > errorWidth ? `${quoted.slice(0, errorWidth - 1).join('')}…` : error;
   return `"${cut}"`;
-}
-
-export function portText(port: PortConfig): string {
-  return `${hostText(port.HostIP)}:${port.PublishedPort ?? 0}->${port.TargetPort}/${port.Protocol ?? 'tcp'}`;
 }

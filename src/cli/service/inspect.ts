@@ -1,11 +1,12 @@
 import type { Command } from 'commander';
 import type { ApiService } from '../../client/index.ts';
+import { hostText } from '../../live/ports.ts';
 import type { ContainerSpec, PortConfig, TaskSpec, UpdateConfig } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import type { Context } from '../context.ts';
 import { defineInspect } from '../inspect.ts';
 import { heading, labelLines, line } from '../output/pretty.ts';
-import { hostText, modeText } from '../output/services.ts';
+import { modeText } from '../output/services.ts';
 import { capitalize } from '../output/text.ts';
 import { ago } from '../output/time.ts';
 

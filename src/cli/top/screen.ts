@@ -73,8 +73,8 @@ export function redraw(before: readonly string[], after: readonly string[]): str
   return changes && `${esc}[?2026h${changes}${esc}[?2026l`;
 }
 
-function headOf(view: View, { state, usage }: Data, { width, height }: TerminalSize): Line[] {
-  const { level, text } = health(state);
+function headOf(view: View, { state, usage, warnings }: Data, { width, height }: TerminalSize): Line[] {
+  const { level, text } = health(state, warnings);
   const missing = Object.keys(usage?.unreported ?? {}).length;
   const notes = [view.filter && `filter: ${view.filter}`, missing > 0 && `no usage from ${count(missing, 'node')}`];
   const title: Line = [[pathOf(view, state), ...notes].filter(Boolean).join('  ·  '), 'heading'];
@@ -125,7 +125,11 @@ function tableLines(view: View, { headers, rows }: Table, { width, height }: Ter
   const join = (cells: readonly string[]) => {
     const padded = cells.map(pad);
     if (width < narrowWidth) padded.splice(2, 0, ...padded.splice(4, 1));
-    return padded.join('  ');
+    // A part of a figure would read as another figure.
+    const cut = [3, 4].find(
+      (column) => width < narrowWidth && padded.slice(0, column + 1).join('  ').length + 2 >= width,
+    );
+    return padded.slice(0, cut).join('  ');
   };
   const lines = page.map((row): Line => {
     const text = join(cellsOf(row));

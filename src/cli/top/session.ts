@@ -32,6 +32,7 @@ class Session {
   #state = emptyState;
   #usage: ClusterUsage | undefined;
   #usageError = '';
+  #warnings: readonly string[] = [];
   #usageReader = new AbortController();
   #notice = '';
   #drawn: readonly string[] = [];
@@ -52,7 +53,7 @@ class Session {
     const cancelResize = terminal.onResize(() => this.#draw([]));
     try {
       this.#show();
-      await Promise.race([this.#readKeys(), this.#readState()]);
+      await Promise.race([this.#readKeys(), this.#readState(), this.#readWarnings()]);
     } finally {
       this.#hide();
       cancelResize();
@@ -80,6 +81,16 @@ class Session {
     for await (const state of watchCluster(this.#client, this.#ctx.clock, this.#ended.signal)) {
       this.#state = state;
       this.#draw();
+    }
+  }
+
+  async #readWarnings(): Promise<void> {
+    const { signal } = this.#ended;
+    while (!signal.aborted) {
+      // The state says when the manager is away.
+      this.#warnings = (await this.#client.info().catch(() => undefined))?.Warnings ?? [];
+      this.#draw();
+      await sleep(this.#ctx.clock, usageStepMs, signal).catch(() => {});
     }
   }
 
@@ -142,7 +153,7 @@ class Session {
   }
 
   #data(): Data {
-    return { state: this.#state, usage: this.#usage, now: this.#ctx.clock.now() };
+    return { state: this.#state, usage: this.#usage, warnings: this.#warnings, now: this.#ctx.clock.now() };
   }
 
   /** `shown`: the lines that the terminal has. */

@@ -21,3 +21,16 @@ test('a CPU limit adds its column and that of throttling', () => {
   ]);
   expect(shown(0)[1]).not.toHaveProperty('THROTTLED');
 });
+
+const idle = { RunningTasks: 0, DesiredTasks: 0, CompletedTasks: 0 };
+const job = { ...apiService('web', 0, 1).Spec, Mode: { ReplicatedJob: {} } };
+test.each([
+  ['0/0', { Stopped: true, ServiceStatus: idle }],
+  ['0/0', { Spec: job, Schedule: { Runs: [] }, ServiceStatus: { ...idle, CompletedTasks: 1 } }],
+  ['Rolled back', { UpdateStatus: { State: 'rollback_completed' } }],
+  ['127.0.0.1:81->80/tcp', { Endpoint: { Ports: [{ HostIP: '127.0.0.1', PublishedPort: 81, TargetPort: 80 }] } }],
+])('it says %s where service ls does', (text, change) => {
+  const services = new Map([['web', serviceRow({ ...apiService('web', 3, 3), ...change }, new Map())]]);
+  const { rows } = tableOf({ list: 'services', filter: '', sort: 'name' }, { state: { services } });
+  expect(rows.flatMap(cellsOf)).toContain(text);
+});

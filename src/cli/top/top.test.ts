@@ -41,6 +41,7 @@ function cluster() {
   const client = Object.assign(source, {
     usage,
     logs,
+    info: async () => ({ Warnings: ['node n1: the disk of /var is 95% full'] }),
     containers: { createExec },
     address: { kind: 'unix' },
     close: () => {},
@@ -137,6 +138,18 @@ test('the CPU limit and throttling have columns once a service has a limit', asy
 test('a narrow terminal keeps the tasks and the way to the help', async () => {
   const { press } = await start({}, 45);
   expect(await press('')).toMatch(/web +Running +1\/1 +50.00%.*\? help {2}q quit$/s);
+});
+
+test('a figure that does not fit is left out', async () => {
+  const { press } = await start({}, 31);
+  expect(await press('')).toMatch(/web +Running +1\/1$/m);
+});
+
+test('all is not well while the cluster warns of something', async () => {
+  const { press, source } = await start();
+  await press('');
+  source.put('service', apiService('db', 1, 1));
+  expect(await press('')).toContain('Node n1: the disk of /var is 95% full');
 });
 
 test('log lines lose their colours, and cannot steer the terminal', async () => {
