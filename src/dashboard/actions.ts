@@ -71,10 +71,15 @@ async function stopOrStart(
     const tasks = Spec.Mode.Replicated === undefined ? 'the tasks' : count(replicasOf(Spec), 'task');
     return `${stops ? 'Stops' : 'Starts'} ${tasks} of ${Spec.Name}.`;
   });
+  const ended = changing
+    .filter(({ Schedule }) => Schedule?.Runs[0]?.Outcome === 'running')
+    .map(({ Spec }) => `The current run of ${Spec.Name} ends unfinished.`);
   return {
     effects: effects.length === 0 ? [`Nothing to ${verb}.`] : effects.sort(),
     isEmpty: effects.length === 0,
-    warnings: stops ? [`The ${of} will be unavailable until you start it. Its settings and volumes stay.`] : [],
+    warnings: stops
+      ? [...ended, `The ${of} will be unavailable until you start it. Its settings and volumes stay.`]
+      : [],
     apply: () => client.services.act(verb, of, id),
   };
 }

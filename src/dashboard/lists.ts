@@ -9,6 +9,7 @@ import { sizeText, usersText } from '../live/volumes.ts';
 import { routesOf } from '../model/routing.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { shownImageName } from '../model/values/image-reference.ts';
+import { anonymousLabel } from '../model/volume.ts';
 import type { Cell, Listing, ListKind } from './protocol.ts';
 
 /** `measure`: also what the nodes have to count first. */
@@ -33,11 +34,16 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
   },
   async volumes(client, { measure }) {
     const { Volumes, Warnings } = await client.volumes.list({}, measure);
-    const rows = (Volumes ?? []).flatMap(({ Name, Driver = '', Options, CreatedAt, Status: status }) =>
+    const rows = (Volumes ?? []).flatMap(({ Name, Driver = '', Options, Labels, CreatedAt, Status: status }) =>
       (status?.Nodes?.length ? status.Nodes : [undefined]).map((copy) => ({
         id: `${Name} ${copy?.Node}`,
         name: Name,
-        canMove: copy !== undefined && !copy.Mark && Driver === 'local' && Object.keys(Options ?? {}).length === 0,
+        canMove:
+          copy !== undefined &&
+          !copy.Mark &&
+          Driver === 'local' &&
+          Object.keys(Options ?? {}).length === 0 &&
+          Labels?.[anonymousLabel] === undefined,
         cells: {
           Node: copy?.Node ?? '',
           Size: { text: sizeText(copy), order: copy?.Size ?? -1 },
@@ -47,7 +53,8 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
         },
       })),
     );
-    return { rows, notes: warn(Warnings ?? []) };
+    // The screen follows moves by itself, and more often.
+    return { rows, notes: warn((Warnings ?? []).filter((text) => !text.startsWith('moving '))) };
   },
   async images(client) {
     const { images, warnings } = await client.images.list();

@@ -80,6 +80,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await expect.poll(() => page.getByRole('link', { name: ': Running' }).count(), { timeout: 60_000 }).toBe(30);
     await sees(region(page, 'Usage'), /\d% \/ \d+00%/);
     await sees(region(page, 'Addresses'), /shop.localhost.*\/api/);
+    await sees(region(page, 'Addresses'), 'shop_web');
     await sees(region(page, 'Recent changes'), 'Created');
     await sees(page, 'Doctor checked');
     await screenshot(page, 'overview');
@@ -129,6 +130,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(dialog(), 'image: nginx:1.28 -> nginx:1.27');
     await confirm('Roll back');
     await sees(region(page, 'Rollout'), '10 of 10 up to date');
+    await sees(page.getByRole('status'), 'Rolled back');
     expect((await spec('shop_web')).TaskTemplate.ContainerSpec).toMatchObject({
       Image: 'nginx:1.27',
       Env: ['PASSWORD=hunter2'],
@@ -399,6 +401,44 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await confirm('Run');
     await row(/succeeded by hand/).waitFor();
     await screenshot(page, 'job');
+  });
+
+  test('a stop warns of the run that it ends, and a failed run names its limit of attempts', async () => {
+    await ok('service update -d backup --args', 'sleep 1h');
+    await client.services.startRun('backup');
+    await row(/running by hand/).waitFor();
+    await click(page, 'button', 'Stop');
+    await sees(dialog(), 'The current run of backup ends unfinished.');
+    await confirm('Stop');
+    await ok(
+      'service create -d --name report --restart-delay 1ms --schedule',
+      '0 3 29 2 *',
+      'busybox',
+      'sh',
+      '-c',
+      'exit 2',
+    );
+    await client.services.startRun('report');
+    await visit(page, 'report');
+    await sees(region(page, 'Findings'), '(any, at most 3 attempts)');
+  });
+
+  test('an anonymous volume is among the mounts, and the longest name fits a phone', async () => {
+    const name = 'w'.repeat(63);
+    await ok(`service create -d --name ${name} --mount dst=/cache --route long.localhost:80 nginx`);
+    await page.setViewportSize({ width: 375, height: 720 });
+    await click(page, 'link', 'Overview');
+    for (const part of ['Addresses', 'Recent changes']) await sees(region(page, part), name);
+    const box = await region(page, 'Addresses').getByText(name).boundingBox();
+    expect(box.x + box.width).toBeLessThan(375);
+    for (const link of ['Services', name, 'Definition']) {
+      expect(await page.evaluate('document.documentElement.scrollWidth'), `before ${link}`).toBe(375);
+      await click(page, 'link', link);
+      await sees(page.getByRole('heading'), link === 'Definition' ? 'Mounts' : link);
+    }
+    await sees(region(page, 'Mounts'), '(anonymous volume)');
+    await visit(page, `${name}.1`);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(375);
   });
 
   test('no value of a variable, secret or config has reached the browser', async () => {

@@ -31,11 +31,16 @@ const groups = Object.entries({
 /** What the head of the screen shows, and defaults that nobody looks for. */
 const obvious = [
   /^(deploy\.(name|runtime)|isolation|forced restarts)=|labels\.com\.docker\.stack\./,
-  /(\.mode=default|endpoint_mode=vip|\.propagation=rprivate|driver_config\.name=local|\.type=volume)$/,
+  /(\.mode=default|endpoint_mode=vip|\.propagation=rprivate|driver_config\.name=local)$/,
 ];
 
 export function Definition({ definition }: Pick<ServiceDetails, 'definition'>) {
-  const settings = definition.filter(({ Field, New }) => !obvious.some((one) => one.test(`${Field}=${New}`)));
+  const settings = definition.flatMap(({ Field, New }) => {
+    if (obvious.some((one) => one.test(`${Field}=${New}`))) return [];
+    if (!/^volumes\..*\.type$/.test(Field) || New !== 'volume') return { Field, New };
+    const source = Field.replace(/type$/, 'source');
+    return definition.some((one) => one.Field === source) ? [] : { Field: source, New: '(anonymous volume)' };
+  });
   const byGroup = groupBy(settings, ({ Field }) => groups.findLast(([, prefix]) => prefix.test(Field))?.[0] ?? '');
   return (
     <div class="definition">

@@ -21,7 +21,7 @@ const measures: readonly Measure[] = [
     name: 'Network in + out',
     read: (rates) => rates.receivedBytesPerS + rates.sentBytesPerS,
     text: (value) => `${humanSize(value)}/s`,
-    floor: 2 ** 10,
+    floor: 1_000,
   },
 ];
 

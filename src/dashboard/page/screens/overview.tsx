@@ -118,7 +118,7 @@ function Addresses({ state: { services } }: { state: ClusterState }) {
         {all.slice(0, addressesMax).map(({ address, id }) => (
           <li key={address + id} class="spread">
             <Site url={address} />
-            <span class="muted">
+            <span class="muted wrap">
               <Link kind="service" to={services.get(id)} />
             </span>
           </li>
@@ -154,7 +154,7 @@ function ServiceList({ services }: Pick<ClusterState, 'services'>) {
         <a class="name" href={linkTo('service', id)}>
           {name}
         </a>
-        {status.level !== 'ok' && <Badge status={status} />}
+        {(status.level !== 'ok' || status.text !== 'Running') && <Badge status={status} />}
         {!service.schedule && <span class="muted">{replicasText(service)}</span>}
       </li>
     );

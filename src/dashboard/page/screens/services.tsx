@@ -79,5 +79,6 @@ function stackStatus(services: readonly ServiceRow[]): Status {
   if (worst?.text === 'Down' && sum(services, 'running') > 0) return { level: 'critical', text: 'Partly down' };
   if (worst?.level === 'ok' && services.some(({ stopped }) => stopped))
     return { level: 'idle', text: 'Partly stopped' };
+  if (worst?.level === 'ok') return { level: 'ok', text: 'Running' };
   return worst ?? { level: 'idle', text: 'Not deployed' };
 }

@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest';
+import { anonymousLabel } from '../model/volume.ts';
+import { lists } from './lists.ts';
+
+test('an anonymous volume offers no move, and a move is no warning', async () => {
+  const data = { Name: 'data', Driver: 'local', Labels: {}, Status: { Nodes: [{ Node: 'n1', Size: 1 }] } };
+  const list = async () => ({
+    Volumes: [data, { ...data, Name: 'abc-1', Labels: { [anonymousLabel]: '' } }],
+    Warnings: ['node n3 does not answer', 'moving volume "data" from node n1 to n2: copying'],
+  });
+  expect(await lists.volumes({ volumes: { list } }, { now: 0, measure: true })).toMatchObject({
+    rows: [{ canMove: true }, { canMove: false }],
+    notes: [{ text: 'node n3 does not answer' }],
+  });
+});
