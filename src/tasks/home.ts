@@ -26,7 +26,8 @@ export interface Home {
 
 /**
  * Where the task's slot used its volume last, and where else a copy is: the best first. Empty: the
- * task has no data yet. `spec` is the service's. `lostId`: a node about to be removed, which is no heir.
+ * task has no data yet. `spec` is the service's. `lostId`: a node about to be removed, which is
+ * no heir.
  */
 export function homesOf(view: ClusterView, task: Task, spec: ServiceSpec, lostId?: string): readonly Home[] {
   if (task.pinned === true || !ownLabels.sticky.read(spec.Labels)) return [];
