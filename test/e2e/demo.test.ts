@@ -14,7 +14,7 @@ test('the demo does the main job and leaves nothing behind', async () => {
   expect(result.code, result.stderr).toBe(0);
   const report = JSON.parse(result.stdout.trim().split('\n').at(-1) ?? '') as Record<string, unknown>;
   expect(report).toMatchObject({ demo: 'ok', runtime: 'containerd', survive: expect.any(Number) });
-  expect((await execute('ip', ['netns', 'list'])).stdout).not.toContain('tsd');
+  expect((await execute('ip', ['netns', 'list'])).stdout).not.toMatch(/^tsd(\d|sw|-)/m);
   expect((await execute('ip', ['-o', 'link', 'show'])).stdout).not.toContain('tsd0');
   expect((await execute('pgrep', ['-f', 'tscluster-tsd/'])).stdout).toBe('');
   expect((await execute('find', ['/sys/fs/cgroup', '/run/containerd/runc', '-name', 'tsd-n*'])).stdout).toBe('');

@@ -28,11 +28,6 @@ services:
       replicas: 1
       labels: { tscluster.autoscale: "max=2,cpu=30" }
       resources: { limits: { cpus: "0.02" } }
-  leap:
-    image: busybox
-    deploy:
-      mode: replicated-job
-      labels: { tscluster.schedule: "0 0 29 2 *" }
 `;
 
 beforeAll(async () => {
@@ -107,6 +102,9 @@ test('a busy service grows, shows its throttling, and keeps its number through d
 });
 
 test("Docker's client neither starts a scheduled job nor waits for it", async () => {
-  expect(await docker('service update --force app_leap')).toMatchObject({ code: 0 });
-  expect(await ok('service ps -q app_leap')).toBe('');
+  // Docker 20.10 has jobs, but not in stack files.
+  const create = 'service create --name leap --mode replicated-job --label "tscluster.schedule=0 0 29 2 *" busybox';
+  expect(await docker(create)).toMatchObject({ code: 0 });
+  expect(await docker('service update --force leap')).toMatchObject({ code: 0 });
+  expect(await ok('service ps -q leap')).toBe('');
 });
