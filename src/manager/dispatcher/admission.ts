@@ -11,6 +11,11 @@ export interface AdmissionOptions {
   readonly limits: DispatcherLimits;
 }
 
+interface Bucket {
+  readonly credit: number;
+  readonly at: number;
+}
+
 /**
  * Admission control for sessions: limits unregistered streams and each node's registration rate.
  */
@@ -20,7 +25,9 @@ export class Admission {
   readonly #waiting = new Set<Session>();
   /** How many of them each node has. */
   readonly #waitingOf = new Map<string, number>();
-  readonly #credits = new Map<string, { readonly credit: number; readonly at: number }>();
+  readonly #credits = new Map<string, Bucket>();
+  /** Apart, since a report follows each hello, which may have taken the last token. */
+  readonly #reportCredits = new Map<string, Bucket>();
 
   constructor(options: AdmissionOptions) {
     this.#options = options;
@@ -60,15 +67,26 @@ export class Admission {
 
   /** Takes one token from the node's bucket. Errors: `exhausted`. */
   charge(nodeId: string): void {
+    if (!this.#take(this.#credits, nodeId)) throw new ClusterError('exhausted', `node ${nodeId} registers too often`);
+  }
+
+  /** Takes a token for a report of volumes or images. False: the report has to wait. */
+  admitsReport(nodeId: string): boolean {
+    return this.#take(this.#reportCredits, nodeId);
+  }
+
+  #take(buckets: Map<string, Bucket>, nodeId: string): boolean {
     const { registrationBurst, registrationMs } = this.#options.limits;
     const now = this.#options.clock.monotonic();
-    const before = this.#credits.get(nodeId) ?? { credit: registrationBurst, at: now };
+    const before = buckets.get(nodeId) ?? { credit: registrationBurst, at: now };
     const credit = Math.min(registrationBurst, before.credit + (now - before.at) / registrationMs);
-    if (credit < 1) throw new ClusterError('exhausted', `node ${nodeId} registers too often`);
-    this.#credits.set(nodeId, { credit: credit - 1, at: now });
+    if (credit < 1) return false;
+    buckets.set(nodeId, { credit: credit - 1, at: now });
+    return true;
   }
 
   forget(nodeId: string): void {
     this.#credits.delete(nodeId);
+    this.#reportCredits.delete(nodeId);
   }
 }

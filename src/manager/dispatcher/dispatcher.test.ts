@@ -154,6 +154,37 @@ describe('dispatcher: registration', () => {
   });
 });
 
+describe('dispatcher: reports of volumes', () => {
+  const report = (name: string) => ({ kind: 'volumes', volumes: [{ name, usedBy: 'db.1', usedAt: 1 }] }) as const;
+
+  test('many in a row end no session, and the last is stored with few writes', async () => {
+    const cluster = await clusterWithNode({ registrationBurst: 1 });
+    const session = rawSession(cluster, 'n1');
+    await session.hello();
+    await cluster.clock.advance(10);
+    const { commits } = cluster;
+    for (let count = 1; count <= 30; count++) {
+      session.left.send(report(`v${count}`));
+      session.left.send({ kind: 'unusedImages', names: [] });
+      await cluster.clock.advance(10);
+    }
+    await cluster.clock.advance(1_000);
+    expect(session.closed).toEqual([]);
+    expect(cluster.store.view.get('node', 'n1')?.volumes).toMatchObject([{ name: 'v30' }]);
+    expect(cluster.commits - commits).toBe(2);
+  });
+
+  test('one that takes back an unwritten one counts, as after a failed import', async () => {
+    const cluster = await clusterWithNode();
+    const session = rawSession(cluster, 'n1');
+    await session.hello();
+    session.left.send(report('data'));
+    session.left.send({ kind: 'volumes', volumes: [] });
+    await cluster.clock.advance(100);
+    expect(cluster.store.view.get('node', 'n1')?.volumes).toBeUndefined();
+  });
+});
+
 describe('dispatcher: who is up', () => {
   test('D5: a node is down after three periods of silence, and not before', async () => {
     const cluster = await clusterWithNode();

@@ -262,15 +262,30 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
   }
 
   volumes(session: Session, volumes: readonly KnownVolume[]): void {
-    if (this.#alive(session) === undefined) return;
-    const known = this.#options.store.view.get('node', session.nodeId)?.volumes ?? [];
-    if (JSON.stringify(known) === JSON.stringify(volumes)) return;
-    this.#admission.charge(session.nodeId); // each may be an entry of the log
-    this.#writer.write(session.nodeId, { volumes });
+    const node = this.#alive(session);
+    if (node === undefined) return;
+    const isWaiting = node.unwrittenVolumes !== undefined;
+    node.unwrittenVolumes = volumes;
+    if (!isWaiting) this.#writeVolumes(node);
+  }
+
+  /** Each report may be an entry of the log. Of too many, the latest waits for its turn. */
+  #writeVolumes(node: RegisteredNode): void {
+    const { session, unwrittenVolumes: volumes } = node;
+    const { nodeId } = session;
+    const { store, clock } = this.#options;
+    if (!session.open || volumes === undefined) return;
+    const known = this.#writer.pending(nodeId)?.volumes ?? store.view.get('node', nodeId)?.volumes ?? [];
+    if (JSON.stringify(known) !== JSON.stringify(volumes)) {
+      if (!this.#admission.admitsReport(nodeId))
+        return void clock.timer(this.#limits.registrationMs, () => this.#writeVolumes(node));
+      this.#writer.write(nodeId, { volumes });
+    }
+    node.unwrittenVolumes = undefined;
   }
 
   unusedImages(session: Session, names: readonly string[], owners?: readonly string[]): void {
-    this.#admission.charge(session.nodeId); // each reads all services
+    if (!this.#admission.admitsReport(session.nodeId)) return; // each reads all services, and the node asks again
     const needed = neededImages(this.#options.store.view);
     const copies = owners && this.#options.images?.spareOf(session.nodeId, owners);
     session.send({

@@ -11,7 +11,7 @@ export interface DispatcherLimits {
   readonly stretchMax: number;
   /**
    * Registrations and new descriptions of one node: this many at once, then one per
-   * `registrationMs`.
+   * `registrationMs`. The same holds, apart, for its reports of volumes and images.
    */
   readonly registrationBurst: number;
   readonly registrationMs: number;

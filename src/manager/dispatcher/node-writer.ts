@@ -54,6 +54,11 @@ export class NodeWriter {
     this.#loop.trigger();
   }
 
+  /** What the store may not show yet. */
+  pending(nodeId: string): NodeUpdate | undefined {
+    return this.#updates.get(nodeId);
+  }
+
   async stop(): Promise<void> {
     this.#updates.clear();
     await this.#loop.stop();

@@ -1,5 +1,6 @@
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
+import type { KnownVolume } from '../../model/volume.ts';
 import type { Assignments } from './assignments.ts';
 import type { Session } from './session.ts';
 
@@ -13,6 +14,8 @@ export class RegisteredNode {
   heartbeatMs: number;
   /** `announced`: its host shuts down. `answered`: it was told that no node routes to its tasks. */
   halt: 'announced' | 'answered' | undefined;
+  /** Its latest report, while that waits for its turn. */
+  unwrittenVolumes: readonly KnownVolume[] | undefined;
 
   constructor(
     session: Session,
