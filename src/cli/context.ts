@@ -28,6 +28,8 @@ export interface World {
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
   readonly clock: Clock;
+  /** From now on the command fails if the reader of standard output leaves early. */
+  requireWholeOutput?(): void;
   /** Everything on standard input. Errors: `invalid` beyond the limit of its kind. */
   readStdin(kind: FileKind): Promise<Buffer>;
   /** The first line of standard input. On a terminal it shows `prompt` and hides the input. */

@@ -10,8 +10,10 @@ import type { Terminal, World } from './context.ts';
 import { CliError } from './failure.ts';
 
 export function realWorld(): World {
-  process.stdout.on('error', ignoreClosedPipe);
+  let mayBeCut = true;
+  process.stdout.on('error', (error) => endAtOutputError(error, mayBeCut));
   return {
+    requireWholeOutput: () => void (mayBeCut = false),
     stdout: process.stdout,
     stderr: process.stderr,
     env: process.env,
@@ -107,8 +109,11 @@ function readLine(prompt: string): Promise<string> {
   });
 }
 
-/** The reader has closed the pipe, e.g. `tscluster service ls | head -1`. */
-function ignoreClosedPipe(error: NodeJS.ErrnoException): void {
-  if (error.code === 'EPIPE') process.exit(0);
-  throw error;
+/** A reader may close the pipe when it has seen enough, e.g. `tscluster service ls | head -1`. */
+function endAtOutputError({ code, message }: NodeJS.ErrnoException, mayBeCut: boolean): never {
+  if (code === 'EPIPE' && mayBeCut) process.exit(0);
+  process.stderr.write(
+    `Error: the output is incomplete: ${code === 'EPIPE' ? 'its reader has closed the pipe' : message}\n`,
+  );
+  process.exit(1);
 }

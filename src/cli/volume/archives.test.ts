@@ -1,4 +1,7 @@
+import { execFile } from 'node:child_process';
 import { readdirSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { FakeDaemon, fail } from '../testing/fake-daemon.ts';
 
@@ -30,3 +33,19 @@ test('an older manager is named as the cause', async () => {
   daemon.on('GET', /archive$/, () => fail(404, 'page not found'));
   expect(await daemon.run(['volume', 'export', 'data'])).toMatchObject(failure('manager is too old'));
 });
+
+test.each([
+  ['| head -c 1', 'its reader has closed the pipe'],
+  ['> /dev/full', 'ENOSPC: no space left on device, write'],
+])(
+  'an export %s fails',
+  async (sink, why) => {
+    daemon.on('GET', /archive$/, () => ({ raw: Buffer.alloc(4e6) }));
+    const main = fileURLToPath(new URL('../main.ts', import.meta.url));
+    const script = `set -o pipefail; "$0" --import tsx "$1" -H "unix://$2" volume export data ${sink}`;
+    await expect(
+      promisify(execFile)('bash', ['-c', script, process.execPath, main, daemon.socket]),
+    ).rejects.toMatchObject(failure(`Error: the output is incomplete: ${why}\n`));
+  },
+  120_000,
+);
