@@ -77,6 +77,15 @@ test('an archive that is cut at any block leaves nothing, also after a file of z
   expect(sh(copy, 'ls')).toBe('a\nb\n');
 });
 
+test('an archive with a damaged header, or with files behind its end, leaves nothing', async () => {
+  const archive = bytesOf(original, 'touch a b; seq 9999 > c; tar -c a b c');
+  await expectRefused(Buffer.from(archive).fill(1, 512, 520), 'cut off or damaged');
+  await expectRefused(Buffer.from(archive).fill(0, 512, 1536), 'data follows the end');
+  await expectRefused(Buffer.concat([archive, archive]), 'data follows the end');
+  await imported(Buffer.concat([archive, Buffer.alloc(1e5)]));
+  expect(sh(copy, 'ls')).toBe('a\nb\nc\n');
+});
+
 test('names and links that lead out of the volume write nothing there', async () => {
   sh('.', `mkdir outside; echo new > file; ln -s "$PWD/outside" link`);
   await expectRefused(bytesOf('.', `tar -cP --transform 's,^,../,' file`), "'..'");

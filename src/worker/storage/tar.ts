@@ -38,22 +38,25 @@ export async function pack(folder: string, { isLive, write, signal }: VolumeExpo
 export async function unpack(folder: string, { input: bytes, signal }: VolumeImport, clock: Clock): Promise<void> {
   const input = uncompressed(Readable.from(bytes, { objectMode: false }));
   const options = '--extract --block-number --warning=no-timestamp --warning=no-unknown-keyword';
-  // gzip's checksum comes after the end of the archive.
-  const script = `${tar} ${options} <&3 2>&1 && cat <&3 >/dev/null && sync -f .`;
+  // gzip's checksum comes after the end of the archive. Files that come there would be lost.
+  const rest = `{ [ $(tr -d '\\0' <&3 | wc -c) = 0 ] || echo 'data follows the end of the archive: it is damaged, or several in one'; }`;
+  const script = `${tar} ${options} <&3 2>&1 && ${rest} && sync -f .`;
   const complaints: string[] = [];
   let isWhole = false;
   // tar succeeds if its input ends between two files, or if it has to drop an attribute.
-  const onLine = (line: string) => {
-    isWhole ||= /^block \d+: \*\* Block of NULs \*\*$/.test(line);
-    const isHarmless = /^block \d+: |^tar: (Removing leading|Exiting|Error is not)|Cannot set 'com\.apple\./.test(line);
+  const onLine = (numbered: string) => {
+    const line = numbered.replace(/^(block \d+: )+/, '');
+    isWhole ||= /^\*\* Block of NULs \*\*$/.test(line);
+    const isHarmless = /^\*\* |^tar: (Removing leading|Exiting|Error is not)|Cannot set 'com\.apple\./.test(line);
     if (!isHarmless && complaints.length < complaintsMax) complaints.push(line);
   };
   await runConfined({ folder, name: 'tar', script, onLine, input, fills: true, signal, clock }).finally(() => {
     signal.throwIfAborted();
     const text = complaints.join('; ');
     if (/Wrote only|No space left/.test(text)) throw new ClusterError('failed_precondition', 'its disk is too full');
-    if (/not look like a tar|is compressed/.test(text)) throw invalid('this is no tar archive, plain or with gzip');
-    if (text !== '') throw /Unexpected EOF|lone zero block/.test(text) ? cut() : invalid(text);
+    if (/not look like a tar|is compressed/.test(text))
+      throw invalid('this is no tar archive, plain or with gzip: decompress other formats first');
+    if (text !== '') throw /Unexpected EOF|lone zero block|Skipping to next/.test(text) ? cut() : invalid(text);
   });
   if (!isWhole) throw cut();
 }
