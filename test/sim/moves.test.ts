@@ -7,6 +7,7 @@ import { keepsTask } from '../../src/manager/mover/decide.ts';
 import type { ControlMethod, ControlRequest } from '../../src/model/messages/control.ts';
 import { hasEnded, type MovePhase } from '../../src/model/move.ts';
 import type { Availability, ServiceSpec } from '../../src/model/spec.ts';
+import { TaskState } from '../../src/model/task-state.ts';
 import { copiesOf, dataNotes } from '../../src/tasks/home.ts';
 import { optionsOf } from './seeds.ts';
 import { World } from './world.ts';
@@ -354,6 +355,39 @@ describe('after a restore', () => {
     home.start();
     await run.until('it runs', () => run.at() === home.name);
     await run.world.pass(1_000);
+  });
+
+  describe.each([
+    ['first', 'assigned'],
+    ['first', 'running'],
+    ['second', 'assigned'],
+    ['second', 'starting'],
+    ['second', 'running'],
+  ] as const)('of a backup in which the %s task is just %s', (which, state) => {
+    test.each(['stayed', 'moved', 'moved and was pruned'])('it finds a volume that %s', async (fate) => {
+      const run = new Run(2);
+      await run.world.setUp();
+      if (which === 'second') await run.put(specOf('db'));
+      const before = new Set([...run.view.list('task')].map(({ id }) => id));
+      const task = () => [...run.view.list('task')].find((one) => one.serviceName === 'db' && !before.has(one.id));
+      const [spec, old] = [specOf('db', ['data', 'log']), run.view.serviceByName('db')];
+      const { backend } = run.world.leader()?.process?.manager ?? expect.fail();
+      if (old === undefined) run.world.run(backend.call('service.create', { spec }));
+      else run.world.run(backend.call('service.update', { id: old.id, version: old.meta.version, spec }));
+      while ((task()?.status.state ?? 0) < TaskState[state]) await run.world.pass(1);
+      const from = task()?.nodeId ?? '';
+      const restore = await run.backUp();
+      await run.world.pass(15_000);
+      const to = fate === 'stayed' ? from : from === 'a2' ? 'a3' : 'a2';
+      if (to !== from) await run.move(to).then(() => run.until('it has moved', () => run.at() === to));
+      // The old node forgets the task.
+      await run.put({ ...spec, Mode: { Replicated: { Replicas: to === from ? 1 : 0 } } });
+      for (const name of fate.endsWith('pruned') ? ['data', 'log'] : [])
+        expect(await run.call('volume.remove', { name, node: from, force: false })).toBe('');
+      await restore();
+      await run.world.pass(45_000);
+      expect([run.at(), run.at('log')]).toEqual([to, to]);
+    });
   });
 
   test.each(['copying', 'verifying', 'switched'] as const)('in the phase %s, the move ends', async (phase) => {

@@ -18,6 +18,7 @@ import type { AssignedTask, AssignmentSet } from '../../model/messages/assignmen
 import type { TaskStatus } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { id } from '../../model/values/parse.ts';
+import { followsVolume } from '../../tasks/recovered-volumes.ts';
 import type { Executor } from '../executor/port.ts';
 import { DependencyStore } from './assignments.ts';
 import { lastOutput } from './last-output.ts';
@@ -204,10 +205,12 @@ export class NodeTasks {
    * A task that is new here. When the managers know it as started, this node has lost its disk, and
    * does not know in which boot the container ran. Preparing and starting it again does nothing
    * where it still runs. The task of a scheduled job is only waited for, and fails without its
-   * container: restored managers may name one that did its work long ago.
+   * container: restored managers may name one that did its work long ago. So does one whose volume
+   * may have moved away since: the scheduler finds the data for its successor.
    */
   #unknown(task: AssignedTask): StoredTask {
-    const mayBeDone = task.status.state >= TaskState.starting && hasSchedule(task.serviceLabels);
+    const mayBeDone =
+      task.status.state >= TaskState.starting && (hasSchedule(task.serviceLabels) || followsVolume(task));
     const begun = task.status.state > TaskState.accepted && !mayBeDone && this.#bootId !== '';
     return { task, status: task.status, bootId: begun ? 'unknown' : this.#bootId };
   }
