@@ -1,20 +1,11 @@
-import { existsSync, readdirSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { delimiter, dirname } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { defineConfig } from 'vitest/config';
 import { missingForContainers } from './test/support/ability.ts';
 import { debian13Path, hasDebian13 } from './test/support/debian13.ts';
+import { useDeclaredPath } from './test/support/declared-path.ts';
 import { SkippedNote } from './test/support/skipped-note.ts';
 
-// Set-up makes this folder of links to what the project declares: no test passes because of a
-// program that happens to be here.
-const declared = fileURLToPath(new URL('.cache/path', import.meta.url));
-if (existsSync(declared)) process.env['PATH'] = declared;
-// What tests start through `env node` runs on the same Node.js as they do (scripts/test.ts). A
-// folder with other programs stays out.
-const nodeFolder = dirname(process.execPath);
-if (readdirSync(nodeFolder).length === 1) process.env['PATH'] = `${nodeFolder}${delimiter}${process.env['PATH']}`;
+useDeclaredPath();
 
 const conditions = ['source', 'import', 'node', 'default'];
 const lacking = missingForContainers();

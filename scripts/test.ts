@@ -1,7 +1,7 @@
 /**
- * `npm test` (`quick`), `npm run test:more` (`more`) and `npm run test:all` (`all`); further
- * arguments go to vitest. Tests run on the Node.js that the packages carry, because hosts do. The
- * quick ones first run on the Node.js of this machine, which a checkout uses.
+ * `npm test` (`quick`), `npm run test:more`, `test:all` and `test:apps`; further arguments go to
+ * vitest. Tests run on the Node.js that the packages carry, because hosts do. `npm run test:own-node`
+ * runs the quick ones on the Node.js of this machine, which a checkout uses.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
@@ -10,8 +10,15 @@ import { messageOf } from '../src/lib/errors.ts';
 import { installedPath } from '../src/lib/installation.ts';
 import { fetchRuntime, nodeVersion } from './package/runtime.ts';
 
-const quick = ['unit', 'sim', 'contract', 'e2e'];
-const selections: Readonly<Record<string, readonly string[]>> = { quick, more: ['more-*'], all: ['*'] };
+const quick = ['unit', 'sim', 'contract', 'e2e'].map((name) => `--project=${name}`);
+/** The arguments of vitest. */
+const selections: Readonly<Record<string, readonly string[]>> = {
+  quick,
+  'own-node': quick,
+  more: ['--project=more-*'],
+  all: [],
+  apps: ['--config=test/apps/vitest.config.ts'],
+};
 
 /** Its path. Errors: there is no build for this machine, or it cannot be downloaded or started. */
 function packagedNode(): string {
@@ -28,26 +35,24 @@ function packagedNode(): string {
 }
 
 /** Ends this process if a test fails. */
-function runTests(node: string, projects: readonly string[], args: readonly string[]): void {
-  const vitest = [installedPath('node_modules/vitest/vitest.mjs'), 'run', ...projects.map((one) => `--project=${one}`)];
+function runTests(node: string, args: readonly string[]): void {
+  const vitest = [installedPath('node_modules/vitest/vitest.mjs'), 'run'];
   console.log(`Tests on Node.js ${String(spawnSync(node, ['--version']).stdout).trim()}`);
   const { status } = spawnSync(node, [...vitest, ...args], { stdio: 'inherit' });
   if (status !== 0) process.exit(status ?? 1);
 }
 
 function main([selection = '', ...args]: readonly string[]): void {
-  const projects = selections[selection];
-  if (projects === undefined) throw new Error(`unknown selection "${selection}": use quick, more or all`);
+  const selected = selections[selection];
+  if (selected === undefined)
+    throw new Error(`unknown selection "${selection}": use one of ${Object.keys(selections).join(', ')}`);
   let node = process.execPath;
   try {
-    if (process.versions.node !== nodeVersion) node = packagedNode();
+    if (selection !== 'own-node' && process.versions.node !== nodeVersion) node = packagedNode();
   } catch (error) {
     console.error(`No test runs on Node.js ${nodeVersion}, which the packages carry: ${messageOf(error)}`);
   }
-  // A filter may select nothing of the quick part. The last run fails if it selects nothing at all.
-  if (node !== process.execPath && selection !== 'more')
-    runTests(process.execPath, quick, ['--passWithNoTests', ...args]);
-  runTests(node, projects, args);
+  runTests(node, [...selected, ...args]);
 }
 
 main(process.argv.slice(2));

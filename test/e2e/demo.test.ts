@@ -10,7 +10,10 @@ import { execute, projectDir } from './hosts.ts';
 
 test('the demo does the main job and leaves nothing behind', async () => {
   const script = join(projectDir, 'scripts/demo/main.ts');
-  const result = await execute(process.execPath, ['-C', 'source', '--import', 'tsx', script], { timeoutMs: 170_000 });
+  const result = await execute(process.execPath, ['-C', 'source', '--import', 'tsx', script], {
+    env: { ...process.env, OFFLINE: '1' },
+    timeoutMs: 170_000,
+  });
   expect(result.code, result.stderr).toBe(0);
   const report = JSON.parse(result.stdout.trim().split('\n').at(-1) ?? '') as Record<string, unknown>;
   expect(report).toMatchObject({ demo: 'ok', runtime: 'containerd', survive: expect.any(Number) });

@@ -1,10 +1,12 @@
 /**
  * Test hosts: network namespaces on one private bridge, all inside this machine. Each host has its
  * own daemon, data directory and containerd namespace; one private containerd serves them all. This
- * process sits on the same bridge and plays the world outside. Needs root.
+ * process sits on the same bridge and plays the world outside. A fence on the bridge lets the hosts
+ * reach no other address. Needs root.
  */
 
 import { type ChildProcess, spawn } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, openSync, readdirSync, readFileSync, rmSync, watch, writeFileSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
@@ -210,6 +212,45 @@ export class Host {
     await this.#hosts.loseContainers(this.containerdNamespace);
   }
 
+  /** Makes its network namespace, and its link to the switch. */
+  async plug(): Promise<void> {
+    const port = `v${this.namespace}`;
+    // As with a real card, the hardware address outlasts a reboot.
+    const mac = `02:00:00:00:00:${this.index.toString(16).padStart(2, '0')}`;
+    const inSwitch = [
+      `link add ${port} type veth peer name eth0 address ${mac} netns ${this.namespace}`,
+      `link set ${port} master br0 up`,
+    ];
+    const inside = [
+      'link set lo up',
+      `addr add ${this.address}/24 dev eth0`,
+      'link set eth0 up',
+      `route add default via ${this.#hosts.outside}`,
+    ];
+    await must('ip', ['netns', 'add', this.namespace]);
+    await must('ip', ['-n', `${this.#hosts.options.prefix}sw`, '-batch', '-'], inSwitch.join('\n'));
+    await must('ip', ['-n', this.namespace, '-batch', '-'], inside.join('\n'));
+  }
+
+  /**
+   * Like {@link losePower}, but no peer hears a connection close, and the host also loses its
+   * network's state and its files in memory. Writes that were not synced still reach the disk.
+   */
+  async powerOff(): Promise<void> {
+    await must('ip', ['-n', `${this.#hosts.options.prefix}sw`, 'link', 'delete', `v${this.namespace}`]);
+    await this.losePower();
+    await killAll((command) => command.includes(`${this.dir}/`));
+    await removeRemains(this);
+    for (const name of readdirSync('/run/netns'))
+      if (name === this.namespace || name.startsWith(`${this.containerdNamespace}-`))
+        await must('ip', ['netns', 'delete', name]);
+  }
+
+  async powerOn(): Promise<void> {
+    await this.plug();
+    await this.start(['--boot-id', randomUUID()]);
+  }
+
   /**
    * `tscluster ARGS` against this host's daemon. Runs in this process: starting one takes a hundred
    * times as long, and tests ask often. Interrupted when it hangs, as by Ctrl-C.
@@ -324,9 +365,10 @@ export class Hosts {
 
   /**
    * Lets the hosts reach what this machine reaches: forwarding and masquerade, undone by {@link
-   * down}.
+   * down}. For the demo, never for a test.
    */
   async openInternet(): Promise<void> {
+    await this.removeFence();
     const forwarding = '/proc/sys/net/ipv4/ip_forward';
     const before = readFileSync(forwarding, 'utf8').trim();
     writeFileSync(forwarding, '1');
@@ -388,7 +430,7 @@ export class Hosts {
   }
 
   async #plug(): Promise<void> {
-    const { prefix, network, count } = this.options;
+    const { prefix, network } = this.options;
     const sw = `${prefix}sw`;
     const lines = [
       `netns add ${sw}`,
@@ -397,24 +439,26 @@ export class Hosts {
       `link set ${prefix}0 up`,
     ];
     const inSwitch = ['link add br0 type bridge', 'link set br0 up', 'link set lo up', 'link set p0 master br0 up'];
-    for (let at = 1; at <= count; at++) {
-      lines.push(
-        `netns add ${prefix}${at}`,
-        `link add v${prefix}${at} netns ${sw} type veth peer name eth0 netns ${prefix}${at}`,
-      );
-      inSwitch.push(`link set v${prefix}${at} master br0 up`);
-    }
     await must('ip', ['-batch', '-'], `${lines.join('\n')}\n`);
     await must('ip', ['-n', sw, '-batch', '-'], `${inSwitch.join('\n')}\n`);
-    await Promise.all(
-      this.hosts.map((host) =>
-        must(
-          'ip',
-          ['-n', host.namespace, '-batch', '-'],
-          `link set lo up\naddr add ${host.address}/24 dev eth0\nlink set eth0 up\nroute add default via ${this.outside}\n`,
-        ),
-      ),
-    );
+    // It is in the switch, where no host's firewall can remove it. `p0` is the only way out.
+    await this.#nftInSwitch(`table bridge fence {
+      chain out {
+        type filter hook postrouting priority 0; policy drop;
+        oifname != "p0" accept
+        arp daddr ip ${this.outside} accept
+        ip daddr ${this.outside} accept
+      }
+    }`);
+    for (const host of this.hosts) await host.plug();
+  }
+
+  async removeFence(): Promise<void> {
+    await this.#nftInSwitch('delete table bridge fence');
+  }
+
+  #nftInSwitch(script: string): Promise<string> {
+    return must('nsenter', [`--net=/run/netns/${this.options.prefix}sw`, 'nft', '-f', '-'], `${script}\n`);
   }
 
   /**

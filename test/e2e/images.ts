@@ -6,9 +6,12 @@
 import { busyboxImage, nginxImage, pushImage, whoamiImage } from '../fixtures/images.ts';
 import { execute, type Hosts } from './hosts.ts';
 
-/** Makes `nginx` and `busybox` available to the hosts' daemons; says where from. */
+/**
+ * Makes `nginx` and `busybox` available to the daemons of the demo; says where from. With OFFLINE=1
+ * Docker Hub is not asked, and the hosts stay fenced.
+ */
 export async function provideImages(hosts: Hosts): Promise<string> {
-  if (await hubAnswers()) {
+  if (process.env['OFFLINE'] !== '1' && (await hubAnswers())) {
     await hosts.openInternet();
     return 'Docker Hub answers: the hosts pull from it';
   }

@@ -4,7 +4,7 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { execute, Host, type Hosts, must, projectDir, type Result } from './hosts.ts';
+import { execute, Host, type Hosts, projectDir, type Result } from './hosts.ts';
 
 /** `Hosts.down` ends it. */
 export class Laptop {
@@ -20,16 +20,8 @@ export class Laptop {
 
   static async up(hosts: Hosts): Promise<Laptop> {
     const laptop = new Laptop(hosts);
-    const { namespace, address, dir } = laptop.#host;
-    const inSwitch = [`link add laptop type veth peer name eth0 netns ${namespace}`, 'link set laptop master br0 up'];
-    const inside = ['link set lo up', 'link set eth0 up', `addr add ${address}/24 dev eth0`];
-    await must('ip', ['netns', 'add', namespace]);
-    await must('ip', ['-n', `${hosts.options.prefix}sw`, '-batch', '-'], inSwitch.join('\n'));
-    await must(
-      'ip',
-      ['-n', namespace, '-batch', '-'],
-      [...inside, `route add default via ${hosts.outside}`].join('\n'),
-    );
+    const { dir } = laptop;
+    await laptop.#host.plug();
     const hub = (url: string) =>
       `[[registry]]\nprefix = "docker.io"\nlocation = "${new URL(url).host}"\ninsecure = true\n`;
     laptop.write({

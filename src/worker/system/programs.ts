@@ -19,9 +19,20 @@ export interface Program {
    * `optional`: the daemon runs without it; `test`: only tests and the demo start it; `peer`: what
    * tests and benchmarks compare with; `systemd`: started only on hosts that systemd runs;
    * `firewall`: started only on hosts that have it, and never installed for the daemon;
-   * `guests`: only `npm run test:hosts` starts it; `lint`: only `npm run lint`.
+   * `guests`: only `npm run test:hosts` starts it; `apps`: only `npm run test:apps`;
+   * `lint`: only `npm run lint`.
    */
-  readonly use: 'runtime' | 'daemon' | 'optional' | 'systemd' | 'firewall' | 'test' | 'peer' | 'guests' | 'lint';
+  readonly use:
+    | 'runtime'
+    | 'daemon'
+    | 'optional'
+    | 'systemd'
+    | 'firewall'
+    | 'test'
+    | 'peer'
+    | 'guests'
+    | 'apps'
+    | 'lint';
   /** What does not work without it. */
   readonly without: string;
   /** Only needed on hosts where this path exists. */
@@ -131,6 +142,7 @@ export const programs: readonly Program[] = [
     without: 'encrypted networks are tried only where the kernel has IPsec ESP',
     where: '/lib64/ld-linux-x86-64.so.2',
   },
+  { name: 'debootstrap', package: 'debootstrap', use: 'apps', without: noImages },
   { name: 'debootstrap', package: 'debootstrap', use: 'guests', without: noGuests },
   { name: 'mke2fs', package: 'e2fsprogs', use: 'guests', without: noGuests },
   { name: 'qemu-system-x86_64', package: 'qemu-system-x86', use: 'guests', without: noGuests },
