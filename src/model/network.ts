@@ -74,10 +74,12 @@ export interface TaskRecord {
   /** Its address in its node's gateway subnet, once known. */
   readonly gateway?: string;
   /**
-   * The task runs, is healthy, and should run. Only then DNS, virtual IPs and published ports route
-   * to it.
+   * The task runs, is healthy, and should run. Only then the names of its service, virtual IPs and
+   * published ports lead to it.
    */
   readonly active: boolean;
+  /** It is on its way to being active. Its own names resolve, so that it can join its peers. */
+  readonly starting?: boolean;
 }
 
 export interface ServiceRecord {

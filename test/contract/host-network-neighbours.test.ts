@@ -53,14 +53,14 @@ const on = async (where: string, ...[program = '', ...args]: readonly string[]) 
 };
 
 /** A client that keeps one connection and sends a request for every line it is given. */
-function connect(target: string): { readonly process: ChildProcess; next(): Promise<string> } {
+function connect(target: string, from = 'ext'): { readonly process: ChildProcess; next(): Promise<string> } {
   const script = `
     const [host, port] = process.argv[1].split(':');
     const s = require('net').connect(+port, host);
     s.on('data', (d) => console.log(d.toString().split('\\r\\n\\r\\n')[1]));
     s.on('error', (e) => { console.log(e.code); process.exit(); });
     process.stdin.on('data', () => s.write('GET / HTTP/1.1\\r\\nHost: x\\r\\n\\r\\n'));`;
-  const client = spawn('nsenter', [`--net=/run/netns/${netns('ext')}`, process.execPath, '-e', script, target]);
+  const client = spawn('nsenter', [`--net=/run/netns/${netns(from)}`, process.execPath, '-e', script, target]);
   const next = async () => {
     client.stdin.write('\n');
     const [chunk] = (await once(client.stdout, 'data', { signal: AbortSignal.timeout(5_000) })) as [Buffer];
@@ -176,6 +176,20 @@ describe('a host that is lost', () => {
     expect(Number(seconds)).toBeLessThan(3); // when the second repetition would leave
     expect(await client.next()).toBe('ECONNRESET');
     await ip(['link set vh2 up'], 'und');
+    await world.sync(cluster, false);
+  });
+
+  test('resets a client on the host that sends, and keeps the connection of one that waits', async () => {
+    await world.sync(behind(w2), false);
+    const waiting = connect(`${host(1)}:8080`);
+    const sending = connect(`${host(1)}:8080`, 'h1');
+    for (const client of [waiting, sending]) expect(await client.next()).toMatch(/^w2 /);
+    // The second sync has only the kernel's table to remember the backend by.
+    for (const full of [false, true]) await world.ask(1, 'sync', { ...behind(w3), downHosts: [2] }, { full });
+    expect(await sending.next()).toBe('ECONNRESET');
+    await world.sync(behind(w3), false);
+    expect(await waiting.next()).toBe(`w2 ${outside}`);
+    waiting.process.kill();
     await world.sync(cluster, false);
   });
 });

@@ -169,6 +169,8 @@ export class Lab {
   readonly networks = new Map<string, NetworkRecord>();
   readonly services = new Map<string, ServiceRecord>();
   readonly containers = new Map<string, LabContainer>();
+  /** The nodes that the managers count as down. */
+  readonly silent = new Set<LabNode>();
   readonly #servers: ChildProcess[] = [];
   #version = 0;
 
@@ -269,7 +271,9 @@ export class Lab {
     return {
       version: this.#version,
       self: node.self,
-      peers: new Map(this.nodes.filter((one) => one !== node).map((one) => [one.id, one.peer])),
+      peers: new Map(
+        this.nodes.filter((one) => one !== node).map((one) => [one.id, { ...one.peer, down: this.silent.has(one) }]),
+      ),
       networks: this.networks,
       tasks: new Map(tasks.map((task) => [task.taskId, task])),
       services: this.services,

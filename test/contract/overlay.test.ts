@@ -2,9 +2,11 @@
  * Overlay networks across nodes that are namespaces of this machine. Needs root, iproute2,
  * nftables, conntrack, curl.
  */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { gunzipSync } from 'node:zlib';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { between, seededRandom } from '../../src/lib/random.ts';
 import { canEncrypt } from '../../src/worker/network/kernel/xfrm.ts';
 import { execute, until } from '../e2e/hosts.ts';
@@ -44,6 +46,9 @@ const end = (text) => { console.log(text); process.exit(); };
 setTimeout(() => end('no answer'), 3000);
 socket.on('message', (text) => end(text.toString())).bind(7777, () => socket.send('?', 80, process.argv[1]));
 `;
+/** Connects, sends nothing, and prints how that ends. */
+const waitingClient = `require('net').connect(81, process.argv[1]).on('error', ({ code }) => console.log(code)).resume();`;
+const silentServer = `require('net').createServer((one) => one.on('error', () => {})).listen(81, '::', () => console.log('up'));`;
 
 beforeAll(async () => {
   await lab.up();
@@ -188,6 +193,45 @@ describe('an overlay network', () => {
       expect(new Set(answers).size, `${damage.join(' ')}: ${answers.join()}`).toBe(3);
       expect(await node.sync(), damage.join(' ')).toMatchObject({ overlay: 0, problems: [] });
     }
+  });
+
+  test('a waiting client is reset: by virtual IP when the node is down, directly when the task has ended', async () => {
+    const id = 'netwait00000000000';
+    lab.networks.set(id, network(id, 4200, { subnets: bothFamilies }));
+    lab.services.set('feed', service('feed', id, '10.6.0.2/24', 'fd00:6::2/64'));
+    lab.declare(lab.node(1), 'reader', 'none', on(id, '10.6.0.10/24', 'fd00:6::10/64'));
+    const feed = lab.declare(lab.node(2), 'feed', 'feed', on(id, '10.6.0.12/24', 'fd00:6::12/64'));
+    await lab.tell();
+    for (const taskId of ['reader', 'feed']) await lab.run(taskId);
+    await lab.tell();
+    const server = spawn('nsenter', [
+      `--net=/run/netns/${feed.node.prefix}-feed`,
+      process.execPath,
+      '-e',
+      silentServer,
+    ]);
+    onTestFinished(() => void server.kill());
+    await once(server.stdout, 'data');
+    const wait = async (address: string) =>
+      (await lab.inside('reader', process.execPath, '-e', waitingClient, address)).stdout;
+    const open = async () => (await lab.inside('reader', 'ss', '-Htn', 'state', 'established')).stdout.match(/:81\b/g);
+    // Java reaches IPv4 addresses by sockets of IPv6.
+    const virtual = ['10.6.0.2', '::ffff:10.6.0.2', 'fd00:6::2'].map(wait);
+    const direct = ['10.6.0.12', 'fd00:6::12'].map(wait);
+    await expect.poll(open).toHaveLength(5);
+
+    feed.active = false;
+    lab.silent.add(feed.node);
+    await lab.tell();
+    lab.silent.clear();
+    await expect.poll(open).toHaveLength(2);
+    expect(await Promise.all(virtual)).toEqual(Array(3).fill('ECONNABORTED\n'));
+
+    lab.containers.delete('feed');
+    await lab.tell();
+    expect(await Promise.all(direct)).toEqual(Array(2).fill('ECONNABORTED\n'));
+    lab.containers.set('feed', feed);
+    await lab.tell();
   });
 
   test('has IPv6 too: addresses, virtual addresses with the client kept, and no forged ones', async () => {

@@ -241,6 +241,17 @@ describe('the runtime spec', () => {
     expect(specOf({}, {}, { netnsPath: undefined }).linux['sysctl']).toEqual({});
   });
 
+  test("TCP gives a dead peer up early, unless the service's sysctls say otherwise in either spelling", () => {
+    expect(specOf({}).linux['sysctl']).toMatchObject({
+      'net.ipv4.tcp_keepalive_time': '60',
+      'net.ipv4.tcp_retries2': '8',
+    });
+    const own = { 'net.ipv4.tcp_keepalive_time': '600', 'net/ipv4/tcp_retries2': '15' };
+    const { sysctl } = specOf({ Sysctls: own }).linux;
+    expect(sysctl).toMatchObject(own);
+    expect(sysctl).not.toHaveProperty(['net.ipv4.tcp_retries2']);
+  });
+
   test('seccomp can be switched off', () => {
     expect(specOf({}).linux['seccomp']).toBeDefined();
     expect(specOf({ Privileges: { Seccomp: { Mode: 'unconfined' } } }).linux['seccomp']).toBeUndefined();

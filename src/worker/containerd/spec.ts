@@ -253,15 +253,28 @@ function namespacesOf(input: SpecInput): readonly Record<string, string>[] {
   return input.netnsPath === undefined ? own : [...own, { type: 'network', path: input.netnsPath }];
 }
 
+const ownNetworkSysctls = {
+  'net.ipv4.ip_unprivileged_port_start': '0',
+  'net.ipv4.ping_group_range': '0 2147483647',
+  // A peer on a dead host closes nothing, and keeps its locks. These end its connection after about
+  // two minutes: an idle one, for which Linux takes two hours,
+  'net.ipv4.tcp_keepalive_time': '60',
+  'net.ipv4.tcp_keepalive_intvl': '10',
+  'net.ipv4.tcp_keepalive_probes': '6',
+  // and one with unacknowledged data, which sends no keepalive, and for which it takes 15 minutes.
+  'net.ipv4.tcp_retries2': '8',
+};
+
 function sysctlsOf(
   container: ContainerSpec,
   { netnsPath, isHostNetwork, networkSysctls }: SpecInput,
 ): Readonly<Record<string, string>> {
   const isHost = netnsPath === undefined || isHostNetwork === true;
-  const network = isHost
-    ? {}
-    : { 'net.ipv4.ip_unprivileged_port_start': '0', 'net.ipv4.ping_group_range': '0 2147483647' };
-  return { ...network, ...networkSysctls, ...container.Sysctls };
+  const own = container.Sysctls ?? {};
+  // A name may be written with slashes, and the runtime sets two spellings in any order.
+  const taken = new Set(Object.keys(own).map((name) => name.replaceAll('/', '.')));
+  const defaults = isHost ? [] : Object.entries(ownNetworkSysctls).filter(([name]) => !taken.has(name));
+  return { ...Object.fromEntries(defaults), ...networkSysctls, ...own };
 }
 
 const deviceRules = [

@@ -78,6 +78,7 @@ const task = record<TaskRecord>({
   attachments,
   gateway: optional(ipv4Address),
   active: flag,
+  starting: optional(flag),
 });
 const service = record<ServiceRecord>({
   id,

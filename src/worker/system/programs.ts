@@ -60,7 +60,7 @@ export const programs: readonly Program[] = [
     name: 'ss',
     package: 'iproute2',
     use: 'optional',
-    without: 'a port that is taken is reported without the program that has it',
+    without: 'clients that wait for a lost task are not reset, and the holder of a taken port is not named',
   },
   { name: 'nft', package: 'nftables', use: 'daemon', without: noNetworks },
   {

@@ -20,7 +20,7 @@ import { isEncrypted } from '../../../model/values/network-options.ts';
 import { type IngressPort, publishMode } from '../../../model/values/ports.ts';
 import { expandTemplate } from '../../../model/values/template.ts';
 import { taskName, templateContext } from '../../../tasks/name.ts';
-import { isRunningOn, isWanted } from '../../../tasks/task.ts';
+import { isLiveOn, isRunningOn, isWanted } from '../../../tasks/task.ts';
 
 export function peerRecord(node: Node): PeerRecord | undefined {
   const { network, status, manager } = node;
@@ -127,7 +127,13 @@ export function taskRecord(task: Task, node: Node | undefined, active: boolean):
     attachments,
     ...defined({ gateway }),
     active,
+    ...(!active && isExpected(task, node) ? { starting: true } : {}),
   };
+}
+
+/** Not by its state: a task that starts again after a shutdown of its host is still `running`. */
+function isExpected(task: Task, node: Node | undefined): boolean {
+  return isLiveOn(task, node) && node?.description?.halting !== true;
 }
 
 /**

@@ -73,6 +73,7 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
         attachments: task.attachments ?? [],
         ...defined({ gateway: task.status.container?.gateway }),
         active: active(task),
+        ...(!active(task) && willRun(task, nodeOf(task)) ? { starting: true } : {}),
       })),
     services: services
       .filter((service) => published.has(service.id) || serviceNetworks(service).some((id) => here.has(id)))
@@ -109,6 +110,11 @@ export function difference(implied: ImpliedState, { self, ...records }: NetworkS
     if (missing !== undefined) return `${part} misses ${missing}`;
   }
   return undefined;
+}
+
+function willRun({ desired, status }: Task, node: Node | undefined): boolean {
+  if (node === undefined || node.status.state === 'down' || node.description?.halting === true) return false;
+  return desired <= complete && !(status.halted === true && node.status.state === 'disconnected');
 }
 
 function nodeRecord({ id, network, status, manager }: Node): readonly Item[] {

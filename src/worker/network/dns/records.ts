@@ -47,6 +47,7 @@ export interface NamedEndpoint {
   readonly names: readonly string[];
   readonly networks: readonly NetworkAddresses[];
   readonly active: boolean;
+  readonly starting: boolean;
 }
 
 export interface NameRecords {
@@ -202,11 +203,18 @@ function serviceOf({ id, name, mode, networks }: ServiceRecord): NamedService | 
   };
 }
 
-function endpointOf({ taskId, serviceId, names, attachments, active }: TaskRecord): NamedEndpoint | undefined {
+function endpointOf({
+  taskId,
+  serviceId,
+  names,
+  attachments,
+  active,
+  starting,
+}: TaskRecord): NamedEndpoint | undefined {
   if (attachments.length === 0) return undefined;
   const networks = attachments.map(({ networkId, addresses }) => ({
     networkId,
     addresses: addresses.map(withoutPrefix),
   }));
-  return { id: taskId, serviceId, names, networks, active };
+  return { id: taskId, serviceId, names, networks, active, starting: starting === true };
 }

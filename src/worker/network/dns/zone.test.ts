@@ -45,7 +45,7 @@ const shop: Parts = {
     ),
     endpoint('a2', 'web', { front: ['10.0.1.12/24', 'fd00:1::12/64'] }),
     endpoint('a3', 'web', { front: ['10.0.1.13/24'] }, { active: false }),
-    endpoint('b1', 'db', { back: ['10.0.2.21/24'] }, { names: ['starting'], active: false }),
+    endpoint('b1', 'db', { back: ['10.0.2.21/24'] }, { names: ['stopping'], active: false }),
     endpoint('r1', 'cache', { back: ['10.0.2.31/24'] }),
     endpoint('r2', 'cache', { back: ['10.0.2.32/24'] }),
   ],
@@ -75,14 +75,31 @@ describe('names', () => {
     expect(lookUp(zone, onFront, 'web.1.a2')).toEqual(['10.0.1.12', 'fd00:1::12']);
   });
 
-  test('a starting task is visible only to itself, and its name is not forwarded', () => {
-    expect(lookUp(zone, onBack, 'starting')).toEqual(['10.0.2.21']);
-    expect(lookUp(zone, onBoth, 'starting')).toEqual([]);
+  test('a starting task has its own names, but not those of its service or of a healthy task', () => {
+    const starting = { active: false, starting: true };
+    const members = zoneOf({
+      ...shop,
+      endpoints: [
+        endpoint('old', 'cache', { back: ['10.0.2.31/24'] }, { names: ['member-1'], active: false }),
+        endpoint('new', 'cache', { back: ['10.0.2.32/24'] }, { names: ['member-1'], ...starting }),
+        endpoint('well', 'cache', { back: ['10.0.2.33/24'] }, { names: ['member-2'] }),
+        endpoint('next', 'cache', { back: ['10.0.2.34/24'] }, { names: ['member-2', 'next'], ...starting }),
+      ],
+    });
+    expect(lookUp(members, onBoth, 'member-1')).toEqual(['10.0.2.32']);
+    expect(lookUp(members, onBoth, 'next')).toEqual(['10.0.2.34']);
+    for (const name of ['member-2', 'cache', 'tasks.cache'])
+      expect(lookUp(members, onBoth, name)).toEqual(['10.0.2.33']);
+  });
+
+  test('a task that stops is visible only to itself, and its name is not forwarded', () => {
+    expect(lookUp(zone, onBack, 'stopping')).toEqual(['10.0.2.21']);
+    expect(lookUp(zone, onBoth, 'stopping')).toEqual([]);
     expect(lookUp(zone, onBoth, 'tasks.db')).toEqual([]);
   });
 
   test('names of networks that the asker is not on are not found', () => {
-    for (const name of ['db', 'tasks.db', 'cache', 'db.back-name', 'r1', 'starting']) {
+    for (const name of ['db', 'tasks.db', 'cache', 'db.back-name', 'r1', 'stopping']) {
       expect(lookUp(zone, onFront, name)).toBeUndefined();
     }
     expect(lookUp(zone, onBack, 'web.front-name')).toBeUndefined();

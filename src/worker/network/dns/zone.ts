@@ -41,6 +41,7 @@ interface EndpointEntry {
   readonly serviceId: string;
   readonly names: readonly string[];
   readonly active: boolean;
+  readonly starting: boolean;
   readonly addresses: Family;
 }
 
@@ -202,9 +203,9 @@ class NetworkNames {
     for (const address of all(entry.addresses)) this.#byAddress.remove(address, entry);
   }
 
-  addEndpoint({ id, serviceId, names, active }: NamedEndpoint, addresses: readonly string[]): void {
+  addEndpoint({ id, serviceId, names, active, starting }: NamedEndpoint, addresses: readonly string[]): void {
     this.removeEndpoint(id);
-    const entry: EndpointEntry = { id, serviceId, names, active, addresses: byFamily(addresses) };
+    const entry: EndpointEntry = { id, serviceId, names, active, starting, addresses: byFamily(addresses) };
     this.#endpoints.set(id, entry);
     for (const each of new Set(names.map(canonicalName))) this.#endpointsByName.add(each, entry);
     this.#endpointsByService.add(serviceId, entry);
@@ -229,8 +230,10 @@ class NetworkNames {
     }
     const endpoints = this.#endpointsByName.get(name);
     if (endpoints.length === 0) return undefined;
-    // A task that starts may look itself up. Others do not see it yet.
-    const visible = endpoints.filter(({ active, id }) => active || id === askerId);
+    // Members of a quorum need each other to become healthy. But tasks can share a hostname, and
+    // then its clients are better off with a healthy one.
+    const hasActive = endpoints.some(({ active }) => active);
+    const visible = endpoints.filter(({ active, starting, id }) => (hasActive ? active : starting) || id === askerId);
     return answer(
       visible.map(({ addresses }) => addresses),
       ttl.task,

@@ -4,6 +4,7 @@ import type { PeerRecord, SelfRecord } from '../../../model/network.ts';
 import { contains, parseBlock } from '../../../model/values/ip.ts';
 import type { Connections } from '../kernel/connections.ts';
 import type { TableView } from '../kernel/table.ts';
+import type { HostTable } from './nftables.ts';
 import { bindingKey } from './port-binding.ts';
 import { staleFlows, type UdpPort } from './udp-flows.ts';
 
@@ -19,25 +20,27 @@ export class Backends {
     this.#connections = connections;
   }
 
-  /** Call after writing the table. `now` is the new set of backends. */
+  /** Call after writing the table. */
   changed(
     before: TableView | undefined,
-    now: ReadonlySet<string>,
+    { backends: now, silent }: HostTable,
     self: SelfRecord,
     peers: Iterable<PeerRecord>,
   ): void {
     // A node that was removed has no record, so an address on none of these nodes is gone.
-    const nodes = [self, ...[...peers].filter(({ down }) => down !== true)];
+    const nodes = [self, ...peers];
     const blocks = nodes.map(({ gatewaySubnet }) => parseBlock(gatewaySubnet));
     for (const address of now) {
       this.#used.add(address);
       this.#connections.returns(address);
     }
-    for (const address of targetsOf(before)) {
-      if (now.has(address)) continue;
+    const wasSilent = new Set(before?.sets.get('silent')?.keys());
+    for (const address of [...targetsOf(before), ...wasSilent]) {
+      if (now.has(address) || (wasSilent.has(address) && silent.has(address))) continue;
       const node = blocks.findIndex((block) => block !== undefined && contains(block, address));
       if (node !== 0) this.#used.delete(address);
       if (node < 0) this.#connections.isGone(address);
+      else if (wasSilent.has(address)) this.#connections.goesSoon(address);
       else this.#connections.leaves(address);
     }
   }

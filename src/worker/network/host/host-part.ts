@@ -219,7 +219,7 @@ export class HostPart implements DriverPart {
     const table = hostTable({ self, desired, ...plan, refused: this.#ports.refused, view });
     const table6 = hostTable6(self, desired);
     await this.#tables.write(table6 === undefined ? [table.plan] : [table.plan, table6]);
-    this.#backends.changed(view, table.backends, self, desired.state.peers.values());
+    this.#backends.changed(view, table, self, desired.state.peers.values());
     this.#backends.published(view, table.udpPorts);
   }
 

@@ -45,6 +45,8 @@ const dns = `meta l4proto { tcp, udp } th dport`;
 const proto = 'meta l4proto . th dport';
 const keyType = 'inet_proto . inet_service';
 const hex = (value: number) => `0x${value.toString(16)}`;
+/** A client that sends need not wait for a down node. One that only listens goes on if it returns. */
+const resetSenders = 'ip daddr @silent ct state established ct status dnat meta l4proto tcp reject with tcp reset';
 
 /** A port that is published on one address only is in the set of the same name with `_ip`. */
 const sets: TablePlan['sets'] = new Map([
@@ -56,6 +58,7 @@ const sets: TablePlan['sets'] = new Map([
   ['reserved_ports_ip', { kind: 'set', type: `type ipv4_addr . ${keyType};` }],
   ['admitted', { kind: 'set', type: `type ipv4_addr . ${keyType};` }],
   ['internal', { kind: 'set', type: 'type ipv4_addr;' }],
+  ['silent', { kind: 'set', type: 'type ipv4_addr;' }],
   ['loops', { kind: 'set', type: 'type ipv4_addr . ipv4_addr;' }],
   ['nodes', { kind: 'set', type: 'type ipv4_addr;' }],
   ['managers', { kind: 'set', type: 'type inet_service;' }],
@@ -66,6 +69,8 @@ export interface HostTable {
   readonly plan: TablePlan;
   /** The container addresses that are DNAT targets. */
   readonly backends: ReadonlySet<string>;
+  /** Former ones, whose node is down. */
+  readonly silent: ReadonlySet<string>;
   /** Those that have a target. */
   readonly udpPorts: readonly UdpPort[];
 }
@@ -78,9 +83,19 @@ export function hostTable(input: TableInput): HostTable {
   elements.set('internal', keys(input.links.filter(({ internal }) => internal).map(({ address }) => address)));
   elements.set('entries', entriesOf(input));
   elements.set('admitted', keys(admitted(input)));
+  const silent = silentBackends(input, backends);
+  elements.set('silent', keys([...silent]));
   const chains = new Map([...chainsOf(self), ...sealOf(self, desired)]);
   const udpPorts = ports.filter(({ protocol }) => protocol === 'udp');
-  return { plan: { family: 'ip', sets, chains, branches, elements }, backends, udpPorts };
+  return { plan: { family: 'ip', sets, chains, branches, elements }, backends, silent, udpPorts };
+}
+
+/** The table itself remembers them, because a task that is not active may have no record here. */
+function silentBackends({ desired, view }: TableInput, backends: ReadonlySet<string>): ReadonlySet<string> {
+  const down = [...desired.state.peers.values()].filter((peer) => peer.down === true);
+  const blocks = down.flatMap(({ gatewaySubnet }) => parseBlock(gatewaySubnet) ?? []);
+  const former = [...(view?.targets ?? []), ...(view?.sets.get('silent')?.keys() ?? [])];
+  return new Set(former.filter((one) => !backends.has(one) && blocks.some((block) => contains(block, one))));
 }
 
 /**
@@ -168,6 +183,7 @@ function chainsOf(self: SelfRecord): TablePlan['chains'] {
         `icmp type destination-unreachable ct original ip daddr 127.0.0.11 oifname ${links} drop`,
       ],
     ],
+    ['own_senders', ['type filter hook output priority filter;', resetSenders]],
     ['input', inputChain(gateway, self.managerPort)],
     ['forward', forwardChain()],
     ['postrouting', postroutingChain(self)],
@@ -208,6 +224,7 @@ function inputChain(gateway: string, managerPort: number | undefined): readonly 
 function forwardChain(): readonly string[] {
   return [
     'type filter hook forward priority filter;',
+    resetSenders,
     'ct state established,related accept',
     // The probes of `tscluster doctor` reach each other. Their link exists only while it runs.
     `iifname "${probeLink}" oifname { "${probeLink}", "${ingressLink}" } accept`,

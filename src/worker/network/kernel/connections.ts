@@ -1,31 +1,44 @@
 /**
  * Deletes stale conntrack entries. When a backend is withdrawn, UDP flows and unanswered SYNs would
- * stay pinned to it, so their entries are deleted. When it is gone, all its entries are deleted,
- * and clients notice on their next packet.
+ * stay pinned to it, so their entries are deleted. When it is gone, all its entries are deleted.
+ * Containers on its overlay network are then reset, and other clients notice on their next packet.
  */
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { isKind, messageOf } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/log.ts';
 import { type Kernel, type Netns, within } from './kernel.ts';
+import { resetsOf } from './resets.ts';
 
 /** Delays the deletion, so that replies in flight still match their entry. */
 const graceMs = 500;
+/** Covers the usual stop of a task, so that its clients still see it close. */
+const closingMs = 30_000;
 /** The most queued addresses per namespace. Each costs a scan of the conntrack table. */
 const waitingMax = 1_024;
 const everyAddress = '*';
 
 interface Waiting {
-  readonly extent: 'begun' | 'all';
+  /** `translated`: those that were made to a virtual IP. */
+  readonly extent: 'begun' | 'translated' | 'all';
   readonly at: number;
 }
 
 /** Finds entries of the host. Returns the arguments of `conntrack` that delete them. */
 type Sweep = (kernel: Kernel) => Promise<readonly (readonly string[])[]>;
 
+interface ConnectionsOptions {
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** The namespace of the local container that has an address on the network of `netns`. */
+type FindContainer = (address: string, netns: Netns) => string | undefined;
+
 export class Connections {
   readonly #kernel: Kernel;
   readonly #clock: Clock;
   readonly #log: Log;
+  readonly #findContainer: FindContainer | undefined;
   /** By namespace and address. */
   readonly #waiting = new Map<Netns, Map<string, Waiting>>();
   #timer: { readonly at: number; readonly cancel: Cancel } | undefined;
@@ -34,10 +47,11 @@ export class Connections {
   #running: Promise<void> = Promise.resolve();
   #isMissing = false;
 
-  constructor(kernel: Kernel, { clock, log }: { readonly clock: Clock; readonly log: Log }) {
+  constructor(kernel: Kernel, { clock, log }: ConnectionsOptions, findContainer?: FindContainer) {
     this.#kernel = kernel;
     this.#clock = clock;
     this.#log = log;
+    this.#findContainer = findContainer;
   }
 
   /** True when `conntrack` is not installed. */
@@ -47,12 +61,22 @@ export class Connections {
 
   /** No new connections are sent to the address; it may finish those that it has. */
   leaves(address: string, netns?: string): void {
-    if (this.#waiting.get(netns)?.get(address)?.extent !== 'all') this.#wait(netns, address, 'begun');
+    if (this.#waiting.get(netns)?.get(address)?.extent !== 'all') this.#wait(netns, address, 'begun', graceMs);
+  }
+
+  /** Its node is down. Direct connections may outlast that; the others can go to another task. */
+  isLost(address: string, netns: string): void {
+    this.#wait(netns, address, 'translated', 0);
+  }
+
+  /** Its node is back, where the container is gone or is about to close its connections. */
+  goesSoon(address: string): void {
+    this.#wait(undefined, address, 'all', closingMs);
   }
 
   /** The container of the address is gone, or its node is. */
   isGone(address: string, netns?: string): void {
-    this.#wait(netns, address, 'all');
+    this.#wait(netns, address, 'all', 0);
   }
 
   /** Connections are sent to the address again. */
@@ -74,12 +98,12 @@ export class Connections {
     return this.#running;
   }
 
-  #wait(netns: Netns, address: string, extent: Waiting['extent']): void {
+  #wait(netns: Netns, address: string, extent: Waiting['extent'], delayMs: number): void {
     const waiting = this.#waiting.get(netns) ?? new Map<string, Waiting>();
     this.#waiting.set(netns, waiting);
     if (waiting.has(everyAddress)) return;
     waiting.delete(address);
-    const at = this.#clock.monotonic() + (extent === 'all' ? 0 : graceMs);
+    const at = this.#clock.monotonic() + delayMs;
     waiting.set(address, { extent, at });
     if (waiting.size > waitingMax) this.#limit(netns, waiting);
     this.#wakeAt(at);
@@ -137,14 +161,25 @@ export class Connections {
   async #run(netns: Netns, args: readonly string[]): Promise<void> {
     try {
       const [program, words] = within(netns, 'conntrack', args);
-      await this.#kernel.change(program, words).catch((error: unknown) => {
+      const deleted = await this.#kernel.change(program, words).catch((error: unknown) => {
         // Retry once, because no later sync repairs conntrack entries.
         if (isKind(error, 'unavailable')) return this.#kernel.change(program, words);
         throw error;
       });
       this.#isMissing = false;
+      await this.#resetClients(netns, deleted);
     } catch (error) {
       this.#report(error);
+    }
+  }
+
+  async #resetClients(netns: Netns, deleted: string): Promise<void> {
+    for (const { client, args } of resetsOf(deleted)) {
+      const container = this.#findContainer?.(client, netns);
+      if (container === undefined) continue;
+      await this.#kernel
+        .change(...within(container, 'ss', args))
+        .catch((error: unknown) => this.#log.warn('resetting connections', { client, error: messageOf(error) }));
     }
   }
 
@@ -161,6 +196,7 @@ function deletions(address: string, extent: Waiting['extent']): readonly (readon
   if (address === everyAddress) return [['-F'], ['-F', '-f', 'ipv6']];
   const ofAddress = [...(address.includes(':') ? ['-f', 'ipv6'] : []), '--reply-src', address];
   if (extent === 'all') return [['-D', ...ofAddress]];
+  if (extent === 'translated') return [['-D', ...ofAddress, '--dst-nat']];
   return [
     ['-D', '-p', 'udp', ...ofAddress],
     ['-D', '-p', 'tcp', '--state', 'SYN_SENT', ...ofAddress],

@@ -49,7 +49,7 @@ const [a, b] = ['10.1.0.11', '10.1.0.12'];
 const all = (address: string) => `--reply-src ${address}`;
 
 describe('connections to endpoints of a network', () => {
-  test('that leave lose what has only begun; that are gone or lost lose all', async () => {
+  test('that leave lose what has only begun; that are gone lose all; that are lost keep the direct ones', async () => {
     const { change, after } = open();
     change(state([a, b]));
     change(state([a], [b]));
@@ -58,6 +58,8 @@ describe('connections to endpoints of a network', () => {
     change(state([a]));
     expect(await after(1)).toEqual([all(b)]);
     change(state([], [a], [{ ...there, down: true }]));
+    expect(await after(1)).toEqual([`${all(a)} --dst-nat`]);
+    change(state([]));
     expect(await after(1)).toEqual([all(a)]);
   });
 

@@ -4,7 +4,7 @@ import type { NetworkState } from '../../../model/network.ts';
 import { withoutPrefix } from '../../../model/values/ip.ts';
 import type { Connections } from '../kernel/connections.ts';
 
-/** `leaving`: it finishes the connections that it has. `lost`: its node is down or was removed. */
+/** `leaving`: it finishes the connections that it has. `lost`: its node is down. */
 type Phase = 'active' | 'leaving' | 'lost';
 
 export class Departures {
@@ -25,7 +25,8 @@ export class Departures {
     for (const [address, before] of this.#phases.get(networkId) ?? []) {
       const phase = now.get(address);
       if (phase === before || phase === 'active') continue;
-      if (phase !== 'leaving') this.#connections.isGone(address, netns);
+      if (phase === undefined) this.#connections.isGone(address, netns);
+      else if (phase === 'lost') this.#connections.isLost(address, netns);
       else if (before === 'active') this.#connections.leaves(address, netns);
     }
     this.#phases.set(networkId, now);
@@ -39,16 +40,18 @@ export class Departures {
 function phasesOf(networkId: string, state: NetworkState): ReadonlyMap<string, Phase> {
   const phases = new Map<string, Phase>();
   for (const { attachments, active, nodeId } of state.tasks.values()) {
-    const phase = active ? 'active' : isLost(nodeId, state) ? 'lost' : 'leaving';
+    const phase = active ? 'active' : inactivePhase(nodeId, state);
+    if (phase === undefined) continue;
     const own = attachments.find((attachment) => attachment.networkId === networkId)?.addresses ?? [];
     for (const address of own) phases.set(withoutPrefix(address), phase);
   }
   return phases;
 }
 
-/** A node that was removed has no record. */
-function isLost(nodeId: string, { self, peers }: NetworkState): boolean {
-  if (nodeId === self?.nodeId) return false;
+/** Undefined: the node was removed, and so has no record. */
+function inactivePhase(nodeId: string, { self, peers }: NetworkState): Phase | undefined {
+  if (nodeId === self?.nodeId) return 'leaving';
   const peer = peers.get(nodeId);
-  return peer === undefined || peer.down === true;
+  if (peer === undefined) return undefined;
+  return peer.down === true ? 'lost' : 'leaving';
 }

@@ -10,6 +10,7 @@ import type { Log } from '../../../lib/log.ts';
 import { Semaphore } from '../../../lib/semaphore.ts';
 import type { NetworkRecord, NetworkState, SelfRecord } from '../../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../../model/objects.ts';
+import { canonicalAddress, withoutPrefix } from '../../../model/values/ip.ts';
 import { isEncrypted } from '../../../model/values/network-options.ts';
 import { notInstalled } from '../../system/programs.ts';
 import { Connections } from '../kernel/connections.ts';
@@ -67,6 +68,7 @@ class OverlayPart implements DriverPart {
     state: undefined,
     entries: new Map(),
   };
+  #sandboxes: Desired['sandboxes'] = new Map();
   #bridgeNetfilter: boolean | undefined;
   #isBehind = false;
   #needsRetry = false;
@@ -74,7 +76,7 @@ class OverlayPart implements DriverPart {
   constructor(options: OverlayPartOptions) {
     this.#options = options;
     this.#kernel = options.kernel ?? createKernel();
-    this.#connections = new Connections(this.#kernel, options);
+    this.#connections = new Connections(this.#kernel, options, (address, netns) => this.#containerAt(address, netns));
     this.#departures = new Departures(this.#connections);
     this.#encryption = new Encryption(this.#kernel);
   }
@@ -190,7 +192,15 @@ class OverlayPart implements DriverPart {
     this.#observed.delete(network.id);
     await applyPlan(this.#kernel, plan, observed);
     this.#observed.set(network.id, { state: plan.state, tables: observed.tables });
+    this.#sandboxes = desired.sandboxes;
     this.#departures.changed(network.id, plan.netns, desired.state);
+  }
+
+  #containerAt(address: string, netns: string | undefined): string | undefined {
+    const hasIt = ({ networkId, addresses }: SandboxRecord['attachments'][number]) =>
+      networkNetns(this.#options.prefix, networkId) === netns &&
+      addresses.some((one) => canonicalAddress(withoutPrefix(one)) === address);
+    return [...this.#sandboxes.values()].find(({ attachments }) => attachments.some(hasIt))?.netns;
   }
 
   /** Opens the namespace of a network and reads its state. */

@@ -1,0 +1,35 @@
+/**
+ * Ends the sockets of connections that the kernel no longer tracks. A client that only waits, as in
+ * a watch or a subscription, would otherwise never learn of it. Pure.
+ */
+import { canonicalAddress } from '../../../model/values/ip.ts';
+
+/** Keeps the filter of one run of `ss` small: the kernel takes 64 kB. */
+const socketsPerRun = 200;
+const established = / ESTABLISHED src=([\da-f.:]+) dst=([\da-f.:]+) sport=(\d+) dport=(\d+) /g;
+
+export interface Reset {
+  /** The address of the container that has the sockets. */
+  readonly client: string;
+  /** Arguments of `ss`. */
+  readonly args: readonly string[];
+}
+
+/** `deleted` is what `conntrack -D` printed. */
+export function resetsOf(deleted: string): readonly Reset[] {
+  const filters = new Map<string, string[]>();
+  for (const [, from = '', to = '', fromPort, toPort] of deleted.matchAll(established)) {
+    const client = canonicalAddress(from);
+    const sockets = filters.get(client) ?? [];
+    sockets.push(`( sport = :${fromPort} and dst ${to.includes(':') ? `[${to}]` : to}:${toPort} )`);
+    filters.set(client, sockets);
+  }
+  const resets: Reset[] = [];
+  for (const [client, sockets] of filters) {
+    for (let at = 0; at < sockets.length; at += socketsPerRun) {
+      const filter = sockets.slice(at, at + socketsPerRun).join(' or ');
+      resets.push({ client, args: ['--kill', '--tcp', '--numeric', 'state', 'established', filter] });
+    }
+  }
+  return resets;
+}
