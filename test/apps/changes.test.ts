@@ -1,0 +1,130 @@
+/** What an operator does to the three apps on purpose. */
+import { expect, onTestFinished, test } from 'vitest';
+import { running, taskTable } from '../e2e/cluster.ts';
+import type { Host } from '../e2e/hosts.ts';
+import { urls } from './clients.ts';
+import { change, release, rename, stackNames } from './stacks.ts';
+import { runApps } from './steps.ts';
+
+const apps = runApps({ prefix: 'apa', network: '10.204.1' }, stackNames);
+const withDatabase = ['orders', 'blog'] as const;
+
+async function servedRelease(): Promise<string> {
+  return JSON.parse(await apps.site.ask(urls.orders)).release;
+}
+
+async function taskIds(service: string): Promise<readonly string[]> {
+  return (await running(apps.site.manager, service)).map(({ id }) => id).toSorted();
+}
+
+async function setAvailability(host: Host, availability: string): Promise<void> {
+  await apps.site.manager.ok(['node', 'update', '--availability', availability, host.name]);
+}
+
+async function drain(host: Host): Promise<void> {
+  onTestFinished(() => setAvailability(host, 'active'));
+  await setAvailability(host, 'drain');
+}
+
+async function emptied(host: Host): Promise<void> {
+  const { site } = apps;
+  const states = () => site.manager.ok(['node', 'ps', '--format', '{{.Name}} {{.CurrentState}}', host.name]);
+  await expect.poll(states).not.toContain(' Running');
+  // The member of etcd fits no other node, and waits for this one.
+  await site.settled(withDatabase);
+}
+
+test('the first deploy gives the users of a volume one folder', () => apps.expectWhole());
+
+test('a release and its rollback keep all data, and fail no order', async () => {
+  const { site } = apps;
+  const failures = apps.clients.get('orders')?.ledgers['orders']?.failures;
+  const before = failures?.length;
+  await Promise.all(stackNames.map((stack) => site.deploy(stack, release('2'))));
+  expect(await servedRelease()).toBe('2');
+  await apps.expectWhole();
+
+  await Promise.all(stackNames.map((stack) => site.rollBack(stack)));
+  expect(await servedRelease()).toBe('1');
+  await apps.expectWhole();
+  expect(failures?.slice(before)).toEqual([]);
+});
+
+test('a migration that fails leaves the old release serving', async () => {
+  const { site } = apps;
+  const before = await taskIds('orders_web');
+  const { code } = await site.tryDeploy('orders', (file) => {
+    release('3')(file);
+    change('migrate', { command: 'python3 absent.py' })(file);
+  });
+  expect(code).toBe(1);
+  await apps.expectWhole();
+  expect(await taskIds('orders_web')).toEqual(before);
+  await site.deploy('orders');
+  await apps.expectWhole();
+});
+
+test('a drain takes the data along', async () => {
+  const { site } = apps;
+  const [host] = await site.hostsOf('blog_php');
+  await drain(host);
+  await emptied(host);
+  await setAvailability(host, 'active');
+  await apps.expectWhole();
+});
+
+test('a drain moves the volume of a stopped database, so that its host can go', async () => {
+  const { site } = apps;
+  const db = site.serviceOf('orders', 'db');
+  const [host] = await site.hostsOf(db);
+  await site.manager.ok(['service', 'stop', db]);
+  try {
+    await drain(host);
+    const oldCopy = new RegExp(`orders_db +${host.name} .*old copy`);
+    await expect.poll(() => site.manager.ok(['volume', 'ls'])).toMatch(oldCopy);
+  } finally {
+    await site.manager.ok(['service', 'start', db]);
+  }
+  expect(await site.hostsOf(db)).not.toContain(host);
+  await emptied(host);
+  await setAvailability(host, 'active');
+  await apps.expectWhole();
+});
+
+test('start-first never runs two servers on the folder of a database', async () => {
+  const { site } = apps;
+  const edit = change('db', { environment: { TZ: 'UTC' }, deploy: { update_config: { order: 'start-first' } } });
+  await Promise.all(
+    withDatabase.map(async (stack) => {
+      const before = await taskIds(`${stack}_db`);
+      expect.soft(await site.deploy(stack, edit)).toMatch(/stops? first|stop-first/);
+      expect(await taskIds(`${stack}_db`)).not.toEqual(before);
+    }),
+  );
+  await apps.expectWhole();
+});
+
+test('a renamed database is refused beside its old self, and takes over its data with --prune', async () => {
+  const { site } = apps;
+  const edit = rename('db', 'database');
+  await Promise.all(
+    withDatabase.map(async (stack) => {
+      const refused = await site.tryDeploy(stack, edit);
+      expect(refused).toMatchObject({ code: 1, stderr: expect.stringContaining(`service rm ${stack}_db`) });
+      expect(await site.manager.ok(['service', 'ls'])).not.toContain(`${stack}_database`);
+      await site.deploy(stack, edit, '--prune');
+      // A server that had met the other one's lock would have failed once.
+      expect(await taskTable(site.manager, `${stack}_database`)).toHaveLength(1);
+    }),
+  );
+  await apps.expectWhole();
+});
+
+test('renamed members and sharers find their volumes', async () => {
+  await Promise.all([
+    apps.site.deploy('etcd', rename('member', 'server'), '--prune'),
+    apps.site.deploy('orders', rename('files', 'storage'), '--prune'),
+    apps.site.deploy('blog', rename('nginx', 'front'), '--prune'),
+  ]);
+  await apps.expectWhole();
+});

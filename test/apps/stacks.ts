@@ -1,0 +1,55 @@
+/** The stack files of the apps, as objects that a step can edit as a user would. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parse } from 'yaml';
+import { projectDir } from '../e2e/hosts.ts';
+
+export const stackNames = ['orders', 'blog', 'etcd'] as const;
+export type StackName = (typeof stackNames)[number];
+
+export interface StackService {
+  build: { target: string };
+  environment?: Record<string, string>;
+  depends_on?: Record<string, unknown>;
+  deploy?: Record<string, unknown>;
+  [key: string]: unknown;
+}
+
+export interface StackFile {
+  services: Record<string, StackService>;
+}
+
+export type Edit = (file: StackFile) => void;
+
+export function folderOf(stack: StackName): string {
+  return join(projectDir, 'stacks', stack);
+}
+
+export function readStack(stack: StackName): StackFile {
+  const file = parse(readFileSync(join(folderOf(stack), 'compose.yaml'), 'utf8'), { merge: true });
+  // Services that share an anchor must not share an object.
+  return JSON.parse(JSON.stringify(file));
+}
+
+export function release(name: string): Edit {
+  return ({ services }) => {
+    for (const { environment } of Object.values(services)) if (environment !== undefined) environment['RELEASE'] = name;
+  };
+}
+
+/** Sets keys of one service. */
+export function change(service: string, keys: Partial<StackService>): Edit {
+  return ({ services }) => void Object.assign(services[service], keys);
+}
+
+/** Its clients still find it by the old name. */
+export function rename(from: string, to: string): Edit {
+  return ({ services }) => {
+    services[to] = { ...services[from], networks: { default: { aliases: [from] } } };
+    delete services[from];
+    for (const { depends_on: needs = {} } of Object.values(services)) {
+      if (from in needs) needs[to] = needs[from];
+      delete needs[from];
+    }
+  };
+}
