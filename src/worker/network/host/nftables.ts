@@ -45,7 +45,7 @@ const dns = `meta l4proto { tcp, udp } th dport`;
 const proto = 'meta l4proto . th dport';
 const keyType = 'inet_proto . inet_service';
 const hex = (value: number) => `0x${value.toString(16)}`;
-/** A client that sends need not wait for a down node. One that only listens goes on if it returns. */
+/** A client that sends need not wait for a down node. One that listens goes on if it returns. */
 const resetSenders = 'ip daddr @silent ct state established ct status dnat meta l4proto tcp reject with tcp reset';
 
 /** A port that is published on one address only is in the set of the same name with `_ip`. */
