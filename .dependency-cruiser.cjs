@@ -20,7 +20,7 @@ module.exports = {
     only('model', ['lib'], 'the vocabulary everyone may import'),
     only(
       'legacy',
-      ['rpc/port.ts', 'manager/store', 'worker/system/files.ts', 'pki', 'model', 'lib'],
+      ['rpc/port.ts', 'manager/store', 'worker/system/files.ts', 'pki', 'tasks', 'model', 'lib'],
       'converts at the doors, so that nothing behind them knows an earlier form',
     ),
     only('rpc', ['legacy/messages.ts', 'tasks/name.ts', 'pki', 'model', 'lib'], 'knows peers, not what they do'),
@@ -63,7 +63,7 @@ module.exports = {
     ),
     only(
       'manager',
-      ['legacy/asking.ts', 'legacy/objects.ts', 'scheduler', 'rpc', 'pki', 'tasks', 'model', 'lib'],
+      ['legacy/(asking|claims|objects).ts', 'scheduler', 'rpc', 'pki', 'tasks', 'model', 'lib'],
       'shares only words with the worker',
     ),
     only('manager/store', ['tasks', 'model', 'lib'], 'Raft is behind the Proposer port'),

@@ -62,10 +62,14 @@ export class VolumesClient {
     return this.#archive('GET', name, { query: { node, live }, headers: { [errorTrailer]: '1' }, signal });
   }
 
-  /** Fills a new or empty volume from a tar archive, plain or with gzip. */
-  async import(name: string, upload: Readable, { node, signal }: ArchiveOptions = {}): Promise<VolumeImported> {
+  /** Fills a new or empty volume from a tar archive, plain or with gzip. `replace` sets present files aside. */
+  async import(
+    name: string,
+    upload: Readable,
+    { node, replace, signal }: ArchiveOptions & { readonly replace?: boolean | undefined } = {},
+  ): Promise<VolumeImported> {
     const parts: Buffer[] = [];
-    for await (const part of this.#archive('PUT', name, { query: { node }, upload, signal })) parts.push(part);
+    for await (const part of this.#archive('PUT', name, { query: { node, replace }, upload, signal })) parts.push(part);
     return JSON.parse(Buffer.concat(parts).toString()) as VolumeImported;
   }
 

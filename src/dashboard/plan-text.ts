@@ -1,9 +1,11 @@
 /** Says in sentences what a change will do. Pure. */
 import { listed } from '../lib/listed.ts';
 import { count } from '../live/health.ts';
-import { effectiveUpdateConfig, replicasOf } from '../model/defaults.ts';
+import { safeUpdateConfig } from '../model/data-folders.ts';
+import type { EffectiveUpdateConfig } from '../model/defaults.ts';
+import { replicasOf } from '../model/defaults.ts';
 import type { Forecast } from '../model/messages/explain.ts';
-import type { ServiceSpec, UpdateConfig } from '../model/spec.ts';
+import type { ServiceSpec } from '../model/spec.ts';
 import { changeText, diffSpecs, type FieldChange } from '../model/spec-diff.ts';
 import { formatDuration } from '../model/values/duration.ts';
 import type { Plan } from './protocol.ts';
@@ -19,8 +21,8 @@ interface Update {
 export function describeUpdate(forecast: Forecast, { from, to, rollback, networks }: Update): Plan {
   const { Created, More, Kept, Replaced, Removed } = forecast;
   const added = Created.length + More - Replaced;
-  const config = rollback ? to.RollbackConfig : to.UpdateConfig;
-  const { parallelism, order } = effectiveUpdateConfig(config);
+  const config = safeUpdateConfig(to.TaskTemplate, rollback ? to.RollbackConfig : to.UpdateConfig);
+  const { parallelism, order } = config;
   const stopsAll =
     Kept === 0 && Replaced > 0 && order === 'stop-first' && (parallelism === 0 || parallelism >= Replaced);
   const onlyScales = !rollback && replicasOf(from) !== replicasOf(to);
@@ -54,8 +56,8 @@ export function withoutEnvironment(change: FieldChange): FieldChange {
   return { Field, ...(Old && { Old: '(hidden)' }), ...(New && { New: '(hidden)' }) };
 }
 
-function pace(replaced: number, config: UpdateConfig | undefined): string[] {
-  const { parallelism, delayMs, order, failureAction } = effectiveUpdateConfig(config);
+function pace(replaced: number, config: EffectiveUpdateConfig): string[] {
+  const { parallelism, delayMs, order, failureAction } = config;
   const delay = delayMs > 0 ? `, ${formatDuration(delayMs * 1e6).replace(/(?<=[hm])0[ms]/g, '')} apart` : '';
   const steps = parallelism === 0 || parallelism >= replaced ? ' at once' : `, ${parallelism} at a time${delay}`;
   const reaction = { pause: 'pauses', continue: 'continues', rollback: 'is rolled back' }[failureAction];

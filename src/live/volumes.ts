@@ -9,3 +9,10 @@ export function sizeText(copy: ApiVolumeOnNode | undefined): string {
 export function usersText(copy: ApiVolumeOnNode | undefined): string {
   return copy?.Mark ? `(${copy.Mark} copy)` : (copy?.UsedBy ?? []).join(', ');
 }
+
+/** The slots whose next task uses this folder. */
+export function claimText(copy: ApiVolumeOnNode | undefined): string {
+  if (copy?.Claim === undefined) return '';
+  const { State, Slots } = copy.Claim;
+  return `${Slots.join(', ') || 'its next user'}${State === 'missing' ? ' (folder missing)' : ''}`;
+}

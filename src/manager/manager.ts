@@ -5,6 +5,7 @@
  */
 
 import { ReleasedAgents } from '../legacy/asking.ts';
+import { deriveClaims, followEarlierMoves } from '../legacy/claims.ts';
 import { convertObjects } from '../legacy/objects.ts';
 import { assert } from '../lib/assert.ts';
 import type { Clock } from '../lib/clock.ts';
@@ -29,6 +30,7 @@ import { Certificates } from './certificates/loop.ts';
 import type { Internet } from './certificates/port.ts';
 import { type Consensus, noLeaderMessage } from './consensus.ts';
 import { createControlApi } from './controlapi/index.ts';
+import { trialOf } from './dispatcher/assignments.ts';
 import { createDispatcher } from './dispatcher/index.ts';
 import { Leases } from './dispatcher/leases.ts';
 import { GroupDiscovery } from './group.ts';
@@ -39,6 +41,7 @@ import { Mover } from './mover/loop.ts';
 import { NodeStreams } from './node-streams.ts';
 import { AutoscaleLoop, createOrchestrators } from './orchestrator/index.ts';
 import { PeerApi } from './peer-api.ts';
+import { createClaimsLoop } from './placement/claims-loop.ts';
 import { createPlacement } from './placement/index.ts';
 import { createRoles } from './roles/loop.ts';
 import { attributed } from './store/attributed.ts';
@@ -190,6 +193,7 @@ export class Manager {
     await consensus.readBarrier(); // acting on an old copy would undo what the last leader did
     await bootstrap?.(attributed(store, 'leader'));
     await convertObjects(attributed(store, 'leader'));
+    await deriveClaims(attributed(store, 'leader'));
     await settleStamps(attributed(store, 'leader'), clock.now());
     if (losses !== this.#losses) return; // the next transition looks again
     this.#lossesWhenLed = losses;
@@ -249,6 +253,7 @@ export class Manager {
     return new Mover({
       ...{ store: attributed(store, 'mover'), clock, random, log: log.part('mover'), confirmLead },
       open: (id) => this.#streams.open(id),
+      trialOf: (task) => trialOf(store.view, task, this.#images?.copyOf(task.spec.ContainerSpec.Image)),
       ask: (id, request) => this.#streams.request(id, request),
     });
   }
@@ -293,6 +298,8 @@ export class Manager {
       dispatcher,
       createAllocator({ store: attributed(store, 'allocator'), clock, log: log.part('allocator') }),
       createPlacement({ store: attributed(store, 'scheduler'), clock, log: log.part('placement') }),
+      createClaimsLoop({ store: attributed(store, 'scheduler'), clock, log: log.part('claims') }),
+      followEarlierMoves({ store: attributed(store, 'leader'), clock, log }),
       ...createOrchestrators({
         store: attributed(store, 'orchestrator'),
         clock,

@@ -2,13 +2,14 @@
 import type { Clock } from '../lib/clock.ts';
 import { Pace } from '../lib/pace.ts';
 import type { ManagerBackend } from '../model/messages/control.ts';
-import type { Node, Task } from '../model/objects.ts';
+import type { Node } from '../model/objects.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import { countTasks, type TaskCounts } from '../tasks/count.ts';
-import { dataOf, spareCopies } from '../tasks/home.ts';
-import { displayName, hostnameOf } from '../tasks/name.ts';
+import type { DataNote } from '../tasks/data-notes.ts';
+import { dataWaitOf, otherCopies, presentOwners } from '../tasks/data-notes.ts';
+import { hostnameOf } from '../tasks/name.ts';
 import { type Failures, failureReasons } from './failures.ts';
 import { jobMetrics } from './jobs.ts';
 import { counter, gauge, histogram, type Sample } from './text.ts';
@@ -72,9 +73,10 @@ export async function serviceMetrics(
     // A job that is done lacks no tasks, and must not trigger an alert.
     const desired = service.jobStatus === undefined ? counts.desired : counts.running;
     rows.push({ id: service.id, labels, ...counts, desired });
-    for (const slot of dataOf(view, service)) {
-      if (slot.wait !== '') waits.push(dataSample(labels, slot));
-      copies.push(...spareCopies(view, service, slot).map((copy) => dataSample(labels, copy)));
+    for (const user of presentOwners(view, service)) {
+      const wait = dataWaitOf(view, user);
+      if (wait !== undefined) waits.push(dataSample(labels, wait));
+      copies.push(...otherCopies(view, user).map((copy) => dataSample(labels, copy)));
     }
     if (pace.spend(1 + counts.desired)) await pace.pause();
   }
@@ -104,6 +106,9 @@ export async function serviceMetrics(
   ].join('');
 }
 
-function dataSample(labels: typeof others, { task, volume, node }: { task: Task; volume: string; node: Node }): Sample {
-  return [{ ...labels, task: displayName(task, undefined), volume, node: hostnameOf(node), node_id: node.id }, 1];
+function dataSample(labels: typeof others, { slot, volume, node }: DataNote): Sample {
+  return [
+    { ...labels, task: slot, volume, node: node === undefined ? '' : hostnameOf(node), node_id: node?.id ?? '' },
+    1,
+  ];
 }

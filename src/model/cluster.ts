@@ -1,5 +1,6 @@
 /** The cluster as one object: its settings, certificates and address plan. */
 
+import type { LostClaim } from './claim.ts';
 import type { NodeNetwork } from './node.ts';
 import { type Rebalancing } from './rebalancing.ts';
 import type { ClusterSpec } from './spec.ts';
@@ -50,6 +51,10 @@ export interface Cluster extends StoreObject {
   /** It was founded with rebalancing as its default. */
   readonly rebalances?: true;
   readonly rebalancing?: Rebalancing;
+  /** The last generation that a claim got. */
+  readonly generation?: number;
+  /** The claims of removed nodes, oldest first, until their slots have others. */
+  readonly lostClaims?: readonly LostClaim[];
 }
 
 /** The keys of encrypted networks. `manager/ca/network-keys.ts` replaces them. */

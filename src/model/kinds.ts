@@ -4,12 +4,14 @@
  */
 
 import { ClusterError } from '../lib/errors.ts';
+import { claimsKind } from './claim.ts';
 import { kindsOfLabels, labelKinds } from './label-kinds.ts';
 import { type Node, type NodeDescription, tableNames } from './objects.ts';
 import { isOneOff, oneOffKind } from './one-off.ts';
 import { routesOf } from './routing.ts';
 import { serviceConstraints } from './values/constraint.ts';
 import type { Change, ClusterView } from './view.ts';
+import { asksOneNode, oneNodeLabel } from './volume.ts';
 
 /** Changes that an older manager would misread although it knows their table, by name. */
 export const entryKinds = new Map<string, (change: Change) => boolean>([
@@ -27,6 +29,13 @@ export const entryKinds = new Map<string, (change: Change) => boolean>([
   // An older leader would send the proxies no routes.
   ['routes', ({ table, object }) => table === 'service' && object !== undefined && routesOf(object.spec).length > 0],
   ['rebalancing', ({ table, object }) => table === 'cluster' && object?.rebalancing !== undefined],
+  // An older leader would give each node a folder.
+  [
+    'one-node volumes',
+    ({ table, object }) =>
+      (table === 'service' && object?.spec.TaskTemplate.ContainerSpec.Mounts?.some(asksOneNode) === true) ||
+      (table === 'volume' && oneNodeLabel.read(object?.spec.Labels)),
+  ],
   ...labelKinds.map(
     (kind) =>
       [
@@ -41,7 +50,7 @@ const firstRelease: readonly string[] = 'cluster node service task secret config
 const secondRelease: readonly string[] = [...firstRelease, 'access', 'volume'];
 
 export function readableKinds(): readonly string[] {
-  return [...tableNames, ...entryKinds.keys()];
+  return [...tableNames, ...entryKinds.keys(), claimsKind];
 }
 
 /** 9e4b1e2, the only release whose nodes do not report their certificate. */

@@ -50,13 +50,10 @@ export interface MoveDocument {
   readonly Message: string;
   readonly SentBytes: number;
   readonly TotalBytes: number;
+  /** After the move: a task of `Tasks` that does not run yet. `Err` is empty while it may still. */
+  readonly Unstarted?: { readonly Task: string; readonly Err: string };
 }
 
 export function hasEnded(phase: MoveDocument['Phase']): boolean {
   return phase === 'done' || phase === 'failed';
-}
-
-/** Whether the `err` of a pending task says that its data is on the way. It is not stuck then. */
-export function isMoveText(err: string): boolean {
-  return err.startsWith('moving volume');
 }

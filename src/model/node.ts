@@ -1,4 +1,6 @@
 /** A node: its spec, and its self-reported description. */
+
+import type { Claim } from './claim.ts';
 import type { Labels, NodeRole, NodeSpec, Resources } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
 import type { KnownVolume } from './volume.ts';
@@ -32,8 +34,12 @@ export interface Node extends StoreObject {
    * port.
    */
   readonly networkProblems?: readonly NetworkProblem[];
-  /** Its plain volumes, the last used first. Absent: it has none. */
+  /** The folders of plain volumes that it has reported. Absent: none. */
   readonly volumes?: readonly KnownVolume[];
+  /** The cluster was recovered, and the node has not reported its folders since. */
+  readonly isUnreported?: true;
+  /** A field and not a table, so that managers of every release can store them. */
+  readonly claims?: readonly Claim[];
 }
 
 /** Times are ms since the epoch. */

@@ -92,7 +92,9 @@ export interface Task extends StoreObject {
   readonly volumeDrivers?: readonly string[];
   /** For users: the scheduler assigned it to another node than the one with its local volume. */
   readonly dataWarning?: string;
-  /** A user chose this node for the slot's data: its tasks go there from now on (`task move`). */
+  /** Only while it is pending. */
+  readonly dataWait?: DataWait;
+  /** The claim of its slot has gone to this node. For leaders of earlier releases, and `legacy/`. */
   readonly movesTo?: string;
   /** Its volume failed to leave this node, so it may start there in spite of a drain. */
   readonly returnsTo?: string;
@@ -100,6 +102,15 @@ export interface Task extends StoreObject {
   readonly logDriver?: NonNullable<TaskSpec['LogDriver']>;
   /** Only failed tasks have it, and older ones lose it (`manager/orchestrator/outputs.ts`). */
   readonly output?: TaskOutput;
+}
+
+/** The volume that keeps a task from starting. `status.err` says why. */
+export interface DataWait {
+  readonly volume: string;
+  /** The node that it waits for. Absent: none in particular. */
+  readonly nodeId?: string;
+  /** A move brings the volume, so the task is not stuck. */
+  readonly isMoving?: true;
 }
 
 /** What a failed task wrote last. The container chose this text: escape it before showing it. */

@@ -4,7 +4,8 @@
  */
 import { defined } from '../lib/defined.ts';
 import { keepingReplicas } from './autoscale.ts';
-import { type EffectiveUpdateConfig, effectiveUpdateConfig } from './defaults.ts';
+import { safeUpdateConfig } from './data-folders.ts';
+import { type EffectiveUpdateConfig } from './defaults.ts';
 import { sameEndpoint, sameService, sameTaskSpec } from './equal.ts';
 import { isJobSpec, jobStatusAfter } from './job.ts';
 import type { Service, UpdateStatus } from './objects.ts';
@@ -36,7 +37,10 @@ export function isRollback(service: Service): boolean {
 
 /** The settings of the running update. A rollback has its own. */
 export function updateConfigOf(service: Service): EffectiveUpdateConfig {
-  return effectiveUpdateConfig(isRollback(service) ? service.spec.RollbackConfig : service.spec.UpdateConfig);
+  return safeUpdateConfig(
+    service.spec.TaskTemplate,
+    isRollback(service) ? service.spec.RollbackConfig : service.spec.UpdateConfig,
+  );
 }
 
 type Draft = Omit<Service, 'meta'>;

@@ -33,7 +33,7 @@ export interface ClusterView {
   /** Tasks whose spec names the network, including ended ones. */
   tasksUsingNetwork(networkId: string): Iterable<Task>;
   nodesByHostname(hostname: string): readonly Node[];
-  /** Nodes that have reported a plain volume of this name. */
+  /** Nodes that have a claim of this volume, or have reported a folder of it. */
   nodesWithVolume(name: string): Iterable<Node>;
   /** Ids of `table` that start with `prefix`, at most `limit`. */
   idsByPrefix(table: TableName, prefix: string, limit: number): readonly string[];

@@ -1,7 +1,9 @@
 /** Volume messages between nodes and managers. Each node has its own data for a volume name. */
 
 import { ClusterError } from '../lib/errors.ts';
-import type { Labels } from './spec.ts';
+import type { Claim, Stamp } from './claim.ts';
+import type { Labels, Mount } from './spec.ts';
+import { label, trueOrFalse } from './values/label.ts';
 
 export interface VolumeUse {
   /** The slot of the task, `web.1`. */
@@ -10,7 +12,7 @@ export interface VolumeUse {
   readonly usedAt: number;
 }
 
-/** The last use of a volume. */
+/** The last use of a volume. Leaders of earlier releases find data by it. */
 export interface VolumeUses extends VolumeUse {
   /** The last use by each other slot, newest first. A backup job must not hide whose copy it is. */
   readonly earlier?: readonly VolumeUse[];
@@ -33,15 +35,11 @@ export function usesAfter(use: VolumeUse, before: VolumeUses | undefined): Volum
   return earlier.length === 0 ? use : { ...use, earlier };
 }
 
-/**
- * A plain volume, recorded on its node so that the scheduler can return tasks to their data.
- * Volumes that mount a file system are not recorded.
- */
+/** The folder of a plain volume, as its node reports it. */
 export interface KnownVolume extends VolumeUses {
   readonly name: string;
   readonly mark?: CopyMark;
-  /** The cluster was recovered, and the node has not reported since. */
-  readonly isUnconfirmed?: true;
+  readonly stamp?: Stamp;
 }
 
 /** A move has sent this copy away (`old`), or still fills it (`partial`). No task starts on it. */
@@ -50,6 +48,8 @@ export interface CopyMark {
   readonly moveId: string;
   /** A partial copy arrives beside the old one that this move left. */
   readonly replaces?: string;
+  /** An import has set these files aside, under another name than that of their volume. */
+  readonly of?: string;
 }
 
 /** Errors: `failed_precondition` if a task must not use the copy. */
@@ -90,6 +90,13 @@ export interface AnonymousVolume {
 /** Docker's label for anonymous volumes. */
 export const anonymousLabel = 'com.docker.volume.anonymous';
 
+/** On a volume: all its users get one folder. `x-one-node` sets it. */
+export const oneNodeLabel = label('tscluster.one-node', trueOrFalse, false);
+
+export function asksOneNode({ VolumeOptions }: Mount): boolean {
+  return oneNodeLabel.read(VolumeOptions?.Labels);
+}
+
 /** A folder of its node. */
 export function isPlainVolume({ driver, options }: VolumeFacts): boolean {
   return driver === undefined && Object.keys(options).length === 0;
@@ -100,6 +107,7 @@ export interface VolumeOnNode extends VolumeFacts {
   readonly hostname: string;
   /** Names of the tasks that use it, e.g. `web.1`. */
   readonly tasks: readonly string[];
+  readonly claim?: Claim;
 }
 
 export interface VolumeList {

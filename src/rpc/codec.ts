@@ -148,8 +148,15 @@ const line = shape({ taskId: text, time: timeText, text, stream: (value) => valu
 const networkProblem = shape({ serviceId: optional(short), networkId: optional(short), message: short });
 
 const volumeUse = { usedBy: short, usedAt: timestamp };
-const mark = optional(shape({ state: short, moveId: short, replaces: optional(short) }));
-const knownVolume = { name: short, mark, ...volumeUse, earlier: optional(list(shape(volumeUse), earlierUsesMax)) };
+const mark = optional(shape({ state: short, moveId: short, replaces: optional(short), of: optional(short) }));
+const stamp = optional(shape({ lineage: short, generation: timestamp, supersededBy: optional(timestamp) }));
+const knownVolume = {
+  name: short,
+  mark,
+  stamp,
+  ...volumeUse,
+  earlier: optional(list(shape(volumeUse), earlierUsesMax)),
+};
 const volumeFacts = shape({
   ...{ ...knownVolume, createdAt: timestamp, labels: dictionary(text), options: dictionary(text) },
   sizeBytes: optional(whole),

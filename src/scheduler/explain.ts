@@ -15,7 +15,8 @@ import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { imageOriginOf } from '../tasks/cluster-images.ts';
 import { countTasks } from '../tasks/count.ts';
-import { dataNotes, homeOf } from '../tasks/home.ts';
+import { dataNotes } from '../tasks/data-notes.ts';
+import { preferredFolder } from '../tasks/home.ts';
 import { holdOf } from '../tasks/migration.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
@@ -23,6 +24,7 @@ import { outputField } from '../tasks/output.ts';
 import { restartPolicyOf } from '../tasks/restarts.ts';
 import { currentTask, isGlobal, slotOf, slotsOf, tasksInSlot } from '../tasks/slot.ts';
 import { isOnNode, isPending, isRunningOn, isWanted } from '../tasks/task.ts';
+import { userOf } from '../tasks/volume-users.ts';
 import { ClusterIndex } from './cluster-index.ts';
 import type { FitContext } from './node-fit.ts';
 import { nodeFitOf, nodeFits } from './node-fit.ts';
@@ -127,8 +129,8 @@ function explain(task: Task, context: Context): TaskExplanation {
   const { view } = context;
   const node = view.get('node', task.nodeId);
   const { text, until } = waitsFor(task, node, context);
-  const spec = view.get('service', task.serviceId)?.spec;
-  const home = spec !== undefined && isOnNode(task) ? homeOf(view, task, spec) : undefined;
+  const user = isOnNode(task) ? userOf(view, task) : undefined;
+  const home = user && preferredFolder(view, user);
   const here = home !== undefined && home.node === node ? `its volume "${home.volume}" is here; ` : '';
   const data = task.dataWarning === undefined ? here : `${task.dataWarning}; `;
   return {
@@ -150,7 +152,7 @@ function explain(task: Task, context: Context): TaskExplanation {
 function nodesFor(task: Task, context: Context) {
   const { info, wait } = wayHome(task, { ...context, spec: context.view.get('service', task.serviceId)?.spec });
   // Other nodes do not help a task that waits for its data.
-  const only = task.pinned === true ? task.nodeId : wait && info?.node.id;
+  const only = task.pinned === true ? task.nodeId : wait && (info?.node.id ?? wait.dataWait?.nodeId);
   if (only === undefined) return nodeFits(task, context);
   return [nodeFitOf(only, task, context)].filter((one) => one !== undefined);
 }

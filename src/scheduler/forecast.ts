@@ -5,7 +5,8 @@
  */
 
 import { defined } from '../lib/defined.ts';
-import { effectiveUpdateConfig, jobSizeOf, replicasOf } from '../model/defaults.ts';
+import { safeUpdateConfig } from '../model/data-folders.ts';
+import { jobSizeOf, replicasOf } from '../model/defaults.ts';
 import { hasSchedule } from '../model/job.ts';
 import type { Forecast, PlannedTask } from '../model/messages/explain.ts';
 import { encryptionOf } from '../model/network.ts';
@@ -16,6 +17,7 @@ import { TaskState } from '../model/task-state.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { imageOriginOf } from '../tasks/cluster-images.ts';
+import { imaginedTask } from '../tasks/imagined.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
 import { rank } from '../tasks/rank.ts';
@@ -29,6 +31,7 @@ import { isReady } from './node-info.ts';
 import { explanation } from './refusal-text.ts';
 import { confirmGroup, scheduleGroup } from './schedule.ts';
 import { sendHome, withoutMarked } from './volume-affinity.ts';
+import type { HomeContext, PlannedHomes } from './way.ts';
 
 const tasksMax = 200;
 
@@ -40,13 +43,15 @@ export interface Proposal extends Pick<Task, 'encrypted' | 'hasPushedImage'> {
   readonly now: number;
 }
 
-/** `index` keeps the forecast tasks, so that a later forecast finds their room taken. */
+/** `index` and `planned` keep the forecast tasks and their volumes for a later forecast. */
 export function forecast(
   view: ClusterView,
   proposal: Proposal,
   index = ClusterIndex.of(view.list('node'), view.list('task'), proposal.now),
+  planned: PlannedHomes = new Map(),
 ): Forecast {
   const world = {
+    planned,
     view,
     index,
     now: proposal.now,
@@ -57,10 +62,10 @@ export function forecast(
   const plan = planOf(view, { ...proposal, ...encryptionOf(template, view), ...imageOriginOf(template, view) });
   for (const task of plan.gone) world.index.changeTask(task, undefined);
   const found = [...placed(plan.made, world), ...takenOver(plan.beside ?? [], proposal.spec, world)];
-  const planned = found.map((one) => one.planned);
+  const created = found.map((one) => one.planned);
   return {
-    Created: shown(planned),
-    More: Math.max(0, planned.length - tasksMax),
+    Created: shown(created),
+    More: Math.max(0, created.length - tasksMax),
     Kept: plan.kept,
     Replaced: plan.replaced,
     Removed: plan.removed,
@@ -212,31 +217,19 @@ function draft(
   { slot = 0, nodeId = '', old }: Where,
 ): Task {
   return {
+    ...imaginedTask({ id: service?.id ?? '', spec }, slot),
     id: `${service?.id ?? ''}${nodeId}/${slot}`,
     meta: { version: 0, createdAt: now, updatedAt: now },
-    serviceId: service?.id ?? '',
-    slot,
     nodeId,
     ...(nodeId === '' ? {} : { pinned: true as const }),
-    ...(old === undefined ? {} : { replaces: old.id, handover: effectiveUpdateConfig(spec.UpdateConfig).order }),
-    spec: spec.TaskTemplate,
-    // An unused version, so that earlier failures do not count against any node.
-    specVersion: 0,
-    serviceName: spec.Name,
-    serviceLabels: spec.Labels,
-    endpoint: spec.EndpointSpec ?? {},
-    // It would start once the task before it has stopped, so that one is no obstacle.
-    desired: TaskState.ready,
-    status: { state: TaskState.pending, timestamp: now, message: '', err: '' },
-    restarts: [],
+    ...(old === undefined
+      ? {}
+      : { replaces: old.id, handover: safeUpdateConfig(spec.TaskTemplate, spec.UpdateConfig).order }),
     ...defined({ encrypted, hasPushedImage }),
   };
 }
 
-interface World {
-  readonly view: ClusterView;
-  readonly index: ClusterIndex;
-  readonly now: number;
+interface World extends HomeContext {
   readonly spec: ServiceSpec;
   /** Whether a task already has the per-node explanation, which is given only once. */
   isExplained: boolean;
@@ -248,8 +241,12 @@ interface Found {
 }
 
 /** Simulates the handovers, `parallelism` at a time. Those beyond `tasksMax` form one batch. */
-function takenOver(pairs: readonly Pair[], { UpdateConfig }: ServiceSpec, world: World): readonly Found[] {
-  const { parallelism, delayMs, order } = effectiveUpdateConfig(UpdateConfig);
+function takenOver(
+  pairs: readonly Pair[],
+  { TaskTemplate, UpdateConfig }: ServiceSpec,
+  world: World,
+): readonly Found[] {
+  const { parallelism, delayMs, order } = safeUpdateConfig(TaskTemplate, UpdateConfig);
   const size = parallelism === 0 ? pairs.length : parallelism;
   const overlaps = order === 'start-first' && delayMs === 0;
   const found: Found[] = [];

@@ -12,9 +12,17 @@ export { explainService, explainTask } from './explain.ts';
 export { filtersFor, firstRefusal, hasRoom } from './filters.ts';
 
 export { forecast } from './forecast.ts';
-export { canTakeData, mustLeave, planMove, tasksWith } from './move-plan.ts';
+export {
+  arrivalsAfter,
+  canTakeData,
+  idleVolumes,
+  needsOtherNode,
+  planLeaving,
+  planMove,
+  tasksWith,
+} from './move-plan.ts';
 export { forecastNodeRemoval, forecastNodeUpdate } from './node-forecast.ts';
-export { failureWindowMs, groupKey, NodeInfo } from './node-info.ts';
+export { failureWindowMs, groupKey, isReady, NodeInfo } from './node-info.ts';
 
 export { crowding, planRebalance, whyStays } from './rebalance.ts';
 export { explanation } from './refusal-text.ts';
@@ -23,3 +31,4 @@ export { confirmGroup, scheduleGroup } from './schedule.ts';
 export { comesFirst } from './start-order.ts';
 
 export { dataWarningAt, sendHome, successorOf, wayHome, withoutMarked } from './volume-affinity.ts';
+export type { PlannedHomes } from './way.ts';

@@ -4,19 +4,22 @@ import { effectiveRestartPolicy } from '../model/defaults.ts';
 import { assertWritable } from '../model/kinds.ts';
 import type { Move, MoveRoute } from '../model/move.ts';
 import type { Node, Task } from '../model/objects.ts';
+import { isOneOff } from '../model/one-off.ts';
 import type { ClusterView } from '../model/view.ts';
-import { usesOf } from '../model/volume.ts';
-import { homeOf } from '../tasks/home.ts';
+import type { Folder } from '../tasks/claims.ts';
+import { awaitedNodes, claimedOn, defectOf, folderOn, ownersOf, recordedFolder } from '../tasks/claims.ts';
+import { homesOf } from '../tasks/home.ts';
 import { activeMoves, copyOn, moveText, usesAny } from '../tasks/moves.ts';
-import { displayName, hostnameOf } from '../tasks/name.ts';
+import { displayName, hostnameOf, parseSlot } from '../tasks/name.ts';
 import { isLive, isOnNode } from '../tasks/task.ts';
 import { isOutdated, isSettled } from '../tasks/up-to-date.ts';
-import { ownVolumes, volumesOf } from '../tasks/volumes.ts';
+import { isPinnedApart, userOf } from '../tasks/volume-users.ts';
+import { hasNamedVolume, ownVolumes, volumesOf, writesTo } from '../tasks/volumes.ts';
 import { ClusterIndex } from './cluster-index.ts';
 import { filtersFor } from './filters.ts';
 import type { NodeInfo } from './node-info.ts';
 import { reason } from './refusal-text.ts';
-import { placeAt, scheduleGroup } from './schedule.ts';
+import { placeAt, refusalAt, scheduleGroup } from './schedule.ts';
 
 export interface MoveContext {
   readonly view: ClusterView;
@@ -32,6 +35,8 @@ interface Party {
   readonly source: Node;
   readonly volumes: readonly string[];
   readonly tasks: readonly Task[];
+  /** An imagined task for each owner that has none now: it is stopped, scaled down or between runs. */
+  readonly idle: readonly Task[];
 }
 
 /** The pause before a failed target is tried again. It doubles with each failure. */
@@ -55,25 +60,77 @@ export function mustLeave(task: Task, info: NodeInfo): boolean {
   );
 }
 
-/** The move that lets a pending task leave its home. */
-export function planLeaving(context: MoveContext, task: Task, home: Node): MovePlan {
+/** Whether the task's volumes should leave this node: also for a new user that does not fit there. */
+export function needsOtherNode(view: ClusterView, task: Task, info: NodeInfo): boolean {
+  if (mustLeave(task, info)) return true;
+  const user = userOf(view, task);
+  if (user === undefined || task.nodeId !== '' || !info.isReady || refusalAt(info, task) === undefined) return false;
+  return user.own.every((volume) => recordedFolder(view, user, volume) === undefined);
+}
+
+/** The move that takes these volumes off their node. `task`: the one that waits for it. */
+export function planLeaving(
+  context: MoveContext,
+  home: Node,
+  names: readonly string[],
+  task?: Task,
+  to?: Node,
+): MovePlan {
   const { view, index, now } = context;
-  const party = partyOf(view, home, namesOn(home, task), task);
-  const other = party.tasks.find(({ serviceId }) => serviceId !== task.serviceId);
-  if (task.jobIteration !== undefined && other !== undefined)
-    return { refusal: `${nameOf(other)} uses it too, and does not stop for a job` };
-  const refusal = partyRefusal(view, party);
+  const party = partyOf(
+    view,
+    home,
+    names.filter((name) => copyOn(home, name) !== undefined),
+    task,
+  );
+  const refusal = (task && askerRefusal(view, task, party)) ?? partyRefusal(view, party);
   if (refusal !== undefined) return { refusal };
   return withArrivals(context, undefined, () => {
-    const others = [...index.infos()].filter((info) => info.node.id !== home.id && info.isReady);
-    const refusals = others.map(({ node }) => lastFailure(context, party, node) ?? targetRefusal(context, party, node));
+    const others = index
+      .infos()
+      .filter((info) => (to === undefined ? info.node.id !== home.id && info.isReady : info.node.id === to.id));
+    const refusalsFor = (tasks: readonly Task[]) =>
+      others.map(({ node }) => lastFailure(context, party, node) ?? targetRefusal(context, { ...party, tasks }, node));
+    const ofAll = refusalsFor([...party.tasks, ...party.idle]);
+    // An idle service has a say in the choice, but does not keep a running one from leaving.
+    const refusals = ofAll.includes(undefined) || party.tasks.length === 0 ? ofAll : refusalsFor(party.tasks);
     const fitting = others.filter((_, at) => refusals[at] === undefined);
-    const [placed] = scheduleGroup(fitting, [arrivalOf(view, task)], now).placed;
+    const first = task ?? party.idle[0];
+    const [placed] = first === undefined ? [] : scheduleGroup(fitting, [arrivalOf(view, first)], now).placed;
     if (placed !== undefined) index.release(placed.nodeId, placed.task.id);
     const target = view.get('node', placed?.nodeId ?? '');
     if (target !== undefined) return routeOf(party, target);
     return { refusal: summaryOf(refusals.flatMap((one) => one ?? [])) || 'no other node is available' };
   });
+}
+
+/** A backup job must not cause an outage, and a reader must not take the files from their writer. */
+function askerRefusal(view: ClusterView, task: Task, party: Party): string | undefined {
+  if (isOneOff(task.serviceLabels)) return 'it does not follow a one-off task';
+  if (party.volumes.some((name) => writesTo(task, name))) return undefined;
+  const others = [...party.tasks, ...party.idle].filter(({ serviceId }) => serviceId !== task.serviceId);
+  if (isShutOut(view, task, party)) return 'no node meets its constraints and those of the services that write it';
+  const other = party.source.spec.Availability === 'drain' ? others.find(isOnNode) : others[0];
+  if (task.jobIteration === undefined || other === undefined) return undefined;
+  return `${nameOf(other)} uses it too, and does not stop for a job that only reads: use "tscluster volume move"`;
+}
+
+/** A reader that can share no node with the writers. It holds no move up, and waits afterwards. */
+function isShutOut(view: ClusterView, task: Task, { volumes, tasks, idle }: Party): boolean {
+  const writes = (one: Task) => volumes.some((name) => writesTo(one, name));
+  const user = writes(task) ? undefined : userOf(view, arrivalOf(view, task));
+  const writers = arrivalsOf(view, [...tasks, ...idle].filter(writes)).flatMap((one) => userOf(view, one) ?? []);
+  return user !== undefined && isPinnedApart(view, user, writers);
+}
+
+/** For a drain: the node's volumes that have an owner, but no task that would ask for their move. */
+export function idleVolumes(view: ClusterView, node: Node): readonly Folder[] {
+  return claimedOn(view, node).filter(
+    (folder) =>
+      folder.claim?.state === 'bound' &&
+      ownersOf(view, folder).length > 0 &&
+      tasksWith(view, node, [folder.volume]).length === 0,
+  );
 }
 
 /** The first few reasons. One that several nodes share is said once. */
@@ -94,7 +151,9 @@ export function canTakeData(view: ClusterView, task: Task): boolean {
   const home = view.get('node', task.nodeId);
   const now = Number.POSITIVE_INFINITY;
   const index = ClusterIndex.of(view.list('node'), view.list('task'), now);
-  return home !== undefined && !('refusal' in planLeaving({ view, index, now }, task, home));
+  return (
+    home !== undefined && !('refusal' in planLeaving({ view, index, now }, home, userOf(view, task)?.own ?? [], task))
+  );
 }
 
 /** The live tasks that use the volumes on this node, or wait to. */
@@ -102,47 +161,51 @@ export function tasksWith(view: ClusterView, source: Node, volumes: readonly str
   return partyOf(view, source, volumes).tasks;
 }
 
-function routeOf({ source, volumes, tasks }: Party, to: Node): MoveRoute {
-  return { volumes, from: source.id, to: to.id, slots: [...new Set(tasks.map(nameOf))].sort() };
+function routeOf({ source, volumes, tasks, idle }: Party, to: Node): MoveRoute {
+  return { volumes, from: source.id, to: to.id, slots: [...new Set([...tasks, ...idle].map(nameOf))].sort() };
+}
+
+/** The tasks that will start on the target of the move, as they will be there. */
+export function arrivalsAfter(view: ClusterView, { from, volumes }: MoveRoute): readonly Task[] {
+  const source = view.get('node', from);
+  return source === undefined ? [] : followersOf(view, partyOf(view, source, volumes));
+}
+
+function followersOf(view: ClusterView, party: Party): readonly Task[] {
+  return arrivalsOf(view, party.tasks).filter((task) => !isShutOut(view, task, party));
 }
 
 function partyOf(view: ClusterView, source: Node, names: readonly string[], extra?: Task): Party {
-  const waiting = [...view.list('service')]
-    .filter(({ spec }) => spec.TaskTemplate.ContainerSpec.Mounts?.some(({ Type }) => Type === 'volume'))
-    .flatMap(({ id, spec }) =>
-      [...view.tasksOfService(id)].filter(
-        (task) => task.nodeId === '' && isLive(task) && homeOf(view, task, spec)?.nodeId === source.id,
-      ),
-    );
-  const all = [...[...view.tasksOfNode(source.id)].filter(isLive), ...waiting, ...(extra === undefined ? [] : [extra])];
+  const unplaced = [...view.list('service')]
+    .filter(({ spec }) => hasNamedVolume(spec.TaskTemplate))
+    .flatMap(({ id }) => [...view.tasksOfService(id)].filter((task) => task.nodeId === '' && isLive(task)));
+  const live = [...view.tasksOfNode(source.id)].filter(isLive);
+  const all = [...live, ...unplaced, ...(extra === undefined ? [] : [extra])];
+  const needs = new Map(all.map((task) => [task, namesOn(view, source, task)]));
+  const owners = new Map<string, Task>();
   const volumes = new Set(names);
-  // The loop also visits the names that it adds.
+  // The loop also visits the names that it adds: a slot needs all its volumes on one node.
   for (const name of volumes) {
-    const users = [...all, ...pastUsers(view, source, name)].map((task) => namesOn(source, task));
-    for (const other of users.filter((used) => used.includes(name)).flat()) volumes.add(other);
+    for (const { slot, task } of ownersOf(view, folderOn(view, source, name))) {
+      if (!owners.has(slot)) needs.set(task, namesOn(view, source, task));
+      owners.set(slot, task);
+    }
+    for (const other of [...needs.values()].filter((used) => used.includes(name)).flat()) volumes.add(other);
   }
   const sorted = [...volumes].sort();
-  return { source, volumes: sorted, tasks: all.filter((task) => usesAny(task, sorted, source)) };
+  const tasks = all.filter(
+    (task) => usesAny(task, sorted, source) && (task.nodeId !== '' || task === extra || needs.get(task)?.length !== 0),
+  );
+  const idle = [...owners.values()].filter((owner) => !tasks.some((task) => nameOf(task) === nameOf(owner)));
+  return { source, volumes: sorted, tasks, idle };
 }
 
-type User = Parameters<typeof volumesOf>[0];
-
-/** A slot without a task needs its own volumes on one node, too, when it starts again. */
-function pastUsers(view: ClusterView, source: Node, name: string): readonly User[] {
-  const copy = copyOn(source, name);
-  return (copy === undefined ? [] : usesOf(copy)).flatMap(({ usedBy }) => {
-    const [serviceName = '', slot] = usedBy.split('.');
-    const service = view.serviceByName(serviceName);
-    if (service === undefined) return [];
-    const { Labels: serviceLabels, TaskTemplate: spec } = service.spec;
-    const user = { id: '', nodeId: '', serviceId: service.id, serviceName, serviceLabels, slot: Number(slot), spec };
-    return ownVolumes(view, user, service.spec).includes(name) ? [user] : [];
-  });
-}
-
-/** The task's plain volumes that this node has, and that have the same name on every node. */
-function namesOn(node: Node, task: User): readonly string[] {
-  return volumesOf(task, undefined).flatMap(({ name }) => (copyOn(node, name) === undefined ? [] : [name]));
+/** The volumes of this node that the task uses, or will. They have the same name on every node. */
+function namesOn(view: ClusterView, node: Node, task: Task): readonly string[] {
+  const user = task.nodeId === '' ? userOf(view, task) : undefined;
+  const homes = user && homesOf(view, user).filter((home) => home.node.id === node.id);
+  const names = homes?.map(({ volume }) => volume) ?? volumesOf(task, undefined).map(({ name }) => name);
+  return names.filter((name) => copyOn(node, name) !== undefined);
 }
 
 function partyRefusal(view: ClusterView, party: Party, own?: Move): string | undefined {
@@ -152,13 +215,17 @@ function partyRefusal(view: ClusterView, party: Party, own?: Move): string | und
   );
   if (busy !== undefined) return `another move of volume "${busy.volumes[0]}" has not ended`;
   const isOld = volumes.some((name) => ![undefined, own?.id].includes(copyOn(source, name)?.mark?.moveId));
-  if (isOld) return `the copy on node ${hostnameOf(source)} is not the real one`;
+  const isStale = volumes.some((name) => defectOf(view, folderOn(view, source, name)) === 'superseded');
+  if (isOld || isStale) return `the copy on node ${hostnameOf(source)} is not the real one`;
+  const [awaited] = volumes.flatMap((name) => awaitedNodes(view, folderOn(view, source, name).claim));
+  if (awaited !== undefined) return `node ${hostnameOf(awaited)} has not reported its volumes since the recovery`;
   try {
     assertWritable(view, 'move');
   } catch (error) {
     return messageOf(error);
   }
-  const empty = volumes.length === 0 ? `node ${hostnameOf(source)} has not reported it` : undefined;
+  const isReported = volumes.length > 0 && volumes.every((name) => copyOn(source, name) !== undefined);
+  const empty = !isReported ? `node ${hostnameOf(source)} has not reported it` : undefined;
   return nodeRefusal(source) ?? empty ?? tasks.map((task) => taskRefusal(view, task, party)).find(Boolean);
 }
 
@@ -189,10 +256,12 @@ function targetRefusal({ view, index }: MoveContext, party: Party, node: Node): 
   const refusal = nodeRefusal(node);
   if (refusal !== undefined || info === undefined) return refusal ?? `node ${host} is unknown`;
   if (node.spec.Availability !== 'active') return `node ${host} is not active`;
-  const taken = party.volumes.find((name) => copyOn(node, name) !== undefined && !copyOn(node, name)?.mark);
-  if (taken !== undefined)
-    return `node ${host} has other files in a volume "${taken}" (to delete them: tscluster volume rm --node ${host} ${taken})`;
-  const arrivals = arrivalsOf(view, party.tasks);
+  const taken = party.volumes.find((name) => {
+    const { claim, copy } = folderOn(view, node, name);
+    return copy === undefined ? claim !== undefined : copy.mark === undefined;
+  });
+  if (taken !== undefined) return `node ${host} has other files in a volume "${taken}" (see "tscluster volume ls")`;
+  const arrivals = followersOf(view, party);
   const misfits = arrivals.flatMap((task) => {
     const filter = placeAt(info, task);
     return filter === undefined ? [] : `${nameOf(task)}: ${reason(filter, 1).replace('1 node', `node ${host}`)}`;
@@ -215,8 +284,8 @@ function withArrivals<T>({ view, index }: MoveContext, own: Move | undefined, pl
     const info = index.get(to);
     if (id === own?.id || phase === 'undoing' || info === undefined) return [];
     const tasks = slots.flatMap((slot) => {
-      const [name = '', number] = slot.split('.');
-      return view.tasksOfSlot(view.serviceByName(name)?.id ?? '', Number(number)).filter(isLive);
+      const { service, number } = parseSlot(slot);
+      return view.tasksOfSlot(view.serviceByName(service)?.id ?? '', number).filter(isLive);
     });
     const arrivals = arrivalsOf(view, tasks).map((task) => ({ ...task, id: `${task.id}-${id}` }));
     return arrivals.filter((task) => placeAt(info, task) === undefined).map((task) => ({ to, task }));

@@ -4,23 +4,29 @@ import { nonEmpty } from '../lib/defined.ts';
 import { listed } from '../lib/listed.ts';
 import { effectiveRestartPolicy } from '../model/defaults.ts';
 import type { NodeForecast } from '../model/messages/explain.ts';
-import { isMoveText } from '../model/move.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
 import type { NodeSpec } from '../model/spec.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import { humanDuration } from '../model/values/duration.ts';
 import type { ClusterView } from '../model/view.ts';
-import { dataOf, homesOf, startEmptyText } from '../tasks/home.ts';
-import { markedFor } from '../tasks/moves.ts';
+import type { Folder } from '../tasks/claims.ts';
+import { claimedOn, hasFiles, holdsFilesOf, ownersOf, usersOf } from '../tasks/claims.ts';
+import { presentOwners, startEmptyText } from '../tasks/data-notes.ts';
+import { homeOf, homesOf } from '../tasks/home.ts';
+import { copyOn } from '../tasks/moves.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { isGlobal } from '../tasks/slot.ts';
 import { isLive } from '../tasks/task.ts';
+import type { VolumeUser } from '../tasks/volume-users.ts';
 import { plainVolumes } from '../tasks/volumes.ts';
 import { ClusterIndex } from './cluster-index.ts';
 import { plural } from './explain.ts';
+import type { MoveContext } from './move-plan.ts';
+import { idleVolumes, planLeaving } from './move-plan.ts';
 import { explanation } from './refusal-text.ts';
 import { scheduleGroup } from './schedule.ts';
-import { type HomeContext, obstacleText, sendHome, successorOf, type Waiting } from './volume-affinity.ts';
+import { obstacleText, sendHome, successorOf } from './volume-affinity.ts';
+import type { HomeContext, Waiting } from './way.ts';
 
 /** The most sentences of each kind. */
 const sentencesMax = 200;
@@ -44,6 +50,7 @@ export function forecastNodeUpdate(view: ClusterView, node: Node, spec: NodeSpec
     const tasks = present.filter(({ serviceId }) => serviceId === id);
     return spec.Availability === 'active' && fits ? [] : [moveOf(tasks, { view, index, now, spec: service.spec })];
   });
+  if (spec.Availability === 'drain') parts.push(...idleDataOf(changed, { view, index, now }));
   const isStill = spec.Availability === 'drain' && spec.Role === 'manager';
   const last = `${availabilityText[spec.Availability]}${isStill ? ' It stays a manager.' : ''}`;
   return {
@@ -57,12 +64,30 @@ export function forecastNodeUpdate(view: ClusterView, node: Node, spec: NodeSpec
 }
 
 function pauseOf(view: ClusterView, service: Service, { id }: Node): NodeForecast {
-  const here = dataOf(view, service).filter(({ node }) => node.id === id);
-  const Warnings = here.map(
-    ({ task, volume }) =>
-      `${nameOf(task)} has its volume "${volume}" here: a restart or an update waits while the node is paused.`,
-  );
+  const Warnings = presentOwners(view, service).flatMap((user) => {
+    const home = homesOf(view, user).find(({ node }) => node.id === id);
+    if (home === undefined) return [];
+    return `${user.slot} has its volume "${home.volume}" here: a restart or an update waits while the node is paused.`;
+  });
   return { Effects: [], Warnings };
+}
+
+/** What a drain does with the volumes that no task uses now. */
+function idleDataOf(node: Node, context: MoveContext): readonly NodeForecast[] {
+  const { view } = context;
+  const owned = idleVolumes(view, node).map((folder): NodeForecast => {
+    const slots = ownersOf(view, folder).map(({ slot }) => slot);
+    const subject = `The volume "${folder.volume}" of ${listed(slots)}, which has no task now,`;
+    const plan = planLeaving(context, node, [folder.volume]);
+    if ('refusal' in plan) return { Effects: [], Warnings: [`${subject} stays here: ${plan.refusal}.`] };
+    return { Moving: slots, Effects: [`${subject} moves elsewhere.`], Warnings: [] };
+  });
+  const unused = claimedOn(view, node).filter((folder) => hasFiles(view, folder) && usersOf(view, folder).length === 0);
+  const Warnings = unused.map(
+    ({ volume }) =>
+      `The volume "${volume}" stays here, since no service uses it: to keep it, use "tscluster volume move".`,
+  );
+  return [...owned, { Effects: [], Warnings }];
 }
 
 /** The text names no nodes, because the order of the moves changes the scheduler's choice. */
@@ -74,20 +99,26 @@ function moveOf(tasks: readonly Task[], context: HomeContext & Pick<Service, 'sp
     return { Effects: [], Warnings: [text] };
   }
   const successors = tasks.map((task) => successorOf(task, now));
-  const { waiting, free } = sendHome(successors, context);
+  const { waiting, free, placed } = sendHome(successors, context);
   const { unplaced, refusals } = scheduleGroup(index.infos(), free, now);
   const moved = tasks.length - waiting.length - unplaced.length;
   const anonymous = (spec.TaskTemplate.ContainerSpec.Mounts ?? []).filter(
     (one) => one.Type === 'volume' && !one.Source,
   );
-  const left = [...new Set(free.flatMap((task) => plainVolumes(view, task))), ...anonymous.map(({ Target }) => Target)];
+  const abandoned = [
+    ...free.flatMap((task) => plainVolumes(view, task)),
+    ...placed.flatMap(({ abandons = [] }) => abandons),
+  ];
+  const left = [...new Set(abandoned), ...anonymous.map(({ Target }) => Target)];
   const stuck = `${listed(unplaced.map(nameOf))} will stay pending: ${explanation(refusals)}.`;
-  const following = waiting.filter(({ err }) => isMoveText(err));
+  const following = waiting.filter(({ dataWait }) => dataWait?.isMoving);
   return {
     Moving: following.map(({ task }) => nameOf(task)),
     Effects: [
       ...(moved > 0 ? [`${spec.Name}: moves ${plural(moved, 'task')} elsewhere.`] : []),
-      ...following.map(({ task, volume }) => `${nameOf(task)}: moves elsewhere with its volume "${volume}".`),
+      ...following.map(
+        ({ task, dataWait }) => `${nameOf(task)}: moves elsewhere with its volume "${dataWait?.volume}".`,
+      ),
     ],
     Warnings: [
       ...waiting.filter((one) => !following.includes(one)).map((one) => waitOf(one, now)),
@@ -99,28 +130,32 @@ function moveOf(tasks: readonly Task[], context: HomeContext & Pick<Service, 'sp
   };
 }
 
-function waitOf({ task, volume, until, obstacle }: Waiting, now: number): string {
+function waitOf({ task, dataWait, err, until, obstacle }: Waiting, now: number): string {
+  if (dataWait === undefined) return `${nameOf(task)} will be ${err}.`;
+  const { volume } = dataWait;
   const stops = `${nameOf(task)} will stop and wait for this node, which has its volume "${volume}"`;
-  if (until === Number.POSITIVE_INFINITY) return `${stops}; ${startEmptyText(task)}${obstacleText(obstacle)}`;
+  if (until === Number.POSITIVE_INFINITY) return `${stops}; ${startEmptyText(nameOf(task))}${obstacleText(obstacle)}`;
   return `${stops}. After ${humanDuration(until - now).toLowerCase()} it will start elsewhere without it.`;
 }
 
 export function forecastNodeRemoval(view: ClusterView, node: Node): NodeForecast {
-  const losses = [...view.list('service')].flatMap((service) =>
-    dataOf(view, service)
-      .filter((slot) => slot.node.id === node.id)
-      .map(({ task, volume }) => {
-        const others = homesOf(view, task, service.spec, node.id).filter(({ nodeId }) => nodeId !== node.id);
-        const [next] = others.flatMap(({ nodeId }) => view.get('node', nodeId) ?? []);
-        if (next !== undefined && markedFor(task, next) !== undefined)
-          return `${nameOf(task)} loses its volume "${volume}" with node ${hostnameOf(node)}, and waits: only an old copy is left, on node ${hostnameOf(next)}.`;
-        const how = next === undefined ? 'empty on another node' : `with the other copy on node ${hostnameOf(next)}`;
-        return `${nameOf(task)} loses its volume "${volume}" with node ${hostnameOf(node)}, and starts ${how}.`;
-      }),
-  );
-  const names = (node.volumes ?? []).map(({ name }) => name);
+  const folders = claimedOn(view, node);
+  const losses = folders.flatMap((folder) => ownersOf(view, folder).map((user) => lossText(view, user, folder)));
+  const names = [...new Set([...folders.map(({ volume }) => volume), ...(node.volumes ?? []).map(({ name }) => name)])];
   const files = `The files of these volumes stay on the disk of ${hostnameOf(node)}: ${bounded(names).join(', ')}.`;
-  return { Effects: [], Warnings: [...bounded(losses), ...(names.length > 0 ? [files] : [])] };
+  const Lost = names.filter((name) => copyOn(node, name)?.mark === undefined);
+  return { ...nonEmpty({ Lost }), Effects: [], Warnings: [...bounded(losses), ...(names.length > 0 ? [files] : [])] };
+}
+
+function lossText(view: ClusterView, user: VolumeUser, { volume, node, claim }: Folder): string {
+  const next = homeOf(view, user, volume, node.id);
+  const loses = `${user.slot} loses its volume "${volume}" with node ${hostnameOf(node)}`;
+  if (next === undefined) return `${loses}, and starts empty on another node.`;
+  const host = hostnameOf(next.node);
+  if (next.copy?.mark !== undefined) return `${loses}, and waits: only an old copy is left, on node ${host}.`;
+  if (holdsFilesOf(claim, next.copy))
+    return `${user.slot} finds its volume "${volume}" again on node ${host} (${next.node.id}).`;
+  return `${loses}, and starts with the other copy on node ${host}.`;
 }
 
 function nameOf(task: Task): string {

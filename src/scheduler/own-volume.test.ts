@@ -5,10 +5,11 @@ import { silentLog } from '../lib/log.ts';
 import { seededRandom } from '../lib/random.ts';
 import { createControlApi } from '../manager/controlapi/index.ts';
 import { nginx, obedient, rests, World, worldOf } from '../manager/orchestrator/testing/world.ts';
+import { applyReport } from '../manager/store/claims.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { KnownVolume } from '../model/volume.ts';
-import { dataNotes } from '../tasks/home.ts';
+import { dataNotes } from '../tasks/data-notes.ts';
 import { ownsVolume } from '../tasks/volumes.ts';
 import { explainService } from './explain.ts';
 import { forecast } from './forecast.ts';
@@ -29,11 +30,9 @@ const control = ({ store }: World) => createControlApi({ store, random: seededRa
 const nodesOf = (world: World, id = 'db') => world.running(id).map(({ nodeId }) => nodeId);
 const notes = (world: World) => dataNotes(world.store.view, world.get('db') ?? expect.fail());
 
-/** What the node reports. `world.node` forgets it. */
+/** What the node reports. */
 async function reports(world: World, id: string, volumes: readonly KnownVolume[]) {
-  await world.store.transact((tx) => {
-    tx.update('node', { ...(tx.get('node', id) ?? expect.fail()), volumes });
-  });
+  await world.store.transact((tx) => applyReport(tx, id, volumes));
   await world.settle();
 }
 
@@ -205,22 +204,23 @@ describe('a task with its own volume', () => {
   });
 
   test('finds its copy after a backup service has mounted the name on every node', async () => {
-    const world = await worldOf(2);
-    await reports(world, 'n1', [
-      { name: 'data', usedBy: 'save.n1', usedAt: 2, earlier: [{ usedBy: 'db.1', usedAt: 1 }] },
-    ]);
-    await keeps(world, 'n2', 'save.n2', 3);
-    await world.spec('db', specOf());
-    expect(nodesOf(world)).toEqual(['n1']);
+    const world = await running({}, ['n0']);
+    await keeps(world, 'n1');
+    await world.removeService('db');
+    await world.spec('save', { TaskTemplate: db(), Mode: { Global: {} } });
+    await keeps(world, 'n0', 'save.n0', 3);
+    await world.spec('renamed', { TaskTemplate: db() });
+    expect(nodesOf(world, 'renamed')).toEqual(['n1']);
   });
 
-  test("is not drawn away from its copy by another service's volume that it also mounts", async () => {
-    const world = await worldOf(2);
+  test('does not make a second volume empty whose files cannot come to its node', async () => {
+    const world = await running();
     await keeps(world, 'n1');
-    await reports(world, 'n2', [{ name: 'dumps', usedBy: 'other.1', usedAt: 2 }]);
+    await reports(world, 'n2', [{ name: 'dumps', usedBy: '', usedAt: 2 }]);
     const Mounts = ['dumps', 'data'].map((Source) => ({ Type: 'volume', Source, Target: `/${Source}` }) as const);
-    await world.spec('db', { TaskTemplate: { ContainerSpec: { Image: 'db:1', Mounts } } });
-    expect(nodesOf(world)).toEqual(['n1']);
+    await world.spec('db', { TaskTemplate: { ContainerSpec: { Image: 'db:2', Mounts } } });
+    expect(world.running('db')).toMatchObject([{ nodeId: 'n1', spec: db() }]);
+    expect(notes(world).waits).toEqual([expect.stringContaining('"dumps" (but its volume "data" is on node n1)')]);
   });
 
   test('does not start beside the task of a removed service of its name', async () => {
@@ -238,6 +238,7 @@ describe('a task with its own volume', () => {
 
   test('does not wait for the volume of a service that its constraints keep apart', async () => {
     const world = await worldOf(2);
+    await world.spec('other', { TaskTemplate: db('data', { Placement: { Constraints: ['node.hostname==n1'] } }) });
     await keeps(world, 'n1', 'other.1');
     await world.spec('db', { TaskTemplate: db('data', { Placement: { Constraints: ['node.hostname==n2'] } }) });
     expect(nodesOf(world)).toEqual(['n2']);
@@ -305,7 +306,7 @@ describe('task move', () => {
     await world.spec('db', { TaskTemplate: db('data', {}, 'db:2') });
     await world.advance(day);
     expect(notes(world).copies).toEqual([
-      'db.1 uses its volume "data" on node n2, and node n1 has another copy; to return to that copy: tscluster task move --node n1 db.1; to delete it: tscluster volume rm --node n1 data',
+      'db.1 uses its volume "data" on node n2, and node n1 has another copy; to return to that copy: tscluster task move --node n1 db.1; to see what it holds: tscluster volume export --node n1 data | tar -tv',
     ]);
     world.agent = (task) => (task.nodeId === 'n1' ? undefined : obedient(task));
     await move(world, { node: 'n1' });
@@ -349,7 +350,10 @@ test('a service gets a warning that a second replica gets none of its data, and 
   const world = await running();
   const request = { id: 'db', version: world.get('db')?.meta.version ?? 0, spec: specOf(replicas(2)) };
   const { warnings } = await control(world).call('service.update', request);
-  expect(warnings).toEqual([expect.stringContaining('no longer wait for their data')]);
+  expect(warnings).toEqual([
+    expect.stringContaining('no longer wait for their data'),
+    expect.stringContaining('x-one-node'),
+  ]);
 });
 
 describe('the preview of a node', () => {

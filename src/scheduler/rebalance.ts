@@ -3,7 +3,8 @@
  * strictly emptier than its own would be without it, so moves cannot go on for ever. Pure.
  */
 
-import { effectiveRestartPolicy, effectiveUpdateConfig, replicasOf } from '../model/defaults.ts';
+import { safeUpdateConfig } from '../model/data-folders.ts';
+import { effectiveRestartPolicy, replicasOf } from '../model/defaults.ts';
 import { isExclusive } from '../model/lease.ts';
 import type { Service, Task } from '../model/objects.ts';
 import { movesMax, type RebalanceMove, type RebalancePlan } from '../model/rebalancing.ts';
@@ -49,7 +50,7 @@ function whyTied(view: ClusterView, task: Task, { UpdateConfig }: ServiceSpec): 
   const isLocal = written.some(({ Type, Source }) => Type !== 'volume' || !Source || Source.includes('.Node'));
   if (isLocal || plainVolumes(view, task).length > 0 || task.status.container?.anonymousVolumes !== undefined)
     return 'it has data on its nodes';
-  const mayOverlap = written.length === 0 || effectiveUpdateConfig(UpdateConfig).order === 'start-first';
+  const mayOverlap = written.length === 0 || safeUpdateConfig(task.spec, UpdateConfig).order === 'start-first';
   return mayOverlap ? undefined : 'it writes to a volume, and its update order is stop-first';
 }
 

@@ -21,6 +21,8 @@ export interface Placement {
   readonly nodeId: string;
   /** The generic resources that it gets. */
   readonly generic: readonly GenericResource[];
+  /** The volumes that it may start without, because its failover delay is over. */
+  readonly abandons?: readonly string[];
 }
 
 /** The node is confirmed if `refusals` is absent. */

@@ -55,10 +55,10 @@ describe('a service of one replica with a plain volume', () => {
     expect(nodesOf(world)).toEqual([home]);
   });
 
-  test('goes to the node where the volume was used last, also when another service made it', async () => {
+  test('adopts the folder of the highest generation, whenever the others were used', async () => {
     const world = await worldOf(3);
-    await keeps(world, 'n2', { name: 'data', usedBy: 'old.1', usedAt: 7 });
-    await keeps(world, 'n3', { name: 'data', usedBy: 'old.1', usedAt: 6 });
+    await keeps(world, 'n2', { name: 'data', usedBy: 'old.1', usedAt: 6, stamp: { lineage: '', generation: 2 } });
+    await keeps(world, 'n1', { name: 'data', usedBy: 'old.1', usedAt: 7, stamp: { lineage: '', generation: 1 } });
     await busyNode(world, 'n2');
     const spec = { Name: 'db', Labels: {}, TaskTemplate: db(), Mode: { Replicated: { Replicas: 1 } } };
     expect(forecast(world.store.view, { spec, now: world.clock.time }).Created).toMatchObject([{ Hostname: 'n2' }]);
@@ -163,11 +163,13 @@ describe('a service of one replica with a plain volume', () => {
 
 describe('a service of several replicas', () => {
   test.each(['data', 'data-{{.Task.Slot}}'])('volume N belongs to slot N: %s', async (source) => {
-    const world = await worldOf(3);
-    const name = (slot: number) => source.replace('{{.Task.Slot}}', `${slot}`);
+    const world = await worldOf(0);
     for (const slot of [1, 2, 3]) {
-      await keeps(world, `n${4 - slot}`, { name: name(slot), usedBy: `db.${slot}`, usedAt: slot });
+      await world.node(`n${4 - slot}`);
+      await world.service('db', slot, db(volume(source)));
     }
+    await world.removeService('db');
+    await world.advance(600_000);
     await world.service('db', 3, db(volume(source)));
     const nodeBySlot = world.running('db').map(({ slot, nodeId }) => [slot, nodeId]);
     expect(Object.fromEntries(nodeBySlot)).toEqual({ 1: 'n3', 2: 'n2', 3: 'n1' });

@@ -4,36 +4,31 @@
  */
 
 import { defined } from '../lib/defined.ts';
+import { listed } from '../lib/listed.ts';
 import type { MoveRoute } from '../model/move.ts';
 import type { Node, Task } from '../model/objects.ts';
+import { isOneOff } from '../model/one-off.ts';
 import { ownLabels } from '../model/service-labels.ts';
-import type { ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
-import { type Home, homeOf, homesOf, startEmptyText, waitText } from '../tasks/home.ts';
-import { activeMoves, copyOn, failedMoveOf, markedFor, routeText, usesAny } from '../tasks/moves.ts';
-import { hostnameOf } from '../tasks/name.ts';
-import { isGone } from '../tasks/recovered-volumes.ts';
-import { isOnNode, isWanted } from '../tasks/task.ts';
-import { plainVolumes, volumesOf } from '../tasks/volumes.ts';
-import type { ClusterIndex } from './cluster-index.ts';
+import type { Folder } from '../tasks/claims.ts';
+import { awaitedNodes, defectOf, holdsFilesOf, lostClaimOf, ownersOf, recordedFolder } from '../tasks/claims.ts';
+import { startEmptyText, waitText } from '../tasks/data-notes.ts';
+import { homeOf, homesOf, mayPartFrom, preferredFolder } from '../tasks/home.ts';
+import { copyOn, failedMoveOf, markedFor, moveOf, routeText, usesAny } from '../tasks/moves.ts';
+import { displayName, hostnameOf } from '../tasks/name.ts';
+import { isDeparting, isOnNode, isWanted } from '../tasks/task.ts';
+import type { VolumeUser } from '../tasks/volume-users.ts';
+import { mayLiveOn, patienceOf, userOf } from '../tasks/volume-users.ts';
+import { hasNamedVolume, plainVolumes, volumesOf, writesTo } from '../tasks/volumes.ts';
 import type { FilterName } from './filters.ts';
-import { mustLeave, planLeaving } from './move-plan.ts';
+import { firstWay } from './first-home.ts';
+import { mustLeave, needsOtherNode, planLeaving } from './move-plan.ts';
 import type { NodeInfo } from './node-info.ts';
 import { reason } from './refusal-text.ts';
-import { type Placement, placeAt, refusalAt } from './schedule.ts';
-
-export interface Waiting {
-  readonly task: Task;
-  readonly volume: string;
-  readonly err: string;
-  /** End of the wait, in ms since the epoch. Infinity if no delay is running. */
-  readonly until: number;
-  /** The move that would end the wait. It has not begun. */
-  readonly route?: MoveRoute;
-  /** Why the volume cannot follow the task. */
-  readonly obstacle?: string;
-}
+import { type Placement, placeAt, refusalAt, scheduleGroup } from './schedule.ts';
+import type { HomeContext, Seeker, Wait, Waiting, Way } from './way.ts';
+import { forever, waitAt } from './way.ts';
 
 export interface Returned {
   readonly placed: readonly Placement[];
@@ -42,82 +37,179 @@ export interface Returned {
   readonly free: readonly Task[];
 }
 
-export interface HomeContext {
-  readonly view: ClusterView;
-  readonly index: ClusterIndex;
-  readonly now: number;
-  /** Absent: the service was removed. */
-  readonly spec: ServiceSpec | undefined;
-}
-
 /** `tasks` share service and spec version. */
 export function sendHome(tasks: readonly Task[], context: HomeContext): Returned {
-  const hasVolume = tasks[0]?.spec.ContainerSpec.Mounts?.some(({ Type }) => Type === 'volume');
-  if (hasVolume !== true) return { placed: [], waiting: [], free: tasks };
+  if (tasks[0] === undefined || !hasNamedVolume(tasks[0].spec)) return { placed: [], waiting: [], free: tasks };
+  const { view, index, now } = context;
   const placed: Placement[] = [];
   const waiting: Waiting[] = [];
   const free: Task[] = [];
   for (const task of tasks) {
+    const user = userOf(view, task, context.spec);
     // A removed service's task is about to go, too. Until then it must not start empty.
-    if (context.spec === undefined && plainVolumes(context.view, task).length > 0) continue;
-    const { info, wait, returning = task } = wayHome(task, context);
-    if (wait !== undefined) waiting.push(wait);
-    else if (info === undefined || placeAt(info, returning) !== undefined) free.push(task);
-    else placed.push({ task: returning, nodeId: info.node.id, generic: info.assignedTo(task.id) });
+    if (user === undefined && plainVolumes(view, task).length > 0) continue;
+    const { info, among, wait, returning = task, abandons } = wayHome(task, context);
+    if (wait !== undefined) {
+      waiting.push({ task, ...wait });
+      continue;
+    }
+    const isHome = info !== undefined && placeAt(info, returning) === undefined;
+    const placement = isHome
+      ? { task: returning, nodeId: info.node.id, generic: info.assignedTo(task.id) }
+      : among && scheduleGroup(withoutMarked(among, [task]), [task], now, (id) => index.infoOfTask(id)).placed[0];
+    if (placement === undefined) free.push(task);
+    else {
+      placed.push({ ...placement, ...defined({ abandons }) });
+      for (const volume of user?.own ?? []) context.planned?.set(volume, placement.nodeId);
+    }
   }
   return { placed, waiting, free };
 }
 
-interface Way {
-  readonly info?: NodeInfo;
-  readonly wait?: Waiting;
-  /** The task as it goes back to a node that its volume failed to leave. */
-  readonly returning?: Task;
-}
-
-/** The home of a pending task, if it has one, and its wait for that node, if it waits. */
+/** Where a pending task has to go for its volumes, or why it waits. Empty: anywhere. */
 export function wayHome(task: Task, context: HomeContext): Way {
-  const { view, index, now, spec } = context;
-  const home = spec && homeOf(view, task, spec);
-  const info = home && index.get(home.nodeId);
-  if (home === undefined || info === undefined) return {};
-  const hasFailed = home.isOwn && mustLeave(task, info) && failedMoveOf(view, task, home.nodeId);
-  const returning = { ...task, returnsTo: home.nodeId };
-  if (hasFailed && mayReturn(view, returning, info)) return { info, returning };
-  const moving = waitForMove(task, home, info, context);
-  if (moving.wait !== undefined) return { info, wait: moving.wait };
-  const { obstacle } = moving;
-  const wait = (err: string, until = Number.POSITIVE_INFINITY) =>
-    until > now ? { info, wait: { task, volume: home.volume, err, until, ...defined({ obstacle }) } } : { info };
-  const marked = markedFor(task, info.node);
-  if (marked !== undefined && !home.isOwn) return {};
-  const doubt = home.isOwn && info.node.status.state !== 'down' ? doubtText(task, info.node) : undefined;
-  if (doubt !== undefined) return wait(doubt);
-  const refusal = refusalAt(info, task);
-  if (refusal === undefined) {
-    const writer = home.isOwn ? otherWriter(view, task, home.nodeId) : undefined;
-    return writer === undefined ? { info } : wait(`waiting for task ${writer.id}, which has its volume, to stop`);
-  }
-  const text = waitText(info.node, home.volume, refusalText(info.node, refusal));
-  // An update must not replace a healthy task by one with an empty volume.
-  if (task.handover === 'start-first' && refusalAt(info, { ...task, handover: 'stop-first' }) === undefined)
-    return wait(`${text}: the old task must stop first, so update with --force --update-order stop-first`);
-  const delayMs = hasFailed ? undefined : ownLabels.failoverDelay.read(spec?.Labels);
-  const until = waitsUntil(task, { ...home, node: info.node, refusal }, delayMs);
-  return wait(home.isOwn ? `${text}; ${startEmptyText(task)}${obstacleText(obstacle)}` : text, until);
+  const { view } = context;
+  const user = userOf(view, task, context.spec);
+  if (user === undefined) return {};
+  const seeker = { ...context, task, user };
+  if (user.own.length === 0) return preferredWay(seeker);
+  const all = homesOf(view, user);
+  const homes = all.filter((home) => !isGivenUp(seeker, home));
+  const abandons = all.filter((home) => !homes.includes(home)).map(({ volume }) => volume);
+  const wait = waitForReports(seeker, all) ?? homes.map((home) => waitForFiles(seeker, home)).find(Boolean);
+  if (wait !== undefined) return { wait };
+
+  const [home] = homes;
+  const info = home && context.index.get(home.node.id);
+  if (home === undefined || info === undefined) return { abandons, ...firstWay(seeker, all) };
+  const stray = homes.find(({ node }) => node.id !== home.node.id);
+  if (stray !== undefined) return { info, wait: waitForUnion(seeker, home, stray) };
+  const way = wayTo(seeker, home, info);
+  return way === undefined ? { abandons: user.own, ...firstWay(seeker, all) } : { abandons, info, ...way };
 }
 
-/** Why the node may not have the task's present data. */
-function doubtText(task: Task, node: Node): string | undefined {
-  const copy = volumesOf(task, node)
-    .map(({ name }) => copyOn(node, name))
-    .find((one) => one?.mark ?? one?.isUnconfirmed);
-  if (copy === undefined) return undefined;
-  if (copy.isUnconfirmed) return waitText(node, copy.name, 'it has not reported since the recovery');
-  if (!isGone(copy))
-    return `${waitText(node, copy.name, 'but only as a copy that a move left')}; ${startEmptyText(task)}`;
-  const text = waitText(node, copy.name, 'by the backup, but it has moved or was deleted since');
-  return `${text}; to start it empty instead: tscluster volume rm --node ${hostnameOf(node)} ${copy.name}`;
+/** One of several replicas returns to its files if it can, since their copies differ anyway. */
+function preferredWay(seeker: Seeker): Way {
+  const { view, index, now, task, user } = seeker;
+  const folder = preferredFolder(view, user);
+  const info = folder && index.get(folder.node.id);
+  if (folder === undefined || info === undefined) return {};
+  const moving = waitForMove(seeker, folder);
+  if (moving !== undefined) return { info, wait: moving };
+  if (markedFor(task, info.node) !== undefined) return {};
+  const refusal = refusalAt(info, task);
+  if (refusal === undefined) return { info };
+  const text = waitText(folder, refusalText(info.node, refusal));
+  if (needsStopFirst(task, info)) return { info, wait: { err: `${text}: ${stopFirstText}`, until: forever } };
+  const delayMs = ownLabels.failoverDelay.read(user.spec.Labels) ?? 0;
+  const until = info.node.spec.Availability === 'active' ? waitsUntil(task, info.node, refusal, delayMs) : 0;
+  return until > now ? { info, wait: { err: text, until } } : {};
+}
+
+/** All the task's volumes are on this node. Undefined: its failover delay lets it go without them. */
+function wayTo(seeker: Seeker, home: Folder, info: NodeInfo): Way | undefined {
+  const { view, now, task, user } = seeker;
+  const { node } = info;
+  const writer = node.status.state === 'down' ? undefined : departingWriter(seeker, node);
+  const refusal = refusalAt(info, task);
+  const leaves = refusal !== undefined && needsOtherNode(view, task, info);
+  const hasFailed = leaves && failedMoveOf(view, task, node.id) !== undefined;
+  const returning = { ...task, returnsTo: node.id };
+  if (hasFailed && writer === undefined && mayReturn(view, returning, info)) return { returning };
+
+  // What the writer holds may be all that keeps the task from this node.
+  if (writer !== undefined && !mustLeave(task, info)) {
+    const name = displayName(writer, node);
+    return { wait: { err: `waiting for task ${writer.id} of ${name}, which has its volume, to stop`, until: forever } };
+  }
+  if (refusal === undefined) return {};
+  const move = moveOf(view, home);
+  if (move?.phase === 'copying') return { wait: movingWait(view, home, move) };
+  const plan = leaves ? planLeaving(seeker, node, user.own, task) : undefined;
+  if (plan !== undefined && !('refusal' in plan)) return { wait: { ...movingWait(view, home, plan), route: plan } };
+
+  const text = waitText(home, refusalText(node, refusal));
+  if (needsStopFirst(task, info)) return { wait: waitAt(home, `${text}: ${stopFirstText}`) };
+  const until = hasFailed ? forever : waitsUntil(task, node, refusal, patienceAt(seeker, home));
+  if (until <= now) return undefined;
+  const advice = mayPartFrom(view, user, home) || node.status.state === 'down' ? `; ${startEmptyText(user.slot)}` : '';
+  const obstacle = plan?.refusal;
+  return { wait: { ...waitAt(home, `${text}${advice}${obstacleText(obstacle)}`), until, ...defined({ obstacle }) } };
+}
+
+/** After how many ms the task may leave the folder behind. If all have to go along, all must agree. */
+function patienceAt({ view, user, task }: Seeker, home: Folder): number {
+  if (isOneOff(task.serviceLabels)) return forever;
+  if (mayPartFrom(view, user, home)) return patienceOf(user);
+  return home.node.status.state === 'down' ? Math.max(...[user, ...ownersOf(view, home)].map(patienceOf)) : forever;
+}
+
+function isGivenUp(seeker: Seeker, home: Folder): boolean {
+  const { state, since } = home.node.status;
+  return state === 'down' && since + patienceAt(seeker, home) <= seeker.now && waitForMove(seeker, home) === undefined;
+}
+
+function waitForReports({ view, user }: Seeker, homes: readonly Folder[]): Wait | undefined {
+  for (const volume of user.own) {
+    const claim = homes.find((home) => home.volume === volume)?.claim;
+    // A failover delay gives up what is on nodes that are down.
+    const nodes = awaitedNodes(view, claim).filter(
+      ({ status }) => status.state !== 'down' || patienceOf(user) === forever,
+    );
+    const [node] = nodes;
+    if (node === undefined) continue;
+    const err = `waiting for node ${listed(nodes.map(hostnameOf))} to report after the recovery, since the latest files of its volume "${volume}" may be there; remove a node that is gone for good with "tscluster node rm"`;
+    return waitAt({ volume, node }, err);
+  }
+  return undefined;
+}
+
+function waitForFiles(seeker: Seeker, home: Folder): Wait | undefined {
+  const moving = waitForMove(seeker, home);
+  const defect = defectOf(seeker.view, home);
+  if (moving !== undefined || defect === undefined || home.node.status.state === 'down') return moving;
+  const text = {
+    marked: waitText(home, 'but only as a copy that a move left'),
+    superseded: waitText(home, 'but a later copy is on a node that has not reported it'),
+    missing: `waiting for its volume "${home.volume}", whose folder is missing on node ${hostnameOf(home.node)}: mount its disk, put the files back, or import them`,
+  }[defect];
+  return waitAt(home, `${text}; ${startEmptyText(seeker.user.slot)}`);
+}
+
+/** No failover delay ends this wait: the data is on its way. Tasks may start during the first copy. */
+function waitForMove({ view }: Seeker, folder: Folder): Wait | undefined {
+  const move = moveOf(view, folder);
+  if (move === undefined || move.phase === 'copying') return undefined;
+  // A move that is undone may wait for a node that never returns.
+  return move.phase === 'undoing' && folder.node.status.state === 'down' ? undefined : movingWait(view, folder, move);
+}
+
+/** The task's volumes are on two nodes: one goes to the other, if possible to where it has its own. */
+function waitForUnion(seeker: Seeker, home: Folder, stray: Folder): Wait {
+  const { view, task, user } = seeker;
+  const move = moveOf(view, home) ?? moveOf(view, stray);
+  if (move !== undefined) return movingWait(view, stray, move);
+  const down = [home, stray].find(({ node }) => node.status.state === 'down');
+  if (down !== undefined) {
+    const until = down.node.status.since + patienceAt(seeker, down);
+    return { ...waitAt(down, `${waitText(down, 'it is down')}; ${startEmptyText(user.slot)}`), until };
+  }
+  const plans = [
+    planLeaving(seeker, stray.node, [stray.volume], task, home.node),
+    planLeaving(seeker, home.node, [home.volume], task, stray.node),
+  ];
+  // If it fits neither node, one volume goes ahead to a third.
+  if (![home, stray].some(({ node }) => mayLiveOn(user, node) && node.spec.Availability !== 'drain'))
+    plans.push(planLeaving(seeker, home.node, [home.volume], task));
+  const route = plans.find((plan): plan is MoveRoute => !('refusal' in plan));
+  if (route !== undefined) return { ...movingWait(view, stray, route), route };
+  const [obstacle = ''] = plans.flatMap((plan) => ('refusal' in plan ? plan.refusal : []));
+  const text = waitText(stray, `but its volume "${home.volume}" is on node ${hostnameOf(home.node)}`);
+  return { ...waitAt(stray, `${text}${obstacleText(obstacle)}`), obstacle };
+}
+
+function movingWait(view: ClusterView, { volume }: Folder, route: MoveRoute): Wait {
+  return { err: `moving ${routeText(view, route)}`, until: forever, dataWait: { volume, isMoving: true } };
 }
 
 /** A failed move has stopped the slot's task, and nothing but the reason to leave is in the way. */
@@ -125,31 +217,19 @@ function mayReturn(view: ClusterView, task: Task, info: NodeInfo): boolean {
   return (
     task.jobIteration === undefined &&
     !view.tasksOfSlot(task.serviceId, task.slot).some(isOnNode) &&
-    !activeMoves(view).some(({ phase, volumes }) => phase !== 'copying' && usesAny(task, volumes)) &&
-    (doubtText(task, info.node) ?? otherWriter(view, task, info.node.id) ?? refusalAt(info, task)) === undefined
+    refusalAt(info, task) === undefined
   );
+}
+
+const stopFirstText = 'the old task must stop first, so update with --force --update-order stop-first';
+
+/** An update must not replace a healthy task by one with an empty volume. */
+function needsStopFirst(task: Task, info: NodeInfo): boolean {
+  return task.handover === 'start-first' && refusalAt(info, { ...task, handover: 'stop-first' }) === undefined;
 }
 
 export function obstacleText(obstacle: string | undefined): string {
   return obstacle === undefined ? '' : `; the volume cannot move: ${obstacle}`;
-}
-
-/** No failover delay ends this wait: the data is on its way. */
-function waitForMove(task: Task, home: Home, info: NodeInfo, context: HomeContext) {
-  const { view } = context;
-  const waitFor = (route: MoveRoute): Waiting => ({
-    ...{ task, volume: home.volume, until: Number.POSITIVE_INFINITY },
-    err: `moving ${routeText(view, route)}`,
-  });
-  const leaves = home.isOwn && mustLeave(task, info);
-  const move = activeMoves(view).find((one) => [one.from, one.to].includes(home.nodeId) && usesAny(task, one.volumes));
-  if (move !== undefined) {
-    const mayStart = move.phase === 'copying' && refusalAt(info, task) === undefined;
-    return mayStart || (move.phase === 'undoing' && info.node.status.state === 'down') ? {} : { wait: waitFor(move) };
-  }
-  if (!leaves) return {};
-  const plan = planLeaving(context, task, info.node);
-  return 'refusal' in plan ? { obstacle: plan.refusal } : { wait: { ...waitFor(plan), route: plan } };
 }
 
 /** The nodes that would not reject these tasks for a copy that a move has marked. */
@@ -161,17 +241,18 @@ export function withoutMarked(infos: Iterable<NodeInfo>, [task]: readonly Task[]
   return open.length < all.length && open.some((info) => refusalAt(info, task) === undefined) ? open : all;
 }
 
-/**
- * The task that this one would start beside, unasked, on the same files. A node that returns may
- * still run the task that this one was made to replace, and the task of a removed service of the
- * same name may still be stopping.
- */
-function otherWriter(view: ClusterView, task: Task, nodeId: string): Task | undefined {
-  if (task.desired === TaskState.ready) return undefined;
-  const isAsked = (other: Task) => task.handover === 'start-first' && task.replaces === other.id && isWanted(other);
-  return [...view.tasksOfNode(nodeId)].find(
-    (other) => other.serviceName === task.serviceName && other.slot === task.slot && isOnNode(other) && !isAsked(other),
-  );
+/** The task that this one would start beside, on the same files, although that one has to go. */
+function departingWriter({ view, task, user, isFinal }: Seeker, node: Node): Task | undefined {
+  if (isFinal !== true) return undefined;
+  return [...view.tasksOfNode(node.id)].find((other) => {
+    if (!isOnNode(other) || !usesAny(other, user.own)) return false;
+    if (other.serviceId === task.serviceId && other.slot === task.slot) {
+      // The orchestrator starts a delayed task once its slot is free, and start-first asks for both.
+      const isAsked = task.handover === 'start-first' && task.replaces === other.id && isWanted(other);
+      return task.desired !== TaskState.ready && !isAsked;
+    }
+    return isDeparting(view, other) && user.own.some((volume) => writesTo(other, volume));
+  });
 }
 
 function refusalText({ spec, status }: Node, refusal: FilterName): string {
@@ -186,29 +267,25 @@ const passing: readonly FilterName[] = ['ready', 'resources', 'hostPort'];
 /** The shortest wait for a node that is up but full. Tasks that stop often make room soon. */
 const roomWaitMs = 5 * 60_000;
 
-interface Refused extends Home {
-  readonly node: Node;
-  readonly refusal: FilterName;
-}
-
 /** `delayMs`: the failover delay, by which the owner allows a start without the data. */
-function waitsUntil(task: Task, { node, isOwn, refusal }: Refused, delayMs: number | undefined): number {
-  if (isOwn && delayMs === undefined) return Number.POSITIVE_INFINITY;
-  const isActive = node.spec.Availability === 'active';
-  if (!passing.includes(refusal) || !(isActive || isOwn)) return 0;
-  if (node.status.state === 'down') return node.status.since + (delayMs ?? 0);
-  if (!isActive) return task.meta.createdAt + (delayMs ?? 0);
-  return refusal === 'ready' ? Number.POSITIVE_INFINITY : task.meta.createdAt + Math.max(delayMs ?? 0, roomWaitMs);
+function waitsUntil(task: Task, node: Node, refusal: FilterName, delayMs: number): number {
+  if (delayMs === forever) return forever;
+  if (!passing.includes(refusal)) return 0;
+  if (node.status.state === 'down') return node.status.since + delayMs;
+  if (node.spec.Availability !== 'active') return task.meta.createdAt + delayMs;
+  return refusal === 'ready' ? forever : task.meta.createdAt + Math.max(delayMs, roomWaitMs);
 }
 
-/** The warning for a task that is assigned to `nodeId` although its data is on another node. */
-export function dataWarningAt(nodeId: string, task: Task, view: ClusterView): string | undefined {
-  const spec = view.get('service', task.serviceId)?.spec;
-  const [home] = spec === undefined ? [] : homesOf(view, task, spec);
-  if (home === undefined || home.nodeId === nodeId) return undefined;
-  const node = view.get('node', home.nodeId);
-  const where = node === undefined ? 'a removed node' : `node ${hostnameOf(node)}`;
-  return `moved without its data: volume "${home.volume}" was last used on ${where}`;
+/** The warning for a task that is assigned to this node although its data is, or was, on another. */
+export function dataWarningAt(view: ClusterView, user: VolumeUser, node: Node): string | undefined {
+  for (const volume of user.claimable) {
+    const last = user.own.includes(volume) ? homeOf(view, user, volume) : recordedFolder(view, user, volume);
+    const text = `moved without its data: volume "${volume}" was last used on`;
+    if (last !== undefined && last.node.id !== node.id) return `${text} node ${hostnameOf(last.node)}`;
+    const lost = lostClaimOf(view, user, volume);
+    if (lost !== undefined && !holdsFilesOf(lost, copyOn(node, volume))) return `${text} a removed node`;
+  }
+  return undefined;
 }
 
 /** A hypothetical next task of the slot, to run the scheduler on. */

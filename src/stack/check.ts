@@ -102,7 +102,8 @@ function conformMap(value: unknown, shape: Extract<Shape, { kind: 'map' }>, posi
 
 /** A misspelt or misplaced `x-exclusive` must not pass in silence. */
 function isFree(key: string, { path }: Position): boolean {
-  return key.startsWith('x-') && (path[0] !== 'services' || suggestion(key, Object.keys(extensions)) === undefined);
+  const ours = ['x-one-node', ...(path[0] === 'services' ? Object.keys(extensions) : [])];
+  return key.startsWith('x-') && (path.length === 0 || suggestion(key, ours) === undefined);
 }
 
 /** Leaves keys without a value out, e.g. `labels:` with nothing below it. */

@@ -1,6 +1,7 @@
 import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import type { Mount } from '../model/spec.ts';
+import { oneNodeLabel } from '../model/volume.ts';
 import type { VolumeUse } from './document.ts';
 import { type ConvertInput, scopedName, stackLabels } from './names.ts';
 import { splitOnce } from './ports.ts';
@@ -74,7 +75,9 @@ function volumeParts(use: VolumeUse, { stack, file }: ConvertInput): Pick<Mount,
   const entry = Object.hasOwn(file.volumes, use.source) ? file.volumes[use.source] : undefined;
   if (entry === undefined) throw invalid(`undefined volume "${use.source}"`);
   const source = scopedName(stack, use.source, entry);
-  if (entry.external === true) return { Source: source, ...plain };
+  const oneNode = entry['x-one-node'] === true ? { [oneNodeLabel.name]: 'true' } : undefined;
+  if (entry.external === true)
+    return { Source: source, ...(oneNode ? { VolumeOptions: { ...own, Labels: oneNode } } : plain) };
   const driver = {
     ...defined({ Name: entry.driver, Options: entry.driver_opts }),
   };
@@ -82,7 +85,7 @@ function volumeParts(use: VolumeUse, { stack, file }: ConvertInput): Pick<Mount,
     Source: source,
     VolumeOptions: {
       ...own,
-      Labels: stackLabels(stack, entry.labels),
+      Labels: stackLabels(stack, { ...entry.labels, ...oneNode }),
       ...(Object.keys(driver).length > 0 ? { DriverConfig: driver } : {}),
     },
   };

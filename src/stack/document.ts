@@ -187,6 +187,7 @@ export interface IpamEntry {
 }
 
 export interface VolumeEntry {
+  readonly 'x-one-node'?: boolean;
   readonly name?: string;
   readonly external?: boolean;
   readonly driver?: string;

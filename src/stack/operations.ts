@@ -1,11 +1,14 @@
 /** A deploy as a list of operations: what the file wants, against what the cluster has. Pure. */
 
+import { ClusterError } from '../lib/errors.ts';
 import { keepingReplicas } from '../model/autoscale.ts';
+import { hasSchedule, isJobSpec } from '../model/job.ts';
 import type { ApiNetwork, ApiSecret, ApiService } from '../model/messages/api-types.ts';
 import type { PlanRequest } from '../model/messages/control.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import type { NetworkSpec, SecretSpec, ServiceSpec } from '../model/spec.ts';
 import { diffLabels, diffSpecs, type FieldChange } from '../model/spec-diff.ts';
+import { twinVolume } from '../model/twin.ts';
 import type { FilePlan, NetworkPlan, StackPlan } from './convert.ts';
 import { inOrder } from './order.ts';
 
@@ -75,8 +78,25 @@ export function operationsOf(plan: StackPlan, present: Present, prune: boolean):
     ...plan.configs.map((file) => fileOperation('config', file, present)),
     ...inOrder(plan.services.map(({ spec }) => serviceOperation(spec, present))),
   ];
+  refuseTwins(operations.filter((one) => one.kind === 'service'));
   const hasChanges = operations.some(({ action }) => action !== 'unchanged');
   return operations.map((one) => (one.kind === 'service' ? withRerun(one, present, hasChanges) : one));
+}
+
+/** Errors: `conflict` if a renamed service would run beside its old self, on the same files. */
+function refuseTwins(services: readonly ServiceOperation[]): void {
+  const mayRun = ({ spec, existing }: ServiceOperation) =>
+    !existing?.Stopped && spec.Mode.Replicated?.Replicas !== 0 && (!isJobSpec(spec) || hasSchedule(spec.Labels));
+  for (const old of services.filter((one) => one.isStray && mayRun(one))) {
+    for (const { name, spec } of services.filter(({ action }) => action === 'new')) {
+      const volume = twinVolume(spec, old.spec);
+      if (volume === undefined) continue;
+      throw new ClusterError(
+        'conflict',
+        `service ${name} would start beside ${old.name}, which is no longer in the file and runs the same image on volume "${volume}". Nothing was changed: run "tscluster service rm ${old.name}" first, or deploy with --prune. The volume stays`,
+      );
+    }
+  }
 }
 
 /** As in Docker, a deploy runs the jobs again, unless the stack is known to be unchanged. */

@@ -351,7 +351,9 @@ export const fileShape: Shape = object({
   ),
   services: map(service),
   networks: map(network),
-  volumes: map(object({ name: text, driver: text, driver_opts: map(scalar), external, labels: pairs })),
+  volumes: map(
+    object({ name: text, driver: text, driver_opts: map(scalar), external, labels: pairs, 'x-one-node': boolean }),
+  ),
   secrets: map(fileEntry),
   configs: map(fileEntry),
 });

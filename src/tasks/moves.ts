@@ -1,10 +1,15 @@
 /** Which volumes move, which copies no task may use, and the words for both. Pure. */
+
+import { defined } from '../lib/defined.ts';
 import { ClusterError } from '../lib/errors.ts';
 import { hasEnded, type Move, type MoveDocument, type MoveRoute } from '../model/move.ts';
 import type { Node, Task } from '../model/objects.ts';
+import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { KnownVolume } from '../model/volume.ts';
-import { hostnameOf } from './name.ts';
+import { hostnameOf, parseSlot } from './name.ts';
+import { currentTask } from './slot.ts';
+import { awaitsMove, endedByItself, isKept, isPending, isWanted } from './task.ts';
 import { volumesOf } from './volumes.ts';
 
 export function activeMoves(view: ClusterView): readonly Move[] {
@@ -13,6 +18,15 @@ export function activeMoves(view: ClusterView): readonly Move[] {
 
 export function activeMoveOf(view: ClusterView, name: string): Move | undefined {
   return activeMoves(view).find(({ volumes }) => volumes.includes(name));
+}
+
+/** The move under way that takes the volume from this node, or brings it. */
+export function moveOf(
+  view: ClusterView,
+  { volume, node }: { readonly volume: string; readonly node: Node },
+): Move | undefined {
+  const move = activeMoveOf(view, volume);
+  return move?.from === node.id || move?.to === node.id ? move : undefined;
 }
 
 /** Errors: `conflict` while the volume moves. */
@@ -82,10 +96,36 @@ export function moveText(view: ClusterView, move: Move): string {
 }
 
 export function moveDocument(view: ClusterView, move: Move): MoveDocument {
-  const { id: ID, volumes: Volumes, phase: Phase, progress } = move;
   return {
-    ...{ ID, Volumes, From: hostOf(view, move.from), To: hostOf(view, move.to), Tasks: move.slots },
-    ...{ Phase, Message: moveText(view, move) },
-    ...{ SentBytes: progress?.sentBytes ?? 0, TotalBytes: progress?.totalBytes ?? 0 },
+    ID: move.id,
+    Volumes: move.volumes,
+    From: hostOf(view, move.from),
+    To: hostOf(view, move.to),
+    Tasks: move.slots,
+    Phase: move.phase,
+    Message: moveText(view, move),
+    SentBytes: move.progress?.sentBytes ?? 0,
+    TotalBytes: move.progress?.totalBytes ?? 0,
+    ...defined({ Unstarted: move.phase === 'done' ? unstartedAfter(view, move) : undefined }),
   };
+}
+
+/** An application may fail once or twice while the database that moved with it starts. */
+const startAttemptsMax = 3;
+
+function unstartedAfter(view: ClusterView, move: Move): MoveDocument['Unstarted'] {
+  const unstarted = move.slots.flatMap((slot) => {
+    const { service, number } = parseSlot(slot);
+    const tasks = view.tasksOfSlot(view.serviceByName(service)?.id ?? '', number).filter(isKept);
+    const last = currentTask(tasks);
+    if (last === undefined || last.status.state === TaskState.running || last.status.state === TaskState.complete)
+      return [];
+    const failed = tasks.filter((task) => task.nodeId === move.to && endedByItself(task));
+    const failure = failed.at(-1)?.status.err || 'it ends at once';
+    if (!isWanted(last)) return failed.includes(last) ? { Task: slot, Err: failure } : [];
+    if (isPending(last) && last.dataWait !== undefined && !awaitsMove(last))
+      return { Task: slot, Err: last.status.err };
+    return { Task: slot, Err: (last.failures ?? 0) >= startAttemptsMax ? failure : '' };
+  });
+  return unstarted.find(({ Err }) => Err !== '') ?? unstarted[0];
 }

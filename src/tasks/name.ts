@@ -20,6 +20,12 @@ export function displayName(
   return `${task.serviceName}.${task.pinned === true && node !== undefined ? hostnameOf(node) : slotOf(task)}`;
 }
 
+/** The reverse of `displayName` for a numbered slot. */
+export function parseSlot(slot: string): { readonly service: string; readonly number: number } {
+  const at = slot.lastIndexOf('.');
+  return { service: slot.slice(0, at), number: Number(slot.slice(at + 1)) };
+}
+
 export function hostnameOf({ id, description }: Node): string {
   return description?.hostname || id;
 }

@@ -5,7 +5,9 @@
  * Pure. The folder only describes tasks; the orchestrator decides what happens to them.
  */
 import type { Node, Task } from '../model/objects.ts';
+import { isStopped } from '../model/stopped.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
+import type { ClusterView } from '../model/view.ts';
 
 /** The task fields that most predicates need. The API's tasks can supply them too. */
 export interface TaskFacts {
@@ -98,4 +100,15 @@ export function isHistory(task: Task): boolean {
 /** A removed, terminal task. It is stored only until its address quarantine expires. */
 export function isRemnant(task: Task): boolean {
   return !isKept(task) && isTerminal(task.status.state);
+}
+
+/** The scheduler lets it wait while a move brings its data. */
+export function awaitsMove(task: Task): boolean {
+  return isPending(task) && task.dataWait?.isMoving === true;
+}
+
+/** It has to stop, also if the orchestrator has yet to notice that its service is gone or stopped. */
+export function isDeparting(view: Pick<ClusterView, 'get'>, task: Task): boolean {
+  const service = view.get('service', task.serviceId);
+  return !isWanted(task) || service === undefined || isStopped(service) || service.spec.Mode.Replicated?.Replicas === 0;
 }

@@ -7,6 +7,8 @@ import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { expandTemplate } from '../model/values/template.ts';
 import { volumePlugin } from '../model/values/volume-options.ts';
 import type { ClusterView } from '../model/view.ts';
+import { asksOneNode, oneNodeLabel } from '../model/volume.ts';
+import { imaginedTask } from './imagined.ts';
 import { templateContext } from './name.ts';
 import { isGlobal } from './slot.ts';
 
@@ -34,6 +36,10 @@ export function volumesOf(task: Named, node: DescribedNode | undefined): readonl
   return found;
 }
 
+export function hasNamedVolume({ ContainerSpec }: TaskSpec): boolean {
+  return ContainerSpec.Mounts?.some(({ Type, Source }) => Type === 'volume' && Source) === true;
+}
+
 const nowhere = { hostname: '', platform: { architecture: '', os: '' } };
 
 function nameOn(source: string, task: Named, node: DescribedNode | undefined): string | undefined {
@@ -58,32 +64,49 @@ export function isRemote(definition: VolumeDefinition | undefined): boolean {
 }
 
 /**
- * The plain volumes that belong to the task's slot: the next task of the slot has the same name
- * for them, and no other replica has. `spec` is the service's, which may be newer than the task.
+ * The plain volumes that the task cannot do without: the next task of the slot has the same name
+ * for them, and no other replica gets another folder. `spec` is the service's, which may be newer
+ * than the task.
  */
 export function ownVolumes(view: Volumes, task: Named, spec: ServiceSpec): readonly string[] {
-  const names = isGlobal({ spec }) || !ownLabels.sticky.read(spec.Labels) ? [] : plainVolumes(view, task);
+  const names = isGlobal({ spec }) ? [] : lastingVolumes(view, task);
   if (names.length === 0) return names;
-  const namesOf = (other: Named) => volumesOf(other, undefined).map(({ name }) => name);
-  const next = namesOf({ ...task, id: `${task.id}-next` });
   const replicas = spec.Mode.ReplicatedJob === undefined ? replicasOf(spec) : jobSizeOf(spec).totalCompletions;
-  const shared = replicas > 1 ? namesOf({ ...task, slot: task.slot + 1 }) : [];
-  return names.filter((name) => next.includes(name) && !shared.includes(name));
+  const isSticky = ownLabels.sticky.read(spec.Labels);
+  return names.filter((name) => (isSticky && (replicas <= 1 || isOfSlot(task, name))) || isOneNode(view, task, name));
+}
+
+/** The plain volumes whose names depend neither on the node nor on the task. */
+export function lastingVolumes(view: Volumes, task: Named): readonly string[] {
+  return [...new Set(plainVolumes(view, task))].filter(
+    (name) => mountsOf({ ...task, id: `${task.id}-next` }, name).length > 0,
+  );
+}
+
+/** Whether the other slots of the service have other names for the volume. */
+export function isOfSlot(task: Named, name: string): boolean {
+  return mountsOf({ ...task, slot: task.slot + 1 }, name).length === 0;
+}
+
+export function mountsOf(task: Named, name: string): readonly Mount[] {
+  return volumesOf(task, undefined).flatMap((volume) => (volume.name === name ? volume.mount : []));
+}
+
+export function writesTo(task: Named, name: string): boolean {
+  return mountsOf(task, name).some(({ ReadOnly }) => ReadOnly !== true);
+}
+
+/** One user's word is enough, as for the definition of a volume. */
+export function isOneNode(view: Volumes, task: Named, name: string): boolean {
+  if (mountsOf(task, name).some(asksOneNode) || oneNodeLabel.read(view.get('volume', name)?.spec.Labels)) return true;
+  return [...view.servicesUsingVolume(name)].some(({ spec }) =>
+    spec.TaskTemplate.ContainerSpec.Mounts?.some((mount) => mount.Source === name && asksOneNode(mount)),
+  );
 }
 
 /** Whether each task of the service has a plain volume of its own, which ties it to a node. */
 export function ownsVolume(view: Volumes, spec: ServiceSpec): boolean {
-  const { Name: serviceName, Labels: serviceLabels, TaskTemplate } = spec;
-  const task = {
-    id: 'task',
-    serviceId: 'service',
-    serviceName,
-    serviceLabels,
-    slot: 1,
-    nodeId: '',
-    spec: TaskTemplate,
-  };
-  return ownVolumes(view, task, spec).length > 0;
+  return ownVolumes(view, imaginedTask({ id: 'service', spec }), spec).length > 0;
 }
 
 /** Whether its tasks wait for their nodes without limit. */

@@ -60,6 +60,8 @@ export class HostVolumes {
       volumes: {
         list: (withSizes) => process.outside(() => disk.list(withSizes)),
         remove: (...which) => process.outside(() => disk.remove(...which)),
+        has: (name) => process.outside(() => disk.has(name)),
+        stamp: (name, stamp) => process.outside(() => disk.stamp(name, stamp)),
         onChange: (handle) => disk.onChange(handle),
         moves: {
           facts: (name, withSize) => process.outside(() => disk.moves.facts(name, withSize)),

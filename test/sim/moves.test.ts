@@ -8,7 +8,8 @@ import type { ControlMethod, ControlRequest } from '../../src/model/messages/con
 import { hasEnded, type MovePhase } from '../../src/model/move.ts';
 import type { Availability, ServiceSpec } from '../../src/model/spec.ts';
 import { TaskState } from '../../src/model/task-state.ts';
-import { copiesOf, dataNotes } from '../../src/tasks/home.ts';
+import { foldersOf, hasFiles } from '../../src/tasks/claims.ts';
+import { dataNotes } from '../../src/tasks/data-notes.ts';
 import { optionsOf } from './seeds.ts';
 import { World } from './world.ts';
 
@@ -174,7 +175,11 @@ test.each(seeds)('no byte is lost and no two copies are written under all faults
   });
   expect(run.moves.length).toBeGreaterThan(0);
   for (const name of run.written.keys())
-    expect(copiesOf(run.view, name).map((copy) => copy.node.id)).toEqual([run.at(name)]);
+    expect(
+      foldersOf(run.view, name)
+        .filter((one) => hasFiles(run.view, one))
+        .map((copy) => copy.node.id),
+    ).toEqual([run.at(name)]);
 });
 
 test('the writes notice a copy that lacks a byte', async () => {

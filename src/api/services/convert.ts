@@ -16,7 +16,7 @@ import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { crowding } from '../../scheduler/index.ts';
 import { countTasks } from '../../tasks/count.ts';
-import { dataNotes } from '../../tasks/home.ts';
+import { dataNotes } from '../../tasks/data-notes.ts';
 import { holdOf } from '../../tasks/migration.ts';
 import { head, time } from '../common.ts';
 import { scheduleFields } from './schedule.ts';

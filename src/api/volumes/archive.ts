@@ -3,17 +3,16 @@ import type { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { sleep } from '../../lib/clock.ts';
 import { ClusterError, messageOf, toClusterError } from '../../lib/errors.ts';
+import { claimsKind } from '../../model/claim.ts';
+import { kindsReadBy } from '../../model/kinds.ts';
 import { lookup } from '../../model/lookup.ts';
 import { errorTrailer, type VolumeImported } from '../../model/messages/api-types.ts';
 import type { ArchiveRequest } from '../../model/messages/node-stream.ts';
 import type { Node } from '../../model/objects.ts';
 import { checkVolumeName } from '../../model/values/volume-options.ts';
-import type { ClusterView } from '../../model/view.ts';
-import { importUser, usesOf } from '../../model/volume.ts';
-import { copiesOf, dataOf } from '../../tasks/home.ts';
 import { copyOn, refuseMoving } from '../../tasks/moves.ts';
-import { displayName, hostnameOf } from '../../tasks/name.ts';
-import { definitionOf, isRemote, ownVolumes } from '../../tasks/volumes.ts';
+import { hostnameOf } from '../../tasks/name.ts';
+import { definitionOf, isRemote } from '../../tasks/volumes.ts';
 import { callerOf, controlOf } from '../access/rights.ts';
 import { begun, exchange } from '../containers/archive.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
@@ -46,14 +45,14 @@ export function volumeArchiveRoutes(app: FastifyInstance, context: ApiContext): 
     scope.put('/tscluster/volumes/:id/archive', async (request, reply) => {
       const [name, view] = [pathId(request), freshView(context)];
       const node = (await keeperOf(context, request, (one) => !isDown(one))) ?? activeNode(context);
-      const owner = ownersElsewhere(view, name, node).find(({ home }) => !isDown(home));
-      if (owner !== undefined) {
-        const text = `volume "${name}" is in use by ${owner.slot} on node ${hostnameOf(owner.home)}`;
-        throw new ClusterError('conflict', `${text}: stop the service, or use another name`);
-      }
+      await adopt(context, request, node, true);
       const labels = definitionOf(view, name)?.labels ?? {};
-      for await (const _ of relay(context, reply, node, { kind: 'importVolume', name, labels }, request.raw));
-      const result: VolumeImported = { Node: hostnameOf(node), Warnings: await adopt(context, request, node) };
+      const replaces = flag(request, 'replace');
+      if (replaces && !kindsReadBy(node).includes(claimsKind))
+        throw refused(`node ${hostnameOf(node)} cannot replace a volume: upgrade it`);
+      for await (const _ of relay(context, reply, node, { kind: 'importVolume', name, labels, replaces }, request.raw));
+      await untilReported(context, name, node);
+      const result: VolumeImported = { Node: hostnameOf(node), Warnings: await adopt(context, request, node, false) };
       return context.respond.json(reply, result);
     });
   });
@@ -61,7 +60,7 @@ export function volumeArchiveRoutes(app: FastifyInstance, context: ApiContext): 
 
 const isDown = ({ status }: Node) => status.state === 'down';
 
-/** The node that the user named, or else the only one that has the volume. */
+/** The node that the user named, or else the only one that has a claim or files. */
 async function keeperOf(context: ApiContext, request: FastifyRequest, counts: (node: Node) => boolean) {
   const [name, view] = [pathId(request), freshView(context)];
   checkVolumeName(name);
@@ -72,7 +71,10 @@ async function keeperOf(context: ApiContext, request: FastifyRequest, counts: (n
   // The nodes' reports lag behind.
   const { volumes } = await manager(context).call('volume.list', { withSizes: false });
   const copies = volumes.filter((one) => one.name === name && one.mark === undefined);
-  const nodes = copies.flatMap(({ nodeId }) => view.get('node', nodeId) ?? []).filter(counts);
+  const claimed = copies.filter(({ claim }) => claim);
+  const nodes = (claimed.length > 0 ? claimed : copies)
+    .flatMap(({ nodeId }) => view.get('node', nodeId) ?? [])
+    .filter(counts);
   if (nodes.length <= 1) return nodes[0];
   throw refused(`volume "${name}" is on ${nodes.map(hostnameOf).sort().join(', ')}: choose a node with --node`);
 }
@@ -85,14 +87,6 @@ function activeNode(context: ApiContext): Node {
   const node = nodes.find(({ id }) => id === nodeId) ?? nodes[0];
   if (node === undefined) throw refused('no node is ready and active: choose one with --node');
   return node;
-}
-
-function ownersElsewhere(view: ClusterView, name: string, { id }: Node) {
-  return [...view.list('service')].flatMap((service) =>
-    dataOf(view, service)
-      .filter(({ task, node }) => node.id !== id && ownVolumes(view, task, service.spec).includes(name))
-      .map(({ task, node }) => ({ slot: displayName(task, undefined), home: node })),
-  );
 }
 
 async function* relay(context: ApiContext, reply: FastifyReply, node: Node, asked: ArchiveRequest, input?: Readable) {
@@ -113,26 +107,32 @@ async function* relay(context: ApiContext, reply: FastifyReply, node: Node, aske
 
 const report = { checks: 300, everyMs: 100 };
 
-/** Waits until the scheduler knows the import, and brings the tasks that wait for a dead node. */
-async function adopt(context: ApiContext, request: FastifyRequest, node: Node): Promise<readonly string[]> {
-  const [name, { view }] = [pathId(request), manager(context)];
-  for (let checks = 0; ; checks++) {
-    const copy = copyOn(view.get('node', node.id), name);
-    if (copy !== undefined && usesOf(copy).some(({ usedBy }) => usedBy === importUser)) break;
-    if (checks === report.checks) return ['the node has not reported the volume yet: a task may start without it'];
+/** So that the next command finds the files. The claim does not depend on it. */
+async function untilReported(context: ApiContext, name: string, { id }: Node): Promise<void> {
+  const { view } = manager(context);
+  for (let checks = 0; checks < report.checks && copyOn(view.get('node', id), name) === undefined; checks++)
     await sleep(context.clock, report.everyMs);
+}
+
+/** Returns the warnings. */
+async function adopt(
+  context: ApiContext,
+  request: FastifyRequest,
+  node: Node,
+  dryRun: boolean,
+): Promise<readonly string[]> {
+  try {
+    return (await controlOf(context, request).call('volume.adopt', { name: pathId(request), node: node.id, dryRun }))
+      .warnings;
+  } catch (cause) {
+    const advice = `"tscluster task move --node ${hostnameOf(node)}" starts a task on the import`;
+    const { kind, message } = toClusterError(cause);
+    if (kind === 'unimplemented')
+      return [`the leader runs an older version, so existing tasks keep their files: ${advice}`];
+    throw dryRun
+      ? cause
+      : new ClusterError(kind, `the files are imported, but no task uses them (${message}): ${advice}`, { cause });
   }
-  const others = copiesOf(view, name).filter((copy) => copy.node.id !== node.id);
-  const warnings = others.map((copy) => `node ${hostnameOf(copy.node)} has another copy of volume "${name}"`);
-  for (const { slot, home } of ownersElsewhere(view, name, node)) {
-    try {
-      if (!isDown(home)) throw refused(`its data is on node ${hostnameOf(home)}, which is up`);
-      await controlOf(context, request).call('task.move', { task: slot, node: node.id, withoutData: false });
-    } catch (error) {
-      warnings.push(`${slot} does not use the import yet, see "tscluster task move": ${messageOf(error)}`);
-    }
-  }
-  return warnings;
 }
 
 function refused(message: string): ClusterError {

@@ -1,4 +1,6 @@
 /** Volume documents: one per name, although each node has its own data. */
+
+import type { ApiClaim } from '../../model/messages/api-types.ts';
 import type { Labels } from '../../model/spec.ts';
 import { shownOptions } from '../../model/values/volume-options.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -31,6 +33,7 @@ export interface NodeDocument {
   /** Bytes; −1: unknown. */
   readonly Size: number;
   readonly Mark?: CopyMark['state'];
+  readonly Claim?: ApiClaim;
 }
 
 /** By name. */
@@ -66,7 +69,16 @@ function volumeDocument(view: ClusterView, name: string, found: readonly VolumeO
   };
 }
 
-function nodeDocument({ hostname, nodeId, tasks, createdAt, usedAt, sizeBytes, mark }: VolumeOnNode): NodeDocument {
+function nodeDocument({
+  hostname,
+  nodeId,
+  tasks,
+  createdAt,
+  usedAt,
+  sizeBytes,
+  mark,
+  claim,
+}: VolumeOnNode): NodeDocument {
   return {
     Node: hostname,
     NodeID: nodeId,
@@ -75,6 +87,7 @@ function nodeDocument({ hostname, nodeId, tasks, createdAt, usedAt, sizeBytes, m
     UsedBy: tasks,
     Size: sizeBytes ?? unknown,
     ...(mark && { Mark: mark.state }),
+    ...(claim && { Claim: { State: claim.state, Slots: claim.slots, Generation: claim.stamp?.generation ?? 0 } }),
   };
 }
 

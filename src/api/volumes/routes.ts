@@ -2,10 +2,14 @@
 
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { ClusterError, isKind } from '../../lib/errors.ts';
+import { listed } from '../../lib/listed.ts';
 import { labels, object, string } from '../../model/rules/types.ts';
 import type { VolumeSpec } from '../../model/spec.ts';
+import type { ClusterView } from '../../model/view.ts';
+import type { VolumeOnNode } from '../../model/volume.ts';
 import { anonymousLabel, type VolumeList } from '../../model/volume.ts';
 import { activeMoves, moveDocument, moveText } from '../../tasks/moves.ts';
+import { parseSlot } from '../../tasks/name.ts';
 import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
@@ -31,7 +35,11 @@ export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
     const { volumes, silent } = await readVolumes(context, flag(request, 'size'));
     const Volumes = volumes.filter(matcher(context, filters));
     const view = freshView(context);
-    const warnings = [...silent.map(silence), ...activeMoves(view).map((move) => moveText(view, move))];
+    const warnings = [
+      ...silent.map(silence),
+      ...activeMoves(view).map((move) => moveText(view, move)),
+      ...lossesOf(view),
+    ];
     return respond.json(reply, { Volumes, Warnings: warnings.length === 0 ? null : warnings });
   });
 
@@ -77,6 +85,16 @@ export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
 export async function readVolumes(context: ApiContext, withSizes: boolean) {
   const list = await manager(context).call('volume.list', { withSizes });
   return { volumes: volumeDocuments(freshView(context), list), silent: list.silent };
+}
+
+/** Only those that a service will miss. */
+function lossesOf(view: ClusterView): readonly string[] {
+  return (view.cluster()?.lostClaims ?? [])
+    .filter(({ slots }) => slots.some((slot) => view.serviceByName(parseSlot(slot).service)))
+    .map(
+      ({ volume, slots, hostname }) =>
+        `volume "${volume}" of ${listed(slots)} was lost with the removed node ${hostname}`,
+    );
 }
 
 function silence(hostname: string): string {
@@ -141,12 +159,16 @@ async function prune(context: ApiContext, request: FastifyRequest, filters: Filt
 }
 
 /** A marked copy stays unless the real one is at hand: it may be all that is left of the data. */
-function leftCopies({ volumes, silent }: VolumeList, name: string) {
-  const copies = volumes.filter((one) => one.name === name && !silent.includes(one.hostname));
-  return copies.flatMap(({ mark, createdAt, hostname, nodeId, sizeBytes: bytes = 0 }) => {
-    if (mark === undefined || !copies.some((real) => real.mark === undefined && real.createdAt === createdAt))
-      return [];
-    const which = { name, node: nodeId, moveId: mark.moveId };
-    return [{ shown: `${name} (${mark.state} copy on ${hostname})`, bytes, which }];
-  });
+export function leftCopies({ volumes, silent }: VolumeList, name: string) {
+  const atHand = volumes.filter((one) => !silent.includes(one.hostname) && one.claim?.state !== 'missing');
+  return atHand
+    .filter((one) => one.name === name)
+    .flatMap(({ mark, createdAt, hostname, nodeId, sizeBytes: bytes = 0 }) => {
+      const isReal = (real: VolumeOnNode) =>
+        real.mark === undefined &&
+        (mark?.of === undefined ? real.name === name && real.createdAt === createdAt : real.name === mark.of);
+      if (mark === undefined || !atHand.some(isReal)) return [];
+      const which = { name, node: nodeId, moveId: mark.moveId };
+      return [{ shown: `${name} (${mark.state} copy on ${hostname})`, bytes, which }];
+    });
 }

@@ -2,7 +2,7 @@
 
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
 import { scheduleText } from '../../live/schedule.ts';
-import { effectiveUpdateConfig } from '../../model/defaults.ts';
+import { safeUpdateConfig } from '../../model/data-folders.ts';
 import { sameTaskSpec } from '../../model/equal.ts';
 import { ownLabels } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
@@ -195,7 +195,10 @@ function isUpdating({ UpdateStatus }: ApiService): boolean {
 }
 
 function configOf({ Spec, UpdateStatus }: ApiService) {
-  return effectiveUpdateConfig(UpdateStatus?.State?.startsWith('rollback') ? Spec.RollbackConfig : Spec.UpdateConfig);
+  return safeUpdateConfig(
+    Spec.TaskTemplate,
+    UpdateStatus?.State?.startsWith('rollback') ? Spec.RollbackConfig : Spec.UpdateConfig,
+  );
 }
 
 function words(durationMs: number): string {

@@ -16,7 +16,13 @@ export async function followMove(ctx: Context, first: MoveDocument, timeout: num
   let move = first;
   for (let shown = ''; move.Phase !== 'failed'; ) {
     if (move.Message !== shown) ctx.stdout.write(`${printable(move.Message)}\n`);
-    if (move.Phase === 'done') return;
+    if (move.Phase === 'done' && move.Unstarted === undefined) return;
+    if (move.Unstarted?.Err) {
+      const back = `tscluster volume move ${move.Volumes[0]} ${move.From}`;
+      throw new CliError(
+        printable(`${move.Unstarted.Task} does not run on ${move.To}: ${move.Unstarted.Err}; to go back: ${back}`),
+      );
+    }
     shown = move.Message;
     const next = (await poll(ctx, inTime)).find(({ ID }) => ID === first.ID);
     if (next === undefined) throw new CliError('the cluster no longer knows the move: see "tscluster volume ls"');

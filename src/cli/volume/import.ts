@@ -13,7 +13,8 @@ export function define(command: Command, ctx: Context): void {
     .argument('<volume>')
     .option('-i, --input <file>', 'Read the archive from a file instead of standard input')
     .option('--node <node>', 'Put the volume on this node')
-    .action(async (name: string, { input = '-', node }: { input?: string; node?: string }) => {
+    .option('--replace', 'Replace its files once the archive has proved whole, and keep them as an old copy')
+    .action(async (name: string, { input = '-', node, replace }: { input?: string; node?: string; replace?: true }) => {
       if (input === '-' && ctx.terminal.isTTY) throw invalid('there is no archive: pipe one in, or use --input FILE');
       const { volumes } = await ctx.client();
       const ended = new AbortController();
@@ -23,8 +24,11 @@ export function define(command: Command, ctx: Context): void {
           ? Readable.from(ctx.terminal.read(signal))
           : createReadStream(resolve(ctx.cwd, input), { signal });
       upload.on('error', (error) => ended.abort(fileError(input, error)));
-      const { Node, Warnings } = await volumes.import(name, upload, { node, signal }).finally(() => ended.abort());
+      const { Node, Warnings } = await volumes
+        .import(name, upload, { node, replace, signal })
+        .finally(() => ended.abort());
       for (const warning of Warnings) ctx.stderr.write(`WARNING: ${printable(warning)}\n`);
       ctx.stdout.write(`imported volume "${name}" on node ${printable(Node)}\n`);
+      if (replace) ctx.stdout.write(`any files that it had are now ${name}.old-TIME, until "tscluster volume prune"\n`);
     });
 }

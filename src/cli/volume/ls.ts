@@ -1,6 +1,6 @@
 import type { Command } from 'commander';
 import type { ApiVolume, ApiVolumeOnNode, Filters } from '../../client/index.ts';
-import { sizeText, usersText } from '../../live/volumes.ts';
+import { claimText, sizeText, usersText } from '../../live/volumes.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { labelsText } from '../output/objects.ts';
@@ -55,6 +55,7 @@ function columns(now: number): Column<Row>[] {
     column('Size', 'SIZE', ({ onNode }) => sizeText(onNode), true),
     column('CreatedAt', 'CREATED', ({ volume, onNode }) => ago(onNode?.CreatedAt ?? volume.CreatedAt, now), true),
     column('UsedBy', 'USED BY', ({ onNode }) => usersText(onNode), true),
+    column('HomeOf', 'HOME OF', ({ onNode }) => claimText(onNode), true),
     column('Scope', 'SCOPE', ({ volume }) => volume.Scope ?? ''),
     column('Labels', 'LABELS', ({ volume }) => labelsText(volume.Labels)),
     column(

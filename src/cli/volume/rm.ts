@@ -1,5 +1,8 @@
 import type { Command } from 'commander';
+import type { ApiVolumeOnNode, Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
+import { claimText, sizeText } from '../../live/volumes.ts';
+import { confirm, isInteractive } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { forEach } from '../each.ts';
 
@@ -7,13 +10,37 @@ export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS] VOLUME [VOLUME...]')
     .argument('<names...>')
-    .option('-f, --force', 'Also where it does not exist, or a node that has it does not answer')
+    .option('-f, --force', 'Also where it does not exist, or a node that has it does not answer; do not ask')
     .option('--node <node>', 'Only the files on this node, also if services use the volume elsewhere')
     .action(async (names: string[], { force = false, node }: { readonly force?: boolean; readonly node?: string }) => {
       const client = await ctx.client();
+      const losses = node !== undefined && !force && isInteractive(ctx) ? await lossesOn(client, node, names) : [];
+      if (losses.length > 0) await confirm(ctx, losses, 'Delete these files?');
       await forEach(ctx, names, async (name) => {
         await client.volumes.remove(name, { force, ...defined({ node }) });
         ctx.stdout.write(`${name}\n`);
       });
     });
+}
+
+async function lossesOn(client: Client, node: string, names: readonly string[]): Promise<readonly string[]> {
+  const { ID } = await client.nodes.inspect(node);
+  const { Volumes } = await client.volumes.list(undefined, true);
+  return (Volumes ?? []).flatMap(({ Name, Status, Driver, Options }) => {
+    const copy = Status?.Nodes?.find(({ NodeID }) => NodeID === ID);
+    const isRemote = Driver !== 'local' || Object.keys(Options ?? {}).length > 0;
+    if (!names.includes(Name) || copy === undefined || isRemote) return [];
+    const others = (Status?.Nodes ?? [])
+      .filter((other) => other !== copy)
+      .map((other) => `${other.Node} has ${kindOf(other)}`);
+    return `volume "${Name}" on node ${copy.Node} is ${kindOf(copy)}; ${others.join('; ') || 'there is no other'}`;
+  });
+}
+
+function kindOf(copy: ApiVolumeOnNode): string {
+  const size = sizeText(copy);
+  if (copy.Mark !== undefined) return `the ${copy.Mark} copy (${size})`;
+  return copy.Claim === undefined
+    ? `a copy that no task is tied to (${size})`
+    : `the real copy of ${claimText(copy)} (${size})`;
 }

@@ -34,6 +34,7 @@ import {
 import { createService, removeService, rollbackService, updateService } from './service.ts';
 import { moveTask } from './task.ts';
 import { actOnServices } from './verbs.ts';
+import { adoptVolume } from './volume-adopt.ts';
 import { moveVolume } from './volume-move.ts';
 import { createVolume, listVolumes, removeVolume } from './volumes.ts';
 
@@ -59,6 +60,7 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'config.remove': removeConfig,
   'network.create': createNetwork,
   'network.remove': removeNetwork,
+  'volume.adopt': adoptVolume,
   'volume.create': createVolume,
   'volume.list': listVolumes,
   'volume.move': moveVolume,

@@ -8,6 +8,7 @@ import type { NodeSpec } from '../../model/spec.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { forecastNodeRemoval, forecastNodeUpdate } from '../../scheduler/index.ts';
+import { loseClaims } from '../store/claims.ts';
 import type { Transaction } from '../store/port.ts';
 import { quarantineNodeNetwork } from '../store/quarantine.ts';
 import { longestCertExpiry } from './cluster.ts';
@@ -111,6 +112,8 @@ export const openStream: Handler<'node.openStream'> = async ({ sendTo }, { id, s
 export function takeOutNode(tx: Transaction, nodeId: string): void {
   quarantineNodeNetwork(tx, nodeId);
   refuseCertificate(tx, nodeId);
+  const node = tx.get('node', nodeId);
+  if (node !== undefined) loseClaims(tx, node);
   tx.remove('node', nodeId);
   orphanTasks(tx, nodeId);
 }

@@ -14,11 +14,12 @@ import type { ContainerSpec, Labels, ServiceSpec, TaskSpec } from '../../model/s
 import { isStopped } from '../../model/stopped.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { homeOf, showsHome } from '../../tasks/home.ts';
+import { preferredFolder } from '../../tasks/home.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { followedBy } from '../../tasks/neighbours.ts';
 import { isGlobal, isJob, type Slot, slotOf, tasksInSlot } from '../../tasks/slot.ts';
 import { isKept, isLive, isRunningOn } from '../../tasks/task.ts';
+import { imaginedUser } from '../../tasks/volume-users.ts';
 import { plainVolumes } from '../../tasks/volumes.ts';
 import type { Handler } from './context.ts';
 
@@ -123,19 +124,17 @@ function constraintsOf(view: ClusterView, service: Service, slot: Slot): readonl
 }
 
 /** The node with the slot's plain volumes or bound folders, if it has any yet. */
-function nodeWithFiles(
-  view: ClusterView,
-  { id: serviceId, meta, spec, specVersion }: Service,
-  slot: number,
-): string | undefined {
+function nodeWithFiles(view: ClusterView, service: Service, slot: number): string | undefined {
+  const { id, spec } = service;
+  const user = imaginedUser(view, service, slot);
+  const folder = preferredFolder(view, user);
+  if (folder !== undefined || user.own.length > 0) return folder?.node.id;
   // The service that it follows may have moved since its last task.
   if (followedBy(spec).length > 0 && !ownLabels.sticky.read(spec.Labels)) return undefined;
-  const next: Task = {
-    ...{ id: '', meta, serviceId, serviceName: spec.Name, serviceLabels: spec.Labels, slot, nodeId: '' },
-    ...{ spec: spec.TaskTemplate, specVersion, endpoint: {}, desired: TaskState.running, restarts: [] },
-    status: { state: TaskState.pending, timestamp: 0, message: '', err: '' },
-  };
-  const binds = next.spec.ContainerSpec.Mounts?.some(({ Type }) => (Type || 'bind') === 'bind') === true;
-  if (!binds && plainVolumes(view, next).length === 0) return undefined;
-  return homeOf(view, next, spec)?.nodeId ?? view.tasksOfSlot(serviceId, slot).findLast(showsHome)?.nodeId;
+  const binds = spec.TaskTemplate.ContainerSpec.Mounts?.some(({ Type }) => (Type || 'bind') === 'bind') === true;
+  if (!binds && plainVolumes(view, user.task).length === 0) return undefined;
+  // Bound folders and caches have no claim, so the command runs where the slot's container does or did.
+  const hasStarted = ({ runningSince, status }: Task) =>
+    runningSince !== undefined || status.state === TaskState.starting;
+  return view.tasksOfSlot(id, slot).findLast(hasStarted)?.nodeId;
 }

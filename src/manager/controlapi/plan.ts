@@ -9,6 +9,7 @@ import type { CheckedService, PlannedService, PlanRequest } from '../../model/me
 import { dynamicPorts } from '../../model/network.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
+import type { PlannedHomes } from '../../scheduler/index.ts';
 import { ClusterIndex, forecast } from '../../scheduler/index.ts';
 import { allFollowed } from '../../tasks/neighbours.ts';
 import type { Store, Transaction } from '../store/port.ts';
@@ -45,9 +46,10 @@ export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
   // A follower finds its nodes only after those that it follows, and each of these follows fewer.
   const order = checked.map((one, at) => ({ ...one, at, follows: allFollowed(tx, one.service).size }));
   const services: CheckedService[] = [];
+  const homes: PlannedHomes = new Map();
   for (const { service, warnings, at } of order.sort((one, other) => one.follows - other.follows)) {
     const { spec } = service;
-    services[at] = { name: spec.Name, warnings, forecast: forecast(tx, { spec, service, now: tx.now }, index) };
+    services[at] = { name: spec.Name, warnings, forecast: forecast(tx, { spec, service, now: tx.now }, index, homes) };
   }
   return { outdated: before.filter((id) => !after.has(id)), services };
 };

@@ -10,6 +10,7 @@ import type { ClusterView } from '../../model/view.ts';
 import type { Transaction } from '../store/port.ts';
 import { checkRoutes } from './routes.ts';
 import { checkPortsFree, resolveNetworks } from './service-networking.ts';
+import { checkOneNode } from './volume-warnings.ts';
 import { checkVolumes } from './volumes.ts';
 
 /**
@@ -30,6 +31,7 @@ export function resolveReferences(
   checkPortsFree(view, spec, serviceId);
   checkRoutes(view, spec, serviceId, isStep);
   checkVolumes(view, spec, serviceId);
+  checkOneNode(view, spec);
   const networks = resolveNetworks(view, spec);
   return networks === undefined ? spec : { ...spec, TaskTemplate: { ...spec.TaskTemplate, Networks: networks } };
 }

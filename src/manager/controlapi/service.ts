@@ -3,6 +3,7 @@ import { ClusterError, invalid, toClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { socketWarnings } from '../../model/api-socket.ts';
 import { keepingReplicas, whatDecides } from '../../model/autoscale.ts';
+import { safeUpdateConfig } from '../../model/data-folders.ts';
 import { jobStatusAfter } from '../../model/job.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { RegistryAuthUpdate } from '../../model/messages/control.ts';
@@ -19,7 +20,7 @@ import { logWarnings } from '../../model/values/log-options.ts';
 import { fixedHostPortsOf } from '../../model/values/ports.ts';
 import { olderNodeWarnings } from '../../tasks/cluster-images.ts';
 import { orderNotice } from '../../tasks/migration.ts';
-import { isDriverKnown, ownDrivers, waitsForData } from '../../tasks/volumes.ts';
+import { isDriverKnown, ownDrivers } from '../../tasks/volumes.ts';
 import type { Store, Transaction } from '../store/port.ts';
 import { quarantineAddresses } from '../store/quarantine.ts';
 import { dropRevisions, keepRevision } from '../store/revisions.ts';
@@ -29,6 +30,7 @@ import { recorded } from './records.ts';
 import { resolveReferences } from './references.ts';
 import { routeWarnings } from './routes.ts';
 import { shortages } from './shortages.ts';
+import { volumeWarnings } from './volume-warnings.ts';
 
 export const createService: Handler<'service.create'> = async ({ store, random }, request) => {
   const { id = newId(random) } = request;
@@ -41,7 +43,7 @@ export const createService: Handler<'service.create'> = async ({ store, random }
     const spec = resolveReferences(tx, keepingReplicas(given), undefined, request.step !== undefined);
     const more = { ...defined({ registryAuth: auth }), ...jobStatusAfter(undefined, spec, tx.now) };
     tx.create('service', recorded({ id, spec, specVersion: 1, ...more }, undefined, request, tx.now));
-    return { id, warnings: [...updateWarnings(tx, spec), ...tieNotice(tx, spec)] };
+    return { id, warnings: [...updateWarnings(tx, spec), ...volumeWarnings(tx, spec)] };
   });
 };
 
@@ -61,7 +63,7 @@ export const updateService: Handler<'service.update'> = async ({ store }, reques
     return {
       warnings: [
         ...updateWarnings(tx, spec),
-        ...tieNotice(tx, spec, service.spec),
+        ...volumeWarnings(tx, spec, service.spec),
         ...scaleNotice(given, service.spec),
         ...orderNotice(tx, lookup(tx, 'service', service.id), tx.now),
       ],
@@ -127,7 +129,7 @@ function rollBack(
     const rollback = { spec, message: manualRollbackMessage, startedAt: tx.now, by: 'user' } as const;
     const draft = recorded(rolledBack(service, rollback, tx.now), service, { by: request.by }, tx.now);
     tx.update('service', auth === undefined ? draft : { ...draft, registryAuth: auth });
-    return { warnings: updateWarnings(tx, spec) };
+    return { warnings: [...updateWarnings(tx, spec), ...volumeWarnings(tx, spec, service.spec)] };
   });
 }
 
@@ -179,7 +181,8 @@ export function updateWarnings(tx: Transaction, spec: ServiceSpec): string[] {
   const [probe = ''] = TaskTemplate.ContainerSpec.Healthcheck?.Test ?? [];
   const volumes = [...new Set(ownDrivers(TaskTemplate))].filter((driver) => !isDriverKnown(tx, driver));
   const isIdle = spreadLevels(placement).length < (placement?.Preferences ?? []).length;
-  const isBlocked = UpdateConfig?.Order === 'start-first' && fixedHostPortsOf(EndpointSpec).length > 0;
+  const isBlocked =
+    safeUpdateConfig(TaskTemplate, UpdateConfig).order === 'start-first' && fixedHostPortsOf(EndpointSpec).length > 0;
   return [
     ...(isBlocked
       ? [
@@ -205,19 +208,6 @@ export function updateWarnings(tx: Transaction, spec: ServiceSpec): string[] {
     ...(['', 'NONE', 'CMD', 'CMD-SHELL'].includes(probe)
       ? []
       : [`health is not checked: a test begins with CMD or CMD-SHELL, not with "${probe}"`]),
-  ];
-}
-
-/** Said once: when a service gets a volume that its tasks wait for, and when replicas end that. */
-export function tieNotice(tx: Transaction, spec: ServiceSpec, before?: ServiceSpec): string[] {
-  const isTied = waitsForData(tx, spec);
-  if (isTied === (before !== undefined && waitsForData(tx, before))) return [];
-  if (!isTied) {
-    const shares = `the replicas of ${spec.Name} now share a volume name: each node has its own files under it, and the tasks no longer wait for their data. A database needs one replica, or {{.Task.Slot}} in the name`;
-    return waitsForData(tx, { ...spec, Mode: { Replicated: { Replicas: 1 } } }) ? [shares] : [];
-  }
-  return [
-    `service ${spec.Name} is tied to a node by its volume: while that node is down, paused or full, its task waits. A drain moves the volume where it can. If the files may be lost, set --failover-delay (x-failover-delay in a stack file)`,
   ];
 }
 

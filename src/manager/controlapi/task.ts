@@ -1,16 +1,23 @@
 /** Gives a slot another home: a node with another copy of its volume, or with none. */
 import { ClusterError, invalid } from '../../lib/errors.ts';
+import { listed } from '../../lib/listed.ts';
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import { find, lookup } from '../../model/lookup.ts';
-import type { Node, Service, Task } from '../../model/objects.ts';
-import { TaskState } from '../../model/task-state.ts';
+import type { Node, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { ClusterIndex, explanation, scheduleGroup, successorOf } from '../../scheduler/index.ts';
-import { copiesOf, dataOf, type SlotData } from '../../tasks/home.ts';
+import { ClusterIndex, explanation, isReady, scheduleGroup, successorOf } from '../../scheduler/index.ts';
+import type { Folder } from '../../tasks/claims.ts';
+import { defectOf, folderOn, hasFiles, isOutOfReach } from '../../tasks/claims.ts';
+import { dataWaitOf, presentOwners } from '../../tasks/data-notes.ts';
+import { homesOf, mayPartFrom, writersOf } from '../../tasks/home.ts';
 import { activeMoveOf, markedFor, refuseMoving } from '../../tasks/moves.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
-import { isKept, isOnNode, isWanted } from '../../tasks/task.ts';
-import { ownVolumes } from '../../tasks/volumes.ts';
+import { isOnNode, isWanted } from '../../tasks/task.ts';
+import type { VolumeUser } from '../../tasks/volume-users.ts';
+import { mayLiveOn } from '../../tasks/volume-users.ts';
+import { writesTo } from '../../tasks/volumes.ts';
+import { pointHistoryAt, recordSlot, transferClaim, withdraw } from '../store/claims.ts';
+import type { Transaction } from '../store/port.ts';
 import type { Handler } from './context.ts';
 
 export const moveTask: Handler<'task.move'> = ({ store }, request) =>
@@ -18,67 +25,99 @@ export const moveTask: Handler<'task.move'> = ({ store }, request) =>
     const { withoutData } = request;
     if (request.node === undefined && !withoutData)
       throw invalid('name a node that has a copy of the volume (--node), or start the task empty (--without-data)');
-    const { service, data } = findSlot(tx, request.task);
+    const user = findSlot(tx, request.task);
+    const homes = homesOf(tx, user);
     // A move that is undone may wait for a node that never returns.
-    if (activeMoveOf(tx, data.volume)?.phase !== 'undoing') refuseMoving(tx, data.volume);
+    for (const { volume } of homes) if (activeMoveOf(tx, volume)?.phase !== 'undoing') refuseMoving(tx, volume);
     const node = request.node === undefined ? undefined : lookup(tx, 'node', request.node);
     // A repeated request has nothing left to do.
-    if (node?.id === data.node.id && !withoutData) return { hostname: hostnameOf(node) };
-    const target = choose(tx, candidates(tx, service, data, { node, withoutData }), data.task, tx.now);
-    const tasks = tx.tasksOfSlot(service.id, data.task.slot).filter(isKept);
-    for (const task of tasks) {
-      const stops = isWanted(task) && isOnNode(task);
-      if (stops && effectiveRestartPolicy(task.spec.RestartPolicy).condition === 'none')
-        throw refused(
-          `${service.spec.Name} has the restart condition "none", so no task would follow: change it first`,
-        );
-      const end = stops ? { desired: TaskState.shutdown, stopAskedAt: tx.now } : {};
-      const mark = task === tasks.at(-1) ? { movesTo: target.id } : {};
-      if (stops || task === tasks.at(-1)) tx.update('task', { ...task, ...end, ...mark });
+    if (node !== undefined && !withoutData && homes.every((home) => isAt(tx, home, node)))
+      return { hostname: hostnameOf(node) };
+    const nodes = node === undefined ? emptyNodes(tx, user, homes) : [checked(tx, user, node, withoutData)];
+    const target = choose(tx, nodes, user.task, tx.now);
+    for (const task of tx.tasksOfSlot(user.task.serviceId, user.task.slot)) {
+      if (!isWanted(task) || !isOnNode(task)) continue;
+      if (effectiveRestartPolicy(task.spec.RestartPolicy).condition === 'none')
+        throw refused(`${user.spec.Name} has the restart condition "none", so no task would follow: change it first`);
+      withdraw(tx, task);
     }
+    for (const home of homes) if (!isAt(tx, home, target)) exchange(tx, user, home, target);
+    pointHistoryAt(tx, user, target);
     return { hostname: hostnameOf(target) };
   });
 
+function isAt(view: ClusterView, home: Folder, node: Node): boolean {
+  return home.node.id === node.id && defectOf(view, home) === undefined;
+}
+
+/** The other users of the folder go along, unless they would give up files that they can still use. */
+function exchange(tx: Transaction, user: VolumeUser, home: Folder, node: Node): void {
+  const target = folderOn(tx, node, home.volume);
+  const state = hasCopy(tx, target) ? 'bound' : 'chosen';
+  const writers = isOutOfReach(tx, home) ? [] : writersOf(tx, user, home);
+  const isReturn = state === 'bound' && target.claim === undefined && writesTo(user.task, home.volume);
+  if (writers.length === 0 || isReturn) transferClaim(tx, home, node, state);
+  else if (!mayPartFrom(tx, user, home)) {
+    const names = listed(writers.map(({ slot }) => slot));
+    throw refused(
+      `${user.slot} has to stay with the files that ${names} writes: use "tscluster volume move ${home.volume}"`,
+    );
+  }
+  recordSlot(tx, user, target, state);
+}
+
+function hasCopy(view: ClusterView, folder: Folder): boolean {
+  return hasFiles(view, folder) || folder.claim?.state === 'bound';
+}
+
 /** `reference`: `SERVICE.SLOT`, or the id of a task. */
-function findSlot(view: ClusterView, reference: string): { readonly service: Service; readonly data: SlotData } {
+function findSlot(view: ClusterView, reference: string): VolumeUser {
   const [, name, number] = /^([^.]+)\.(\d+)$/.exec(reference) ?? [];
   const task = name === undefined ? find(view, 'task', reference) : undefined;
   if (name === undefined && task === undefined)
     throw new ClusterError('not_found', `task ${reference} not found: give its id, or a name such as db.1`);
   const service = lookup(view, 'service', name ?? task?.serviceId ?? '');
-  const data = dataOf(view, service).find((one) => one.task.slot === (task?.slot ?? Number(number)));
-  if (data === undefined)
+  const user = presentOwners(view, service).find((one) => one.task.slot === (task?.slot ?? Number(number)));
+  if (user === undefined || homesOf(view, user).length === 0)
     throw refused(`${reference} has no plain volume of its own on any node: nothing ties it to one`);
-  return { service, data };
+  return user;
 }
 
-/** The nodes that would give the task what the user asked for: a copy, or an empty volume. */
-function candidates(
-  view: ClusterView,
-  { spec }: Service,
-  { task, node: home, volume, wait }: SlotData,
-  { node, withoutData }: { readonly node: Node | undefined; readonly withoutData: boolean },
-): readonly Node[] {
-  const slot = displayName(task, undefined);
-  const keepers = ownVolumes(view, task, spec).map((name) => new Set(copiesOf(view, name).map((copy) => copy.node.id)));
-  if (node === undefined) {
-    // The command may be run after the node has returned.
-    if (wait === '') throw refused(`${slot} does not wait for its data: to leave the data all the same, add --node`);
-    const open = [...view.list('node')].filter((one) => markedFor(task, one) === undefined);
-    return open.filter(({ id }) => id !== home.id && !keepers.some((ids) => ids.has(id)));
-  }
+/** The nodes on which a waiting task would start without the volumes that it waits for. */
+function emptyNodes(view: ClusterView, user: VolumeUser, homes: readonly Folder[]): readonly Node[] {
+  // The command may be run after the node has returned.
+  if (dataWaitOf(view, user) === undefined)
+    throw refused(`${user.slot} does not wait for its data: to leave the data all the same, add --node`);
+  const gone = homes.filter((home) => isOutOfReach(view, home));
+  // It keeps the volumes that it can reach.
+  const kept = gone.length === 0 ? undefined : homes.find((home) => !gone.includes(home));
+  const left = kept === undefined ? homes : gone;
+  const open = (kept === undefined ? [...view.list('node')] : [kept.node]).filter(
+    (node) =>
+      markedFor(user.task, node) === undefined &&
+      !left.some(({ volume }) => hasCopy(view, folderOn(view, node, volume))),
+  );
+  // A disk that is mounted again would hide the new files.
+  const others = open.filter(
+    (node) => isReady(node) && mayLiveOn(user, node) && !left.some((home) => home.node.id === node.id),
+  );
+  return others.length > 0 ? others : open;
+}
+
+/** Errors: unless the node gives the task what the user asked for: a copy, or an empty volume. */
+function checked(view: ClusterView, { task, slot, own }: VolumeUser, node: Node, withoutData: boolean): Node {
   const host = hostnameOf(node);
   const marked = markedFor(task, node);
   if (marked !== undefined)
     throw refused(
       `node ${host} has a copy of "${marked}" that a move left: to bring the data there, use tscluster volume move ${marked} ${host}`,
     );
-  const hasAll = node.id === home.id || keepers.every((ids) => ids.has(node.id));
+  const hasAll = own.every((volume) => hasCopy(view, folderOn(view, node, volume)));
   if (hasAll && withoutData)
-    throw refused(`node ${host} has a copy of volume "${volume}": to use it, leave out --without-data`);
+    throw refused(`node ${host} has a copy of volume "${own[0]}": to use it, leave out --without-data`);
   if (!hasAll && !withoutData)
     throw refused(`node ${host} has no copy of the volumes of ${slot}: to start it empty there, add --without-data`);
-  return [node];
+  return node;
 }
 
 /** Before any task stops, a node must have room for its successor. */

@@ -5,10 +5,10 @@ import { lookup, stackVolumeHint } from '../../model/lookup.ts';
 import type { Move, MoveDocument, MoveRoute } from '../../model/move.ts';
 import type { Node } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { ClusterIndex, planMove, tasksWith } from '../../scheduler/index.ts';
-import { copiesOf } from '../../tasks/home.ts';
+import { arrivalsAfter, ClusterIndex, planMove, tasksWith } from '../../scheduler/index.ts';
+import { foldersOf, hasFiles } from '../../tasks/claims.ts';
 import { activeMoveOf, copyOn, givenUp, moveDocument, refuseMoving, routeText } from '../../tasks/moves.ts';
-import { hostnameOf } from '../../tasks/name.ts';
+import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { beginMove } from '../store/moves.ts';
 import type { Handler } from './context.ts';
 
@@ -46,16 +46,21 @@ function draftOf(route: MoveRoute, id: string): Move {
 
 function previewOf(view: ClusterView, route: MoveRoute, target: Node): string {
   const replaces = route.volumes.some((name) => copyOn(target, name) !== undefined);
+  const stopped = arrivalsAfter(view, route)
+    .map((task) => displayName(task, undefined))
+    .sort();
   return [
     `would move ${routeText(view, route)}`,
-    ...(route.slots.length > 0 ? [`${route.slots.join(', ')} would stop for the last changes, and start there`] : []),
+    ...(stopped.length > 0 ? [`${stopped.join(', ')} would stop for the last changes, and start there`] : []),
     ...(replaces ? ['the old copy there would be replaced'] : []),
   ].join('; ');
 }
 
-/** Of several copies, the one that tasks use. */
+/** Of several copies, the one that has a claim, or that tasks use. */
 function sourceOf(view: ClusterView, name: string): Node {
-  const nodes = copiesOf(view, name).map(({ node }) => node);
+  const copies = foldersOf(view, name).filter((folder) => hasFiles(view, folder));
+  const claimed = foldersOf(view, name).filter(({ claim }) => claim);
+  const nodes = (claimed.length > 0 ? claimed : copies).map(({ node }) => node);
   if (nodes.length === 0)
     throw new ClusterError(
       'not_found',

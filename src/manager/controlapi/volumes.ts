@@ -18,10 +18,11 @@ import {
   volumePlugin,
 } from '../../model/values/volume-options.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { checkMark, type VolumeFacts, type VolumeOnNode } from '../../model/volume.ts';
+import type { KnownVolume } from '../../model/volume.ts';
+import { checkMark, oneNodeLabel, type VolumeFacts, type VolumeOnNode } from '../../model/volume.ts';
+import { foldersOf } from '../../tasks/claims.ts';
 import { copyOn, refuseMoving } from '../../tasks/moves.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
-import { isGone } from '../../tasks/recovered-volumes.ts';
 import { isOnNode } from '../../tasks/task.ts';
 import {
   definedBy,
@@ -31,6 +32,7 @@ import {
   type VolumeDefinition,
   volumesOf,
 } from '../../tasks/volumes.ts';
+import { forgetLost, putClaim } from '../store/claims.ts';
 import type { Transaction } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 
@@ -41,6 +43,7 @@ export const createVolume: Handler<'volume.create'> = async ({ store, random }, 
   const { Labels, Driver: driver = '', DriverOpts: options = {} } = spec;
   const name = spec.Name || Buffer.from(random.bytes(32)).toString('hex');
   checkVolumeName(name);
+  oneNodeLabel.parse(Labels);
   const wanted = { driver: driver || 'local', options, labels: Labels };
   const text = describe(wanted);
   await store.transact((tx) => {
@@ -120,17 +123,28 @@ export const listVolumes: Handler<'volume.list'> = async ({ store, ask = nobody 
   const nodes = [...view.list('node')];
   const replies = await Promise.all(nodes.map(({ id }) => ask(id, { kind: 'listVolumes', withSizes })));
   const volumes = nodes.flatMap((node, at) => {
-    const facts = replies[at]?.volumes ?? asKnown(node);
-    return facts.map((one): VolumeOnNode => ({ ...one, ...placeOf(node), tasks: usersOn(view, node, one) }));
+    const facts = replies[at]?.volumes ?? (node.volumes ?? []).map(asFacts);
+    const claims = new Map(node.claims?.map((claim) => [claim.volume, claim]));
+    const listed = new Set(facts.map(({ name }) => name));
+    const unlisted = [...claims.values()].filter(({ volume, state }) => state === 'missing' && !listed.has(volume));
+    return [
+      ...facts,
+      ...unlisted.map(({ volume }) => asFacts({ name: volume, usedBy: '', usedAt: node.meta.createdAt })),
+    ].map(
+      (one): VolumeOnNode => ({
+        ...one,
+        ...placeOf(node),
+        tasks: usersOn(view, node, one),
+        ...defined({ claim: claims.get(one.name) }),
+      }),
+    );
   });
   return { volumes, silent: nodes.filter((_, at) => replies[at]?.volumes === undefined).map(hostnameOf) };
 };
 
-/** The volumes that the node last reported. */
-function asKnown({ volumes = [] }: Node): readonly VolumeFacts[] {
-  return volumes
-    .filter((one) => !isGone(one))
-    .map((one) => ({ ...one, createdAt: one.usedAt, labels: {}, options: {} }));
+/** From what the store has. */
+function asFacts(known: KnownVolume): VolumeFacts {
+  return { ...known, createdAt: known.usedAt, labels: {}, options: {} };
 }
 
 function placeOf(node: Node): Pick<VolumeOnNode, 'nodeId' | 'hostname'> {
@@ -152,16 +166,20 @@ export const removeVolume: Handler<'volume.remove'> = async (options, { name, no
   refuseMoving(view, name);
   if (moveId !== undefined) checkMark(copyOn(only, name)?.mark, moveId);
   const nodes = only === undefined ? [...view.list('node')] : [only];
-  const gone = nodes.filter((node) => isGone(copyOn(node, name)));
-  const { removed, failures, silent } = await removeFiles(options, name, nodes);
-  for (const { id } of gone) await store.transact((tx) => forgetGone(tx, id, name));
+  const { removed, cleared, failures, silent } = await removeFiles(options, name, nodes);
+  const claims = await store.transact((tx) => {
+    const givenUp = force ? silent : [];
+    for (const { id } of givenUp) forgetCopy(tx, id, name);
+    // An old copy that is pruned says nothing about the claim.
+    return moveId === undefined ? endClaims(tx, name, [...cleared, ...givenUp], only === undefined) : 0;
+  });
   const isKnown = only === undefined && view.get('volume', name) !== undefined;
-  if (removed + gone.length + failures.length + silent.length === 0 && !isKnown && !force) {
+  if (removed + claims + failures.length + silent.length === 0 && !isKnown && !force) {
     throw new ClusterError('not_found', `get ${name}: no such volume`);
   }
   if (failures.length > 0) throw new ClusterError('conflict', `remove ${name}: ${failures.join('; ')}`);
   if (silent.length > 0 && !force) {
-    const hosts = silent.join(', ');
+    const hosts = silent.map(hostnameOf).join(', ');
     throw new ClusterError(
       'deadline',
       `remove ${name}: it is left on ${hosts}, which does not answer: try again later`,
@@ -171,9 +189,19 @@ export const removeVolume: Handler<'volume.remove'> = async (options, { name, no
   return {};
 };
 
-function forgetGone(tx: Transaction, nodeId: string, name: string): void {
+/** Returns how many there were. */
+function endClaims(tx: Transaction, name: string, nodes: readonly Node[], withLost: boolean): number {
+  const claimed = foldersOf(tx, name).filter(({ node, claim }) => claim && nodes.some(({ id }) => id === node.id));
+  const lost = withLost ? (tx.cluster()?.lostClaims ?? []).filter(({ volume }) => volume === name) : [];
+  for (const { node } of claimed) putClaim(tx, node.id, name, undefined);
+  forgetLost(tx, (one) => lost.includes(one));
+  return claimed.length + lost.length;
+}
+
+/** Otherwise the next task would wait for the silent node, to adopt its folder. */
+function forgetCopy(tx: Transaction, nodeId: string, name: string): void {
   const node = tx.get('node', nodeId);
-  if (node?.volumes !== undefined && isGone(copyOn(node, name)))
+  if (node?.volumes !== undefined)
     tx.update('node', { ...node, volumes: node.volumes.filter((one) => one.name !== name) });
 }
 
@@ -205,9 +233,11 @@ function names(source: string, name: string): boolean {
 
 interface Outcome {
   readonly removed: number;
+  /** Nodes that do not have the volume now. */
+  readonly cleared: readonly Node[];
   readonly failures: readonly string[];
   /** Nodes that are known to have the volume but did not answer. */
-  readonly silent: readonly string[];
+  readonly silent: readonly Node[];
 }
 
 async function removeFiles(
@@ -221,11 +251,12 @@ async function removeFiles(
     ...defined({ moveId: copyOn(node, name)?.mark?.moveId }),
   });
   const replies = await Promise.all(nodes.map(async (node) => ({ node, reply: await ask(node.id, request(node)) })));
-  const has = ({ volumes = [] }: Node) => volumes.some((one) => one.name === name);
+  const has = (node: Node) => copyOn(node, name) ?? node.claims?.find(({ volume }) => volume === name);
   const refused = ({ reply }: { readonly reply: NodeReply | undefined }) => reply?.error !== undefined;
   return {
     removed: replies.filter(({ reply }) => reply?.removed === true).length,
+    cleared: replies.filter((one) => one.reply !== undefined && !refused(one)).map(({ node }) => node),
     failures: replies.filter(refused).map(({ node, reply }) => `node ${hostnameOf(node)}: ${reply?.error}`),
-    silent: replies.filter(({ node, reply }) => reply === undefined && has(node)).map(({ node }) => hostnameOf(node)),
+    silent: replies.filter(({ node, reply }) => reply === undefined && has(node)).map(({ node }) => node),
   };
 }

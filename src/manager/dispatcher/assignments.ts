@@ -4,7 +4,9 @@
  * tasks.
  */
 import { assert } from '../../lib/assert.ts';
-import { defined } from '../../lib/defined.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
+import type { TaskClaim, VolumeStamp } from '../../model/claim.ts';
+import { sameSpec } from '../../model/equal.ts';
 import type { ImageCopy } from '../../model/image.ts';
 import type {
   AssignedConfig,
@@ -13,6 +15,7 @@ import type {
   AssignedTask,
   AssignmentSet,
 } from '../../model/messages/assignment.ts';
+import type { TaskTrial } from '../../model/messages/node-stream.ts';
 import type { Task } from '../../model/objects.ts';
 import { registryAuthFor } from '../../model/registry-auth.ts';
 import type { TaskSpec } from '../../model/spec.ts';
@@ -20,7 +23,8 @@ import type { DesiredState } from '../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { isLive, isRemnant, isWanted } from '../../tasks/task.ts';
-import { withDefinitions } from '../../tasks/volumes.ts';
+import { hasNamedVolume, withDefinitions } from '../../tasks/volumes.ts';
+import { stampsFor, taskClaims } from './claims.ts';
 
 /** A part is full with this many tasks, or with this much payload (measured roughly). */
 const partTasksMax = 200;
@@ -32,6 +36,7 @@ interface Sent {
   readonly configs: readonly string[];
   /** Registry credentials; empty = none. */
   readonly auth: string;
+  readonly claims: readonly TaskClaim[];
 }
 
 interface Contents {
@@ -52,6 +57,7 @@ export class Assignments {
   /** By id: how many tasks on the node need it. */
   readonly #secretUses = new Map<string, number>();
   readonly #configUses = new Map<string, number>();
+  #stamps: readonly VolumeStamp[] = [];
   #sequence = 0;
 
   /** `delaysStop`: the task keeps running for now, whatever its desired state. */
@@ -68,20 +74,34 @@ export class Assignments {
   /** Everything the node should have. */
   full(view: ClusterView): readonly AssignmentSet[] {
     this.#sent.clear();
+    this.#stamps = [];
     this.#secretUses.clear();
     this.#configUses.clear();
     const contents = this.#changes(
       view,
       [...view.tasksOfNode(this.#nodeId)].map((task) => task.id),
     );
-    return this.#parts('full', contents);
+    return this.#parts('full', contents, this.#newStamps(view));
   }
 
-  /** What the node must be sent after a change of these tasks. */
-  incremental(view: ClusterView, taskIds: Iterable<string>): readonly AssignmentSet[] {
-    const contents = this.#changes(view, taskIds);
-    const changed = Object.values(contents).some((list: readonly unknown[]) => list.length > 0);
-    return changed ? this.#parts('incremental', contents) : [];
+  /** What the node must be sent after a change of these tasks, and perhaps of its claims. */
+  incremental(view: ClusterView, taskIds: Iterable<string>, haveClaimsChanged = false): readonly AssignmentSet[] {
+    const users = haveClaimsChanged
+      ? [...view.tasksOfNode(this.#nodeId)].filter(({ spec }) => hasNamedVolume(spec))
+      : [];
+    const contents = this.#changes(view, new Set([...taskIds, ...users.map(({ id }) => id)]));
+    const stamps = haveClaimsChanged ? this.#newStamps(view) : undefined;
+    const changed = stamps !== undefined || Object.values(contents).some((list: readonly unknown[]) => list.length > 0);
+    return changed ? this.#parts('incremental', contents, stamps) : [];
+  }
+
+  /** Undefined: the node has them. */
+  #newStamps(view: ClusterView): readonly VolumeStamp[] | undefined {
+    const node = view.get('node', this.#nodeId);
+    const stamps = node === undefined ? [] : stampsFor(view, node);
+    if (sameSpec(stamps, this.#stamps)) return undefined;
+    this.#stamps = stamps;
+    return stamps;
   }
 
   #changes(view: ClusterView, taskIds: Iterable<string>): Contents {
@@ -98,13 +118,19 @@ export class Assignments {
         released.push(before);
         continue;
       }
-      const after: Sent = { desired: task.desired, ...needs(task), auth: authFor(view, task) };
+      const claims = taskClaims(view, task);
+      const after: Sent = { desired: task.desired, ...needs(task), auth: authFor(view, task), claims };
       this.#sent.set(taskId, after);
       if (after.auth !== (before?.auth ?? '')) contents.credentials.push({ taskId, auth: after.auth });
-      if (before === undefined || before.desired !== after.desired)
+      if (
+        before === undefined ||
+        before.desired !== after.desired ||
+        (isLive(task) && !sameSpec(before.claims, claims))
+      )
         contents.tasks.push({
           ...assignedTask({ ...task, spec: completeSpec(view, task) }, after.auth !== ''),
           ...defined({ imageCopy: this.#copyOf(task.spec.ContainerSpec.Image) }),
+          ...nonEmpty({ claims }),
         });
       this.#use(view, after, contents);
       if (before !== undefined) released.push(before);
@@ -135,7 +161,7 @@ export class Assignments {
     for (const id of configs) if (uncount(this.#configUses, id)) drop(contents.configs, contents.removedConfigs, id);
   }
 
-  #parts(kind: AssignmentSet['kind'], contents: Contents): readonly AssignmentSet[] {
+  #parts(kind: AssignmentSet['kind'], contents: Contents, stamps: AssignmentSet['stamps']): readonly AssignmentSet[] {
     const appliesTo = kind === 'full' ? 0 : this.#sequence;
     this.#sequence += 1;
     const parts = split(contents);
@@ -144,9 +170,17 @@ export class Assignments {
       appliesTo,
       resultsIn: this.#sequence,
       ...part,
-      ...(index < parts.length - 1 ? { more: true } : {}),
+      ...(index < parts.length - 1 ? { more: true } : defined({ stamps })),
     }));
   }
+}
+
+export function trialOf(view: ClusterView, task: Task, imageCopy: ImageCopy | undefined): TaskTrial {
+  return {
+    kind: 'tryTask',
+    task: { ...assignedTask(task, false), ...defined({ imageCopy }) },
+    auth: authFor(view, task),
+  };
 }
 
 /** A task is in its node's assignments from `assigned` until it is both removed and terminal. */

@@ -16,6 +16,7 @@ import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
 import { nodeGraceLabel } from '../../model/cluster-labels.ts';
+import { sameSpec } from '../../model/equal.ts';
 import type { ImageCopy } from '../../model/image.ts';
 import type {
   AgentMessage,
@@ -29,6 +30,7 @@ import { address, within } from '../../model/values/parse.ts';
 import type { KnownVolume } from '../../model/volume.ts';
 import type { Identity } from '../../rpc/port.ts';
 import { neededImages } from '../../tasks/images.ts';
+import { isReportKnown } from '../store/claims.ts';
 import type { LeaderLoop, Store } from '../store/port.ts';
 import { Admission } from './admission.ts';
 import { Assignments } from './assignments.ts';
@@ -275,8 +277,10 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     const { nodeId } = session;
     const { store, clock } = this.#options;
     if (!session.open || volumes === undefined) return;
-    const known = this.#writer.pending(nodeId)?.volumes ?? store.view.get('node', nodeId)?.volumes ?? [];
-    if (JSON.stringify(known) !== JSON.stringify(volumes)) {
+    const [pending, stored] = [this.#writer.pending(nodeId)?.volumes, store.view.get('node', nodeId)];
+    const isKnown =
+      pending === undefined ? stored !== undefined && isReportKnown(stored, volumes) : sameSpec(pending, volumes);
+    if (!isKnown) {
       if (!this.#admission.admitsReport(nodeId))
         return void clock.timer(this.#limits.registrationMs, () => this.#writeVolumes(node));
       this.#writer.write(nodeId, { volumes });

@@ -11,6 +11,7 @@ import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { boundedOutput } from '../../tasks/output.ts';
 import { reported } from '../../tasks/report.ts';
+import { bindClaims } from '../store/claims.ts';
 import type { Store, Transaction } from '../store/port.ts';
 
 interface Item {
@@ -132,7 +133,9 @@ function missing(view: ClusterView, item: Item, stored: boolean): boolean {
 function apply(tx: Transaction, item: Item): void {
   const task = tx.get('task', item.report.taskId);
   if (task === undefined || !moves(tx, item)) return;
-  tx.update('task', reported(task, item.report.status, tx.now));
+  const after = reported(task, item.report.status, tx.now);
+  tx.update('task', after);
+  bindClaims(tx, after);
 }
 
 /** Whether the status is valid and either advances the task's state or changes its details. */

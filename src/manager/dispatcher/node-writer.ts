@@ -5,7 +5,7 @@ import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
 import type { NetworkProblem, NodeDescription, NodeState, NodeStatus } from '../../model/objects.ts';
 import type { KnownVolume } from '../../model/volume.ts';
-import { afterReport } from '../../tasks/recovered-volumes.ts';
+import { applyReport } from '../store/claims.ts';
 import type { Store, Transaction } from '../store/port.ts';
 
 /** Absent fields keep their value. */
@@ -87,24 +87,23 @@ export class NodeWriter {
 }
 
 function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined, evenIfSame: boolean): void {
+  if (update?.volumes !== undefined) applyReport(tx, nodeId, update.volumes);
   const node = tx.get('node', nodeId);
   if (node === undefined || update === undefined) return;
-  const { networkProblems: reported = [], volumes: known = [], readmission: asked, ...rest } = node;
+  const { networkProblems: reported = [], readmission: asked, ...rest } = node;
   const { state = node.status.state, message = node.status.message, addr = node.status.addr } = update;
   const { description = node.description, networkProblems = reported } = update;
-  const volumes = update.volumes === undefined ? known : afterReport(known, update.volumes);
   const since = node.status.state === state ? node.status.since : tx.now;
   const isBraked = state === 'down' && (update.braked ?? node.status.braked) === true;
   const status: NodeStatus = { state, message, addr, since, ...(isBraked ? { braked: true } : {}) };
   const readmission = state === 'ready' ? undefined : asked;
-  const stored = [node.status, node.description, reported, known, asked] as const;
-  if (!evenIfSame && same([status, description, networkProblems, volumes, readmission], stored)) return;
+  const stored = [node.status, node.description, reported, asked] as const;
+  if (!evenIfSame && same([status, description, networkProblems, readmission], stored)) return;
   tx.update('node', {
     ...rest,
     status,
     ...defined({ description }),
     ...(networkProblems.length === 0 ? {} : { networkProblems }),
-    ...(volumes.length === 0 ? {} : { volumes }),
     ...defined({ readmission }),
   });
 }

@@ -9,6 +9,7 @@ export class RegisteredNode {
   readonly session: Session;
   readonly #assignments: Assignments;
   readonly #changedTasks = new Set<string>();
+  #haveClaimsChanged = false;
   #role: Node['role'];
   /** The period that the node was sent last. */
   heartbeatMs: number;
@@ -31,6 +32,10 @@ export class RegisteredNode {
     this.#changedTasks.add(taskId);
   }
 
+  claimsChanged(): void {
+    this.#haveClaimsChanged = true;
+  }
+
   sendEverything(view: ClusterView): void {
     for (const set of this.#assignments.full(view)) this.session.send({ kind: 'assignments', set });
   }
@@ -43,6 +48,8 @@ export class RegisteredNode {
     }
     const taskIds = [...this.#changedTasks];
     this.#changedTasks.clear();
-    for (const set of this.#assignments.incremental(view, taskIds)) this.session.send({ kind: 'assignments', set });
+    const sets = this.#assignments.incremental(view, taskIds, this.#haveClaimsChanged);
+    this.#haveClaimsChanged = false;
+    for (const set of sets) this.session.send({ kind: 'assignments', set });
   }
 }

@@ -7,6 +7,7 @@ import type { ManagerPeer } from '../../model/messages/assignment.ts';
 import type { Cluster } from '../../model/objects.ts';
 import type { ChangeEvent } from '../../model/view.ts';
 import type { CommitEvent, Store } from '../store/port.ts';
+import { nodesConcernedBy } from './claims.ts';
 import type { Networks } from './network/index.ts';
 import type { RegisteredNode } from './registered-node.ts';
 
@@ -74,9 +75,13 @@ export class Updates {
   }
 
   #mark(event: ChangeEvent): void {
-    const { networks, nodeRemoved, clusterChanged } = this.#options;
+    const { store, nodes, networks, nodeRemoved, clusterChanged } = this.#options;
     const id = event.after?.id ?? event.before?.id ?? '';
     if (networks.record(event)) this.#networksChanged = true;
+    for (const nodeId of nodesConcernedBy(store.view, event)) {
+      nodes.get(nodeId)?.claimsChanged();
+      this.#changedNodes.add(nodeId);
+    }
     if (event.table === 'task') {
       for (const nodeId of new Set([event.before?.nodeId, event.after?.nodeId])) this.#markTask(nodeId ?? '', id);
     } else if (event.table === 'node') {

@@ -1,13 +1,15 @@
 /** The next step of a move, from the store and from how the nodes' work has ended. Pure. */
-import { isMoveText, type Move } from '../../model/move.ts';
+import { type Move } from '../../model/move.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { KnownVolume } from '../../model/volume.ts';
-import { ClusterIndex, mustLeave, planMove, tasksWith } from '../../scheduler/index.ts';
-import { copiesOf, showsHome } from '../../tasks/home.ts';
-import { copyOn, failedMoveOf, givenUp, hostOf, usesAny } from '../../tasks/moves.ts';
-import { isKept, isLive, isOnNode, isPending, isWanted, leavingSince } from '../../tasks/task.ts';
+import { ClusterIndex, needsOtherNode, planMove, tasksWith } from '../../scheduler/index.ts';
+import { foldersOf } from '../../tasks/claims.ts';
+import { homesOf } from '../../tasks/home.ts';
+import { activeMoveOf, copyOn, failedMoveOf, givenUp, hostOf, usesAny } from '../../tasks/moves.ts';
+import { awaitsMove, isOnNode, isWanted, leavingSince } from '../../tasks/task.ts';
+import { userOf } from '../../tasks/volume-users.ts';
 
 /** How the work of the present phase has ended. */
 export interface Outcome {
@@ -32,7 +34,7 @@ export function decideMove(view: ClusterView, move: Move, outcome: Outcome | und
     if (target === undefined) return giveUp('the target was removed');
     if (outcome?.error !== undefined) return giveUp(outcome.error);
     if (!hasUnmarked(target, move)) return { works: isReady(target) };
-    return { move: { ...move, phase: 'done' }, tasks: redirected(view, move, now) };
+    return { move: { ...move, phase: 'done' }, tasks: released(view, move, now) };
   }
   if (move.phase === 'undoing')
     return source && outcome === undefined ? { works: isReady(source) } : { move: { ...move, phase: 'failed' } };
@@ -52,17 +54,39 @@ function catchUp(view: ClusterView, { isRecovered: _, ...move }: Move): Decision
   const copiesOn = (nodeId: string) => move.volumes.map((name) => copyOn(view.get('node', nodeId), name));
   const [sent, received] = [copiesOn(move.from), copiesOn(move.to)];
   const isOurs = (copy: KnownVolume | undefined) => copy?.mark?.moveId === move.id;
-  const isUnmarked = (copy: KnownVolume | undefined) => copy !== undefined && !copy.mark && !copy.isUnconfirmed;
+  const isUnmarked = (copy: KnownVolume | undefined) => copy !== undefined && !copy.mark;
   const error = 'the cluster was recovered';
-  if (sent.some((copy) => copy?.isUnconfirmed)) return {};
+  if (view.get('node', move.from)?.isUnreported) return {};
   if (sent.every(isUnmarked) || view.get('node', move.to) === undefined)
     return { move: { ...move, phase: 'failed', error } };
-  if (received.some((copy) => copy?.isUnconfirmed)) return {};
+  if (view.get('node', move.to)?.isUnreported) return {};
   if (received.every(isOurs) && (move.phase !== 'switched' || sent.some(Boolean)))
     return { move: { ...move, phase: 'undoing', error } };
   if (received.every((copy) => isOurs(copy) || isUnmarked(copy))) return { move: { ...move, phase: 'switched' } };
-  const hasMovedOn = move.volumes.every((name) => copiesOf(view, name).some(isUnmarked));
-  return hasMovedOn ? { move: { ...move, phase: 'done' } } : {};
+  // The volumes have moved on or were deleted: their generations say where the claims belong.
+  return { move: { ...move, phase: 'failed', error } };
+}
+
+/**
+ * The moves towards this node that a restored store lacks, and that have left both copies marked.
+ * No task has run on the target, so they are undone.
+ */
+export function forgottenMoves(view: ClusterView, target: Node): readonly Omit<Move, 'meta'>[] {
+  const found = new Map<string, Omit<Move, 'meta'>>();
+  for (const { name, mark } of target.isUnreported ? [] : (target.volumes ?? [])) {
+    if (mark?.state !== 'partial' || view.get('move', mark.moveId) || activeMoveOf(view, name)) continue;
+    const id = mark.moveId;
+    const source = foldersOf(view, name).find(({ copy }) => copy?.mark?.state === 'old' && copy.mark.moveId === id);
+    if (source === undefined) continue;
+    const route = {
+      volumes: [...(found.get(id)?.volumes ?? []), name],
+      from: source.node.id,
+      to: target.id,
+      slots: [],
+    };
+    found.set(id, { ...route, id, phase: 'undoing', isAutomatic: false, error: 'the cluster was recovered' });
+  }
+  return [...found.values()];
 }
 
 /** A task stays on a node that it should leave for as long as the store has this failure. */
@@ -111,7 +135,11 @@ function checked(situation: Situation, phase: Move['phase']): Decision {
 function obstacleOf({ view, move, source, target, now }: Situation): string | undefined {
   const index = ClusterIndex.of(view.list('node'), view.list('task'), now);
   const home = index.get(source.id);
-  const isNeeded = () => tasksWith(view, source, move.volumes).some((task) => home && mustLeave(task, home));
+  const isNeeded = () =>
+    source.spec.Availability === 'drain' ||
+    tasksWith(view, source, move.volumes).some(
+      (task) => (home && needsOtherNode(view, task, home)) || isTorn(view, task),
+    );
   if (move.isAutomatic && move.phase === 'copying' && !isNeeded()) return 'no task has to leave any more';
   const plan = planMove({ view, index, now }, move.volumes, source, target, move);
   if ('refusal' in plan) return plan.refusal;
@@ -119,27 +147,21 @@ function obstacleOf({ view, move, source, target, now }: Situation): string | un
   return added && `a task now uses the volume "${added}" too`;
 }
 
-/** Points the history of each slot at the target, and gives waiting tasks their deadlines anew. */
-function redirected(view: ClusterView, move: Move, now: number): readonly Task[] {
-  return [...view.list('task')]
-    .filter((task) => task.pinned !== true && usesAny(task, move.volumes))
-    .flatMap((task) => {
-      const history = view
-        .tasksOfSlot(task.serviceId, task.slot)
-        .filter((other) => showsHome(other) && !isLive(other) && usesAny(other, move.volumes));
-      const counts = isLive(task) || [history.at(-1)?.id, history.findLast(isKept)?.id].includes(task.id);
-      const changes = {
-        ...(counts && (task.movesTo ?? task.nodeId) === move.from && { movesTo: move.to }),
-        ...(isHeld(task) && task.updateBegunAt !== undefined && { updateBegunAt: now }),
-        ...(isHeld(task) && task.moveBegunAt !== undefined && { moveBegunAt: now }),
-      };
-      return Object.keys(changes).length === 0 ? [] : [{ ...task, ...changes }];
-    });
+/** Its volumes are on several nodes. */
+function isTorn(view: ClusterView, task: Task): boolean {
+  const user = userOf(view, task);
+  return user !== undefined && new Set(homesOf(view, user).map(({ node }) => node.id)).size > 1;
 }
 
-/** The scheduler lets it wait for a move. */
-export function isHeld(task: Task): boolean {
-  return isPending(task) && isMoveText(task.status.err);
+/** The tasks that have waited for the move get their deadlines anew. */
+function released(view: ClusterView, move: Move, now: number): readonly Task[] {
+  return [...view.list('task')]
+    .filter((task) => awaitsMove(task) && usesAny(task, move.volumes))
+    .map((task) => ({
+      ...task,
+      ...(task.updateBegunAt !== undefined && { updateBegunAt: now }),
+      ...(task.moveBegunAt !== undefined && { moveBegunAt: now }),
+    }));
 }
 
 function isReady({ status }: Node): boolean {

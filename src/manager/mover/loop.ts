@@ -1,16 +1,18 @@
-/** Begins the moves that pending tasks wait for, and takes every move to its end. */
+/** Begins the moves that pending tasks and drains ask for, and takes every move to its end. */
 import { newId } from '../../lib/ids.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { NodeRequest } from '../../model/messages/node-request.ts';
 import { hasEnded, type Move } from '../../model/move.ts';
+import type { Node } from '../../model/objects.ts';
 import type { ChangeEvent } from '../../model/view.ts';
-import { ClusterIndex, wayHome } from '../../scheduler/index.ts';
+import { ClusterIndex, idleVolumes, planLeaving, wayHome } from '../../scheduler/index.ts';
 import { activeMoves, copyOn, moveText, usesAny } from '../../tasks/moves.ts';
+import { awaitsMove } from '../../tasks/task.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import { beginMove } from '../store/moves.ts';
+import { beginMove, settleClaimsOf } from '../store/moves.ts';
 import type { LeaderLoop, Store, Transaction } from '../store/port.ts';
-import { decideMove, isHeld, keepsTask } from './decide.ts';
+import { decideMove, forgottenMoves, keepsTask } from './decide.ts';
 import { Work, type WorkOptions } from './work.ts';
 
 export interface MoverOptions extends Omit<WorkOptions, 'view'> {
@@ -22,6 +24,8 @@ export interface MoverOptions extends Omit<WorkOptions, 'view'> {
 
 /** Moves that copy while their tasks run. More would only share the leader's network. */
 const copyingMax = 2;
+/** Whether an idle volume can move depends on other tasks, and on the time since a failure. */
+const replanMs = 10_000;
 const progressMs = 2_000;
 /** Ended moves stay for their clients, and to space the attempts. */
 const keptMs = 3_600_000;
@@ -37,6 +41,10 @@ export class Mover implements LeaderLoop {
   readonly #held = new Set<string>();
   /** Failed moves whose target was asked to delete what it had received. */
   readonly #cleaned = new Set<string>();
+  /** Ids of the nodes that are drained and have claims, or have a partial copy. */
+  readonly #unsettled = new Set<string>();
+  /** When their volumes are looked at next, by the monotonic clock. */
+  #replanAt = 0;
   #isBusy = false;
 
   constructor(options: MoverOptions) {
@@ -60,14 +68,20 @@ export class Mover implements LeaderLoop {
   }
 
   #markAll(): readonly undefined[] {
-    for (const task of this.#options.store.view.list('task')) if (isHeld(task)) this.#held.add(task.id);
+    for (const task of this.#options.store.view.list('task')) if (awaitsMove(task)) this.#held.add(task.id);
+    for (const node of this.#options.store.view.list('node')) if (isUnsettled(node)) this.#unsettled.add(node.id);
     return [];
   }
 
   #record(events: readonly ChangeEvent[]): boolean {
     for (const { table, after } of events) {
-      if (table === 'task' && after !== undefined && isHeld(after)) this.#held.add(after.id);
+      if (table === 'task' && after !== undefined && awaitsMove(after)) this.#held.add(after.id);
       if (table === 'move' || (table === 'node' && this.#options.store.view.count('move') > 0)) this.#isBusy = true;
+      if (table === 'node' && after !== undefined && isUnsettled(after)) {
+        this.#unsettled.add(after.id);
+        this.#replanAt = 0;
+        this.#isBusy = true;
+      }
     }
     return this.#isBusy || this.#held.size > 0;
   }
@@ -76,6 +90,10 @@ export class Mover implements LeaderLoop {
     const { store, clock } = this.#options;
     const { view } = store;
     for (const id of [...this.#held]) await this.#write((tx) => this.#begin(tx, id));
+    if (clock.monotonic() >= this.#replanAt) {
+      this.#replanAt = clock.monotonic() + replanMs;
+      for (const id of [...this.#unsettled]) await this.#write((tx) => this.#beginUnasked(tx, id));
+    }
     for (const { id } of activeMoves(view)) await this.#write((tx) => this.#step(tx, id));
     if (this.#loop.isStopped) return;
     this.#assignWork();
@@ -88,7 +106,7 @@ export class Mover implements LeaderLoop {
     }
     this.#isBusy = activeMoves(view).length > 0;
     const expiry = ended[0] && ended[0].meta.updatedAt + keptMs;
-    this.#loop.wakeAt(this.#isBusy || this.#held.size > 0 ? clock.now() + progressMs : expiry);
+    this.#loop.wakeAt(this.#isBusy || this.#held.size + this.#unsettled.size > 0 ? clock.now() + progressMs : expiry);
   }
 
   async #write(build: (tx: Transaction) => void): Promise<void> {
@@ -97,12 +115,26 @@ export class Mover implements LeaderLoop {
 
   #begin(tx: Transaction, taskId: string): void {
     const task = tx.get('task', taskId);
-    if (task === undefined || !isHeld(task)) return void this.#held.delete(taskId);
+    if (task === undefined || !awaitsMove(task)) return void this.#held.delete(taskId);
     if (activeMoves(tx).some(({ volumes }) => usesAny(task, volumes))) return;
     const index = ClusterIndex.of(tx.list('node'), tx.list('task'), tx.now);
     const spec = tx.get('service', task.serviceId)?.spec;
     const route = wayHome(task, { view: tx, index, now: tx.now, spec }).wait?.route;
     if (route !== undefined) beginMove(tx, { ...route, id: newId(this.#options.random), isAutomatic: true });
+  }
+
+  /** The moves that no task asks for. */
+  #beginUnasked(tx: Transaction, nodeId: string): void {
+    const node = tx.get('node', nodeId);
+    if (node === undefined || !isUnsettled(node)) return void this.#unsettled.delete(nodeId);
+    for (const move of forgottenMoves(tx, node)) tx.create('move', move);
+    const idle = node.spec.Availability === 'drain' && node.status.state === 'ready' ? idleVolumes(tx, node) : [];
+    if (idle.length === 0) return;
+    const index = ClusterIndex.of(tx.list('node'), tx.list('task'), tx.now);
+    for (const { volume } of idle) {
+      const plan = planLeaving({ view: tx, index, now: tx.now }, node, [volume]);
+      if (!('refusal' in plan)) beginMove(tx, { ...plan, id: newId(this.#options.random), isAutomatic: true });
+    }
   }
 
   #step(tx: Transaction, id: string): void {
@@ -115,6 +147,7 @@ export class Mover implements LeaderLoop {
     const isNews = progress !== undefined && progress.sentBytes > (before.progress?.sentBytes ?? 0);
     if (move !== undefined || (isNews && Math.abs(tx.now - before.meta.updatedAt) >= progressMs))
       tx.update('move', { ...(move ?? before), ...(isNews && { progress }) });
+    if (move !== undefined && hasEnded(move.phase)) settleClaimsOf(tx, move);
   }
 
   #workOf({ id, phase }: Move): Work | undefined {
@@ -148,10 +181,16 @@ export class Mover implements LeaderLoop {
     if (this.#cleaned.has(id) || target?.status.state !== 'ready') return;
     for (const name of volumes) {
       const [original, mark] = [copyOn(source, name), copyOn(target, name)?.mark];
-      const isAtHand = source?.status.state === 'ready' && original && !original.mark && !original.isUnconfirmed;
+      const isAtHand = source?.status.state === 'ready' && original && !original.mark && !source.isUnreported;
       if (mark?.moveId !== id || !isAtHand) continue;
       this.#cleaned.add(id);
       ask(to, { kind: 'removeVolume', name, moveId: id, keepsOld: true }).catch(() => this.#cleaned.delete(id));
     }
   }
+}
+
+function isUnsettled({ spec, claims, volumes = [] }: Node): boolean {
+  return (
+    (spec.Availability === 'drain' && claims !== undefined) || volumes.some(({ mark }) => mark?.state === 'partial')
+  );
 }

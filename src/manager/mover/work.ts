@@ -3,16 +3,23 @@ import { channels } from '../../lib/byte-stream.ts';
 import { type Clock, deadline, sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf, toClusterError } from '../../lib/errors.ts';
-import type { FromNode, MoveStep, NodeStream } from '../../model/messages/node-stream.ts';
+import { claimsKind } from '../../model/claim.ts';
+import { kindsReadBy } from '../../model/kinds.ts';
+import type { FromNode, MoveStep, NodeStream, TaskTrial } from '../../model/messages/node-stream.ts';
 import type { Move, MoveProgress } from '../../model/move.ts';
+import type { Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { arrivalsAfter } from '../../scheduler/index.ts';
 import { hostOf } from '../../tasks/moves.ts';
+import { displayName } from '../../tasks/name.ts';
 import type { Outcome } from './decide.ts';
 
 export interface WorkOptions {
   readonly view: ClusterView;
   readonly clock: Clock;
   readonly open: (nodeId: string) => Promise<NodeStream>;
+  /** What a node needs to try the task. */
+  readonly trialOf: (task: Task) => TaskTrial;
   /** Rejects unless this manager still leads, and its store is current. */
   readonly confirmLead: () => Promise<void>;
 }
@@ -20,6 +27,7 @@ export interface WorkOptions {
 const attemptsMax = 4;
 const retryMs = 1_000;
 const claimLimitMs = 60_000;
+const trialLimitMs = 30 * 60_000;
 /** After a longer pass much may have changed, so another one follows before the tasks stop. */
 const shortPassMs = 30_000;
 const passesMax = 3;
@@ -74,11 +82,37 @@ export class Work {
 
   async #copyAll(): Promise<void> {
     const { clock } = this.#options;
+    if (this.move.phase === 'copying') await this.#tryTasks();
     for (let pass = 0; pass < passesMax; pass++) {
       const began = clock.monotonic();
       for (const name of this.move.volumes) await this.#copy(name);
       if (this.move.phase === 'verifying' || clock.monotonic() - began < shortPassMs) return;
     }
+  }
+
+  /** The target also pulls the images for this, so the tasks are not down during the pull. */
+  async #tryTasks(): Promise<void> {
+    const { view, clock, trialOf } = this.#options;
+    const { to } = this.move;
+    if (!kindsReadBy(view.get('node', to) ?? {}).includes(claimsKind)) return;
+    for (const task of arrivalsAfter(view, this.move)) {
+      const stream = await this.#open(to);
+      stream.send(trialOf({ ...task, nodeId: to }));
+      const late = () =>
+        new ClusterError(
+          'failed_precondition',
+          `node ${hostOf(view, to)} took too long to prepare ${displayName(task, undefined)}`,
+        );
+      await deadline(clock, trialLimitMs, this.#next(to, stream, 'exit'), late);
+      this.#hangUp();
+    }
+  }
+
+  async #open(nodeId: string): Promise<NodeStream> {
+    const stream = await this.#options.open(nodeId);
+    this.#streams.add(stream);
+    this.#cancelled.signal.throwIfAborted();
+    return stream;
   }
 
   async #copy(name: string): Promise<void> {
@@ -108,10 +142,8 @@ export class Work {
   }
 
   async #claim(nodeId: string, name: string, action: MoveStep['action']) {
-    const { open, clock, view } = this.#options;
-    const stream = await open(nodeId);
-    this.#streams.add(stream);
-    this.#cancelled.signal.throwIfAborted();
+    const { clock, view } = this.#options;
+    const stream = await this.#open(nodeId);
     stream.send({ kind: 'moveVolume', name, action, moveId: this.move.id, isFinal: this.move.phase !== 'copying' });
     const late = () => new ClusterError('deadline', `node ${hostOf(view, nodeId)} does not answer`);
     const { volume } = await deadline(clock, claimLimitMs, this.#next(nodeId, stream, 'claimed'), late);

@@ -13,7 +13,6 @@ import type { Service, Task } from '../../model/objects.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { isUpdating } from '../../model/update.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
-import { showsHome } from '../../tasks/home.ts';
 import { hasRun, migrationsOf } from '../../tasks/migration.ts';
 import { parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../tasks/slot.ts';
 import { endedByItself, isHistory, isKept, isOnNode } from '../../tasks/task.ts';
@@ -41,11 +40,9 @@ export function decideReap(tasks: readonly Task[], service: Service | undefined,
   if (max < 0) return unwanted;
   const excess = Math.max(0, history.length - max);
   const evidence = evidenceOf(history, service);
-  // Until a later task runs, this may be the only record of the node with the data.
-  const home = history.findLast(showsHome);
   // It shows that its code need not wait for a migration.
   const ran = migrationsOf(service.spec.Labels).length > 0 ? history.findLast(hasRun) : undefined;
-  const isNeeded = (task: Task) => task === ran || evidence.has(task) || (task === home && hasNamedVolume(task.spec));
+  const isNeeded = (task: Task) => task === ran || evidence.has(task);
   const old = history.slice(0, -1).filter((task) => isHistory(task) && !isNeeded(task));
   return [...unwanted, ...old.slice(0, excess)];
 }
@@ -65,20 +62,13 @@ function evidenceOf(history: readonly Task[], service: Service): ReadonlySet<Tas
   return new Set(history.filter((task) => belongsToUpdate(task) && endedByItself(task)).slice(-crashesMax));
 }
 
-/**
- * The task must be kept until the quarantine of its addresses, and any lease, have expired. A named
- * volume has the same delay, because its node may not have reported it yet.
- */
+/** The task must be kept until the quarantine of its addresses, and any lease, have expired. */
 export function quarantinedUntil({ attachments = [], status, meta, spec, serviceLabels }: Task): number {
   const mayHoldLease = status.state === TaskState.orphaned && isExclusive(serviceLabels);
   return Math.max(
-    (attachments.length > 0 || hasNamedVolume(spec)) && isTerminal(status.state) ? meta.updatedAt + quarantineMs : 0,
+    attachments.length > 0 && isTerminal(status.state) ? meta.updatedAt + quarantineMs : 0,
     mayHoldLease ? meta.updatedAt + leaseWaitMs(spec) : 0,
   );
-}
-
-function hasNamedVolume({ ContainerSpec }: Task['spec']): boolean {
-  return ContainerSpec.Mounts?.some(({ Type, Source }) => Type === 'volume' && Source) === true;
 }
 
 export class ReaperLoop implements LeaderLoop {

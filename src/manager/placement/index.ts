@@ -13,10 +13,11 @@ import { ClusterError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Node, Task } from '../../model/objects.ts';
+import type { DataWait } from '../../model/task.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { serviceConstraints } from '../../model/values/constraint.ts';
 import type { ChangeEvent } from '../../model/view.ts';
-import type { Placement } from '../../scheduler/index.ts';
+import type { Placement, PlannedHomes } from '../../scheduler/index.ts';
 import {
   ClusterIndex,
   comesFirst,
@@ -31,7 +32,11 @@ import {
   sendHome,
   withoutMarked,
 } from '../../scheduler/index.ts';
+import { homesOf, mayPartFrom } from '../../tasks/home.ts';
 import { isOnNode, isPending } from '../../tasks/task.ts';
+import { userOf } from '../../tasks/volume-users.ts';
+import { hasNamedVolume } from '../../tasks/volumes.ts';
+import { recordSlot, transferClaim } from '../store/claims.ts';
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import type { LeaderLoop, Store, Transaction } from '../store/port.ts';
@@ -59,6 +64,7 @@ export function createPlacement(options: PlacementOptions): LeaderLoop {
 interface Refused {
   readonly task: Task;
   readonly err: string;
+  readonly dataWait?: DataWait;
 }
 
 class PlacementLoop implements LeaderLoop {
@@ -85,6 +91,8 @@ class PlacementLoop implements LeaderLoop {
   /** When the first task stops waiting for the node with its data. */
   #wakeAt = Number.POSITIVE_INFINITY;
   #cancelWake = () => {};
+  /** Of this run. */
+  readonly #planned: PlannedHomes = new Map();
 
   constructor(options: PlacementOptions) {
     this.#options = options;
@@ -110,7 +118,7 @@ class PlacementLoop implements LeaderLoop {
     for (const event of events) {
       if (event.table === 'node') this.#recordNode(event.before, event.after);
       else if (event.table === 'task') this.#recordTask(event.before, event.after);
-      if (this.#waitsForData && (changesSpec(event) || event.table === 'move')) this.#retryEvery();
+      if (this.#waitsForData && (changesSpec(event) || event.table === 'move' || endsUse(event))) this.#retryEvery();
       if (this.#hasWaiting && affectsStartOrder(event)) this.#stale = true;
     }
     return this.#stale;
@@ -140,7 +148,6 @@ class PlacementLoop implements LeaderLoop {
     }
     if (after !== undefined && isPending(after)) {
       if (this.#pending.put(after)) this.#stale = true;
-      else if (before?.movesTo !== after.movesTo) this.#retryEvery();
     } else if (before !== undefined && isPending(before)) {
       this.#pending.delete(before);
     }
@@ -187,6 +194,7 @@ class PlacementLoop implements LeaderLoop {
     if (this.#retryAll) this.#waitsForData = false;
     this.#retryAll = false;
     this.#freed = new Set();
+    this.#planned.clear();
     this.#hasWaiting = false;
     this.#hasFollowers = [...this.#pending.groups()].some(
       ({ sample }) => serviceConstraints(sample?.spec.Placement).length > 0,
@@ -218,7 +226,7 @@ class PlacementLoop implements LeaderLoop {
     const { view } = this.#options.store;
     const now = this.#options.clock.now();
     const spec = view.get('service', tasks[0]?.serviceId ?? '')?.spec;
-    const home = sendHome(tasks, { view, index: this.#index, now, spec });
+    const home = sendHome(tasks, { view, index: this.#index, now, spec, planned: this.#planned, isFinal: true });
     const { placed, unplaced, refusals } = scheduleGroup(
       withoutMarked(this.#index.infos(), home.free),
       home.free,
@@ -226,12 +234,12 @@ class PlacementLoop implements LeaderLoop {
       (id) => this.#index.infoOfTask(id),
     );
     const err = explanation(refusals);
-    const refused = [...home.waiting, ...unplaced.map((task) => ({ task, err }))];
+    const refused: readonly Refused[] = [...home.waiting, ...unplaced.map((task) => ({ task, err }))];
     for (const { task } of refused) group.noteTried(task.id);
     if (home.waiting.length > 0) this.#waitsForData = true;
     if (home.waiting.some(({ route, obstacle }) => route ?? obstacle)) this.#wake(now + replanMs);
     this.#wake(Math.min(...home.waiting.map(({ until }) => until)));
-    return [...home.placed, ...placed, ...refused.filter((one) => !explained(one.task, one.err))];
+    return [...home.placed, ...placed, ...refused.filter((one) => !explained(one.task, one.err, one.dataWait))];
   }
 
   /** Schedules a retry of all pending tasks. */
@@ -297,11 +305,16 @@ function changesSpec({ table, before, after }: ChangeEvent): boolean {
   return table === 'service' && !sameSpec(before?.spec ?? {}, after?.spec ?? {});
 }
 
+/** A task that had a volume has stopped. */
+function endsUse({ table, before, after }: ChangeEvent): boolean {
+  if (table !== 'task' || before === undefined) return false;
+  return isOnNode(before) && hasNamedVolume(before.spec) && (after === undefined || !isOnNode(after));
+}
+
 function write(tx: Transaction, item: Placement | Refused): void {
   const task = tx.get('task', item.task.id);
   if (task === undefined || !isPending(task)) return;
-  if ('err' in item) return writeRefusal(tx, task, item.err);
-  if (task.movesTo !== item.task.movesTo) return;
+  if ('err' in item) return writeRefusal(tx, task, item);
   const node = tx.get('node', item.nodeId);
   // Check the node again, since it may have changed. Its tasks are checked only in the index.
   const back = defined({ returnsTo: item.task.returnsTo });
@@ -312,22 +325,29 @@ function write(tx: Transaction, item: Placement | Refused): void {
   if (node === undefined || firstRefusal(filters, new NodeInfo(node)) !== undefined) {
     throw new ClusterError('conflict', `node ${item.nodeId} is not available for new tasks any more`);
   }
-  const { meta: _, ...draft } = task;
+  const { meta: _, dataWait: __, ...draft } = task;
   const generic = item.generic.length === 0 ? {} : { genericResources: item.generic };
   const message = task.pinned === true ? confirmedMessage : assignedMessage;
   const status = { ...task.status, state: TaskState.assigned, timestamp: tx.now, message, err: '' };
-  const warning = defined({ dataWarning: dataWarningAt(item.nodeId, task, tx) });
-  tx.update('task', { ...draft, ...generic, ...warning, ...back, nodeId: item.nodeId, status });
+  const assigned = { ...draft, ...generic, ...back, nodeId: item.nodeId, status };
+  const user = hasNamedVolume(task.spec) ? userOf(tx, task) : undefined;
+  if (user === undefined) return tx.update('task', assigned);
+  const elsewhere = homesOf(tx, user).filter((home) => home.node.id !== node.id);
+  if (elsewhere.some(({ volume }) => item.abandons?.includes(volume) !== true))
+    throw new ClusterError('conflict', `a volume of ${user.slot} has got another node meanwhile`);
+  tx.update('task', { ...assigned, ...defined({ dataWarning: dataWarningAt(tx, user, node) }) });
+  for (const home of elsewhere) if (!mayPartFrom(tx, user, home)) transferClaim(tx, home, node, 'reserved');
+  for (const volume of user.own) recordSlot(tx, user, { node, volume }, 'reserved');
 }
 
-function writeRefusal(tx: Transaction, task: Task, err: string): void {
-  if (explained(task, err)) return;
-  const { meta: _, ...draft } = task;
-  tx.update('task', { ...draft, status: { ...task.status, message: pendingMessage, err } });
+function writeRefusal(tx: Transaction, task: Task, { err, dataWait }: Refused): void {
+  if (explained(task, err, dataWait)) return;
+  const { meta: _, dataWait: __, ...draft } = task;
+  tx.update('task', { ...draft, ...defined({ dataWait }), status: { ...task.status, message: pendingMessage, err } });
 }
 
-function explained(task: Task, err: string): boolean {
-  return task.status.err === err && task.status.message === pendingMessage;
+function explained(task: Task, err: string, dataWait?: DataWait): boolean {
+  return task.status.err === err && task.status.message === pendingMessage && sameSpec(task.dataWait, dataWait);
 }
 
 function endsNow(before: Task, after: Task): boolean {

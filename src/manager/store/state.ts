@@ -226,7 +226,7 @@ class Indexes {
   readonly byHostname = new GroupIndex<Node>((node) => node.description?.hostname ?? '');
   readonly bySecret = new ReferenceIndex<Service>(secretsOf);
   readonly byConfig = new ReferenceIndex<Service>(configsOf);
-  readonly keepers = new ReferenceIndex<Node>((node) => node.volumes?.map(({ name }) => name) ?? []);
+  readonly keepers = new ReferenceIndex<Node>(keptVolumesOf);
   readonly byVolume = new ReferenceIndex<Service>(volumesOf);
   readonly byNetwork = new ReferenceIndex<Service>((service) => networksOf(service.spec.TaskTemplate));
   readonly tasksByNetwork = new ReferenceIndex<Task>((task) => networksOf(task.spec));
@@ -247,11 +247,16 @@ class Indexes {
       this.byNetwork.change(change as CellChange<Service>);
     } else if (table === 'node') {
       this.byHostname.change(change as CellChange<Node>);
-      if ((before as Node | undefined)?.volumes !== (after as Node | undefined)?.volumes) {
+      const [was, is] = [before as Node | undefined, after as Node | undefined];
+      if (was?.volumes !== is?.volumes || was?.claims !== is?.claims) {
         this.keepers.change(change as CellChange<Node>);
       }
     }
   }
+}
+
+function keptVolumesOf({ volumes = [], claims = [] }: Node): readonly string[] {
+  return [...new Set([...volumes.map(({ name }) => name), ...claims.map(({ volume }) => volume)])];
 }
 
 function secretsOf(service: Service): readonly string[] {

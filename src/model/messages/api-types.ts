@@ -3,6 +3,7 @@
  * `src/api/conformance.ts` holds the converters to them.
  */
 
+import type { ClaimState } from '../claim.ts';
 import type { Deployed } from '../service.ts';
 import type {
   ClusterSpec,
@@ -243,10 +244,20 @@ export interface ApiVolume {
   readonly Status?: { readonly Nodes?: readonly ApiVolumeOnNode[] };
 }
 
+/** See `model/claim.ts`. */
+export interface ApiClaim {
+  readonly State: ClaimState;
+  readonly Slots: readonly string[];
+  readonly Generation: number;
+}
+
 export interface ApiVolumeOnNode {
+  /** Absent: no slot is tied to this folder. */
+  readonly Claim?: ApiClaim;
   /** A move has left this copy, or still fills it. */
   readonly Mark?: 'old' | 'partial';
   readonly Node: string;
+  readonly NodeID?: string;
   readonly CreatedAt: string;
   /** Tasks that currently use the volume. */
   readonly UsedBy: readonly string[];

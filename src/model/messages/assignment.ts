@@ -1,5 +1,6 @@
 /** The messages between dispatcher and agent, which the session stream carries. */
 import { defined } from '../../lib/defined.ts';
+import type { TaskClaim, VolumeStamp } from '../claim.ts';
 import type { ImageCopy } from '../image.ts';
 import type { LeaseGrant, LeaseRequest } from '../lease.ts';
 import type { NetworkSet } from '../network.ts';
@@ -35,6 +36,8 @@ export type AssignedTask = Pick<
    */
   readonly hasCredentials?: true;
   readonly imageCopy?: ImageCopy;
+  /** The task is sent again when these change. */
+  readonly claims?: readonly TaskClaim[];
 };
 
 /**
@@ -67,6 +70,8 @@ export interface AssignmentSet {
   readonly removedSecrets: readonly string[];
   readonly configs: readonly AssignedConfig[];
   readonly removedConfigs: readonly string[];
+  /** All that the node should have beside its volumes. Absent: none in a full set, or else as before. */
+  readonly stamps?: readonly VolumeStamp[];
   /** Removing a task removes its credentials. */
   readonly credentials?: readonly AssignedCredentials[];
   /**

@@ -102,6 +102,8 @@ export interface ControlMethods {
   'network.remove': { request: { id: string }; response: Record<string, never> };
   /** Idempotent for an equal spec. Generates a name if it is empty. */
   'volume.create': { request: { spec: VolumeSpec }; response: { name: string } };
+  /** After an import: gives the volume's claim to this node. `dryRun` only fails as that would. */
+  'volume.adopt': { request: { name: string; node: string; dryRun?: boolean }; response: { warnings: string[] } };
   /** Begins a move and returns. Naming the source of a move under way cancels that. */
   'volume.move': { request: { name: string; node: string; dryRun: boolean }; response: MoveDocument };
   /** Asks the nodes. */

@@ -94,6 +94,8 @@ export interface Forecast {
 export interface NodeForecast {
   /** The slots whose volumes would move with them. */
   readonly Moving?: readonly string[];
+  /** The volumes whose files a removal takes out of the cluster. */
+  readonly Lost?: readonly string[];
   readonly Effects: readonly string[];
   /** About tasks that would not run, and data that they would not have. */
   readonly Warnings: readonly string[];

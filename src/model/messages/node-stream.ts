@@ -12,6 +12,7 @@ import type { LogRead } from '../log-read.ts';
 import type { RouteAnswers } from '../proxy.ts';
 import type { Labels } from '../spec.ts';
 import type { VolumeFacts } from '../volume.ts';
+import type { AssignedTask } from './assignment.ts';
 import type { NodeFacts, ProbeResult } from './doctor.ts';
 import type { NodeReply, NodeRequest } from './node-request.ts';
 import type { NodeUsage, Throttling, UsageQuery } from './usage.ts';
@@ -71,10 +72,18 @@ export interface MoveStep {
   readonly isFinal: boolean;
 }
 
+/** Asks whether the node could run the task, before its volumes move there. `exit` says yes. */
+export interface TaskTrial {
+  readonly kind: 'tryTask';
+  readonly task: AssignedTask;
+  /** For its registry. Empty: none. */
+  readonly auth: string;
+}
+
 /** A tar archive flows from or to the node, and `exit` follows if all went well. */
 export type ArchiveRequest =
   | { readonly kind: 'exportVolume'; readonly name: string; readonly isLive: boolean }
-  | { readonly kind: 'importVolume'; readonly name: string; readonly labels: Labels };
+  | { readonly kind: 'importVolume'; readonly name: string; readonly labels: Labels; readonly replaces?: boolean };
 
 export interface PathStat {
   /** The raw `st_mode`. */
@@ -163,6 +172,7 @@ export type ToNode =
   | CopyRequest
   | ArchiveRequest
   | MoveStep
+  | TaskTrial
   /** After `claimed`. `volume`: what the source said of it. */
   | { readonly kind: 'proceed'; readonly volume?: VolumeFacts }
   /** Answered with bytes: each `LogPart` is a line of JSON. Another one adds its reads. */

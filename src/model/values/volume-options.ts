@@ -30,12 +30,16 @@ export function volumePlugin(volume: Mount['VolumeOptions']): VolumePlugin | und
   return hasLocalDriver(volume) ? undefined : { driver: name.replace(/:latest$/, ''), options };
 }
 
+export function isVolumeName(name: string): boolean {
+  return /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/.test(name);
+}
+
 /** Uses Docker's rule and message. */
 export function checkVolumeName(name: string): void {
   if (name.length === 1) {
     throw invalid('volume name is too short, names should be at least two alphanumeric characters');
   }
-  if (/^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/.test(name)) return;
+  if (isVolumeName(name)) return;
   throw invalid(
     `"${name}" includes invalid characters for a local volume name, only "[a-zA-Z0-9][a-zA-Z0-9_.-]" are allowed. If you intended to pass a host directory, use absolute path`,
   );

@@ -13,7 +13,7 @@ import { newNode, signNode } from '../../manager/ca/ca.ts';
 import type { Member } from '../../manager/raft/members.ts';
 import { seedGroup } from '../../manager/raft/seed.ts';
 import { openRaftStorage } from '../../manager/raft/storage.ts';
-import { doubtVolumes } from '../../manager/store/moves.ts';
+import { awaitReports } from '../../manager/store/moves.ts';
 import type { Store } from '../../manager/store/port.ts';
 import { MemoryStore } from '../../manager/store/store.ts';
 import type { Node } from '../../model/objects.ts';
@@ -48,7 +48,7 @@ function managerAddrs(nodes: readonly Node[]): readonly string[] {
  */
 export function recordRecovery({ nodeId, raftId, addr }: Member, recoveredAt: number): (store: Store) => Promise<void> {
   return async (store) => {
-    if (store.view.cluster()?.recoveredAt !== recoveredAt) await doubtVolumes(store);
+    if (store.view.cluster()?.recoveredAt !== recoveredAt) await awaitReports(store);
     await store.transact((tx) => {
       const cluster = tx.cluster();
       if (cluster === undefined || cluster.recoveredAt === recoveredAt) return;
@@ -59,7 +59,7 @@ export function recordRecovery({ nodeId, raftId, addr }: Member, recoveredAt: nu
       tx.update('cluster', { ...cluster, recoveredAt, earlierManagers, nextRaftId });
       if (tx.get('node', nodeId) === undefined) tx.create('node', newNode(nodeId, 'manager', 'active', tx.now));
       const node = tx.get('node', nodeId);
-      if (node !== undefined) tx.update('node', { ...node, manager: { raftId, addr } });
+      if (node !== undefined) tx.update('node', { ...node, isUnreported: true, manager: { raftId, addr } });
     });
   };
 }

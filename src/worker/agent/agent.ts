@@ -151,7 +151,10 @@ class NodeAgent implements Agent {
     this.#reporter = new Reporter(clock, (error) => log.error('reporting task statuses', { error }));
     this.#leases = new TaskLeases({ watchdog: executor.watchdog, session: () => this.#session, clock, log });
     const fromManagers = (digest: string) => this.#streams.fetchFrom(this.#session.spread(), digest);
+    const send = (message: AgentMessage) => this.#session.send(message);
+    this.#volumes = new VolumeReports({ volumes: executor.volumes, clock, log, send });
     this.#tasks = new NodeTasks({
+      volumeReports: this.#volumes,
       executor,
       fromManagers,
       db,
@@ -161,7 +164,6 @@ class NodeAgent implements Agent {
       random,
       log,
     });
-    const send = (message: AgentMessage) => this.#session.send(message);
     const reply = (request: NodeRequest) => replyTo(request, { volumes: executor.volumes, images: this.#images });
     this.#released = new SessionAnswers({ executor, clock, reply, send });
     const running = () => this.tasks().flatMap(({ task, status }) => (status.state === TaskState.running ? task : []));
@@ -169,6 +171,7 @@ class NodeAgent implements Agent {
     this.#usage = executor.meter && new UsageHistory({ meter: executor.meter, clock, running, disk });
     const routeAnswers = async () => options.network?.routeAnswers?.() ?? {};
     this.#streams = new ManagerStreams({
+      fromManagers,
       routeAnswers,
       executor,
       history: this.#usage,
@@ -178,7 +181,6 @@ class NodeAgent implements Agent {
       clock,
       log,
     });
-    this.#volumes = new VolumeReports({ volumes: executor.volumes, clock, log, send });
     const { images, forwarding } = executor;
     this.#images = images && new ImageCollector({ images, tasks: this.#tasks, clock, log, send });
     this.#copies = executor.blobs && new SpareCopies({ blobs: executor.blobs, clock, log, send });
@@ -332,7 +334,7 @@ class NodeAgent implements Agent {
     this.#networks.reset();
     this.#reporter.session((reports) => this.#session.send({ kind: 'status', reports }));
     this.#leases.ask();
-    this.#volumes.opened();
+    this.#volumes.again();
     this.#images?.start();
     this.#options.log.debug('registered with the managers');
   }

@@ -1,4 +1,5 @@
 import type { Clock } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
 import { Signal } from '../../lib/signal.ts';
 import type { AssignedConfig, AssignedSecret, AssignedTask, AssignmentSet } from '../../model/messages/assignment.ts';
 import type { Dependencies } from '../executor/port.ts';
@@ -40,6 +41,7 @@ function merge(last: AssignmentSet, parts: readonly AssignmentSet[]): Assignment
     configs: parts.flatMap((part) => part.configs),
     removedConfigs: parts.flatMap((part) => part.removedConfigs),
     credentials: parts.flatMap((part) => part.credentials ?? []),
+    ...defined({ stamps: last.stamps }),
   };
 }
 

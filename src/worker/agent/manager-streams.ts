@@ -27,16 +27,27 @@ import type { RouteAnswers } from '../../model/proxy.ts';
 import { BlobFetch, sendBlob } from '../../rpc/blobs.ts';
 import type { Dialer, Peer } from '../../rpc/port.ts';
 import type { Examiner } from '../executor/examiner.ts';
-import type { Connection, Execution, Executor } from '../executor/port.ts';
-import { MoveSteps } from './move-steps.ts';
+import type { Connection, Dependencies, Execution, Executor } from '../executor/port.ts';
+import { MoveSteps, serveTrial } from './move-steps.ts';
 import type { UsageHistory } from './usage-history.ts';
 import { serveArchive } from './volume-archives.ts';
 
 export interface ManagerStreamsOptions {
   readonly executor: Pick<
     Executor,
-    'attach' | 'exec' | 'processes' | 'usage' | 'connect' | 'copies' | 'volumes' | 'healthLogs' | 'blobs' | 'logs'
+    | 'attach'
+    | 'exec'
+    | 'processes'
+    | 'usage'
+    | 'connect'
+    | 'copies'
+    | 'volumes'
+    | 'healthLogs'
+    | 'blobs'
+    | 'logs'
+    | 'tryOut'
   >;
+  readonly fromManagers?: Dependencies['fromManagers'];
   /** Absent: this node has no volumes or images. */
   readonly reply?: (request: NodeRequest) => Promise<NodeReply>;
   readonly history?: UsageHistory | undefined;
@@ -98,6 +109,7 @@ export class ManagerStreams {
     exec: (stream, request) => this.#exec(stream, request),
     copy: (stream, request) => this.#copy(stream, request),
     moveVolume: (stream, step) => this.#moveSteps.serve(this.#options.executor.volumes, stream, step),
+    tryTask: (stream, trial) => serveTrial(stream, trial, this.#options),
     exportVolume: (stream, request) => serveArchive(stream, request, this.#options),
     importVolume: (stream, request) => serveArchive(stream, request, this.#options),
     forward: (stream, request) => this.#forward(stream, request),

@@ -1,11 +1,12 @@
 /** This node's part in the move of a volume. Every step can be repeated. */
 import { channels } from '../../lib/byte-stream.ts';
 import { defined } from '../../lib/defined.ts';
-import { ClusterError } from '../../lib/errors.ts';
+import { ClusterError, toClusterError } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
-import type { ManagerStream, MoveStep } from '../../model/messages/node-stream.ts';
+import type { ManagerStream, MoveStep, TaskTrial } from '../../model/messages/node-stream.ts';
 import { isPlainVolume, type VolumeFacts } from '../../model/volume.ts';
-import type { NodeVolumes, Transfer, VolumeMoves } from '../executor/port.ts';
+import { displayName } from '../../tasks/name.ts';
+import type { Dependencies, Executor, NodeVolumes, Transfer, VolumeMoves } from '../executor/port.ts';
 
 export class MoveSteps {
   /** The newest stream for each volume. */
@@ -38,6 +39,24 @@ export class MoveSteps {
   }
 }
 
+interface TrialOptions extends Pick<Dependencies, 'fromManagers'> {
+  readonly executor: Pick<Executor, 'tryOut'>;
+}
+
+export async function serveTrial(
+  stream: ManagerStream,
+  { task, auth }: TaskTrial,
+  { executor, fromManagers }: TrialOptions,
+): Promise<void> {
+  const dependencies = { secret: () => undefined, config: () => undefined, registryAuth: () => auth, fromManagers };
+  await executor.tryOut?.(task, dependencies, stream.ended).catch((cause: unknown) => {
+    const { retryable, message } = toClusterError(cause);
+    const text = `${displayName(task, undefined)} cannot run there: ${message}`;
+    throw new ClusterError(retryable ? 'unavailable' : 'failed_precondition', text, { cause });
+  });
+  stream.send({ kind: 'exit', exitCode: 0 });
+}
+
 function checkSource(own: VolumeFacts | undefined, { name, moveId }: MoveStep): void {
   if (own === undefined || !isPlainVolume(own)) throw refused(`it has no plain volume "${name}"`);
   if (own.mark !== undefined && own.mark.moveId !== moveId) throw refused(`its copy of "${name}" is not the real one`);
@@ -59,7 +78,7 @@ async function makeRoom(
   if (own !== undefined) {
     // The old copy of an earlier volume of this name may be all that is left of it.
     if (own.mark === undefined || own.createdAt !== original.createdAt)
-      throw refused(`it has other files in a volume "${name}": delete them with "tscluster volume rm --node"`);
+      throw refused(`it has other files in a volume "${name}": see "tscluster volume ls"`);
     if (own.mark.state === 'partial') await volumes.remove(name, own.mark.moveId, true);
   }
   const replaces = own?.mark?.state === 'old' ? own.mark.moveId : own?.mark?.replaces;

@@ -12,21 +12,24 @@ import type { Random } from '../../lib/random.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
 import { Signal } from '../../lib/signal.ts';
-import { stopGraceMs } from '../../model/defaults.ts';
+import { effectiveRestartPolicy, stopGraceMs } from '../../model/defaults.ts';
 import { hasSchedule } from '../../model/job.ts';
 import type { AssignedTask, AssignmentSet } from '../../model/messages/assignment.ts';
 import type { TaskStatus } from '../../model/objects.ts';
+import { ownLabels } from '../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { id } from '../../model/values/parse.ts';
-import { followsVolume } from '../../tasks/recovered-volumes.ts';
+import { isDefined } from '../../tasks/volumes.ts';
 import type { Executor } from '../executor/port.ts';
 import { DependencyStore } from './assignments.ts';
+import { ClaimGate } from './claim-gate.ts';
 import { lastOutput } from './last-output.ts';
 import type { Reporter } from './reporter.ts';
 import type { StoredTask, TaskDb, TaskDbChange } from './task-db.ts';
 import type { TaskLeases } from './task-leases.ts';
 import { TaskManager } from './task-manager.ts';
 import { TaskWriter } from './task-writer.ts';
+import { VolumeReports } from './volume-reports.ts';
 
 export interface NodeTasksOptions {
   readonly executor: Executor;
@@ -34,6 +37,7 @@ export interface NodeTasksOptions {
   /** Closed by `close`. */
   readonly db: TaskDb;
   readonly reporter: Pick<Reporter, 'has' | 'put' | 'forget'>;
+  readonly volumeReports?: Pick<VolumeReports, 'setStamps' | 'stamp' | 'again'>;
   /** Absent: no task will start. */
   readonly leases?: Pick<TaskLeases, 'guard'>;
   readonly clock: Clock;
@@ -56,6 +60,7 @@ export class NodeTasks {
   readonly #applying = new SerialQueue();
   readonly #taskGone = new Signal();
   readonly #disk: TaskWriter;
+  readonly #gate: ClaimGate;
   #mode: 'running' | 'stopping' | 'removing' = 'running';
   #bootId = '';
   /** Leftovers of unknown tasks are removed once per run, after the first full set. */
@@ -66,6 +71,11 @@ export class NodeTasks {
     this.#options = options;
     this.#dependencies = new DependencyStore(options.fromManagers);
     this.#disk = new TaskWriter(options);
+    this.#gate = new ClaimGate({
+      volumes: options.executor.volumes,
+      reports: options.volumeReports,
+      departing: () => [...this.#tasks.values()].flatMap(({ isDeparting, task }) => (isDeparting ? task : [])),
+    });
   }
 
   get size(): number {
@@ -174,6 +184,7 @@ export class NodeTasks {
     ]);
     if (this.#hasStopped()) return;
     this.#dependencies.apply(set);
+    if (set.kind === 'full' || set.stamps !== undefined) this.#options.volumeReports?.setStamps(set.stamps ?? []);
     for (const task of fresh) this.#manage(this.#unknown(task), { isResumed: false });
     for (const task of changed) this.#update(task);
     for (const taskId of this.#gone(set)) {
@@ -231,6 +242,7 @@ export class NodeTasks {
     const manager = this.#tasks.get(task.id);
     if (manager === undefined) return;
     manager.update(task);
+    this.#gate.set(task.id, task.claims);
     const { reporter } = this.#options;
     const { state, halted } = manager.status;
     // In the same state a report may still be news: after a boot, the task has another container.
@@ -262,7 +274,9 @@ export class NodeTasks {
     const lost = bootId !== '' && bootId !== this.#bootId;
     const own = executor.controller(task, this.#dependencies);
     const controller = leases?.guard(task, own, !lost && !isTerminal(status.state)) ?? own;
+    this.#gate.set(task.id, task.claims);
     const manager = new TaskManager({
+      gate: this.#gate,
       task,
       status,
       lost,
@@ -294,6 +308,7 @@ export class NodeTasks {
       if (isTerminal(status.state)) void this.#disk.write([change]);
       else this.#disk.writeSoon(change);
     }
+    if (isTerminal(status.state)) this.#gate.taskEnded();
     if (!manager.unassigned) this.#options.reporter.put(taskId, status);
   }
 
@@ -304,10 +319,18 @@ export class NodeTasks {
 
   #removed(taskId: string): void {
     this.#tasks.delete(taskId);
+    this.#gate.set(taskId, undefined);
     this.#options.reporter.forget(taskId);
     void this.#disk.write([{ kind: 'remove', taskId }]);
     this.#taskGone.notify();
   }
+}
+
+/** It has a named volume, and its successor may start on another node that has it. */
+function followsVolume({ spec, pinned, serviceLabels }: AssignedTask): boolean {
+  const hasVolume = spec.ContainerSpec.Mounts?.some((one) => one.Type === 'volume' && one.Source && !isDefined(one));
+  if (hasVolume !== true || pinned === true) return false;
+  return ownLabels.sticky.read(serviceLabels) && effectiveRestartPolicy(spec.RestartPolicy).condition !== 'none';
 }
 
 function notHalted(tasks: readonly Pick<StoredTask, 'task' | 'status'>[]): ClusterError {

@@ -19,6 +19,7 @@ import { type DesiredState, isTerminal, TaskState } from '../../model/task-state
 import { isWanted } from '../../tasks/task.ts';
 import { outcome } from '../executor/outcome.ts';
 import type { Controller, Exit } from '../executor/port.ts';
+import { ClaimGate } from './claim-gate.ts';
 import { ObservedStatus } from './observed-status.ts';
 import { isStopping, nextStep, type Situation, type Step } from './task-step.ts';
 
@@ -38,6 +39,8 @@ export interface TaskManagerOptions {
   readonly preparing: Semaphore;
   /** Resolves when the task's secrets and configs are here, or are known not to come. */
   readonly dependencies: (task: AssignedTask, signal: AbortSignal) => Promise<void>;
+  /** Absent: no claim holds the task back. */
+  readonly gate?: Pick<ClaimGate, 'pass'>;
   /** Called for every new status. */
   readonly observed: (taskId: string, status: TaskStatus) => void;
   /** Called once, when nothing of an unassigned task is left. */
@@ -89,6 +92,11 @@ export class TaskManager {
 
   get unassigned(): boolean {
     return this.#unassigned;
+  }
+
+  /** It has to stop, and its container may still run. */
+  get isDeparting(): boolean {
+    return (this.#unassigned || !isWanted({ desired: this.#desired })) && !isTerminal(this.#status.state);
   }
 
   start(): void {
@@ -196,6 +204,7 @@ export class TaskManager {
   async #prepare(signal: AbortSignal): Promise<void> {
     const { controller, preparing, dependencies, task } = this.#options;
     await dependencies(task, signal);
+    await this.#pass('prepare', signal);
     let prepared: Promise<void> | undefined;
     await preparing.run(async () => {
       if (this.#status.state < TaskState.preparing) this.#status.reach(TaskState.preparing, 'preparing');
@@ -210,6 +219,7 @@ export class TaskManager {
       return;
     }
     if (this.#status.state === TaskState.running) {
+      await this.#pass('start', signal);
       await controller.start(signal, (why) => this.#status.explain(why));
       this.#lost = false;
       await this.#status.reachWithContainer(TaskState.running, { message: 'started' });
@@ -225,8 +235,13 @@ export class TaskManager {
       `task ${this.task.id} would start again in state ${this.#status.state}`,
     );
     if (this.#status.state < TaskState.starting) this.#status.reach(TaskState.starting, 'starting');
+    await this.#pass('start', signal);
     await this.#options.controller.start(signal, (why) => this.#status.explain(why));
     await this.#status.reachWithContainer(TaskState.running, { message: 'started' });
+  }
+
+  async #pass(step: 'prepare' | 'start', signal: AbortSignal): Promise<void> {
+    await this.#options.gate?.pass(this.task.id, step, signal, (why) => this.#status.explain(why));
   }
 
   async #wait(signal: AbortSignal): Promise<void> {

@@ -1,9 +1,11 @@
-/** Reports this node's plain volumes to the managers, and answers their requests about volumes. */
+/** Stamps this node's plain volumes, reports them to the managers, and answers their requests. */
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
+import type { Stamp, VolumeStamp } from '../../model/claim.ts';
+import { isLater } from '../../model/claim.ts';
 import type { AgentMessage } from '../../model/messages/assignment.ts';
 import type { NodeReply, VolumeQuestion } from '../../model/messages/node-request.ts';
 import { isPlainVolume, type KnownVolume, knownVolumesMax, volumeFactsMax } from '../../model/volume.ts';
@@ -19,6 +21,8 @@ export interface VolumeReportsOptions {
 
 /** Changes within this time are batched into one report. */
 const reportMs = 2_000;
+/** Folders also come and go by hand, and with their disk. */
+const lookMs = 10_000;
 
 export class VolumeReports {
   readonly #options: VolumeReportsOptions;
@@ -26,21 +30,41 @@ export class VolumeReports {
   #sent = '[]';
   /** An older list must not overtake a newer one. */
   readonly #queue = new SerialQueue();
+  readonly #stamping = new SerialQueue();
   #cancel: (() => void) | undefined;
+  #cancelLook = () => {};
+  #stamps: ReadonlyMap<string, Stamp> = new Map();
+  #isStopped = false;
 
   constructor(options: VolumeReportsOptions) {
     this.#options = options;
     options.volumes?.onChange((isUrgent) => (isUrgent === true ? void this.#report() : this.#soon()));
   }
 
-  /** A session has begun. Its manager may have an older report, or none. */
-  opened(): void {
+  /** Reports even if nothing has changed: a new leader, or a new claim, may not have seen the last. */
+  again(): void {
     this.#sent = '';
     void this.#report();
   }
 
+  setStamps(stamps: readonly VolumeStamp[]): void {
+    if (stamps.length + this.#stamps.size === 0) return;
+    this.#stamps = new Map(stamps.map(({ volume, stamp }) => [volume, stamp]));
+    this.again();
+  }
+
+  /** Resolves when the folder has the stamp of its claim. */
+  stamp(name: string): Promise<void> {
+    return this.#stamping.run(async () => {
+      const stamp = this.#stamps.get(name);
+      if (stamp !== undefined) await this.#options.volumes?.stamp(name, stamp);
+    });
+  }
+
   stop(): void {
+    this.#isStopped = true;
     this.#cancel?.();
+    this.#cancelLook();
   }
 
   #soon(): void {
@@ -55,18 +79,31 @@ export class VolumeReports {
   }
 
   async #send(): Promise<void> {
-    const { volumes, log, send } = this.#options;
-    if (volumes === undefined) return;
+    const { volumes, clock, log, send } = this.#options;
+    if (this.#isStopped) return;
+    this.#cancelLook();
+    if (volumes !== undefined) this.#cancelLook = clock.timer(lookMs, () => void this.#report());
     try {
-      const plain = (await volumes.list(false)).filter((one) => isPlainVolume(one) && one.taskId === undefined);
+      const plain = ((await volumes?.list(false)) ?? []).filter(
+        (one) => isPlainVolume(one) && one.taskId === undefined,
+      );
       const known: readonly KnownVolume[] = plain
-        .map(({ name, usedBy, usedAt, earlier, mark }) => ({ name, usedBy, usedAt, ...defined({ earlier, mark }) }))
+        .map(({ name, usedBy, usedAt, earlier, mark, stamp }) => ({
+          name,
+          usedBy,
+          usedAt,
+          ...defined({ earlier, mark, stamp }),
+        }))
         .sort((one, other) => Number('mark' in other) - Number('mark' in one) || other.usedAt - one.usedAt)
         .slice(0, knownVolumesMax);
       const text = JSON.stringify(known);
       if (text !== this.#sent && send({ kind: 'volumes', volumes: known })) this.#sent = text;
+      for (const { name, stamp } of plain) {
+        const wanted = this.#stamps.get(name);
+        if (wanted !== undefined && isLater(wanted, stamp)) await this.stamp(name);
+      }
     } catch (error) {
-      log.warn('listing the volumes', { reason: messageOf(error) });
+      log.warn('listing and stamping the volumes', { reason: messageOf(error) });
     }
   }
 }

@@ -58,7 +58,7 @@ import { Status } from './gen/containerd/task.ts';
 import { describeHost, hostFacts, initProgram, limitWarnings, Runc } from './host.ts';
 import { ImageStore, type ResolvedImage } from './image-store.ts';
 import { Pauses } from './pauses.ts';
-import { taskLabel } from './preparation.ts';
+import { Preparation, taskLabel } from './preparation.ts';
 import { Runtime } from './runtime.ts';
 import { OciRuntimes } from './runtimes.ts';
 import { chooseSnapshotter } from './snapshotter.ts';
@@ -279,6 +279,10 @@ class ContainerdTaskExecutor implements ContainerdExecutor {
     const controller = new ContainerController(this.#context, task, dependencies);
     this.#controllers.set(task.id, controller);
     return controller;
+  }
+
+  tryOut(task: AssignedTask, dependencies: Dependencies, signal: AbortSignal): Promise<void> {
+    return new Preparation(this.#context, task, dependencies).tryOut(signal);
   }
 
   async existing(): Promise<readonly string[]> {

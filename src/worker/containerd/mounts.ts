@@ -75,9 +75,7 @@ function mountOf(context: MountContext, mount: Mount, at: number): Promise<OciMo
 async function bindMount(context: MountContext, mount: Mount): Promise<OciMount> {
   const { Source: source = '', BindOptions: options } = mount;
   const relay = await context.apiRelay?.standIn(context.task.id, source);
-  if (relay === undefined && !(await context.volumes.hasBindSource(source, options?.CreateMountpoint === true))) {
-    throw mountError('bind', `bind source path does not exist: ${source}`);
-  }
+  if (relay === undefined) await checkBindSource(context.volumes, mount);
   const bind = options?.NonRecursive === true ? 'bind' : 'rbind';
   return {
     destination: mount.Target,
@@ -85,6 +83,14 @@ async function bindMount(context: MountContext, mount: Mount): Promise<OciMount>
     source: relay ?? source,
     options: [bind, options?.Propagation || 'rprivate', await access(context, mount)],
   };
+}
+
+export async function checkBindSource(
+  volumes: MountContext['volumes'],
+  { Source = '', BindOptions }: Mount,
+): Promise<void> {
+  if (!(await volumes.hasBindSource(Source, BindOptions?.CreateMountpoint === true)))
+    throw mountError('bind', `bind source path does not exist: ${Source}`);
 }
 
 /** As in Docker, read-only is recursive if the kernel and the runtime support it. */

@@ -4,10 +4,11 @@ import { ClusterError, isKind } from '../../lib/errors.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { parseRegistryAuth } from '../../model/registry-auth.ts';
 import { hostAccess } from '../../model/rules/host.ts';
+import { taskRules } from '../../model/rules/service.ts';
 import type { TaskSpec } from '../../model/spec.ts';
 import { hostPortsOf } from '../../model/values/ports.ts';
 import { signalNumber } from '../../model/values/signal.ts';
-import { expandTemplate, type TemplateContext } from '../../model/values/template.ts';
+import { expandMount, expandTemplate, type TemplateContext } from '../../model/values/template.ts';
 import { type AnonymousVolume, anonymousVolumesMax } from '../../model/volume.ts';
 import { templateContext } from '../../tasks/name.ts';
 import type { Dependencies } from '../executor/port.ts';
@@ -20,7 +21,7 @@ import { hostPartsOf } from './devices.ts';
 import { healthPlan } from './health.ts';
 import { hostNetns } from './host.ts';
 import type { LocalImage } from './image-store.ts';
-import { taskMounts } from './mounts.ts';
+import { checkBindSource, taskMounts } from './mounts.ts';
 import type { NewContainer } from './runtime.ts';
 import { containerSpec, type OciMount, wantsAppArmor } from './spec.ts';
 import type { ContainerRecord } from './task-state.ts';
@@ -59,6 +60,22 @@ export class Preparation {
     const mounts = await this.#mounts(image, sandbox, signal).finally(cancel);
     signal.throwIfAborted();
     return this.#describe(image, sandbox, mounts);
+  }
+
+  /** Fails for what this host lacks: the image, a bound folder, a device, a runtime or a program. */
+  async tryOut(signal: AbortSignal): Promise<void> {
+    const { images, volumes, devices, ociRuntimes } = this.#context;
+    const { spec, serviceLabels } = this.#task;
+    taskRules.check(spec);
+    for (const mount of spec.ContainerSpec.Mounts ?? []) {
+      const expanded = expandMount(mount, (text) => expandTemplate(text, this.#templates(), 'mounts'));
+      if (mount.Type === 'bind') await checkBindSource(volumes, expanded);
+    }
+    const access = hostAccess(serviceLabels);
+    await hostPartsOf(this.#task, access, devices);
+    ociRuntimes.get(access.runtime);
+    this.#initPath();
+    await this.#user(await this.#pull(images, signal), await this.#context.snapshotter());
   }
 
   /**

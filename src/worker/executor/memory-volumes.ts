@@ -2,10 +2,12 @@
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
+import type { Stamp } from '../../model/claim.ts';
+import { isLater } from '../../model/claim.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import type { NodeDescription } from '../../model/objects.ts';
 import { withoutPasswords } from '../../model/values/volume-options.ts';
-import { checkMark, checkUnmarked, usesAfter, type VolumeFacts } from '../../model/volume.ts';
+import { checkMark, checkUnmarked, importUser, usesAfter, type VolumeFacts } from '../../model/volume.ts';
 import { displayName } from '../../tasks/name.ts';
 import { volumesOf } from '../../tasks/volumes.ts';
 import type { NodeVolumes, Transfer, VolumeMoves } from './port.ts';
@@ -67,6 +69,42 @@ export class MemoryVolumes implements NodeVolumes {
       own.map(({ name }) => name),
     );
     if (own.length > 0) this.#changed();
+  }
+
+  async has(name: string): Promise<boolean> {
+    return this.#volumes.has(name);
+  }
+
+  async stamp(name: string, stamp: Stamp): Promise<void> {
+    const before = this.#volumes.get(name);
+    if (before === undefined || before.mark !== undefined || !isLater(stamp, before.stamp)) return;
+    this.#volumes.set(name, { ...before, stamp });
+    this.#changed(true);
+  }
+
+  /** As `VolumeArchives.import`, with `text` for the archive. It keeps no old copy. */
+  import(name: string, text: string, replaces = false): void {
+    const before = this.#volumes.get(name);
+    checkUnmarked(name, before?.mark);
+    this.#refuseUsed(name);
+    if (!replaces && this.contents.get(name)) throw new ClusterError('conflict', 'the volume is not empty');
+    const now = this.#options.clock.now();
+    const uses = usesAfter({ usedBy: importUser, usedAt: now }, before);
+    this.#volumes.set(name, { name, labels: {}, options: {}, ...before, ...uses, createdAt: now });
+    this.contents.set(name, text);
+    this.#changed(true);
+  }
+
+  /** The folder goes unannounced, as with its disk. The result brings it back. */
+  vanish(name: string): () => void {
+    const [facts, text = ''] = [this.#volumes.get(name), this.contents.get(name)];
+    this.#volumes.delete(name);
+    this.contents.delete(name);
+    return () => {
+      if (facts === undefined) return;
+      this.#volumes.set(name, facts);
+      this.contents.set(name, text);
+    };
   }
 
   release(taskId: string): void {

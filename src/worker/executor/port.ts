@@ -6,6 +6,7 @@
  */
 
 import type { BlobStore } from '../../model/blob-store.ts';
+import type { Stamp } from '../../model/claim.ts';
 import type {
   AssignedConfig,
   AssignedSecret,
@@ -140,6 +141,10 @@ export interface NodeVolumes {
    * or unless `moveId` is that of its mark.
    */
   remove(name: string, moveId?: string, keepsOld?: boolean): Promise<boolean>;
+  /** Whether the volume's files are here. */
+  has(name: string): Promise<boolean>;
+  /** Writes the stamp durably, if the volume is here, has no mark, and has an earlier one or none. */
+  stamp(name: string, stamp: Stamp): Promise<void>;
   /** Absent: they cannot move. */
   readonly moves?: VolumeMoves;
   /** Absent: they have no files. */
@@ -163,6 +168,8 @@ export interface VolumeExport extends Pick<Transfer, 'name' | 'write' | 'signal'
 
 export interface VolumeImport extends Pick<Transfer, 'name' | 'input' | 'signal'> {
   readonly labels: Labels;
+  /** Present files become an old copy under another name. */
+  readonly replaces?: boolean;
 }
 
 /** What a move needs of a node's disk. Every change is durable when it resolves. */
@@ -254,6 +261,8 @@ export interface Executor {
    */
   bootId?(): Promise<string>;
   controller(task: AssignedTask, dependencies: Dependencies): Controller;
+  /** Does what `prepare` can without volumes, addresses and secrets, and keeps only the image. */
+  tryOut?(task: AssignedTask, dependencies: Dependencies, signal: AbortSignal): Promise<void>;
   /** Ids of the tasks with any resources on this node. The agent discards unknown ones. */
   existing(): Promise<readonly string[]>;
   /** Removes what is left of a task that is not assigned to this node. */

@@ -63,7 +63,7 @@ export class Archives implements VolumeArchives {
     const { queues, clock, changed } = this.#options;
     const { name, labels } = request;
     const work = async () => {
-      await this.#checkTarget(name);
+      await this.#checkTarget(request);
       const facts = { name, labels, options: {}, createdAt: clock.now(), usedBy: importUser, usedAt: clock.now() };
       const done = this.#fill(request, facts);
       this.#imports.set(name, { facts, done });
@@ -103,12 +103,13 @@ export class Archives implements VolumeArchives {
   async #checkSource(name: string): Promise<void> {
     const { directory, records } = this.#options;
     const [record, mark] = [await records.read(name), await records.mark(name)];
-    if (record === undefined || !isPlain(record)) throw new ClusterError('not_found', 'it has no such plain volume');
+    if (!isPlain(record ?? {}) || !(await records.hasFiles(name)))
+      throw new ClusterError('not_found', 'it has no such plain volume');
     if (mark?.state !== 'old' && mark?.replaces === undefined) checkUnmarked(name, mark);
     await refuseInnerMounts(join(directory, name));
   }
 
-  async #checkTarget(name: string): Promise<void> {
+  async #checkTarget({ name, replaces }: VolumeImport): Promise<void> {
     const { directory, records, refuseUsed } = this.#options;
     checkUnmarked(name, await records.mark(name));
     if (!isPlain((await records.read(name)) ?? {})) throw refused('its volume of this name is not a plain one');
@@ -116,12 +117,26 @@ export class Archives implements VolumeArchives {
     await makeFolder(directory);
     const [mount] = mountsIn(join(await realpath(directory), name), await mountTable());
     if (mount !== undefined) throw refused(`${mount} is mounted: unmount it first`);
-    if ((await namesIn(join(directory, name, '_data'))).length > 0)
+    if (replaces !== true && (await this.#isFilled(name)))
       throw new ClusterError(
         'conflict',
-        'the volume is not empty: use another name, or delete its files with "tscluster volume rm --node"',
+        'the volume is not empty: use another name, or add --replace, which keeps its files as an old copy',
       );
     await checkRoom(directory, 0);
+  }
+
+  async #isFilled(name: string): Promise<boolean> {
+    return (await namesIn(join(this.#options.directory, name, '_data'))).length > 0;
+  }
+
+  /** After a crash between this and the next rename the volume is missing, so no task starts. */
+  async #setAside(name: string): Promise<void> {
+    const { directory, records, clock } = this.#options;
+    const old = `${name.slice(0, 200)}.old-${new Date(clock.now()).toISOString().replace(/[-:]/g, '')}`;
+    await records.writeMark(old, { state: 'old', moveId: 'import', of: name });
+    await records.write({ labels: {}, ...(await records.read(name)), name: old });
+    await rename(join(directory, name, '_data'), join(directory, old, '_data'));
+    await syncFolder(join(directory, old));
   }
 
   async #fill(request: VolumeImport, { name, labels, createdAt, usedBy }: VolumeFacts): Promise<void> {
@@ -134,6 +149,7 @@ export class Archives implements VolumeArchives {
       await unpack(draft, request, clock);
       await checkRoom(directory, 0);
       await makeFolder(join(directory, name));
+      if (request.replaces === true && (await this.#isFilled(name))) await this.#setAside(name);
       await rename(join(draft, '_data'), join(directory, name, '_data'));
       await records.writeUse(name, { usedBy, usedAt: clock.now() });
       // With a new time of creation, `prune` does not take an old copy for one of these files.

@@ -5,11 +5,13 @@ import { join } from 'node:path';
 import { syncFolder, writeAtomically } from '../../lib/atomic-file.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
+import type { Stamp } from '../../model/claim.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Labels } from '../../model/spec.ts';
 import {
   describeFileSystem,
   describePlugin,
+  isVolumeName,
   shownOptions,
   type VolumeFileSystem,
   type VolumePlugin,
@@ -67,6 +69,22 @@ export class VolumeRecords {
     return writeAtomically(join(this.#directory, name, 'used.json'), JSON.stringify({ usedBy, usedAt, earlier }));
   }
 
+  async hasFiles(name: string): Promise<boolean> {
+    return (await namesIn(join(this.#directory, name))).includes('_data');
+  }
+
+  /** Undefined also if someone has damaged it: the managers would refuse the whole report. */
+  async stamp(name: string): Promise<Stamp | undefined> {
+    const { lineage, generation, supersededBy } =
+      (await readJson<Partial<Stamp>>(join(this.#directory, name, 'generation.json'))) ?? {};
+    if (typeof lineage !== 'string' || lineage.length > 100 || !isGeneration(generation)) return undefined;
+    return { lineage, generation, ...(isGeneration(supersededBy) && { supersededBy }) };
+  }
+
+  writeStamp(name: string, stamp: Stamp): Promise<void> {
+    return writeAtomically(join(this.#directory, name, 'generation.json'), JSON.stringify(stamp));
+  }
+
   mark(name: string): Promise<CopyMark | undefined> {
     return readJson(join(this.#directory, name, 'mark.json'));
   }
@@ -84,19 +102,31 @@ export class VolumeRecords {
     for (const name of only ?? (await this.names())) {
       // A mark comes before its record and goes after it, also while this reads them.
       const earlyMark = await this.mark(name);
-      const record = await this.read(name);
-      if (record === undefined) continue;
+      const hasFiles = await this.hasFiles(name);
+      // Files without a record were put there by hand. A record without its files is no volume.
+      const record: VolumeRecord | undefined =
+        (await this.read(name)) ?? (hasFiles && isVolumeName(name) ? { name, labels: {} } : undefined);
+      if (record === undefined || (isPlain(record) && !hasFiles && earlyMark === undefined)) continue;
       const { fileSystem, plugin, taskId } = record;
       const labels = taskId === undefined ? record.labels : { ...record.labels, [anonymousLabel]: '' };
       const { type, device, options: o } = fileSystem ?? {};
       const options = shownOptions(plugin?.options ?? defined({ type, device, o: o || undefined }));
-      const createdAt = record.createdAt ?? (await stat(join(this.#directory, name))).birthtimeMs;
+      const createdAt = record.createdAt ?? Math.floor((await stat(join(this.#directory, name))).birthtimeMs);
       const last = await readJson<VolumeUses>(join(this.#directory, name, 'used.json'));
-      const more = defined({ driver: plugin?.driver, taskId, mark: (await this.mark(name)) ?? earlyMark });
+      const more = defined({
+        driver: plugin?.driver,
+        taskId,
+        stamp: await this.stamp(name),
+        mark: (await this.mark(name)) ?? earlyMark,
+      });
       found.push({ name, labels, options, usedBy: '', usedAt: createdAt, createdAt, ...more, ...last });
     }
     return found.sort((one, other) => Number('taskId' in one) - Number('taskId' in other));
   }
+}
+
+function isGeneration(value: unknown): value is number {
+  return typeof value === 'number' && Number.isInteger(value) && value > 0 && value < 1e14;
 }
 
 export const isPlain = ({ fileSystem, plugin }: VolumeKind) => fileSystem === undefined && plugin === undefined;

@@ -5,16 +5,18 @@
  */
 
 import { readdir, realpath, rename } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { makeFolder } from '../../lib/atomic-file.ts';
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
+import type { Stamp } from '../../model/claim.ts';
+import { isLater } from '../../model/claim.ts';
 import { checkVolumeName } from '../../model/values/volume-options.ts';
 import { type CopyMark, checkMark, checkUnmarked, isPlainVolume, type VolumeFacts } from '../../model/volume.ts';
 import type { NodeVolumes, Transfer, VolumeMoves } from '../executor/port.ts';
-import { namesIn, removeTree } from '../system/files.ts';
+import { removeTree } from '../system/files.ts';
 import { memoryFolderName } from '../system/memory-folder.ts';
 import { Archives } from './archives.ts';
 import { checkRoom, refuseInnerMounts } from './confined.ts';
@@ -136,6 +138,19 @@ export class Volumes implements NodeVolumes {
     });
   }
 
+  async has(name: string): Promise<boolean> {
+    // A node may know a name as a file system that the managers take for a plain volume.
+    return (await this.#records.hasFiles(name)) || !isPlain((await this.#records.read(name)) ?? {});
+  }
+
+  /** Not in the volume's queue, which an export holds for as long as it lasts. */
+  async stamp(name: string, stamp: Stamp): Promise<void> {
+    const facts = await this.#factsOf(name, false);
+    if (facts === undefined || facts.mark !== undefined || !isLater(stamp, facts.stamp)) return;
+    await this.#records.writeStamp(name, stamp);
+    this.#changed(true);
+  }
+
   /** Names of the volumes that the task has. */
   usedBy(taskId: string): readonly string[] {
     return [...(this.#used.get(taskId) ?? [])];
@@ -174,8 +189,8 @@ export class Volumes implements NodeVolumes {
       const mark = await this.#records.mark(name);
       if (mark === undefined) await this.#refuseUsed(name);
       const record = await this.#records.read(name);
-      if (record === undefined && mark === undefined) return false;
-      if (record !== undefined) checkMark(mark, moveId);
+      if (record === undefined && mark === undefined && !(await this.#records.hasFiles(name))) return false;
+      if (record !== undefined || mark === undefined) checkMark(mark, moveId);
       if (record?.plugin !== undefined) await this.#plugins.remove(record.plugin.driver, name);
       await (keepsOld && mark?.replaces ? this.#dropIncoming(name, mark.replaces) : this.#removeFolder(name));
       return true;
@@ -210,15 +225,15 @@ export class Volumes implements NodeVolumes {
 
   async #createMarked(original: VolumeFacts, mark: CopyMark): Promise<void> {
     const { name, labels, createdAt, sizeBytes = 0 } = original;
-    const present = await namesIn(join(this.#directory, name));
     if (mark.replaces !== undefined) {
       checkMark(await this.#records.mark(name), mark.replaces);
       await this.#refuseMounts(name);
-    } else if (present.includes('_data') || present.includes('volume.json'))
+    } else if (await this.has(name))
       throw new ClusterError('failed_precondition', `it has other files in ${join(this.#directory, name)}`);
     await makeFolder(this.#directory);
     await checkRoom(this.#directory, sizeBytes);
     await this.#records.writeMark(name, mark);
+    if (original.stamp !== undefined) await this.#records.writeStamp(name, original.stamp);
     await this.#records.writeUses(name, { ...original, usedAt: this.#options.clock.now() });
     await this.#records.write({ name, labels, createdAt });
     this.#changed(true);
@@ -310,7 +325,7 @@ export class Volumes implements NodeVolumes {
     const fill = (folder: string) =>
       withImage((image) => copyUp(this.#programs, { image, target: request.target, volume: folder }));
     // Files without a record were restored by hand, or their record was lost. They must stay.
-    if (isNew && !(await namesIn(dirname(volume))).includes('_data')) {
+    if (!(await this.#records.hasFiles(request.name))) {
       const unfinished = `${volume}.new`;
       await removeTree(unfinished);
       await makeFolder(unfinished);

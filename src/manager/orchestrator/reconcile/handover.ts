@@ -8,14 +8,13 @@
  */
 
 import { defined } from '../../../lib/defined.ts';
-import { isMoveText } from '../../../model/move.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { ownLabels } from '../../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused, isUpdating, updateConfigOf } from '../../../model/update.ts';
 import { failedMoveOf } from '../../../tasks/moves.ts';
 import { slotOf } from '../../../tasks/slot.ts';
-import { endedByItself, isLiveOn, isLost, isWanted, leavingSince } from '../../../tasks/task.ts';
+import { awaitsMove, endedByItself, isLiveOn, isLost, isWanted, leavingSince } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
 import { failuresAfter, mayMove, restartDueAt, restartsAfter, shouldRestart } from '../restart-policy.ts';
 import type { Creation, SlotContext, SlotDecision } from './action.ts';
@@ -28,7 +27,7 @@ const stuckAfterFailures = 3;
 /** No node takes the new task, or its attempts keep failing. */
 export function isStuck(fresh: Task): boolean {
   const { status, failures = 0 } = fresh;
-  if (status.state < TaskState.assigned && status.err !== '') return !isMoveText(status.err);
+  if (status.state < TaskState.assigned && status.err !== '') return !awaitsMove(fresh);
   return failures >= stuckAfterFailures || (endedByItself(fresh) && !shouldRestart(fresh));
 }
 
@@ -106,7 +105,7 @@ function decideOptional({ old, fresh }: Pair, context: SlotContext): SlotDecisio
 function givesUpAt({ old, fresh }: Pair, { service, view, nodeOf }: SlotContext): number {
   const since = leavingSince(old, nodeOf(old.nodeId));
   // The move of its volume stops it, when little is left to copy.
-  if (since === undefined || isMoveText(fresh.status.err)) return Number.POSITIVE_INFINITY;
+  if (since === undefined || awaitsMove(fresh)) return Number.POSITIVE_INFINITY;
   if (failedMoveOf(view, old, old.nodeId) !== undefined) return Number.POSITIVE_INFINITY;
   return isStuck(fresh) ? since + drainPatienceMs : moveDeadline(fresh.moveBegunAt ?? since, service);
 }

@@ -1,6 +1,6 @@
 /** The rules that a service and its volumes set for replacing a task on another node. Pure. */
 
-import { effectiveUpdateConfig } from '../../../model/defaults.ts';
+import { safeUpdateConfig } from '../../../model/data-folders.ts';
 import { isExclusive } from '../../../model/lease.ts';
 import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts';
 import { ownLabels } from '../../../model/service-labels.ts';
@@ -28,5 +28,5 @@ export function moveOrder({ spec }: Service, view: ClusterView): UpdateOrder {
   if (isExclusive(spec.Labels) || ownsVolume(view, spec)) return 'stop-first';
   const { Mounts: mounts = [] } = spec.TaskTemplate.ContainerSpec;
   const writes = mounts.some(({ Source, ReadOnly }) => Boolean(Source) && ReadOnly !== true);
-  return writes ? effectiveUpdateConfig(spec.UpdateConfig).order : 'start-first';
+  return writes ? safeUpdateConfig(spec.TaskTemplate, spec.UpdateConfig).order : 'start-first';
 }

@@ -16,7 +16,9 @@ import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { manualRollbackMessage, respecced, rolledBack } from '../../../model/update.ts';
 import { reported } from '../../../tasks/report.ts';
 import { createAllocator } from '../../allocator/index.ts';
+import { createClaimsLoop } from '../../placement/claims-loop.ts';
 import { createPlacement } from '../../placement/index.ts';
+import { bindClaims } from '../../store/claims.ts';
 import type { LeaderLoop } from '../../store/port.ts';
 import type { MemoryStore } from '../../store/store.ts';
 import { createStore } from '../../store/store.ts';
@@ -106,6 +108,7 @@ export class World {
     this.#loops = [
       createAllocator({ store, clock, log: silentLog }),
       createPlacement({ store, clock, log: silentLog }),
+      createClaimsLoop({ store, clock, log: silentLog }),
       ...createOrchestrators({ store, clock, random, log: silentLog }),
     ];
     for (const loop of this.#loops) loop.start();
@@ -170,6 +173,7 @@ export class World {
       if (task === undefined) return;
       const status = { ...task.status, state, timestamp: tx.now, message: 'reported', err: '' };
       tx.update('task', reported(task, status, tx.now));
+      bindClaims(tx, { ...task, status });
     });
   }
 
@@ -212,7 +216,12 @@ export class World {
       const isDrained = (spec.Availability ?? old?.spec.Availability) === 'drain' && drainedAt !== undefined;
       const node = {
         ...draft,
-        ...defined({ network: old?.network }),
+        ...defined({
+          network: old?.network,
+          claims: old?.claims,
+          volumes: old?.volumes,
+          isUnreported: old?.isUnreported,
+        }),
         ...(isDrained ? { drainedAt } : {}),
         spec: { ...(old?.spec ?? draft.spec), ...spec },
         status: { ...draft.status, state, since },

@@ -1,10 +1,9 @@
 /** Derives the update stage of one slot from its tasks. Pure. */
 import { defined } from '../../../lib/defined.ts';
-import { isMoveText } from '../../../model/move.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { currentTask } from '../../../tasks/slot.ts';
-import { endedByItself, isKept, isLiveOn, isLost, isWanted } from '../../../tasks/task.ts';
+import { awaitsMove, endedByItself, isKept, isLiveOn, isLost, isWanted } from '../../../tasks/task.ts';
 import { endOf } from '../restart-policy.ts';
 
 /** This many exits in one slot during an update are a crash loop, however long each task ran. */
@@ -80,7 +79,7 @@ function progressOf(
   }
   if (updateBegunAt === undefined) return { stage: 'settled' };
   // Copying a volume may take longer than any progress deadline.
-  if (isMoveText(current.status.err)) return { stage: 'underway', taskId: current.id, err: current.status.err };
+  if (awaitsMove(current)) return { stage: 'underway', taskId: current.id, err: current.status.err };
   // It ran and ended, and has no successor yet.
   const begunAt = runningSince === undefined ? updateBegunAt : endOf(current);
   return { stage: 'underway', begunAt, taskId: current.id, err: current.status.err };

@@ -1,0 +1,20 @@
+/** Asks before a command costs data. Scripts are never asked. */
+
+import { printable } from '../lib/text.ts';
+import type { Context } from './context.ts';
+import { CliError } from './failure.ts';
+export function isInteractive({ terminal, stdout, stderr }: Context): boolean {
+  return terminal.isTTY && stdout.isTTY === true && stderr.isTTY === true;
+}
+
+/** Errors: a `CliError` unless the answer is yes. */
+export async function confirm(ctx: Context, losses: readonly string[], question: string): Promise<void> {
+  ctx.stderr.write(`${losses.map((line) => `WARNING: ${printable(line)}\n`).join('')}${printable(question)} [y/N] `);
+  let answer = '';
+  // A terminal hands over one line at a time.
+  for await (const line of ctx.terminal.read(new AbortController().signal)) {
+    answer = Buffer.from(line).toString();
+    break;
+  }
+  if (!/^y(es)?$/i.test(answer.trim())) throw new CliError('Nothing was removed.');
+}

@@ -1,0 +1,115 @@
+/** What users have to know about the data of a service, and what they can do. Pure. */
+
+import { listed } from '../lib/listed.ts';
+import type { Node, Service } from '../model/objects.ts';
+import type { ClusterView } from '../model/view.ts';
+import type { Folder } from './claims.ts';
+import { foldersOf, hasFiles, ownersOf, recordedFolder, replacementOf } from './claims.ts';
+import { homesOf } from './home.ts';
+import { activeMoveOf, moveOf, moveText } from './moves.ts';
+import { hostnameOf } from './name.ts';
+import { currentTask, slotsOf } from './slot.ts';
+import { awaitsMove, isLive, isLost, isPending } from './task.ts';
+import type { VolumeUser } from './volume-users.ts';
+import { isPinnedApart, isWritingOwner, sharersOf, userOf } from './volume-users.ts';
+import { ownsVolume } from './volumes.ts';
+/** `why`: what keeps the task from its home. */
+export function waitText({ node, volume }: Folder, why: string): string {
+  return `waiting for node ${hostnameOf(node)}, which has its volume "${volume}" (${why})`;
+}
+
+export function startEmptyText(slot: string): string {
+  return `to start it empty instead: tscluster task move --without-data ${slot}`;
+}
+
+/** A slot, one of its volumes, and the node that a note is about. */
+export interface DataNote {
+  readonly slot: string;
+  readonly volume: string;
+  readonly node: Node | undefined;
+  readonly text: string;
+}
+
+/** The slots that have a task, each with its current one. */
+export function presentOwners(view: ClusterView, service: Service): readonly VolumeUser[] {
+  if (!ownsVolume(view, service.spec)) return [];
+  return slotsOf(view.tasksOfService(service.id), (id) => view.get('node', id)).flatMap(({ tasks }) => {
+    const task = currentTask(tasks);
+    return (task && userOf(view, task)) ?? [];
+  });
+}
+
+/** Undefined: the slot does not wait for its data. */
+export function dataWaitOf(view: ClusterView, user: VolumeUser): DataNote | undefined {
+  const { slot, task } = user;
+  const { dataWait } = task;
+  if (isPending(task) && dataWait !== undefined && !awaitsMove(task))
+    return { slot, volume: dataWait.volume, node: view.get('node', dataWait.nodeId ?? ''), text: task.status.err };
+  if (!isLive(task) || !isLost(task, view.get('node', task.nodeId))) return undefined;
+  const home = homesOf(view, user).find(({ node }) => node.id === task.nodeId);
+  if (home === undefined) return undefined;
+  const text = `${waitText(home, `it is ${home.node.status.state}`)}; ${startEmptyText(slot)}`;
+  return { slot, volume: home.volume, node: home.node, text };
+}
+
+/** The other folders under the names of the slot's volumes, unless they are apart by design. */
+export function otherCopies(view: ClusterView, user: VolumeUser): readonly DataNote[] {
+  return user.own.flatMap((volume) => {
+    const home = recordedFolder(view, user, volume);
+    if (home === undefined || activeMoveOf(view, volume) !== undefined) return [];
+    return foldersOf(view, volume).flatMap((other) => {
+      const exists = other.claim?.state === 'bound' || hasFiles(view, other);
+      const text = exists && other.node.id !== home.node.id ? otherCopyText(view, user, home, other) : undefined;
+      return text === undefined ? [] : { slot: user.slot, volume, node: other.node, text };
+    });
+  });
+}
+
+function otherCopyText(view: ClusterView, user: VolumeUser, home: Folder, other: Folder): string | undefined {
+  const { slot } = user;
+  const { volume } = home;
+  const host = hostnameOf(other.node);
+  // A host that joined again is two nodes, and both copies are then the same folder.
+  if (host === hostnameOf(home.node)) {
+    return (
+      `${slot} has its volume "${volume}" on two nodes named ${host}, and uses that of ${home.node.id}; ` +
+      'if they are one host, remove no volume, but the node that is down'
+    );
+  }
+  const uses = `${slot} uses its volume "${volume}" on node ${hostnameOf(home.node)}`;
+  const takeIt = `tscluster task move --node ${host} ${slot}`;
+  const owners = ownersOf(view, other);
+  if (owners.length > 0) {
+    const writers = owners.filter((owner) => isWritingOwner(owner, volume));
+    if (isWritingOwner(user, volume) && isPinnedApart(view, user, writers)) return undefined;
+    const names = listed(owners.map((owner) => owner.slot));
+    const split = `${uses}, and does not see the files that ${names} has under this name on node ${host}`;
+    return writers.length === 0 ? split : `${split}; to use those instead: ${takeIt}`;
+  }
+  const isReplaced = replacementOf(view, other) !== undefined;
+  if (!isReplaced && sharersOf(view, user, volume).some(({ own }) => !own.includes(volume))) return undefined;
+  const text = `${uses}, and node ${host} has another copy; to return to that copy: ${takeIt}`;
+  // The other copy may be all that is left of the data, and only its owner can tell.
+  return `${text}; to see what it holds: tscluster volume export --node ${host} ${volume} | tar -tv`;
+}
+
+/** The most sentences of each kind for one service. */
+const notesMax = 10;
+
+export interface DataNotes {
+  readonly waits: readonly string[];
+  readonly copies: readonly string[];
+}
+
+export function dataNotes(view: ClusterView, service: Service): DataNotes {
+  const users = presentOwners(view, service);
+  const waits = users.flatMap((user) => {
+    const move = homesOf(view, user)
+      .map((home) => moveOf(view, home))
+      .find(Boolean);
+    const text = dataWaitOf(view, user)?.text ?? (move && moveText(view, move));
+    return text === undefined ? [] : `${user.slot} is ${text}`;
+  });
+  const copies = users.flatMap((user) => otherCopies(view, user)).map(({ text }) => text);
+  return { waits: waits.slice(0, notesMax), copies: copies.slice(0, notesMax) };
+}

@@ -1,0 +1,25 @@
+/** Tasks that do not exist, to ask what a slot would need. Pure. */
+
+import { isJobSpec } from '../model/job.ts';
+import type { Service, Task } from '../model/objects.ts';
+import { TaskState } from '../model/task-state.ts';
+/** The task that the service would create for this slot now. By default for its first one. */
+export function imaginedTask({ id, spec }: Pick<Service, 'id' | 'spec'>, slot = isJobSpec(spec) ? 0 : 1): Task {
+  return {
+    id: `${id}-${slot}`,
+    meta: { version: 0, createdAt: 0, updatedAt: 0 },
+    serviceId: id,
+    serviceName: spec.Name,
+    serviceLabels: spec.Labels,
+    slot,
+    nodeId: '',
+    spec: spec.TaskTemplate,
+    // An unused version, so that earlier failures do not count against any node.
+    specVersion: 0,
+    endpoint: spec.EndpointSpec ?? {},
+    // It would start once the task before it has stopped, so that one is no obstacle.
+    desired: TaskState.ready,
+    status: { state: TaskState.pending, timestamp: 0, message: '', err: '' },
+    restarts: [],
+  };
+}
