@@ -412,7 +412,7 @@ describe('after a restore', () => {
     for (const id of run.host('a1').volumes.users.keys()) run.host('a1').volumes.disk.release(id);
     expect(await run.call('volume.remove', { name: 'data', force: false })).toBe('');
     await restore();
-    await run.until('it waits', () => run.waits().includes('tscluster volume rm --node a1 data'));
+    await run.until('it waits', () => run.waits().includes('folder is missing on node a1'));
     expect(await run.call('volume.remove', { name: 'data', node: 'a1', force: false })).toBe('');
     await run.until('it runs', () => run.at() === 'a1');
   });

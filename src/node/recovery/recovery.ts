@@ -57,9 +57,11 @@ export function recordRecovery({ nodeId, raftId, addr }: Member, recoveredAt: nu
       const earlierManagers = [...older, ...others].slice(-earlierManagersMax);
       const nextRaftId = Math.max(cluster.nextRaftId, raftId + 1);
       tx.update('cluster', { ...cluster, recoveredAt, earlierManagers, nextRaftId });
-      if (tx.get('node', nodeId) === undefined) tx.create('node', newNode(nodeId, 'manager', 'active', tx.now));
+      // Its host may have been in the cluster before, and still have volumes.
+      if (tx.get('node', nodeId) === undefined)
+        tx.create('node', { ...newNode(nodeId, 'manager', 'active', tx.now), isUnreported: true });
       const node = tx.get('node', nodeId);
-      if (node !== undefined) tx.update('node', { ...node, isUnreported: true, manager: { raftId, addr } });
+      if (node !== undefined) tx.update('node', { ...node, manager: { raftId, addr } });
     });
   };
 }
