@@ -20,13 +20,14 @@ const more = {
     'packages/raft-ts/test/{wal/crash,wal/inspect,core/random,transport/grpc}.test.ts',
     'src/manager/**/*properties.test.ts',
     'src/legacy/asking.test.ts',
-    'test/integration/outcomes.test.ts',
+    'test/integration/{outcomes,hostile-text}.test.ts',
     'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',
     'test/releases/{package,npm}.test.ts',
     'test/integration/{clients,crowd,dashboard,demo,volume-move,own-images}.test.ts',
   ],
   sim: [
+    'test/sim/{sim,leases,migrations,rebalance,shutdown}.test.ts',
     'test/sim/{seeds-*,moves,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
   ],
   contract: [
