@@ -196,6 +196,60 @@ describe('a task with its own volume', () => {
     expect(notes(world).copies).toEqual([expect.stringMatching(/^(?!.*volume rm).*two nodes named n1/)]);
   });
 
+  test.each([
+    ['/var/lib/postgresql/data/', 1],
+    ['/var//lib/mysql', 1],
+    ['/var/lib/mysql-files', 2],
+  ])('at %s has at most %i containers in a start-first update and rollback', async (Target, expected) => {
+    const template = (Image: string) => ({
+      ContainerSpec: { Image, Mounts: [{ Type: 'volume', Source: 'data', Target }] },
+    });
+    const config = { Parallelism: 1, Order: 'start-first' };
+    const world = await running({ TaskTemplate: template('db:1'), UpdateConfig: config, RollbackConfig: config });
+    let most = 0;
+    world.check = () =>
+      (most = Math.max(most, world.tasks().filter(({ status }) => status.state === TaskState.running).length));
+    await world.spec('db', { TaskTemplate: template('db:2') });
+    await world.advance(60_000);
+    expect(world.running('db')).toMatchObject([{ spec: template('db:2') }]);
+    await world.rollback('db');
+    await world.advance(60_000);
+    expect(most).toBe(expected);
+  });
+
+  test('is not tied to a node that rejected it before there was a folder', async () => {
+    const world = await worldOf(1);
+    world.agent = (task) => (task.nodeId === 'n1' ? TaskState.rejected : obedient(task));
+    await world.spec('db', specOf());
+    await world.node('n2');
+    await world.advance(600_000);
+    expect(nodesOf(world)).toEqual(['n2']);
+    expect(world.store.view.get('node', 'n1')?.claims).toBeUndefined();
+  });
+
+  test('finds its files on a host that joins again after its removal', async () => {
+    const world = await running();
+    await world.cluster(5);
+    const [{ stamp }] = world.store.view.get('node', 'n1').claims;
+    await world.spec('db', replicas(0));
+    await control(world).call('node.remove', { id: 'n1', force: true });
+    expect(world.store.view.cluster()?.lostClaims).toMatchObject([{ volume: 'data', hostname: 'n1' }]);
+    await world.node('n3');
+    await reports(world, 'n3', [{ name: 'data', usedBy: '', usedAt: 0, stamp }]);
+    await world.spec('db', replicas(1));
+    expect(world.running('db').map(({ nodeId, dataWarning }) => [nodeId, dataWarning])).toEqual([['n3', undefined]]);
+    expect(world.store.view.cluster()?.lostClaims).toEqual([]);
+  });
+
+  test('is not taken by a disk of another cluster, whatever its generation', async () => {
+    const world = await running();
+    const tasks = world.running('db');
+    await reports(world, 'n2', [
+      { name: 'data', usedBy: 'db.1', usedAt: 9, stamp: { lineage: 'other', generation: 99 } },
+    ]);
+    expect(world.running('db')).toEqual(tasks);
+  });
+
   test('is forecast to stay on its node in an update', async () => {
     const world = await running();
     const spec = specOf({ TaskTemplate: db('data', {}, 'db:2') });
@@ -223,12 +277,12 @@ describe('a task with its own volume', () => {
     expect(notes(world).waits).toEqual([expect.stringContaining('"dumps" (but its volume "data" is on node n1)')]);
   });
 
-  test('does not start beside the task of a removed service of its name', async () => {
+  test.each(['db', 'renamed'])('does not start beside the task of a removed service, as %s', async (Name) => {
     const world = await running();
     await keeps(world, 'n1');
     world.agent = (task) => (task.desired >= TaskState.shutdown ? undefined : obedient(task));
     await world.removeService('db');
-    const { id } = await control(world).call('service.create', { spec: specOf() });
+    const { id } = await control(world).call('service.create', { spec: specOf({ Name }) });
     await world.settle();
     expect(nodesOf(world, id)).toEqual([]);
     world.agent = obedient;

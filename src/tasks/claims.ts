@@ -149,7 +149,8 @@ export function defectOf(view: ClusterView, folder: Folder): Defect | undefined 
   if (copy?.mark !== undefined) return 'marked';
   if (claim === undefined) return undefined;
   if (claim.state === 'missing') return isDispensable(view, folder) ? undefined : 'missing';
-  return (copy?.stamp?.supersededBy ?? 0) > latestOf(claim.stamp) ? 'superseded' : undefined;
+  const supersededBy = copy?.stamp?.lineage === claim.stamp?.lineage ? copy?.stamp?.supersededBy : undefined;
+  return (supersededBy ?? 0) > latestOf(claim.stamp) ? 'superseded' : undefined;
 }
 
 export function isOutOfReach(view: ClusterView, folder: Folder): boolean {

@@ -1,4 +1,6 @@
 /** A database on real hosts keeps its data through a stall and a drain, and leaves it only when told. */
+import { existsSync, mkdirSync, renameSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { beCalm, beQuick, containers, formCluster, nodeTable, running } from './cluster.ts';
 import { type Host, Hosts, hangMs, until } from './hosts.ts';
@@ -75,19 +77,42 @@ test('a drain that finds no other node names the data, and the task returns to i
   await ok(`node update --availability active ${other.name}`);
 });
 
-test('it finds its data when it is created again after a job has mounted the name elsewhere', async () => {
+test('it finds its data under a new name after a job has mounted the volume on every node', async () => {
   const mount = '--stop-grace-period 0s --mount source=data,target=/data busybox';
-  for (const { name } of [home, other])
-    await ok(
-      `service create --name save-${name} --mode replicated-job --constraint node.hostname==${name} ${mount} true`,
-    );
-  await ok('service rm save-n2 save-n3');
+  await ok(`service create --name save --mode global-job ${mount} true`);
+  await ok('service rm save');
   await eventually(warnings).toContain(`node ${other.name} has another copy`);
   await ok('service rm db');
+  await ok(`service create --name renamed --mode replicated-job --restart-condition none ${mount} cat /data/rows`);
+  await ok('service rm renamed');
   await ok(`service create -d --name db ${mount} sleep 1d`);
   expect(await rowsOn(home)).toBe('first\n');
   await eventually(async () => (await cli(`volume rm --node ${other.name} data`)).code).toBe(0);
   await eventually(warnings).toBe('');
+});
+
+test('a host that boots without the folder does not make it anew, and files put back by hand are taken', async () => {
+  const [folder, aside] = [join(home.dir, 'data/worker/volumes/data'), join(hosts.dir, 'aside')];
+  await home.losePower();
+  renameSync(folder, aside);
+  await home.start(['--boot-id', 'second']);
+  await eventually(warnings).toContain(`whose folder is missing on node ${home.name}`);
+  expect(await ok('volume ls')).toContain('(folder missing)');
+  expect(existsSync(folder)).toBe(false);
+  mkdirSync(folder);
+  renameSync(join(aside, '_data'), join(folder, '_data'));
+  expect(await rowsOn(home)).toBe('first\n');
+});
+
+test('a move to a node that lacks a bound folder fails, and stops nothing', async () => {
+  mkdirSync(join(hosts.dir, `only-${home.name}`));
+  const bind = `type=bind,source=${hosts.dir}/only-{{.Node.Hostname}},target=/only`;
+  await ok(`service update --update-monitor 1s --mount-add ${bind} db`);
+  const before = await containers(hosts, home);
+  const stderr = expect.stringMatching(/db.1 cannot run there: .*bind source path does not exist/);
+  expect(await cli(`volume move data ${other.name}`)).toMatchObject({ code: 1, stderr });
+  expect(await containers(hosts, home)).toEqual(before);
+  await ok('service update --mount-rm /only db');
 });
 
 test('its owner starts it empty, is warned of two copies, and returns to the old one', async () => {
@@ -101,7 +126,7 @@ test('its owner starts it empty, is warned of two copies, and returns to the old
   await eventually(warnings).toContain(`tscluster task move --node ${home.name} db.1`);
   await ok(`task move --node ${home.name} db.1`);
   expect(await rowsOn(home)).toBe('first\n');
-  await eventually(warnings).toContain(`tscluster volume rm --node ${other.name} data`);
+  await eventually(warnings).toContain(`node ${other.name} has another copy`);
   await eventually(async () => (await cli(`volume rm --node ${other.name} data`)).code).toBe(0);
   await eventually(warnings).toBe('');
 });
@@ -127,7 +152,7 @@ test('a restored manager knows where the data of a service without tasks is', as
   await ok('leave --force');
   await manager.ok(['restore', '--advertise-addr', manager.address, file], token);
   await ok('service scale -d db=1');
-  await eventually(warnings).toContain(`db.1 is waiting for node ${other.name}`);
+  await eventually(warnings).toContain(`db.1 is waiting for node ${other.name}, which has`);
   await eventually(async () => (await cli(`node update --availability active ${other.name}`)).code).toBe(0);
   expect(await rowsOn(other)).toBe('third\n');
 });

@@ -123,6 +123,21 @@ test('refusals leave no file and no volume', async () => {
   await eventually(() => ok('volume ls -q')).toBe('data\n');
 });
 
+test('--replace checks the archive first, and keeps the present files until a prune', async () => {
+  await expectRefusal(`volume import --replace data -i ${file}`, 'in use');
+  await ok('exec db.1 touch /data/later');
+  await ok('service stop db');
+  await expectRefusal(`volume import --replace data -i ${file}.cut`, 'cut off');
+  expect(existsSync(pathOn(2, 'data/_data/later'))).toBe(true);
+  await ok(`volume import --replace data -i ${file}`);
+  const [, old] = /(data\.old-\S+) +n2 .*\(old copy\)/.exec(await ok('volume ls')) ?? [];
+  expect(await ok(`volume export --node n2 ${old}`)).toContain('later');
+  await ok('service start db');
+  expect(await ok('exec db.1 ls /data')).toBe('big\nrows\n');
+  expect(await ok('volume prune --force')).toContain(old);
+  expect(await ok('volume ls -q')).toBe('data\n');
+});
+
 test('after its node has died, a waiting, a stopped and a new service all get their imports', async () => {
   for (const name of ['stopped', 'removed']) await create(name, name);
   for (const name of ['stopped', 'removed']) await eventually(() => tasks(name)).toHaveLength(1);
@@ -148,5 +163,5 @@ test('after its node has died, a waiting, a stopped and a new service all get th
     });
   await must('cmp', [pathOn(1, 'data/_data/big'), pathOn(2, 'data/_data/big')]);
   expect(existsSync(pathOn(1, 'removed/_data/big'))).toBe(true);
-  await expectRefusal('volume export data', 'is on n1, n2: choose');
+  await ok(`volume export data -o ${file}`); // from the copy that has the claim
 });

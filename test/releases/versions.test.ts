@@ -193,8 +193,8 @@ describe.each(names)('release %s', (name) => {
     expect(sent.map(({ kind }) => kind)).toEqual(name === names[0] ? ['beat'] : ['beat', 'volumes', 'unusedImages']);
   });
 
-  test('is asked for logs through the leader', async () => {
-    expect(logsPassLeader((await storeIn(await opened(unpacked(files)))).view)).toBe(true);
+  test('is asked for logs through the leader, unless it has streams', async () => {
+    expect(logsPassLeader((await storeIn(await opened(unpacked(files)))).view)).toBe(names.indexOf(name) < 2);
   });
 
   test('counts as reading its own tables', () => {

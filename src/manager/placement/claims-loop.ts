@@ -3,11 +3,12 @@
  * also comes to own a volume without it: its service is scaled to one, or it outlives its successor.
  */
 
-import { latestOf } from '../../model/claim.ts';
+import { claimSlotsMax, latestOf } from '../../model/claim.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import { isOneOff } from '../../model/one-off.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
+import type { Folder } from '../../tasks/claims.ts';
 import {
   awaitedNodes,
   claimedOn,
@@ -21,6 +22,7 @@ import {
 import { homeOf } from '../../tasks/home.ts';
 import { moveOf } from '../../tasks/moves.ts';
 import { isDeparting, isOnNode, isWanted, mayRunOn } from '../../tasks/task.ts';
+import type { VolumeUser } from '../../tasks/volume-users.ts';
 import { userOf } from '../../tasks/volume-users.ts';
 import { hasNamedVolume } from '../../tasks/volumes.ts';
 import { putClaim, recordSlot, renewClaim, withdraw } from '../store/claims.ts';
@@ -92,22 +94,23 @@ function settleTask(tx: Transaction, task: Task, node: Node): void {
   if (user === undefined || isDeparting(tx, task)) return;
   for (const volume of user.claimable) {
     const folder = folderOn(tx, tx.get('node', node.id) ?? node, volume);
-    const isOwn = user.own.includes(volume);
-    const isListed = folder.claim?.slots.includes(user.slot) === true;
-    if (
-      isListed &&
-      !(isOwn && foldersOf(tx, volume).some(({ claim }) => claim?.slots.some((slot) => isFormerSlot(tx, user, slot))))
-    )
-      continue;
-    if (moveOf(tx, folder) !== undefined) continue;
+    if (isRecorded(tx, user, folder) || moveOf(tx, folder) !== undefined) continue;
     if (task.status.state === TaskState.running) {
       if (!isOneOff(task.serviceLabels) && !hasRival(tx, task)) recordSlot(tx, user, folder, 'bound');
-    } else if (isOwn && folder.claim === undefined && awaitedNodes(tx, undefined).length === 0) {
+    } else if (user.own.includes(volume) && folder.claim === undefined && awaitedNodes(tx, undefined).length === 0) {
       // Its node holds it back for lack of a claim.
       if ((homeOf(tx, user, volume)?.node.id ?? node.id) !== node.id) return withdraw(tx, task);
       recordSlot(tx, user, folder, 'reserved');
     }
   }
+}
+
+function isRecorded(view: ClusterView, user: VolumeUser, { claim, volume }: Folder): boolean {
+  const slots = claim?.slots ?? [];
+  // In a full claim the slots would push each other out without end.
+  if (slots.length >= claimSlotsMax) return true;
+  const hasFormerSlot = (other: Folder) => other.claim?.slots.some((slot) => isFormerSlot(view, user, slot));
+  return slots.includes(user.slot) && !(user.own.includes(volume) && foldersOf(view, volume).some(hasFormerSlot));
 }
 
 /** Another task of the slot is wanted on another node, and one of the two will have to go. */

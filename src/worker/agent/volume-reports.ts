@@ -84,8 +84,9 @@ export class VolumeReports {
     this.#cancelLook();
     if (volumes !== undefined) this.#cancelLook = clock.timer(lookMs, () => void this.#report());
     try {
+      // A file system gets a claim, too, if the service that defined it is gone. It is not missing.
       const plain = ((await volumes?.list(false)) ?? []).filter(
-        (one) => isPlainVolume(one) && one.taskId === undefined,
+        (one) => (isPlainVolume(one) && one.taskId === undefined) || this.#stamps.has(one.name),
       );
       const known: readonly KnownVolume[] = plain
         .map(({ name, usedBy, usedAt, earlier, mark, stamp }) => ({
