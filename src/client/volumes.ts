@@ -62,7 +62,10 @@ export class VolumesClient {
     return this.#archive('GET', name, { query: { node, live }, headers: { [errorTrailer]: '1' }, signal });
   }
 
-  /** Fills a new or empty volume from a tar archive, plain or with gzip. `replace` sets present files aside. */
+  /**
+   * Fills a new or empty volume from a tar archive, plain or with gzip. `replace` sets present
+   * files aside.
+   */
   async import(
     name: string,
     upload: Readable,

@@ -20,7 +20,7 @@ import type { ClusterView } from '../model/view.ts';
 import type { KnownVolume, VolumeUse } from '../model/volume.ts';
 import { importUser, knownVolumesMax, usesOf } from '../model/volume.ts';
 import type { Folder } from '../tasks/claims.ts';
-import { folderOn, foldersOf, hasFiles, mainLineage, unreportedNodes } from '../tasks/claims.ts';
+import { folderOn, foldersOf, hasFiles, mainLineage } from '../tasks/claims.ts';
 import { activeMoveOf, copyOn, usesAny } from '../tasks/moves.ts';
 import { parseSlot } from '../tasks/name.ts';
 import { isKept, isLive, isPending, isRunningOn } from '../tasks/task.ts';
@@ -30,7 +30,9 @@ import { hasNamedVolume } from '../tasks/volumes.ts';
 
 /** Until it has a generation: when the folder was last used, as far as the store knew. */
 type Derived = Claim & { readonly usedAt?: number };
-/** As d540bd71 leaves it after a recovery. Its mark `gone` stands for a folder that has vanished. */
+/**
+ * As d540bd71 leaves it after a recovery. Its mark `gone` stands for a folder that has vanished.
+ */
 type RecoveredCopy = KnownVolume & { readonly isUnconfirmed?: true };
 
 /**
@@ -92,6 +94,11 @@ function usersInHistory(view: ClusterView): ReadonlyMap<string, readonly VolumeU
   return users;
 }
 
+/**
+ * More might not fit into one entry. Replicas own nothing, and those that run are recorded anyway.
+ */
+const replicaNodesMax = 20;
+
 function deriveVolume(tx: Transaction, volume: string, users: readonly VolumeUser[], isDeleted: IsDeleted): void {
   const homes = reportedHomes(tx, volume);
   for (const user of users) {
@@ -101,7 +108,10 @@ function deriveVolume(tx: Transaction, volume: string, users: readonly VolumeUse
     if (isLive(task) || !isDeleted(node, volume))
       homes.set(user.slot, { node, isEmpty: task.nodeId !== node.id && isDeleted(node, volume) });
   }
+  const owners = new Set(users.flatMap(({ slot, own }) => (own.includes(volume) ? slot : [])));
+  const isWide = new Set([...homes.values()].map(({ node }) => node.id)).size > replicaNodesMax;
   for (const [slot, { node, isEmpty }] of homes) {
+    if (isWide && !owners.has(slot) && parseSlot(slot).number > 1) continue;
     const folder = folderOn(tx, node, volume);
     const heir = folder.copy?.mark && heirOf(tx, volume, [slot], folder.copy.usedAt);
     place(
@@ -122,13 +132,16 @@ function reportedHomes(view: ClusterView, volume: string): Map<string, { node: N
     .flatMap(({ node, copy }) => (copy === undefined ? [] : usesOf(copy).map((use) => ({ ...use, node }))))
     .sort((one, other) => one.usedAt - other.usedAt);
   const imported = uses.at(-1)?.usedBy === importUser ? uses.at(-1) : undefined;
+  const bySlot = new Map(
+    folders.flatMap((folder) => (folder.claim?.slots ?? []).map((slot) => [slot, folder] as const)),
+  );
   const homes = new Map<string, { node: Node }>();
   for (const { usedBy: slot, usedAt, node } of uses) {
     const service = view.serviceByName(parseSlot(slot).service);
     // Global services, caches and one-offs have no claims.
     if (!/\.\d+$/.test(slot) || /-run-\w{8}\.0$/.test(slot) || (service && !ownLabels.sticky.read(service.spec.Labels)))
       continue;
-    const claimed = folders.find(({ claim }) => claim?.slots.includes(slot));
+    const claimed = bySlot.get(slot);
     // A claim yields only to a later use than that of its own folder.
     const isCurrent =
       claimed &&
@@ -153,7 +166,8 @@ function lastTaskOf(view: ClusterView, { task: { serviceId, slot } }: VolumeUser
   const last = tasks.at(-1);
   // A dead node never confirms the removal of a task, which must not hide an import.
   const isLeftOver = last && !isKept(last) && view.get('node', last.nodeId)?.status.state === 'down';
-  return isLeftOver && foldersOf(view, volume).some(({ copy }) => copy?.usedBy === importUser) ? undefined : last;
+  const imported = last && foldersOf(view, volume).find(({ copy }) => copy?.usedBy === importUser);
+  return imported && (isLeftOver || imported.claim !== undefined) ? undefined : last;
 }
 
 /** Where a move that the store lacks has taken the files: the only copy that was used later. */
@@ -200,7 +214,7 @@ function number(tx: Transaction, volume: string, users: readonly VolumeUser[]): 
   )
     putClaim(tx, first.node.id, volume, { ...first.claim, stamp: { lineage, generation: 0 } });
   // Unless this leader has just restored the store, what the older one did outranks all stamps.
-  if (unreportedNodes(tx).length > 0) return;
+  if (tx.unreportedNodes().length > 0) return;
   for (const folder of claimed()) {
     const { claim, node } = folder;
     if (claim?.stamp !== undefined && claim.stamp.generation <= (tx.cluster()?.recoveredAt ?? 0))

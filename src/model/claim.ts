@@ -5,12 +5,12 @@
  *
  * 1. A task that owns a volume runs only on the node of its claim, or waits.
  * 2. A slot without a claim joins the claim of that name, or adopts a folder that has none. Only a
- *    writer that is pinned apart from the other writers gets a second folder. Readers follow writers.
+ *    writer that is pinned apart from the others gets a second folder. Readers follow writers.
  * 3. The transaction that assigns the first task reserves the claim. It binds when the node reports
- *    the folder, and only then does the container start. From then on no node makes the folder anew.
+ *    the folder, and only then does the container start. No node makes a bound folder anew.
  * 4. A task does not start while a departing writer of its folder may still run.
- * 5. A claim changes its node by a move, an import, `task move` or an expired failover delay. It then
- *    gets a higher generation, which the node writes beside the files before a task starts on them.
+ * 5. A move, an import, `task move` or an expired failover delay gives the claim another node and
+ *    a higher generation, which the node writes beside the files before a task starts on them.
  * 6. Of the folders of one lineage, the highest generation has the claim. So the disks correct a
  *    restored store, and no claim is made until all nodes have reported theirs.
  * 7. Deleting the volume ends its claim. Removing its node marks it lost, and rule 2 applies again.
@@ -33,7 +33,9 @@ export interface Claim {
 export type ClaimState = 'reserved' | 'chosen' | 'bound' | 'missing';
 
 export interface Stamp {
-  /** Folders that replace each other have the same. Those of writers that are pinned apart differ. */
+  /**
+   * Folders that replace each other have the same. Those of writers that are pinned apart differ.
+   */
   readonly lineage: string;
   /** From a counter of the cluster. 0: derived from an earlier release, and not yet on the disk. */
   readonly generation: number;

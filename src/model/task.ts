@@ -94,7 +94,9 @@ export interface Task extends StoreObject {
   readonly dataWarning?: string;
   /** Only while it is pending. */
   readonly dataWait?: DataWait;
-  /** The claim of its slot has gone to this node. For leaders of earlier releases, and `legacy/`. */
+  /**
+   * The claim of its slot has gone to this node. For leaders of earlier releases, and `legacy/`.
+   */
   readonly movesTo?: string;
   /** Its volume failed to leave this node, so it may start there in spite of a drain. */
   readonly returnsTo?: string;

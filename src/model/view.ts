@@ -35,6 +35,8 @@ export interface ClusterView {
   nodesByHostname(hostname: string): readonly Node[];
   /** Nodes that have a claim of this volume, or have reported a folder of it. */
   nodesWithVolume(name: string): Iterable<Node>;
+  /** Nodes that have not reported their volumes since a recovery. */
+  unreportedNodes(): readonly Node[];
   /** Ids of `table` that start with `prefix`, at most `limit`. */
   idsByPrefix(table: TableName, prefix: string, limit: number): readonly string[];
 }

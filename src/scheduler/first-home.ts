@@ -9,7 +9,9 @@ import type { ServiceSpec } from '../model/spec.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Folder } from '../tasks/claims.ts';
 import { foldersOf, hasFiles } from '../tasks/claims.ts';
+import { isWrittenOnEachNode } from '../tasks/home.ts';
 import { isGlobal } from '../tasks/slot.ts';
+import { isLive, isOnNode } from '../tasks/task.ts';
 import type { VolumeUser } from '../tasks/volume-users.ts';
 import { isPinnedApart, mayLiveOn, sharersOf } from '../tasks/volume-users.ts';
 import { isOfSlot, isOneNode, writesTo } from '../tasks/volumes.ts';
@@ -25,14 +27,17 @@ const deployStepMs = 5_000;
 /** `left`: the folders that the task gives up. */
 export function firstWay(seeker: Seeker, left: readonly Folder[]): Way {
   const { view, index, now, task, user, planned } = seeker;
-  const until = seeker.isFinal === true ? deployGoesOnUntil(view, user.spec, now) : 0;
+  const until =
+    seeker.isFinal === true ? Math.max(deployGoesOnUntil(view, user.spec, now), writersComeUntil(seeker)) : 0;
   if (until > now) return { wait: { err: '', until } };
   const wait = user.own.map((volume) => waitForWriter(seeker, volume)).find(Boolean);
   if (wait !== undefined) return { wait };
 
   const { companions, volumes } = circleOf(view, user);
   const folders = volumes.flatMap((volume) => foldersOf(view, volume));
-  if (companions.length + folders.length === 0 && !volumes.some((name) => isOneNode(view, task, name))) return {};
+  const writers = writingTasks(seeker).filter(isOnNode);
+  if (companions.length + folders.length + writers.length === 0 && !volumes.some((name) => isOneNode(view, task, name)))
+    return {};
   const isLeft = ({ node }: Folder) => left.some((folder) => folder.node.id === node.id);
   const claimed = folders.filter((folder) => folder.claim !== undefined && !isLeft(folder));
   const isOn = (list: readonly Folder[]) => (info: NodeInfo) => list.some(({ node }) => node.id === info.node.id);
@@ -40,6 +45,7 @@ export function firstWay(seeker: Seeker, left: readonly Folder[]): Way {
   const wishes: readonly ((info: NodeInfo) => boolean)[] = [
     (info) => refusalAt(info, task) === undefined,
     ({ node }) => volumes.some((volume) => planned?.get(volume) === node.id),
+    ({ node }) => writers.some(({ nodeId }) => nodeId === node.id),
     isOn(claimed),
     isOn(folders.filter((folder) => user.own.includes(folder.volume) && hasFiles(view, folder))),
     ...companions.map((other) => (info: NodeInfo) => mayLiveOn(other, info.node)),
@@ -65,6 +71,26 @@ function deployGoesOnUntil(view: ClusterView, { Labels: labels }: ServiceSpec, n
     .flatMap(({ spec, deployed }) => (spec.Labels[stackLabel] === stack && deployed) || [])
     .sort((one, other) => other.Number - one.Number || other.Step - one.Step);
   return last === undefined || last.Next === '' || last.At > now ? 0 : last.At + deployStepMs;
+}
+
+/** The tasks of replicas that write what the user only reads. It needs the node of one of them. */
+function writingTasks({ view, user }: Seeker): readonly Task[] {
+  return user.own
+    .filter((volume) => !writesTo(user.task, volume))
+    .flatMap((volume) =>
+      sharersOf(view, user, volume).filter(({ task, own }) => writesTo(task, volume) && !own.includes(volume)),
+    )
+    .flatMap(({ task }) => [...view.tasksOfService(task.serviceId)].filter(isLive));
+}
+
+/** They get their nodes first, unless they wait for the reader. */
+function writersComeUntil(seeker: Seeker): number {
+  const { view, user, task } = seeker;
+  const reads = user.own.some(
+    (volume) =>
+      !writesTo(task, volume) && isWrittenOnEachNode(view, user, volume) && foldersOf(view, volume).length === 0,
+  );
+  return reads && !writingTasks(seeker).some(isOnNode) ? task.meta.createdAt + deployStepMs : 0;
 }
 
 /** A task that only reads would see nothing in a folder that no writer can reach. */

@@ -35,7 +35,9 @@ interface Party {
   readonly source: Node;
   readonly volumes: readonly string[];
   readonly tasks: readonly Task[];
-  /** An imagined task for each owner that has none now: it is stopped, scaled down or between runs. */
+  /**
+   * An imagined task for each owner that has none now: it is stopped, scaled down or between runs.
+   */
   readonly idle: readonly Task[];
 }
 
@@ -60,7 +62,9 @@ export function mustLeave(task: Task, info: NodeInfo): boolean {
   );
 }
 
-/** Whether the task's volumes should leave this node: also for a new user that does not fit there. */
+/**
+ * Whether the task's volumes should leave this node: also for a new user that does not fit there.
+ */
 export function needsOtherNode(view: ClusterView, task: Task, info: NodeInfo): boolean {
   if (mustLeave(task, info)) return true;
   const user = userOf(view, task);
@@ -104,7 +108,9 @@ export function planLeaving(
   });
 }
 
-/** A backup job must not cause an outage, and a reader must not take the files from their writer. */
+/**
+ * A backup job must not cause an outage, and a reader must not take the files from their writer.
+ */
 function askerRefusal(view: ClusterView, task: Task, party: Party): string | undefined {
   if (isOneOff(task.serviceLabels)) return 'it does not follow a one-off task';
   if (party.volumes.some((name) => writesTo(task, name))) return undefined;
@@ -123,11 +129,14 @@ function isShutOut(view: ClusterView, task: Task, { volumes, tasks, idle }: Part
   return user !== undefined && isPinnedApart(view, user, writers);
 }
 
-/** For a drain: the node's volumes that have an owner, but no task that would ask for their move. */
+/**
+ * For a drain: the node's volumes that have an owner, but no task that would ask for their move.
+ */
 export function idleVolumes(view: ClusterView, node: Node): readonly Folder[] {
   return claimedOn(view, node).filter(
     (folder) =>
       folder.claim?.state === 'bound' &&
+      ![...view.tasksOfNode(node.id)].some((task) => isLive(task) && usesAny(task, [folder.volume])) &&
       ownersOf(view, folder).length > 0 &&
       tasksWith(view, node, [folder.volume]).length === 0,
   );

@@ -336,6 +336,63 @@ test.each([{ state: 'down' }, { Availability: 'drain' }] as const)(
   },
 );
 
+describe('the users of one volume', () => {
+  const mounts = (...Mounts) => ({ TaskTemplate: { ContainerSpec: { Image: 'other:1', Mounts } } });
+  const [writes, reads] = [false, true].map((ReadOnly) => ({ Type: 'volume', Source: 'data', Target: '/d', ReadOnly }));
+  const Labels = { 'tscluster.failover-delay': '30s' };
+
+  test("keep it in spite of a reader's failover delay", async () => {
+    const world = await running();
+    const tasks = world.running('db');
+    await world.spec('web', { ...mounts(reads, { Type: 'volume', Source: 'cache', Target: '/c' }), Labels });
+    await world.node('n1', { Availability: 'pause' });
+    await world.report(world.running('web')[0].id, TaskState.failed);
+    await world.advance(day);
+    expect([world.running('db'), world.running('web')]).toEqual([tasks, []]);
+  });
+
+  test('give it up together, by the word of a writer', async () => {
+    const world = await running();
+    await world.spec('web', mounts(reads));
+    await world.spec('worker', mounts(writes));
+    await world.node('n1', { state: 'down' });
+    expect(dataNotes(world.store.view, world.get('web')).waits).toEqual([expect.stringMatching(/\(it is down\)$/)]);
+    await expect(move(world, { withoutData: true }, 'web.1')).rejects.toThrow('has to stay');
+    expect(notes(world).waits).toEqual([expect.stringContaining('then worker.1 starts empty, too')]);
+    await move(world, { withoutData: true });
+    await world.node('n1');
+    expect(['db', 'web', 'worker'].flatMap((id) => nodesOf(world, id))).toEqual(['n2', 'n2', 'n2']);
+  });
+
+  test.each([writes, reads])('follow a service that has failed over, if they are jobs: %o', async (mount) => {
+    const world = await running({ Labels });
+    await world.spec('save', { ...mounts(mount), Mode: { ReplicatedJob: {} } });
+    await world.report(world.tasks('save')[0].id, TaskState.complete);
+    await world.node('n1', { state: 'down' });
+    await world.advance(60_000);
+    await world.node('n1');
+    await world.spec('save', { TaskTemplate: { ...mounts(mount).TaskTemplate, ForceUpdate: 1 } });
+    expect([...nodesOf(world), world.tasks('save').at(-1).nodeId]).toEqual(['n2', 'n2']);
+  });
+
+  test('read it on a node where one of the replicas writes', async () => {
+    const world = await worldOf(5);
+    world.agent = () => undefined;
+    await world.spec('db', specOf(replicas(2)));
+    await world.spec('web', mounts(reads));
+    expect(world.tasks('db').map(({ nodeId }) => nodeId)).toContain(world.tasks('web')[0].nodeId);
+  });
+
+  test('find their folder under a new name, among those of replicas', async () => {
+    const world = await running({}, ['n2', 'n3']);
+    await world.spec('web', { ...mounts(writes), ...replicas(3) });
+    await world.service('busy', 3, nginx({ Placement: { Constraints: ['node.hostname==n1'] } }));
+    await world.removeService('db');
+    await world.spec('renamed', mounts(writes));
+    expect(nodesOf(world, 'renamed')).toEqual(['n1']);
+  });
+});
+
 describe('task move', () => {
   test('starts a waiting task empty, once: it waits for its new node, too', async () => {
     const world = await running({}, ['n2', 'n3']);

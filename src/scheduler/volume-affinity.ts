@@ -13,7 +13,7 @@ import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Folder } from '../tasks/claims.ts';
 import { awaitedNodes, defectOf, holdsFilesOf, lostClaimOf, ownersOf, recordedFolder } from '../tasks/claims.ts';
-import { startEmptyText, waitText } from '../tasks/data-notes.ts';
+import { startEmptyAdvice, waitText } from '../tasks/data-notes.ts';
 import { homeOf, homesOf, mayPartFrom, preferredFolder } from '../tasks/home.ts';
 import { copyOn, failedMoveOf, markedFor, moveOf, routeText, usesAny } from '../tasks/moves.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
@@ -84,7 +84,7 @@ export function wayHome(task: Task, context: HomeContext): Way {
   if (home === undefined || info === undefined) return { abandons, ...firstWay(seeker, all) };
   const stray = homes.find(({ node }) => node.id !== home.node.id);
   if (stray !== undefined) return { info, wait: waitForUnion(seeker, home, stray) };
-  const way = wayTo(seeker, home, info);
+  const way = wayTo(seeker, home, info, Math.max(...homes.map((one) => patienceAt(seeker, one))));
   return way === undefined ? { abandons: user.own, ...firstWay(seeker, all) } : { abandons, info, ...way };
 }
 
@@ -106,8 +106,10 @@ function preferredWay(seeker: Seeker): Way {
   return until > now ? { info, wait: { err: text, until } } : {};
 }
 
-/** All the task's volumes are on this node. Undefined: its failover delay lets it go without them. */
-function wayTo(seeker: Seeker, home: Folder, info: NodeInfo): Way | undefined {
+/**
+ * All the task's volumes are on this node. Undefined: its failover delay lets it go without them.
+ */
+function wayTo(seeker: Seeker, home: Folder, info: NodeInfo, patienceMs: number): Way | undefined {
   const { view, now, task, user } = seeker;
   const { node } = info;
   const writer = node.status.state === 'down' ? undefined : departingWriter(seeker, node);
@@ -130,14 +132,16 @@ function wayTo(seeker: Seeker, home: Folder, info: NodeInfo): Way | undefined {
 
   const text = waitText(home, refusalText(node, refusal));
   if (needsStopFirst(task, info)) return { wait: waitAt(home, `${text}: ${stopFirstText}`) };
-  const until = hasFailed ? forever : waitsUntil(task, node, refusal, patienceAt(seeker, home));
+  const until = hasFailed ? forever : waitsUntil(task, node, refusal, patienceMs);
   if (until <= now) return undefined;
-  const advice = mayPartFrom(view, user, home) || node.status.state === 'down' ? `; ${startEmptyText(user.slot)}` : '';
+  const advice = startEmptyAdvice(view, user, home);
   const obstacle = plan?.refusal;
   return { wait: { ...waitAt(home, `${text}${advice}${obstacleText(obstacle)}`), until, ...defined({ obstacle }) } };
 }
 
-/** After how many ms the task may leave the folder behind. If all have to go along, all must agree. */
+/**
+ * After how many ms the task may leave the folder behind. If all have to go along, all must agree.
+ */
 function patienceAt({ view, user, task }: Seeker, home: Folder): number {
   if (isOneOff(task.serviceLabels)) return forever;
   if (mayPartFrom(view, user, home)) return patienceOf(user);
@@ -173,10 +177,12 @@ function waitForFiles(seeker: Seeker, home: Folder): Wait | undefined {
     superseded: waitText(home, 'but a later copy is on a node that has not reported it'),
     missing: `waiting for its volume "${home.volume}", whose folder is missing on node ${hostnameOf(home.node)}: mount its disk, put the files back, or import them`,
   }[defect];
-  return waitAt(home, `${text}; ${startEmptyText(seeker.user.slot)}`);
+  return waitAt(home, `${text}${startEmptyAdvice(seeker.view, seeker.user, home)}`);
 }
 
-/** No failover delay ends this wait: the data is on its way. Tasks may start during the first copy. */
+/**
+ * No failover delay ends this wait: the data is on its way. Tasks may start during the first copy.
+ */
 function waitForMove({ view }: Seeker, folder: Folder): Wait | undefined {
   const move = moveOf(view, folder);
   if (move === undefined || move.phase === 'copying') return undefined;
@@ -184,7 +190,9 @@ function waitForMove({ view }: Seeker, folder: Folder): Wait | undefined {
   return move.phase === 'undoing' && folder.node.status.state === 'down' ? undefined : movingWait(view, folder, move);
 }
 
-/** The task's volumes are on two nodes: one goes to the other, if possible to where it has its own. */
+/**
+ * The task's volumes are on two nodes: one goes to the other, if possible to where it has its own.
+ */
 function waitForUnion(seeker: Seeker, home: Folder, stray: Folder): Wait {
   const { view, task, user } = seeker;
   const move = moveOf(view, home) ?? moveOf(view, stray);
@@ -192,7 +200,7 @@ function waitForUnion(seeker: Seeker, home: Folder, stray: Folder): Wait {
   const down = [home, stray].find(({ node }) => node.status.state === 'down');
   if (down !== undefined) {
     const until = down.node.status.since + patienceAt(seeker, down);
-    return { ...waitAt(down, `${waitText(down, 'it is down')}; ${startEmptyText(user.slot)}`), until };
+    return { ...waitAt(down, `${waitText(down, 'it is down')}${startEmptyAdvice(view, user, down)}`), until };
   }
   const plans = [
     planLeaving(seeker, stray.node, [stray.volume], task, home.node),
@@ -247,7 +255,8 @@ function departingWriter({ view, task, user, isFinal }: Seeker, node: Node): Tas
   return [...view.tasksOfNode(node.id)].find((other) => {
     if (!isOnNode(other) || !usesAny(other, user.own)) return false;
     if (other.serviceId === task.serviceId && other.slot === task.slot) {
-      // The orchestrator starts a delayed task once its slot is free, and start-first asks for both.
+      // The orchestrator starts a delayed task once its slot is free, and start-first asks for
+      // both.
       const isAsked = task.handover === 'start-first' && task.replaces === other.id && isWanted(other);
       return task.desired !== TaskState.ready && !isAsked;
     }
@@ -276,7 +285,9 @@ function waitsUntil(task: Task, node: Node, refusal: FilterName, delayMs: number
   return refusal === 'ready' ? forever : task.meta.createdAt + Math.max(delayMs, roomWaitMs);
 }
 
-/** The warning for a task that is assigned to this node although its data is, or was, on another. */
+/**
+ * The warning for a task that is assigned to this node although its data is, or was, on another.
+ */
 export function dataWarningAt(view: ClusterView, user: VolumeUser, node: Node): string | undefined {
   for (const volume of user.claimable) {
     const last = user.own.includes(volume) ? homeOf(view, user, volume) : recordedFolder(view, user, volume);

@@ -40,7 +40,9 @@ export function claimedOn(view: ClusterView, node: Node): readonly Folder[] {
   return (node.claims ?? []).map(({ volume }) => folderOn(view, node, volume)).filter(({ claim }) => claim);
 }
 
-/** Nothing was written under a reservation, so it ties nobody to a node on which its task failed. */
+/**
+ * Nothing was written under a reservation, so it ties nobody to a node on which its task failed.
+ */
 export function hasLapsed(view: ClusterView, node: Node, { state, volume }: Claim): boolean {
   // It may have bound after the backup.
   if (state !== 'reserved' || node.isUnreported === true) return false;
@@ -56,7 +58,9 @@ export function stampOf({ claim, copy }: Folder): Stamp | undefined {
   return claim?.stamp ?? copy?.stamp;
 }
 
-/** That of a name's first folder. With the cluster's id, no disk of another cluster can outrank it. */
+/**
+ * That of a name's first folder. With the cluster's id, no disk of another cluster can outrank it.
+ */
 export function mainLineage(view: ClusterView): string {
   return view.cluster()?.id ?? '';
 }
@@ -110,7 +114,9 @@ export function hasSlot(view: ClusterView, { task }: VolumeUser, number = task.s
   return view.tasksOfSlot(task.serviceId, number).some(isKept);
 }
 
-/** Whether the slot is one that the user's service had before, and that would outrank the user's. */
+/**
+ * Whether the slot is one that the user's service had before, and that would outrank the user's.
+ */
 export function isFormerSlot(view: ClusterView, user: VolumeUser, slot: string): boolean {
   const { service, number } = parseSlot(slot);
   return service === user.spec.Name && number < user.task.slot && !hasSlot(view, user, number);
@@ -128,9 +134,12 @@ export function usersOf(view: ClusterView, { claim, volume }: Folder): readonly 
 /** The users that start on this folder or not at all. */
 export function ownersOf(view: ClusterView, folder: Folder): readonly VolumeUser[] {
   const { volume, node } = folder;
-  return usersOf(view, folder).filter(
-    (user) => user.own.includes(volume) && recordedFolder(view, user, volume)?.node.id === node.id,
-  );
+  const users = usersOf(view, folder).filter(({ own }) => own.includes(volume));
+  // All slots of a service get the same answer, and it may have had thousands.
+  const services = new Map(users.map((user) => [user.spec.Name, user]));
+  for (const [name, user] of services)
+    if (recordedFolder(view, user, volume)?.node.id !== node.id) services.delete(name);
+  return users.filter(({ spec }) => services.has(spec.Name));
 }
 
 /** Whether all its users accept an empty volume. A removed service may come back, and does not. */
@@ -157,17 +166,15 @@ export function isOutOfReach(view: ClusterView, folder: Folder): boolean {
   return folder.node.status.state === 'down' || defectOf(view, folder) !== undefined;
 }
 
-export function unreportedNodes(view: ClusterView): readonly Node[] {
-  if (view.cluster()?.recoveredAt === undefined) return [];
-  return [...view.list('node')].filter(({ isUnreported }) => isUnreported);
-}
-
-/** After a recovery: the nodes that have to report before a task starts, since they may have later files. */
+/**
+ * After a recovery: the nodes that have to report before a task starts, since they may have later
+ * files.
+ */
 export function awaitedNodes(view: ClusterView, claim: Claim | undefined): readonly Node[] {
   // Generations after a recovery lie above its time.
   if (latestOf(claim?.stamp) > (view.cluster()?.recoveredAt ?? 0)) return [];
   // A lost manager never reports, and must not keep every database from restarting.
-  return unreportedNodes(view).filter(({ status }) => claim?.state !== 'bound' || status.state !== 'down');
+  return view.unreportedNodes().filter(({ status }) => claim?.state !== 'bound' || status.state !== 'down');
 }
 
 export function lostClaimOf(view: ClusterView, { slot }: VolumeUser, volume: string): LostClaim | undefined {

@@ -5,7 +5,7 @@ import type { Node, Service } from '../model/objects.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Folder } from './claims.ts';
 import { foldersOf, hasFiles, ownersOf, recordedFolder, replacementOf } from './claims.ts';
-import { homesOf } from './home.ts';
+import { homesOf, mayGiveUp, mayPartFrom, writersOf } from './home.ts';
 import { activeMoveOf, moveOf, moveText } from './moves.ts';
 import { hostnameOf } from './name.ts';
 import { currentTask, slotsOf } from './slot.ts';
@@ -20,6 +20,18 @@ export function waitText({ node, volume }: Folder, why: string): string {
 
 export function startEmptyText(slot: string): string {
   return `to start it empty instead: tscluster task move --without-data ${slot}`;
+}
+
+/**
+ * The end of a sentence. It names all who would lose their files, and is empty if `task move` would
+ * refuse.
+ */
+export function startEmptyAdvice(view: ClusterView, user: VolumeUser, home: Folder): string {
+  const writers = writersOf(view, user, home);
+  const advice = `; ${startEmptyText(user.slot)}`;
+  if (writers.length === 0) return advice;
+  if (!mayGiveUp(view, user, home)) return mayPartFrom(view, user, home) ? advice : '';
+  return `${advice} (then ${listed(writers.map(({ slot }) => slot))} starts empty, too)`;
 }
 
 /** A slot, one of its volumes, and the node that a note is about. */
@@ -48,7 +60,7 @@ export function dataWaitOf(view: ClusterView, user: VolumeUser): DataNote | unde
   if (!isLive(task) || !isLost(task, view.get('node', task.nodeId))) return undefined;
   const home = homesOf(view, user).find(({ node }) => node.id === task.nodeId);
   if (home === undefined) return undefined;
-  const text = `${waitText(home, `it is ${home.node.status.state}`)}; ${startEmptyText(slot)}`;
+  const text = `${waitText(home, `it is ${home.node.status.state}`)}${startEmptyAdvice(view, user, home)}`;
   return { slot, volume: home.volume, node: home.node, text };
 }
 

@@ -1,11 +1,15 @@
-/** The home of a slot: the folder that its next task has to use (rule 2 of `model/claim.ts`). Pure. */
+/**
+ * The home of a slot: the folder that its next task has to use (rule 2 of `model/claim.ts`). Pure.
+ */
 
+import { isJobSpec } from '../model/job.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Folder } from './claims.ts';
 import {
   folderOn,
   foldersOf,
   hasFiles,
+  isOutOfReach,
   ownersOf,
   ranked,
   recordedFolder,
@@ -55,7 +59,9 @@ export function homeOf(view: ClusterView, user: VolumeUser, volume: string, remo
 function joinable(view: ClusterView, user: VolumeUser, folders: readonly Folder[]): readonly Folder[] {
   const [first] = folders;
   if (first === undefined) return [];
-  const isReplaced = (folder: Folder) => folders.some(({ node }) => node.id === replacementOf(view, folder)?.node.id);
+  // A folder on a node that is about to be removed replaces none.
+  const ids = new Set(folders.map(({ node }) => node.id));
+  const isReplaced = (folder: Folder) => ids.has(replacementOf(view, folder)?.node.id ?? '');
   const present = folders.filter((folder) => folder.claim ?? (hasFiles(view, folder) && !isReplaced(folder)));
   const owned = present.filter((folder) => (folder.claim === undefined ? stampOf(folder) : isOwned(view, folder)));
   if (owned.length > 0) return owned;
@@ -66,7 +72,12 @@ function joinable(view: ClusterView, user: VolumeUser, folders: readonly Folder[
 /** A task owns it, or did before its service went. Otherwise only replicas prefer it. */
 function isOwned(view: ClusterView, folder: Folder): boolean {
   const users = usersOf(view, folder);
-  return users.length === 0 || users.some(({ own }) => own.includes(folder.volume));
+  const { stamp, slots = [] } = folder.claim ?? {};
+  return (
+    users.length === 0 ||
+    (stamp !== undefined && users.length < slots.length) ||
+    users.some(({ own }) => own.includes(folder.volume))
+  );
 }
 
 /** Whether a global service, replicas or a cache write under this name. */
@@ -106,4 +117,23 @@ export function preferredFolder(view: ClusterView, user: VolumeUser): Folder | u
 export function mayPartFrom(view: ClusterView, user: VolumeUser, folder: Folder): boolean {
   if (isOneNode(view, user.task, folder.volume)) return false;
   return writesTo(user.task, folder.volume) || writersOf(view, user, folder).length === 0;
+}
+
+/**
+ * Whether the slot may give the folder up for all its users: none can use it, and the slot writes
+ * it.
+ */
+export function mayGiveUp(view: ClusterView, user: VolumeUser, folder: Folder): boolean {
+  return isOutOfReach(view, folder) && writesTo(user.task, folder.volume) && !isJobSpec(user.spec);
+}
+
+/**
+ * Whether the other owners go along when the slot fails over. Backups and migrations follow their
+ * service.
+ */
+export function takesAllAlong(view: ClusterView, user: VolumeUser, folder: Folder): boolean {
+  const writers = writersOf(view, user, folder);
+  const areItsJobs = writers.length > 0 && !isJobSpec(user.spec) && writers.every(({ spec }) => isJobSpec(spec));
+  const hasReaders = writers.length === 0 && writesTo(user.task, folder.volume) && ownersOf(view, folder).length > 1;
+  return areItsJobs || hasReaders || !mayPartFrom(view, user, folder);
 }

@@ -125,6 +125,8 @@ function unstartedAfter(view: ClusterView, move: Move): MoveDocument['Unstarted'
     if (!isWanted(last)) return failed.includes(last) ? { Task: slot, Err: failure } : [];
     if (isPending(last) && last.dataWait !== undefined && !awaitsMove(last))
       return { Task: slot, Err: last.status.err };
+    // What holds it, such as a failed migration, did so before the move.
+    if (last.nodeId === '' && last.status.err !== '' && !awaitsMove(last)) return [];
     return { Task: slot, Err: (last.failures ?? 0) >= startAttemptsMax ? failure : '' };
   });
   return unstarted.find(({ Err }) => Err !== '') ?? unstarted[0];

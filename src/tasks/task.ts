@@ -107,7 +107,9 @@ export function awaitsMove(task: Task): boolean {
   return isPending(task) && task.dataWait?.isMoving === true;
 }
 
-/** It has to stop, also if the orchestrator has yet to notice that its service is gone or stopped. */
+/**
+ * It has to stop, also if the orchestrator has yet to notice that its service is gone or stopped.
+ */
 export function isDeparting(view: Pick<ClusterView, 'get'>, task: Task): boolean {
   const service = view.get('service', task.serviceId);
   return !isWanted(task) || service === undefined || isStopped(service) || service.spec.Mode.Replicated?.Replicas === 0;

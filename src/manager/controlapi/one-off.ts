@@ -133,7 +133,8 @@ function nodeWithFiles(view: ClusterView, service: Service, slot: number): strin
   if (followedBy(spec).length > 0 && !ownLabels.sticky.read(spec.Labels)) return undefined;
   const binds = spec.TaskTemplate.ContainerSpec.Mounts?.some(({ Type }) => (Type || 'bind') === 'bind') === true;
   if (!binds && plainVolumes(view, user.task).length === 0) return undefined;
-  // Bound folders and caches have no claim, so the command runs where the slot's container does or did.
+  // Bound folders and caches have no claim, so the command runs where the slot's container does or
+  // did.
   const hasStarted = ({ runningSince, status }: Task) =>
     runningSince !== undefined || status.state === TaskState.starting;
   return view.tasksOfSlot(id, slot).findLast(hasStarted)?.nodeId;

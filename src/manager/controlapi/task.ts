@@ -1,4 +1,5 @@
 /** Gives a slot another home: a node with another copy of its volume, or with none. */
+
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
@@ -9,7 +10,7 @@ import { ClusterIndex, explanation, isReady, scheduleGroup, successorOf } from '
 import type { Folder } from '../../tasks/claims.ts';
 import { defectOf, folderOn, hasFiles, isOutOfReach } from '../../tasks/claims.ts';
 import { dataWaitOf, presentOwners } from '../../tasks/data-notes.ts';
-import { homesOf, mayPartFrom, writersOf } from '../../tasks/home.ts';
+import { homesOf, mayGiveUp, mayPartFrom, writersOf } from '../../tasks/home.ts';
 import { activeMoveOf, markedFor, refuseMoving } from '../../tasks/moves.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isOnNode, isWanted } from '../../tasks/task.ts';
@@ -50,18 +51,18 @@ function isAt(view: ClusterView, home: Folder, node: Node): boolean {
   return home.node.id === node.id && defectOf(view, home) === undefined;
 }
 
-/** The other users of the folder go along, unless they would give up files that they can still use. */
+/**
+ * The other users of the folder go along, unless they would give up files that they can still use.
+ */
 function exchange(tx: Transaction, user: VolumeUser, home: Folder, node: Node): void {
   const target = folderOn(tx, node, home.volume);
   const state = hasCopy(tx, target) ? 'bound' : 'chosen';
-  const writers = isOutOfReach(tx, home) ? [] : writersOf(tx, user, home);
+  const writers = mayGiveUp(tx, user, home) ? [] : writersOf(tx, user, home);
   const isReturn = state === 'bound' && target.claim === undefined && writesTo(user.task, home.volume);
   if (writers.length === 0 || isReturn) transferClaim(tx, home, node, state);
   else if (!mayPartFrom(tx, user, home)) {
     const names = listed(writers.map(({ slot }) => slot));
-    throw refused(
-      `${user.slot} has to stay with the files that ${names} writes: use "tscluster volume move ${home.volume}"`,
-    );
+    throw refused(`${user.slot} has to stay with the files that ${names} writes: move the volume, or that task`);
   }
   recordSlot(tx, user, target, state);
 }

@@ -53,11 +53,9 @@ export function nodesConcernedBy(view: ClusterView, { table, before, after }: Ch
     return [...view.tasksOfService(service.id)].filter(isOnNode).map(({ nodeId }) => nodeId);
   }
   if (table !== 'node' || before === undefined) return [];
-  if (before.isUnreported === true)
+  // Claims become certain when the last node has reported or is down.
+  if (before.isUnreported === true && view.unreportedNodes().every(({ status }) => status.state === 'down'))
     return [...view.list('node')].flatMap(({ id, claims }) => (claims === undefined ? [] : id));
-  return before.claims !== after?.claims ||
-    before.volumes !== after?.volumes ||
-    before.status.state !== after?.status.state
-    ? [before.id]
-    : [];
+  const fields = ['claims', 'volumes', 'status', 'isUnreported'] as const;
+  return fields.some((field) => before[field] !== after?.[field]) ? [before.id] : [];
 }

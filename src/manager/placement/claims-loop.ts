@@ -1,6 +1,7 @@
 /**
  * Keeps the claims true to the tasks that nodes have now. Placement reserves a claim, but a task
- * also comes to own a volume without it: its service is scaled to one, or it outlives its successor.
+ * also comes to own a volume without it: its service is scaled to one, or it outlives its
+ * successor.
  */
 
 import { claimSlotsMax, latestOf } from '../../model/claim.ts';
@@ -9,16 +10,7 @@ import { isOneOff } from '../../model/one-off.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import type { Folder } from '../../tasks/claims.ts';
-import {
-  awaitedNodes,
-  claimedOn,
-  folderOn,
-  foldersOf,
-  hasLapsed,
-  isFormerSlot,
-  ownersOf,
-  unreportedNodes,
-} from '../../tasks/claims.ts';
+import { awaitedNodes, claimedOn, folderOn, foldersOf, hasLapsed, isFormerSlot, ownersOf } from '../../tasks/claims.ts';
 import { homeOf } from '../../tasks/home.ts';
 import { moveOf } from '../../tasks/moves.ts';
 import { isDeparting, isOnNode, isWanted, mayRunOn } from '../../tasks/task.ts';
@@ -41,7 +33,7 @@ export function createClaimsLoop(options: Pick<CommitLoopOptions, 'store' | 'clo
   };
   const mark = ({ table, before, after }: ChangeEvent) => {
     if (table === 'node') {
-      if (before?.isUnreported && !after?.isUnreported && unreportedNodes(view).length === 0) markNodes();
+      if (before?.isUnreported && !after?.isUnreported && view.unreportedNodes().length === 0) markNodes();
       else if (after !== undefined) nodeIds.add(after.id);
     } else if (table === 'service' && after !== undefined && before?.spec !== after.spec) {
       if (hasNamedVolume(after.spec.TaskTemplate)) markTasks(view.tasksOfService(after.id));

@@ -32,7 +32,7 @@ import {
   sendHome,
   withoutMarked,
 } from '../../scheduler/index.ts';
-import { homesOf, mayPartFrom } from '../../tasks/home.ts';
+import { homesOf, takesAllAlong } from '../../tasks/home.ts';
 import { isOnNode, isPending } from '../../tasks/task.ts';
 import { userOf } from '../../tasks/volume-users.ts';
 import { hasNamedVolume } from '../../tasks/volumes.ts';
@@ -336,7 +336,7 @@ function write(tx: Transaction, item: Placement | Refused): void {
   if (elsewhere.some(({ volume }) => item.abandons?.includes(volume) !== true))
     throw new ClusterError('conflict', `a volume of ${user.slot} has got another node meanwhile`);
   tx.update('task', { ...assigned, ...defined({ dataWarning: dataWarningAt(tx, user, node) }) });
-  for (const home of elsewhere) if (!mayPartFrom(tx, user, home)) transferClaim(tx, home, node, 'reserved');
+  for (const home of elsewhere) if (takesAllAlong(tx, user, home)) transferClaim(tx, home, node, 'reserved');
   for (const volume of user.own) recordSlot(tx, user, { node, volume }, 'reserved');
 }
 

@@ -23,9 +23,9 @@ import {
   ownersOf,
   ranked,
   stampOf,
-  unreportedNodes,
   usersOf,
 } from '../../tasks/claims.ts';
+import { homesOf } from '../../tasks/home.ts';
 import { activeMoveOf, usesAny } from '../../tasks/moves.ts';
 import { hostnameOf, parseSlot } from '../../tasks/name.ts';
 import { hasContainer, isKept, isLive, isWanted } from '../../tasks/task.ts';
@@ -70,7 +70,10 @@ export function nextStamp(tx: Transaction, folder: Folder, inherited?: string): 
   return { lineage: lineage ?? `${mainLineage(tx)}/${generation}`, generation };
 }
 
-/** The lineage that the files have or, for the name's first folder, the main one: unless it is taken. */
+/**
+ * The lineage that the files have or, for the name's first folder, the main one: unless it is
+ * taken.
+ */
 function freeLineage(tx: Transaction, folder: Folder): string | undefined {
   const main = mainLineage(tx);
   const others = foldersOf(tx, folder.volume).filter(
@@ -150,10 +153,11 @@ export function transferClaim(tx: Transaction, from: Folder, to: Node, state: Cl
   if (from.node.id !== to.id) {
     for (const task of tx.tasksOfNode(from.node.id))
       if (isLive(task) && userOf(tx, task)?.own.includes(volume)) withdraw(tx, task);
-    for (const user of ownersOf(tx, source)) pointHistoryAt(tx, user, to);
     putClaim(tx, from.node.id, volume, undefined);
   }
   putClaim(tx, to.id, volume, { volume, state, slots, stamp: next });
+  for (const user of from.node.id === to.id ? [] : ownersOf(tx, reread(tx, target)))
+    if (homesOf(tx, user).every(({ node }) => node.id === to.id)) pointHistoryAt(tx, user, to);
 }
 
 /** Ends a task that is on another node than its data, so that its slot gets a new one. */
@@ -174,7 +178,9 @@ export function pointHistoryAt(tx: Transaction, { task: { serviceId, slot } }: V
     if (newest.includes(task) || task.movesTo !== undefined) tx.update('task', { ...task, movesTo: id });
 }
 
-/** The task's container starts, so its folders exist. Nodes of earlier releases say it no sooner. */
+/**
+ * The task's container starts, so its folders exist. Nodes of earlier releases say it no sooner.
+ */
 export function bindClaims(tx: Transaction, task: Task): void {
   const { state } = task.status;
   if (!hasContainer(task) || state === TaskState.shutdown) return;
@@ -184,7 +190,9 @@ export function bindClaims(tx: Transaction, task: Task): void {
   }
 }
 
-/** Stores a node's report with all that follows from it, so that no loop sees one without the other. */
+/**
+ * Stores a node's report with all that follows from it, so that no loop sees one without the other.
+ */
 export function applyReport(tx: Transaction, nodeId: string, volumes: readonly KnownVolume[]): void {
   const node = tx.get('node', nodeId);
   if (node === undefined || isReportKnown(node, volumes)) return;
@@ -233,7 +241,9 @@ export function settleGenerations(tx: Transaction, volume: string): void {
   }
 }
 
-/** The next generation, in the same place. Not after a recovery, while it might outrank later files. */
+/**
+ * The next generation, in the same place. Not after a recovery, while it might outrank later files.
+ */
 export function renewClaim(tx: Transaction, where: Pick<Folder, 'node' | 'volume'>): void {
   const folder = reread(tx, where);
   const { claim, node, volume } = folder;
@@ -242,7 +252,7 @@ export function renewClaim(tx: Transaction, where: Pick<Folder, 'node' | 'volume
 }
 
 export function mayRenew(view: ClusterView, folder: Folder): boolean {
-  return defectOf(view, folder) === undefined && unreportedNodes(view).length === 0;
+  return defectOf(view, folder) === undefined && view.unreportedNodes().length === 0;
 }
 
 /** Call it before the node is removed. */

@@ -32,7 +32,8 @@ export async function awaitReports(store: Store): Promise<void> {
   for (const { id } of [...store.view.list('node'), ...activeMoves(store.view)]) {
     await store.transact((tx) => {
       const [node, move] = [tx.get('node', id), tx.get('move', id)];
-      // A node that has never connected is like one that joined later, and would never count as down.
+      // A node that has never connected is like one that joined later, and would never count as
+      // down.
       if (node !== undefined && node.status.state !== 'unknown') tx.update('node', { ...node, isUnreported: true });
       if (move !== undefined) tx.update('move', { ...move, isRecovered: true });
     });

@@ -179,6 +179,10 @@ export class State implements ClusterView {
     return [...this.#indexed().byHostname.of(hostname)];
   }
 
+  unreportedNodes(): readonly Node[] {
+    return [...this.#indexed().byReport.of('unreported')];
+  }
+
   nodesWithVolume(name: string): Iterable<Node> {
     return this.#indexed().keepers.of(name);
   }
@@ -224,6 +228,7 @@ class Indexes {
   readonly byNode = new GroupIndex<Task>((task) => task.nodeId);
   readonly bySlot = new SlotIndex();
   readonly byHostname = new GroupIndex<Node>((node) => node.description?.hostname ?? '');
+  readonly byReport = new GroupIndex<Node>(({ isUnreported }) => (isUnreported ? 'unreported' : ''));
   readonly bySecret = new ReferenceIndex<Service>(secretsOf);
   readonly byConfig = new ReferenceIndex<Service>(configsOf);
   readonly keepers = new ReferenceIndex<Node>(keptVolumesOf);
@@ -247,6 +252,7 @@ class Indexes {
       this.byNetwork.change(change as CellChange<Service>);
     } else if (table === 'node') {
       this.byHostname.change(change as CellChange<Node>);
+      this.byReport.change(change as CellChange<Node>);
       const [was, is] = [before as Node | undefined, after as Node | undefined];
       if (was?.volumes !== is?.volumes || was?.claims !== is?.claims) {
         this.keepers.change(change as CellChange<Node>);

@@ -235,6 +235,10 @@ export class OpenTransaction implements Transaction {
     return this.#merge('node', this.#base.nodesByHostname(hostname), this.#over.nodesByHostname(hostname));
   }
 
+  unreportedNodes(): readonly Node[] {
+    return this.#merge('node', this.#base.unreportedNodes(), this.#over.unreportedNodes());
+  }
+
   nodesWithVolume(name: string): Iterable<Node> {
     return this.#merge('node', this.#base.nodesWithVolume(name), this.#over.nodesWithVolume(name));
   }

@@ -70,7 +70,10 @@ export interface AssignmentSet {
   readonly removedSecrets: readonly string[];
   readonly configs: readonly AssignedConfig[];
   readonly removedConfigs: readonly string[];
-  /** All that the node should have beside its volumes. Absent: none in a full set, or else as before. */
+  /**
+   * All that the node should have beside its volumes. Absent: none in a full set, or else as
+   * before.
+   */
   readonly stamps?: readonly VolumeStamp[];
   /** Removing a task removes its credentials. */
   readonly credentials?: readonly AssignedCredentials[];

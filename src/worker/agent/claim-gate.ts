@@ -10,7 +10,9 @@ import { VolumeReports } from './volume-reports.ts';
 export interface ClaimGateOptions {
   readonly volumes: Pick<NodeVolumes, 'has'> | undefined;
   readonly reports: Pick<VolumeReports, 'stamp' | 'again'> | undefined;
-  /** The tasks that have to stop and may still run, also those that restored managers do not know. */
+  /**
+   * The tasks that have to stop and may still run, also those that restored managers do not know.
+   */
   readonly departing: () => readonly AssignedTask[];
 }
 
@@ -34,7 +36,9 @@ export class ClaimGate {
     this.#changed.notify();
   }
 
-  /** Resolves when the task may take the step. Errors: `failed_precondition` if a folder is missing. */
+  /**
+   * Resolves when the task may take the step. Errors: `failed_precondition` if a folder is missing.
+   */
   async pass(
     taskId: string,
     step: 'prepare' | 'start',

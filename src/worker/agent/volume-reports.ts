@@ -41,7 +41,9 @@ export class VolumeReports {
     options.volumes?.onChange((isUrgent) => (isUrgent === true ? void this.#report() : this.#soon()));
   }
 
-  /** Reports even if nothing has changed: a new leader, or a new claim, may not have seen the last. */
+  /**
+   * Reports even if nothing has changed: a new leader, or a new claim, may not have seen the last.
+   */
   again(): void {
     this.#sent = '';
     void this.#report();

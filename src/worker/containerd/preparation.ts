@@ -62,7 +62,9 @@ export class Preparation {
     return this.#describe(image, sandbox, mounts);
   }
 
-  /** Fails for what this host lacks: the image, a bound folder, a device, a runtime or a program. */
+  /**
+   * Fails for what this host lacks: the image, a bound folder, a device, a runtime or a program.
+   */
   async tryOut(signal: AbortSignal): Promise<void> {
     const { images, volumes, devices, ociRuntimes } = this.#context;
     const { spec, serviceLabels } = this.#task;

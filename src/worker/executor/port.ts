@@ -143,7 +143,9 @@ export interface NodeVolumes {
   remove(name: string, moveId?: string, keepsOld?: boolean): Promise<boolean>;
   /** Whether the volume's files are here. */
   has(name: string): Promise<boolean>;
-  /** Writes the stamp durably, if the volume is here, has no mark, and has an earlier one or none. */
+  /**
+   * Writes the stamp durably, if the volume is here, has no mark, and has an earlier one or none.
+   */
   stamp(name: string, stamp: Stamp): Promise<void>;
   /** Absent: they cannot move. */
   readonly moves?: VolumeMoves;
