@@ -42,7 +42,9 @@ const names = releases.map((commit) => commit.slice(0, 7));
  * `messages`: by call and direction. `backup` and `locked`: not of the first release.
  */
 const fixtureOf = (name: string) =>
-  JSON.parse(readFileSync(new URL(`../fixtures/versions/${name}.json`, import.meta.url), 'utf8'));
+  JSON.parse(readFileSync(new URL(`../fixtures/versions/${name}.json`, import.meta.url), 'utf8'), (_, value) =>
+    value?.type === 'Buffer' ? Buffer.from(value.data) : value,
+  );
 const first = fixtureOf(names[0] ?? '');
 
 function unpacked(files: Files): string {
@@ -151,6 +153,7 @@ describe.each(names)('release %s', (name) => {
     expect(await states.exit(idsIn(/(\w+)\/exit.json/)[0] ?? '')).toHaveProperty('exitCode');
     const lines = idsIn(/^(.*lines.json)$/).flatMap((path) => readFileSync(join(dataDir, path), 'utf8').split('\n'));
     expect(lines.map(parseLine)).toContainEqual(expect.objectContaining({ log: '3\n', stream: 'stdout' }));
+    mkdirSync(join(dataDir, 'worker/volumes/data/_data')); // a fixture keeps no empty folder
     expect(await new VolumeRecords(join(dataDir, 'worker/volumes')).facts()).toMatchObject([{ name: 'data' }]);
   });
 
