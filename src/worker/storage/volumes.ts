@@ -236,6 +236,7 @@ export class Volumes implements NodeVolumes {
     if (original.stamp !== undefined) await this.#records.writeStamp(name, original.stamp);
     await this.#records.writeUses(name, { ...original, usedAt: this.#options.clock.now() });
     await this.#records.write({ name, labels, createdAt });
+    await makeFolder(this.#dataOf(name));
     this.#changed(true);
   }
 
