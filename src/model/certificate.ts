@@ -24,7 +24,7 @@ export interface Certificate extends StoreObject {
   /** When the CA wants it renewed (RFC 9773), and when to ask again. */
   readonly advice?: { readonly start?: number; readonly end?: number; readonly askAt: number };
   /** Stored before the CA signs, so that the next leader can finish it. */
-  readonly order?: { readonly url: string; readonly keyPem: string; readonly directory: string; readonly at: number };
+  readonly order?: Order;
   /** Why there is no certificate, or no newer one. */
   readonly error?: string;
   readonly retry?: {
@@ -41,6 +41,17 @@ export interface Certificate extends StoreObject {
   /** Less than a sixth of its lifetime is left. */
   readonly isExpiring?: true;
   readonly account?: AcmeAccount;
+}
+
+export interface Order {
+  readonly url: string;
+  readonly keyPem: string;
+  readonly directory: string;
+  readonly at: number;
+  /** The CA was asked to validate. Let's Encrypt does not show that, and counts each request. */
+  readonly isChallenged?: true;
+  /** Since then the CA signs, or has signed. */
+  readonly finalizedAt?: number;
 }
 
 export interface Issued {

@@ -33,7 +33,8 @@ export async function startPebble(dir: string, address: string, httpPort = 80) {
     externalAccountMACKeys: { tester: hmacKey },
   };
   const off = ['http01', 'https01', 'tlsalpn01', 'defaultIPv4', 'defaultIPv6'].map((name) => `-${name}=`);
-  const env = { PATH: process.env['PATH'], PEBBLE_VA_NOSLEEP: '1', PEBBLE_WFE_NONCEREJECT: '15' };
+  // Each validation sleeps for up to two seconds.
+  const env = { PATH: process.env['PATH'], PEBBLE_VA_SLEEPTIME: '3', PEBBLE_WFE_NONCEREJECT: '15' };
   const children = [
     // The folder in its name lets test hosts find what a killed run left.
     spawn('pebble-challtestsrv', ['-dns01', dns, '-management', dnsManagement, ...off], { argv0: join(dir, 'dns') }),

@@ -6,6 +6,7 @@ import { createHash, createHmac, createPublicKey, sign } from 'node:crypto';
 import { defined } from '../../lib/defined.ts';
 import { asList, isRecord } from '../../lib/record.ts';
 import { printable } from '../../lib/text.ts';
+import type { Order } from '../../model/certificate.ts';
 import type { ExternalAccount } from '../../model/routing.ts';
 import { renewalId, siteRequest } from '../../pki/site.ts';
 import type { WebAnswer, WebRequest } from './port.ts';
@@ -33,6 +34,14 @@ export class AcmeRefusal extends Error {
   get isPassing(): boolean {
     return this.status >= 500 || this.status === 429 || ['badNonce', 'orderNotReady'].includes(this.type);
   }
+
+  /**
+   * Let's Encrypt reads from replicas. For a moment they lack a new object, or show a state for which
+   * the next request is refused.
+   */
+  get mayBeLag(): boolean {
+    return this.status === 404 || ['malformed', 'orderNotReady'].includes(this.type);
+  }
 }
 
 export interface AcmeOptions {
@@ -40,6 +49,14 @@ export interface AcmeOptions {
   readonly directory: string;
   /** The account's. */
   readonly keyPem: string;
+}
+
+export interface Progress {
+  readonly chainPem?: string;
+  readonly reached?: 'challenged' | 'finalized';
+  readonly retryAfter?: string | undefined;
+  /** What the CA says has gone wrong, though the order is still open. */
+  readonly reason?: string | undefined;
 }
 
 export interface RenewalWindow {
@@ -97,26 +114,41 @@ export class AcmeClient {
   }
 
   /** Takes the next step of an order. The last one gives the chain. */
-  async advance(
-    account: string,
-    { url, host, keyPem }: { readonly url: string; readonly host: string; readonly keyPem: string },
-  ): Promise<{ chainPem?: string; retryAfter?: string | undefined }> {
-    const later = (answer: WebAnswer) => ({ retryAfter: answer.header('retry-after') });
+  async advance(account: string, host: string, { url, keyPem, isChallenged, finalizedAt }: Order): Promise<Progress> {
     const order = await this.#post(account, url);
     const { status, certificate, finalize, authorizations, error } = jsonOf(order);
-    if (status === 'valid') return { chainPem: (await this.#post(account, certificate)).body };
-    if (status === 'processing') return later(order);
-    if (status === 'ready')
-      return later(await this.#post(account, finalize, { csr: siteRequest(keyPem, host).toString('base64url') }));
+    const isFinalized = finalizedAt !== undefined;
+    if (status === 'valid' && isFinalized) return { chainPem: (await this.#post(account, certificate)).body };
+    if (status === 'valid' || status === 'processing') return { ...waiting(order, error), reached: 'finalized' };
+    // A replica of the CA's database is behind.
+    if (isFinalized && (status === 'ready' || status === 'pending')) return waiting(order, error);
+    if (status === 'ready') {
+      const csr = siteRequest(keyPem, host).toString('base64url');
+      return { ...waiting(await this.#post(account, finalize, { csr })), reached: 'finalized' };
+    }
     const authorization = await this.#post(account, asList(authorizations)[0]);
     const challenge = asList(jsonOf(authorization)['challenges'])
       .map(objectOf)
       .find(({ type }) => type === 'http-01');
+    const problem = challenge?.['error'] ?? error;
     if (status !== 'pending' || challenge?.['status'] === 'invalid')
-      throw new AcmeRefusal(challenge?.['error'] ?? error ?? { detail: 'the order has expired' });
+      throw new AcmeRefusal(problem ?? { detail: 'the order has expired' });
     if (jsonOf(authorization)['status'] === 'valid') return {};
     if (challenge === undefined) throw new AcmeRefusal({ detail: 'no HTTP-01 challenge is offered' });
-    return later(challenge['status'] === 'pending' ? await this.#post(account, challenge['url'], {}) : authorization);
+    // step-ca leaves a failed challenge pending, and tries again only when it is asked to.
+    const isDue = challenge['status'] === 'pending' && (!isChallenged || isRecord(challenge['error']));
+    return isDue ? this.#challenge(account, challenge['url']) : waiting(authorization, problem);
+  }
+
+  async #challenge(account: string, url: unknown): Promise<Progress> {
+    try {
+      const answer = await this.#post(account, url, {});
+      return { ...waiting(answer, jsonOf(answer)['error']), reached: 'challenged' };
+    } catch (error) {
+      // An earlier leader has started it.
+      if (error instanceof AcmeRefusal && error.status === 409) return { reached: 'challenged' };
+      throw error;
+    }
   }
 
   /** Undefined: the CA suggests none. */
@@ -168,6 +200,11 @@ export class AcmeClient {
     if (answer.status >= 300) throw new AcmeRefusal(jsonOf(answer), answer);
     return answer;
   }
+}
+
+function waiting(answer: WebAnswer, problem?: unknown): Progress {
+  const reason = isRecord(problem) ? new AcmeRefusal(problem, answer).message : undefined;
+  return { retryAfter: answer.header('retry-after'), reason };
 }
 
 /** RFC 7638. */

@@ -83,6 +83,91 @@ describe('a host that points elsewhere', () => {
   });
 });
 
+describe('an order', () => {
+  const asked = (ca: FakeCa, kind: string) => ca.requests.filter(({ url }) => url.includes(`test/${kind}/`)).length;
+
+  test('starts its challenge once, however long that takes and whoever leads', async () => {
+    const { deploy, clock, ca, served, loop, lead, events } = await world();
+    ca.validationMs = 20_000;
+    await deploy('web', `${host}:80`);
+    await clock.advance(10_000);
+    await loop.stop();
+    lead(ca);
+    await clock.until(() => served(host) !== undefined, 30_000);
+    expect([asked(ca, 'challenge'), ca.orders.length, events.length]).toEqual([1, 1, 1]);
+  });
+
+  test.each([
+    ['is under way', 5_000],
+    ['has just ended', 0],
+  ])('bears the refusal of a challenge that %s', async (_, leftMs) => {
+    const { issued, clock, ca, events } = await world();
+    ca.intercept = ({ url }) => {
+      if (url.includes('test/challenge/')) ca.orders[0].resultAt ??= clock.now() + leftMs;
+      return undefined;
+    };
+    await issued();
+    expect([asked(ca, 'challenge'), ca.orders.length, events.length]).toEqual([1, 1, 1]);
+  });
+
+  test.each([5_000, 2 * minute])('outlasts %i ms in which the CA does not find it', async (lagMs) => {
+    const { deploy, clock, ca, served } = await world();
+    ca.lagMs = lagMs;
+    await deploy('web', `${host}:80`);
+    await clock.until(() => served(host) !== undefined, 5 * lagMs);
+    expect(ca.orders.length).toBe(1);
+  });
+
+  test.each([
+    ['order', 404],
+    ['chain', 404],
+    ['chain', 403],
+    ['chain', 200],
+  ])('keeps a signed certificate while /%s answers %i for hours', async (kind, status) => {
+    const { deploy, clock, ca, served, problem } = await world();
+    ca.intercept = ({ url }) =>
+      ca.issuedFor(host).length > 0 && url.includes(`/${kind}/`) ? answer(status, { detail: 'no' }) : undefined;
+    await deploy('web', `${host}:80`);
+    await clock.advance(5 * hour);
+    expect(problem('web').text).toContain('the CA answered');
+    ca.intercept = () => undefined;
+    await clock.until(() => served(host) !== undefined, hour);
+    expect(ca.orders.length).toBe(1);
+  });
+
+  test.each(['order', 'chain'])('is replaced in the end if the CA has lost its %s', async (kind) => {
+    const { deploy, clock, ca, served } = await world();
+    ca.intercept = ({ url }) => (url.endsWith(`/${kind}/0`) ? answer(404, {}) : undefined);
+    await deploy('web', `${host}:80`);
+    await clock.until(() => served(host) !== undefined, 2 * day);
+    expect(ca.orders.length).toBe(2);
+  });
+
+  test('shows why step-ca keeps it pending, and asks again', async () => {
+    const { deploy, clock, ca, served, problem } = await world();
+    ca.habits = 'step-ca';
+    ca.elsewhere.add(host);
+    await deploy('web', `${host}:80`);
+    await clock.advance(17 * minute);
+    expect(problem('web').text).toContain('the CA answered: Invalid response from');
+    ca.elsewhere.clear();
+    await clock.until(() => served(host) !== undefined, 2 * minute);
+    expect([ca.orders.length, problem('web')]).toEqual([1, undefined]);
+  });
+
+  test('shows why ZeroSSL is still processing it, and does not sleep for a day', async () => {
+    const { deploy, clock, ca, served, problem } = await world();
+    const challenges = [{ type: 'http-01', status: 'processing', error: { detail: 'port 80 is closed' } }];
+    ca.intercept = ({ url }) =>
+      url.includes('/authorization/') ? answer(200, { challenges }, { 'retry-after': '86400' }) : undefined;
+    await deploy('web', `${host}:80`);
+    await clock.advance(minute);
+    expect(problem('web').text).toContain('port 80 is closed');
+    ca.intercept = () => undefined;
+    await clock.until(() => served(host) !== undefined, 3 * minute);
+  });
+});
+
 describe('renewal', () => {
   test('comes at two thirds of the lifetime, with a new key that no event shows', async () => {
     const { issued, clock, ca, served, events } = await world();

@@ -4,14 +4,14 @@ import type { Clock } from '../../lib/clock.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Random } from '../../lib/random.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
-import { type AcmeAccount, acmeAccountId, type Certificate } from '../../model/certificate.ts';
+import { type AcmeAccount, acmeAccountId, type Certificate, type Order } from '../../model/certificate.ts';
 import { routeSettings, whyNotOrdered } from '../../model/route-settings.ts';
 import { externalAccountIn } from '../../model/routing.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { generateKey } from '../../pki/certificate.ts';
 import { readSite } from '../../pki/site.ts';
 import type { Store } from '../store/port.ts';
-import { AcmeClient, AcmeRefusal } from './acme.ts';
+import { AcmeClient, AcmeRefusal, type Progress } from './acme.ts';
 import type { Internet } from './port.ts';
 import { whyUnreached } from './reach.ts';
 import { type Patch, patch } from './records.ts';
@@ -23,7 +23,13 @@ const unreachedDelayMs = 15 * 60_000;
 const startingMs = 10_000;
 const checkLimitMs = 10_000;
 const requestLimitMs = 90_000;
+/** So long a CA's replica may be behind before that is told, and before the order is given up. */
+const usualLagMs = 30_000;
+const lagMaxMs = 10 * 60_000;
+/** ZeroSSL asks for a day while it validates. */
+const pollMaxMs = 2 * 60_000;
 const errorCharsMax = 500;
+const unusableChain = 'unusableChain';
 
 export interface OrderOptions {
   readonly store: Store;
@@ -120,16 +126,17 @@ export class Orders {
     return this.#write(site, { order, error: undefined, retry: retry && { ...retry, at: 0, earliest: 0 } });
   }
 
-  async #advance(site: Site, order: NonNullable<Certificate['order']>): Promise<number> {
+  async #advance(site: Site, order: Order): Promise<number> {
+    const { clock } = this.#options;
     const client = this.#client(site);
     const account = await this.#accountWork.run(() => this.#register(client, site));
-    const { chainPem, retryAfter } = await client.advance(account, { ...order, host: site.host });
-    const now = this.#options.clock.now();
-    if (chainPem === undefined) {
-      if (now - order.at > dayMs) throw new AcmeRefusal({ detail: 'the order is still open after a day' });
-      return Math.max(pollMs(now - order.at), Math.min(retryAfterMs(retryAfter, now), dayMs));
-    }
-    const issued = delivered(order.keyPem + chainPem, site.host);
+    const progress = await client.advance(account, site.host, order).catch((error: unknown): Progress => {
+      if (error instanceof AcmeRefusal && error.mayBeLag && ageOf(order, clock.now()) < usualLagMs) return {};
+      throw error;
+    });
+    const now = clock.now();
+    if (progress.chainPem === undefined) return this.#keepOpen(site, order, progress);
+    const issued = delivered(order.keyPem + progress.chainPem, site.host);
     const cleared = { order: undefined, error: undefined, unreached: undefined, isExpiring: undefined };
     return this.#write(site, {
       ...cleared,
@@ -137,6 +144,18 @@ export class Orders {
       origin: order.directory,
       ...firstSchedule(issued, site.settings.key, now),
     });
+  }
+
+  async #keepOpen(site: Site, before: Order, { reached, reason, retryAfter }: Progress): Promise<number> {
+    const now = this.#options.clock.now();
+    const order: Order = {
+      ...before,
+      ...(reached === 'challenged' && { isChallenged: true }),
+      ...(reached === 'finalized' && { finalizedAt: before.finalizedAt ?? now }),
+    };
+    if (ageOf(order, now) > dayMs) throw new AcmeRefusal({ detail: 'the order is still open after a day' });
+    await this.#write(site, { order, error: reason?.slice(0, errorCharsMax) });
+    return Math.max(pollMs(ageOf(order, now)), Math.min(retryAfterMs(retryAfter, now), pollMaxMs));
   }
 
   async #askForWindow(site: Site, chainPem: string): Promise<number> {
@@ -155,7 +174,10 @@ export class Orders {
     } catch (error) {
       const isForgotten = error instanceof AcmeRefusal && error.type === 'accountDoesNotExist';
       if (isForgotten) await this.#changeAccount(({ registration: _, ...account }) => account);
-      const failure = error instanceof AcmeRefusal && !isForgotten ? error : { isPassing: true };
+      const refusal = error instanceof AcmeRefusal && !isForgotten ? error : undefined;
+      const isPassing =
+        refusal === undefined || refusal.isPassing || outlasts(site.record.order, refusal, this.#options.clock.now());
+      const failure = { isPassing, retryAfter: refusal?.retryAfter };
       return this.#write(site, {
         ...(failure.isPassing ? {} : { order: undefined }),
         error: messageOf(error).slice(0, errorCharsMax),
@@ -230,10 +252,22 @@ export class Orders {
   }
 }
 
+function ageOf({ at, finalizedAt = at }: Order, now: number): number {
+  return now - finalizedAt;
+}
+
+/** A name gets five certificates a week, so one that may be signed is asked for all day. */
+function outlasts(order: Order | undefined, refusal: AcmeRefusal, now: number): boolean {
+  if (order === undefined) return false;
+  if (order.finalizedAt === undefined) return refusal.mayBeLag && ageOf(order, now) < lagMaxMs;
+  const hasOrderFailed = refusal.status === 200 && refusal.type !== unusableChain;
+  return !hasOrderFailed && ageOf(order, now) < dayMs;
+}
+
 function delivered(pem: string, host: string) {
   try {
     return readSite(pem, host);
   } catch (error) {
-    throw new AcmeRefusal({ detail: `an unusable chain: ${messageOf(error)}` });
+    throw new AcmeRefusal({ type: unusableChain, detail: `an unusable chain: ${messageOf(error)}` });
   }
 }

@@ -16,6 +16,9 @@ interface Order {
   readonly replaces: string | undefined;
   status: 'pending' | 'ready' | 'valid' | 'invalid';
   chainPem?: string;
+  resultAt?: number;
+  signedAt?: number;
+  error?: { readonly detail: string } | undefined;
 }
 
 export function answer(status: number, body: unknown, headers: Record<string, string> = {}): WebAnswer {
@@ -33,6 +36,14 @@ export class FakeCa implements Internet {
   /** May answer in its place, or throw. */
   intercept: (request: WebRequest) => WebAnswer | undefined = () => undefined;
   skewMs = 0;
+  /**
+   * Boulder, of Let's Encrypt, shows a challenge as pending until its result, and refuses a second
+   * start. step-ca validates during each start, and leaves a failed challenge pending.
+   */
+  habits: 'boulder' | 'step-ca' = 'boulder';
+  validationMs = 2_500;
+  /** So long a new order or certificate is not found. */
+  lagMs = 500;
   readonly #clock: Clock;
   readonly #proxyThumbprint: (host: string) => string | undefined;
   readonly #root = createAuthority(0);
@@ -105,16 +116,17 @@ export class FakeCa implements Internet {
 
   #step(kind: string | undefined, order: Order | undefined, urlOf: (kind: string) => string, csr: string): WebAnswer {
     if (order === undefined) return answer(404, { detail: 'no such order' });
-    const { host, status } = order;
+    const now = this.#clock.now();
+    if (now < (kind === 'chain' ? (order.signedAt ?? 0) : order.at) + this.lagMs)
+      return answer(404, { type: 'malformed', detail: `no such ${kind}` });
+    if (order.status === 'pending' && now >= (order.resultAt ?? Number.POSITIVE_INFINITY)) this.#validate(order);
+    const { host, status, error } = order;
     if (kind === 'chain') return answer(200, order.chainPem);
-    if (kind === 'challenge' && status === 'pending')
-      order.status =
-        !this.elsewhere.has(host) && this.#proxyThumbprint(host) === this.#thumbprint ? 'ready' : 'invalid';
+    if (kind === 'challenge') return this.#challenge(order);
     if (kind === 'finalize') {
       if (status !== 'ready') return answer(403, { type: 'orderNotReady' });
-      Object.assign(order, { status: 'valid', chainPem: this.#sign(host, csr) });
+      Object.assign(order, { status: 'valid', chainPem: this.#sign(host, csr), signedAt: now });
     }
-    const error = status === 'invalid' ? { detail: `Invalid response from http://${host}: 404` } : undefined;
     if (kind === 'authorization')
       return answer(200, { challenges: [{ type: 'http-01', url: urlOf('challenge'), status, error }] });
     return answer(200, {
@@ -123,6 +135,22 @@ export class FakeCa implements Internet {
       finalize: urlOf('finalize'),
       certificate: urlOf('chain'),
     });
+  }
+
+  #challenge(order: Order): WebAnswer {
+    if (order.status !== 'pending') return answer(400, { type: 'malformed', detail: 'authorization must be pending' });
+    if (order.resultAt !== undefined) return answer(409, { type: 'conflict', detail: 'it is being validated' });
+    if (this.habits === 'step-ca') this.#validate(order);
+    else order.resultAt = this.#clock.now() + this.validationMs;
+    return answer(200, { error: order.error });
+  }
+
+  #validate(order: Order): void {
+    const { host } = order;
+    const isValid = !this.elsewhere.has(host) && this.#proxyThumbprint(host) === this.#thumbprint;
+    order.error = isValid ? undefined : { detail: `Invalid response from http://${host}: 404` };
+    if (isValid) order.status = 'ready';
+    else if (this.habits === 'boulder') order.status = 'invalid';
   }
 
   #sign(host: string, csr: string): string {
