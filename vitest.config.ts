@@ -31,7 +31,7 @@ const more = {
     'test/sim/{seeds-*,moves,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
   ],
   contract: [
-    'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy,volume-archives,volume-move,volume-plugins}.test.ts',
+    'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy*,volume-archives,volume-move,volume-plugins}.test.ts',
   ],
   e2e: ['test/e2e/!(cluster).test.ts'],
 };
@@ -99,7 +99,7 @@ function withDebian13() {
   const test = {
     ...base.test,
     name: 'more-contract-debian13',
-    include: ['test/contract/{acme,network,programs,host-network,host-network-state,overlay,proxy}.test.ts'],
+    include: ['test/contract/{acme,network,programs,host-network,host-network-state,overlay,proxy*}.test.ts'],
     env: { PATH: debian13Path() },
     sequence: { groupOrder: 8 },
     ...(hasDebian13() ? {} : { runner: './test/support/skipped.ts' }),

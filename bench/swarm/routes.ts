@@ -58,7 +58,8 @@ export function routeRate(ground: Ground): Promise<Figures> {
     const dir = join((await sharedMemory()) ?? '', proxyFolderName(join(host.dir, 'data/network')));
     const socket = new ProxySocket(dir, realClock);
     const ours = await measure(host, 443, (await socket.info())?.pid);
-    const tasks = [...(await socket.observe()).servers.keys()].map((name) => `${name.split(':')[1]}:80`);
+    const servers = [...(await socket.servers()).keys()].filter((name) => name.endsWith(':http'));
+    const tasks = servers.map((name) => `${name.split(':')[1]}:80`);
     const { certPem, keyPem } = createAuthority(Date.now());
     const pem = write(host, 'peer.pem', `${certPem}\n${keyPem}`);
     const alone = await measurePeer(host, ['haproxy', '-f', write(host, 'peer.cfg', haproxyFile(pem, tasks))]);

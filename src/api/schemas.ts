@@ -26,6 +26,7 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from '../model/spec.ts';
+import { secretChange } from './services/deploy-step.ts';
 
 const strings = list(string);
 type Driver = NonNullable<ClusterSpec['TaskDefaults']['LogDriver']>;
@@ -103,6 +104,7 @@ export const planBody = object<PlanRequest>({
   removedServices: list(string),
   networks: list(networkSpec),
   secrets: list(secretSpec),
+  restoredSecrets: list(secretChange),
   configs: list(configSpec),
   services: list(
     object<PlannedService>({ id: string, spec: serviceSpec }, { zero: { spec: serviceSpec.decode({}, '') } }),

@@ -350,6 +350,7 @@ export const nouns: readonly Noun[] = [
     summary: 'Show the HTTPS addresses of services',
     verbs: [
       { name: 'ca', summary: 'Print the root certificate behind "tls: internal"', load: () => import('./route/ca.ts') },
+      { name: 'logs', summary: 'Show the recent requests of all proxies', load: () => import('./route/logs.ts') },
       { name: 'ls', aliases: list, summary: 'List routes and their certificates', load: () => import('./route/ls.ts') },
     ],
   },

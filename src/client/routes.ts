@@ -1,4 +1,4 @@
-import type { ApiRoutes } from '../model/messages/routes.ts';
+import type { ApiRouteLog, ApiRoutes } from '../model/messages/routes.ts';
 import type { Transport } from './transport.ts';
 
 export class RoutesClient {
@@ -11,6 +11,11 @@ export class RoutesClient {
   /** With `answers` the manager asks every proxy node. */
   list({ answers = false } = {}): Promise<ApiRoutes> {
     return this.#http.json('GET', '/tscluster/routes', { query: { answers: String(answers) } });
+  }
+
+  /** The recent requests of all proxies. `after`: the `Cursor` of the last answer. */
+  logs({ host = '', status = '', after = '' } = {}): Promise<ApiRouteLog> {
+    return this.#http.json('GET', '/tscluster/routes/logs', { query: { host, status, after } });
   }
 
   /** The root behind `tls: internal`, in PEM. */

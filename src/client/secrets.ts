@@ -30,6 +30,11 @@ export class SecretsClient {
     return this.#http.json('POST', `/secrets/${enc(id)}/update`, { query: { version, roll: true }, body });
   }
 
+  /** Makes an earlier version the current one, if `replaces` still is. No service changes. */
+  async restore(id: string, replaces: string): Promise<void> {
+    await this.#http.json('POST', `/tscluster/secrets/${enc(id)}/restore`, { query: { replaces } });
+  }
+
   async remove(id: string): Promise<void> {
     await this.#http.json('DELETE', `/secrets/${enc(id)}`);
   }

@@ -1,7 +1,8 @@
 /** Stands in for HAProxy: routes as plain HTTP, to the pages of tasks. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { NetworkState } from '../model/network.ts';
-import { type AnswerCounts, answerCounts, type RouteAnswers, type SiteRoute } from '../model/proxy.ts';
+import { type AnswerCounts, answerCounts, credentialsOf, type RouteAnswers, type SiteRoute } from '../model/proxy.ts';
+import { contains, parseBlock } from '../model/values/ip.ts';
 import { answerFor, type PageOwner } from './page.ts';
 
 /** Only root may listen on port 80. If another program has this one, any free port will do. */
@@ -53,9 +54,14 @@ export class DevProxy {
 
   #serve(route: SiteRoute, turn: number, { request, response, pagesOf }: Exchange): void {
     const { url = '/', headers, socket } = request;
+    const allowed = route.guard?.allow.flatMap((text) => parseBlock(text) ?? []);
+    const client = (socket.remoteAddress ?? '').replace(/^::ffff:/, '');
+    if (allowed?.some((block) => contains(block, client)) === false)
+      return void response.writeHead(403).end('Your address may not use this route.\n');
+    const credentials = credentialsOf(route);
     if (route.redirect !== undefined)
       return void response.writeHead(308, { location: `http://${route.redirect}:${socket.localPort}${url}` }).end();
-    if (route.credentials !== undefined && headers.authorization !== `Basic ${route.credentials}`)
+    if (credentials !== undefined && headers.authorization !== `Basic ${credentials}`)
       return void response.writeHead(401, { 'www-authenticate': 'Basic realm="Restricted"' }).end();
     const tasks = [...this.#state().tasks.values()].filter((task) => task.active && task.serviceId === route.serviceId);
     const pages = pagesOf(tasks.map(({ taskId }) => taskId));

@@ -23,6 +23,6 @@ export function targetText({ Port, Redirect }: ApiRoute): string {
   return Redirect ?? `:${Port}`;
 }
 
-export function tasksText({ Redirect, RunningTasks, DesiredTasks }: ApiRoute): string {
-  return Redirect === undefined ? `${RunningTasks}/${DesiredTasks}` : '';
+export function tasksText({ Redirect, RunningTasks, AcceptingTasks, DesiredTasks }: ApiRoute): string {
+  return Redirect === undefined ? `${AcceptingTasks ?? RunningTasks}/${DesiredTasks}` : '';
 }

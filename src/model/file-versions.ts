@@ -20,7 +20,7 @@ export function versionsOf(view: ClusterView, kind: FileKind, name: string): rea
   return [...view.list(kind)].filter(({ spec }) => spec.Name === name);
 }
 
-/** The ids of the secrets and configs that a task, a service or a spec to roll back to names. */
+/** The ids of the secrets and configs that a task, a service or a rollback needs. */
 export function neededVersions(view: ClusterView): ReadonlySet<string> {
   const specs = new Set(Array.from(view.list('task'), ({ spec }) => spec));
   for (const { spec } of view.list('revision')) specs.add(spec.TaskTemplate);
@@ -31,6 +31,8 @@ export function neededVersions(view: ClusterView): ReadonlySet<string> {
     for (const { SecretID } of ContainerSpec.Secrets ?? []) ids.add(SecretID);
     for (const { ConfigID } of ContainerSpec.Configs ?? []) ids.add(ConfigID);
   }
+  for (const { deployed } of view.list('service'))
+    for (const { Before } of deployed?.RouteSecrets ?? []) ids.add(Before);
   return ids;
 }
 

@@ -8,7 +8,8 @@ import { claimsKind } from './claim.ts';
 import { kindsOfLabels, labelKinds } from './label-kinds.ts';
 import { type Node, type NodeDescription, tableNames } from './objects.ts';
 import { isOneOff, oneOffKind } from './one-off.ts';
-import { routesOf } from './routing.ts';
+import { accessRulesKind, hasAccessRules } from './routes.ts';
+import { proxyNodes, routesOf } from './routing.ts';
 import { serviceConstraints } from './values/constraint.ts';
 import type { Change, ClusterView } from './view.ts';
 import { asksOneNode, oneNodeLabel } from './volume.ts';
@@ -28,6 +29,10 @@ export const entryKinds = new Map<string, (change: Change) => boolean>([
   ],
   // An older leader would send the proxies no routes.
   ['routes', ({ table, object }) => table === 'service' && object !== undefined && routesOf(object.spec).length > 0],
+  [
+    accessRulesKind,
+    ({ table, object }) => table === 'service' && object !== undefined && routesOf(object.spec).some(hasAccessRules),
+  ],
   ['rebalancing', ({ table, object }) => table === 'cluster' && object?.rebalancing !== undefined],
   // An older leader would give each node a folder.
   [
@@ -98,6 +103,13 @@ export function assertMayManage(view: ClusterView, node: Node, reported?: readon
     'failed_precondition',
     `node ${nameOf(node)} cannot be a manager: its version ${isUnknown ? 'has not said that it reads' : 'does not read'} ${kinds}, which this cluster stores. Upgrade tscluster on it first`,
   );
+}
+
+/** Their names. */
+export function proxiesWithoutAccessRules(view: ClusterView): readonly string[] {
+  return proxyNodes(view)
+    .filter((node) => !kindsReadBy(node).includes(accessRulesKind))
+    .map(nameOf);
 }
 
 function nameOf({ id, description }: Node): string {

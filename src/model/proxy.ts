@@ -12,12 +12,26 @@ export interface SiteRecord {
   readonly thumbprint?: string;
 }
 
-export interface SiteRoute extends Pick<Route, 'path' | 'port' | 'redirect' | 'strip' | 'protocol'> {
+export interface SiteRoute extends Pick<Route, 'path' | 'port' | 'redirect' | 'strip' | 'protocol' | 'stripAuth'> {
   readonly serviceId: string;
   /** Plain HTTP is redirected to HTTPS. */
   readonly secure: boolean;
   /** `USER:PASSWORD` in base64. Empty: nobody may enter. Absent: everybody may. */
   readonly credentials?: string;
+  /**
+   * For a route with `allow`. Its credentials are in here, and those above are empty: a proxy that
+   * does not know this field lets nobody in.
+   */
+  readonly guard?: RouteGuard;
+}
+
+export interface RouteGuard {
+  readonly allow: readonly string[];
+  readonly credentials?: string;
+}
+
+export function credentialsOf(route: SiteRoute): string | undefined {
+  return (route.guard ?? route).credentials;
 }
 
 /** The balancers in front of the proxies. */
@@ -26,6 +40,14 @@ export interface TrustRecord {
   /** Their connections begin with a PROXY header. */
   readonly proxyProtocol: boolean;
 }
+
+export interface ProxyRecords {
+  readonly sites: readonly SiteRecord[];
+  readonly trust: TrustRecord;
+}
+
+/** In one report of a node. Further tasks stop without waiting for their requests. */
+export const busyTasksMax = 10_000;
 
 export const proxyPorts = { http: 80, https: 443 } as const;
 

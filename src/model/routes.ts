@@ -7,12 +7,15 @@ import { invalid } from '../lib/errors.ts';
 import { quote } from '../lib/text.ts';
 import { parseAddress } from './values/ip.ts';
 import type { LabelValue } from './values/label.ts';
-import { oneOf, port, type Reader, text, within } from './values/parse.ts';
+import { block, oneOf, port, type Reader, text, within } from './values/parse.ts';
 
 /** In a cluster. */
 export const routesMax = 1024;
 export const strippedSegmentsMax = 4;
 const pathCharsMax = 255;
+const allowedBlocksMax = 64;
+/** The kind (`kinds.ts`) of the routes for which `hasAccessRules` holds. */
+export const accessRulesKind = 'allow and strip_auth of routes';
 
 export interface Route {
   /** Lower case, without a last dot. It may begin with `*.`, which stands for one label. */
@@ -32,6 +35,14 @@ export interface Route {
   readonly certificate?: string;
   /** The name of a secret with `USER:PASSWORD`. */
   readonly auth?: string;
+  /** The task does not get the header with that password. */
+  readonly stripAuth?: boolean;
+  /** The blocks of the clients that may enter. Absent: all. */
+  readonly allow?: readonly string[];
+}
+
+export function hasAccessRules({ allow, stripAuth }: Route): boolean {
+  return allow !== undefined || stripAuth === true;
 }
 
 const labelPattern = /^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$/i;
@@ -56,6 +67,12 @@ export const secretName: Reader<string> = (value) => {
   throw invalid(`${quote(text(value))} is not the name of a secret`);
 };
 
+/** An address stands for itself. */
+function allowedBlock(value: string): string {
+  const family = parseAddress(value)?.family;
+  return block(family === undefined ? value : `${value}/${family === 4 ? 32 : 128}`);
+}
+
 const fields = {
   host: routeHost,
   path: routePath,
@@ -66,27 +83,41 @@ const fields = {
   tls: oneOf('auto', 'internal', 'off'),
   certificate: secretName,
   auth: secretName,
+  strip_auth: oneOf('true', 'false'),
+  allow: allowedBlock,
 };
-type Fields = { readonly [K in keyof typeof fields]?: ReturnType<(typeof fields)[K]> };
+type Fields = { readonly [K in Exclude<keyof typeof fields, 'allow'>]?: ReturnType<(typeof fields)[K]> };
 
-/** Errors: `invalid`. */
+/** Only `allow` may be repeated. Errors: `invalid`. */
 export function routeOfFields(pairs: readonly (readonly [string, string])[]): Route {
   const read = new Map<string, unknown>();
+  const allowed = new Set<string>();
   for (const [key, value] of pairs) {
     if (!Object.hasOwn(fields, key)) throw invalid(`unknown key ${quote(key)}: use ${Object.keys(fields).join(', ')}`);
     if (read.has(key)) throw invalid(`${key} is given twice`);
-    read.set(
-      key,
-      within(key, () => fields[key as keyof Fields](value)),
-    );
+    const field = within(key, () => fields[key as keyof typeof fields](value));
+    if (key === 'allow') allowed.add(String(field));
+    else read.set(key, field);
   }
-  const { host, path = '', strip, protocol = 'http', tls, ...rest }: Fields = Object.fromEntries(read);
+  const {
+    host,
+    path = '',
+    strip,
+    strip_auth: stripAuth,
+    protocol = 'http',
+    tls,
+    ...rest
+  }: Fields = Object.fromEntries(read);
   if (host === undefined) throw invalid('host is missing');
   if (tls !== undefined && rest.certificate !== undefined) throw invalid('give either tls or certificate');
   // Browsers treat these names as secure without TLS, and no CA signs them.
   const auto = /(^|\.)localhost$/.test(host) ? 'off' : 'auto';
   const source = rest.certificate === undefined ? (tls === undefined || tls === 'auto' ? auto : tls) : 'own';
-  return checked({ host, path, strip: strip === 'true', protocol, tls: source, ...rest });
+  const access = defined({
+    stripAuth: stripAuth === 'true' || undefined,
+    allow: allowed.size === 0 ? undefined : [...allowed],
+  });
+  return checked({ host, path, strip: strip === 'true', protocol, tls: source, ...rest, ...access });
 }
 
 function checked(route: Route): Route {
@@ -96,6 +127,8 @@ function checked(route: Route): Route {
   if (redirect === host || redirect?.startsWith('*')) throw invalid(`${host} cannot redirect to ${redirect}`);
   if (redirect !== undefined && (strip || route.auth !== undefined || route.protocol !== 'http'))
     throw invalid('a redirect takes no strip, auth or protocol');
+  if (route.stripAuth && route.auth === undefined) throw invalid('strip_auth needs auth');
+  if ((route.allow?.length ?? 0) > allowedBlocksMax) throw invalid(`allow takes at most ${allowedBlocksMax} blocks`);
   if (strip && path === '') throw invalid('strip needs a path');
   if (strip && path.split('/').length - 1 > strippedSegmentsMax)
     throw invalid(`strip removes at most ${strippedSegmentsMax} segments, and ${quote(path)} has more`);
@@ -129,9 +162,11 @@ export function formatRoute(route: Route): string {
     tls: route.tls === 'auto' || route.tls === 'own' ? undefined : route.tls,
     certificate,
     auth,
+    strip_auth: route.stripAuth,
   });
+  const allowed = (route.allow ?? []).map((one) => `allow=${one}`);
   const short = redirect === undefined ? [`${routeAddress(route)}:${route.port}`] : [];
-  return [...short, ...Object.entries(options).map((pair) => pair.join('='))].join(',');
+  return [...short, ...Object.entries(options).map((pair) => pair.join('=')), ...allowed].join(',');
 }
 
 /** No two routes of a cluster have the same. */

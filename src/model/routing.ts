@@ -111,9 +111,13 @@ export function isProxyNode(view: ClusterView, node: Node): boolean {
   return constraints.length === 0 ? node.role === 'manager' : constraintsMatch(constraints, node);
 }
 
+export function proxyNodes(view: ClusterView): readonly Node[] {
+  return [...view.list('node')].filter((node) => isProxyNode(view, node));
+}
+
 /** Undefined unless the secret is one line `USER:PASSWORD`. */
 export function credentialsIn(secret: Pick<Secret, 'spec'> | undefined): string | undefined {
-  const line = secretText(secret).replace(/\r?\n$/, '');
+  const line = secretText(secret).replace(/(?<![\r\n])[\r\n]+$/, '');
   return /^[^:\p{Cc}\ufffd]{1,255}:[^\p{Cc}\ufffd]{1,1024}$/u.test(line)
     ? Buffer.from(line).toString('base64')
     : undefined;

@@ -58,6 +58,13 @@ export const ownLabels = {
     stackKey: 'x-drain-delay',
     help: 'Time between removing a task from names and published ports and stopping it (default 1s)',
   }),
+  drainTimeout: row('tscluster.drain-timeout', {
+    value: duration('1h'),
+    default: 30_000,
+    flag: '--drain-timeout <duration>',
+    stackKey: 'x-drain-timeout',
+    help: 'Longest time that the stop of a task waits for its open requests from routes (default 30s)',
+  }),
   dependsOn: row('tscluster.depends-on', {
     value: list(dependency),
     default: [],
@@ -189,6 +196,13 @@ export const ownLabels = {
     isOfTask: true,
   }),
 };
+
+/** The longest that a task runs on after no node sends it new connections. */
+export function drainLimitMs(labels: Labels): number {
+  const delayMs = ownLabels.drainDelay.read(labels);
+  const mayWait = [ownLabels.routes, ownLabels.drainTimeout].some(({ name }) => labels[name] !== undefined);
+  return mayWait ? Math.max(delayMs, ownLabels.drainTimeout.read(labels)) : delayMs;
+}
 
 /** Errors: `invalid`. */
 export function checkServiceLabels(labels: Labels): void {

@@ -47,6 +47,13 @@ export interface Service extends StoreObject {
 }
 
 export const removedNamesMax = 20;
+export const secretChangesMax = 50;
+
+/** The ids of two versions of a secret. */
+export interface SecretChange {
+  readonly Before: string;
+  readonly After: string;
+}
 
 /** One write of a `stack deploy`, as the client describes it. */
 export interface DeployStep {
@@ -57,6 +64,8 @@ export interface DeployStep {
   readonly Next: string;
   /** The services that the deploy removed, up to `removedNamesMax`. */
   readonly Removed: readonly string[];
+  /** What the deploy did to secrets of routes, whose versions no spec names. Up to `secretChangesMax`. */
+  readonly RouteSecrets?: readonly SecretChange[];
 }
 
 export interface Deployed extends DeployStep {

@@ -4,6 +4,7 @@ import { invalid } from '../lib/errors.ts';
 import { printable, quote } from '../lib/text.ts';
 import type { Issued } from '../model/certificate.ts';
 import { createRequest, generateKey, issueLeaf } from './certificate.ts';
+import { pathFrom } from './chain.ts';
 import {
   type Asn1,
   asn1,
@@ -32,6 +33,8 @@ const oid = { subjectAltName: '2.5.29.17', authorityKeyId: '2.5.29.35', extensio
  */
 export function readSite(pem: string, host?: string): Issued {
   const texts = certificatesIn(pem);
+  if (texts.length === 0 && pem.includes('\0'))
+    throw invalid('it has no certificate in PEM: convert PKCS#12 or DER with openssl, and save text as UTF-8');
   if (texts.length === 0) throw invalid('it has no certificate in PEM: join the chain and its key in one file');
   if (texts.length < pem.split('BEGIN CERTIFICATE-').length - 1) throw invalid('a certificate in it is cut off');
   const keyText = /-----BEGIN (?:RSA |EC )?PRIVATE KEY-----[^-]+-----END [A-Z ]+-----/.exec(pem)?.[0];
@@ -39,11 +42,16 @@ export function readSite(pem: string, host?: string): Issued {
     throw invalid('it has no key in PEM without a passphrase: join the chain and its key in one file');
   if (texts.join('').length + keyText.length > pemBytesMax)
     throw invalid(`chain and key have more than ${pemBytesMax} bytes`);
-  const key = undamaged('its key', () => createPrivateKey(keyText));
-  const chain = undamaged('a certificate in it', () => texts.map((text) => new X509Certificate(text)));
+  const key = undamaged('its key', () => createPrivateKey(inLines(keyText)));
+  const chain = undamaged('a certificate in it', () => texts.map((text) => new X509Certificate(inLines(text))));
   if (schemeOf(key) === undefined)
     throw invalid('its key must be ECDSA (P-256, P-384, P-521), or RSA with 2048 bits or more');
-  const leaf = chain.find((one) => one.checkPrivateKey(key));
+  // A file may have a renewed certificate beside the old one.
+  const leaves = chain
+    .filter((one) => one.checkPrivateKey(key))
+    .toSorted((a, b) => Date.parse(b.validTo) - Date.parse(a.validTo));
+  const leaf = leaves.find((one) => host === undefined || covers(one, host)) ?? leaves[0];
+  const issuers = chain.filter((one) => !leaves.includes(one));
   if (leaf === undefined) throw invalid('its key does not belong to its certificate');
   if (host !== undefined && !covers(leaf, host))
     throw invalid(
@@ -53,12 +61,18 @@ export function readSite(pem: string, host?: string): Issued {
   if (!(notBefore < notAfter)) throw invalid('its certificate is valid at no time');
   const issuer = /^O=(.+)/m.exec(leaf.issuer) ?? /^CN=(.+)/m.exec(leaf.issuer);
   return {
-    chainPem: [...new Set([leaf, ...chain].map(String))].join(''),
+    chainPem: [...new Set([...pathFrom(leaf, issuers), ...issuers].map(String))].join(''),
     keyPem: key.export({ type: 'pkcs8', format: 'pem' }).toString(),
     issuer: printable(issuer?.[1]?.replaceAll('\\,', ',') ?? 'an unnamed CA').slice(0, 64),
     notBefore,
     notAfter,
   };
+}
+
+/** OpenSSL refuses PEM that was indented, or joined into one line. */
+function inLines(pem: string): string {
+  const [, begin, body = '', end] = pem.split('-----');
+  return `-----${begin}-----\n${body.trim().replaceAll(/\s+/g, '\n')}\n-----${end}-----\n`;
 }
 
 function undamaged<T>(what: string, read: () => T): T {

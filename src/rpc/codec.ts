@@ -14,7 +14,8 @@ import { groupNodesMax, probedPortsMax } from '../model/messages/doctor.ts';
 import { imageDetailsCharsMax, imagesMax } from '../model/messages/image.ts';
 import { type FromNode, healthResultsMax, processesMax, type ToNode } from '../model/messages/node-stream.ts';
 import { usageStepsMax } from '../model/messages/usage.ts';
-import { statusClasses } from '../model/proxy.ts';
+import { busyTasksMax, statusClasses } from '../model/proxy.ts';
+import { loggedRequestsMax } from '../model/route-log.ts';
 import { parseAddress } from '../model/values/ip.ts';
 import { anonymousVolumesMax, earlierUsesMax, knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
 import type { Group, IssueRequest, LogsAsk, LogsMessage, RaftJoinRequest } from './port.ts';
@@ -66,6 +67,18 @@ function list(check: Check, countMax: number): Check {
 function shape(fields: Readonly<Record<string, Check>>): Check {
   return (value) => isRecord(value) && Object.entries(fields).every(([name, check]) => check(value[name]));
 }
+
+const loggedRequest = shape({
+  at: timestamp,
+  durationMs: whole,
+  status: whole,
+  client: short,
+  host: short,
+  method: short,
+  path: short,
+  taskId: optional(short),
+  reason: optional(short),
+});
 
 /**
  * For objects that clients get unchanged. Docker's clients ignore the case of keys, so no key may
@@ -189,7 +202,11 @@ const agentMessages: Readonly<Record<AgentMessage['kind'], Check>> = {
   lease: shape({ askedAt: number, held: list(short, 10_000), wanted: list(short, 10_000) }),
   leaving: isRecord,
   status: shape({ reports: list(shape({ taskId: short, status }), 1000) }),
-  networkAck: shape({ version: count, problems: list(networkProblem, networkProblemsMax) }),
+  networkAck: shape({
+    version: count,
+    problems: list(networkProblem, networkProblemsMax),
+    busyTasks: optional(list(short, busyTasksMax)),
+  }),
   volumes: shape({ volumes: list(shape(knownVolume), knownVolumesMax) }),
   unusedImages: shape({ names: list(short, imagesMax), copies: optional(list(short, imagesMax)) }),
   reply: shape({ id: short, reply }),
@@ -318,7 +335,11 @@ const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   processes: shape({ processes: list(processInfo, processesMax) }),
   usage: shape({ usages: dictionary((value) => value === null || usage(value)) }),
   rates: shape({ usage: shape({ host: rates, tasks: dictionary(rates), history }) }),
-  answers: shape({ answers: dictionary(shape(Object.fromEntries(statusClasses.map((name) => [name, whole])))) }),
+  answers: shape({
+    answers: dictionary(shape(Object.fromEntries(statusClasses.map((name) => [name, whole])))),
+    accepting: optional(dictionary(whole)),
+  }),
+  routeLog: shape({ log: shape({ requests: list(loggedRequest, loggedRequestsMax), cursor: short, hasGap: flag }) }),
   facts: shape({ facts: nodeFacts }),
   time: shape({ now: number }),
   probed: shape({ result: probeResult }),

@@ -7,7 +7,7 @@ import { isRecord } from '../lib/record.ts';
 import { suggestion } from '../lib/suggestion.ts';
 import type { Data } from './document.ts';
 import { at, type Path, PathError } from './location.ts';
-import { extensions, fileShape, type Shape } from './schema.ts';
+import { extensions, fileShape, protections, type Shape } from './schema.ts';
 
 /** Throws at the first invalid value. Unknown `x-…` keys are not validated. */
 export function checkFile(data: Data, { raw }: { readonly raw: boolean }): CheckedFile {
@@ -112,6 +112,8 @@ function conformObject(value: unknown, shape: Extract<Shape, { kind: 'object' }>
   const entries: [string, unknown][] = [];
   for (const [key, item] of Object.entries(value)) {
     const known = Object.hasOwn(shape.keys, key) ? shape.keys[key] : undefined;
+    if (item === null && known !== undefined && protections.includes(key))
+      throw new PathError([...position.path, key], ' has no value: give one, or remove the key');
     if (item === null || (known === undefined && isFree(key, position))) continue;
     const inner = { ...below(position, key), words: [...position.words, key] };
     if (known === undefined && key.startsWith('x-')) {

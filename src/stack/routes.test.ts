@@ -54,6 +54,13 @@ test.each([
   ['{ host: b.test, redirect: b.test }', 'b.test cannot redirect to b.test'],
   ['{ host: b.test, port: 80, tls: own }', '"own"'],
   ['{ host: b.test, port: 80, auth: "" }', '"" is not the name of a secret'],
+  ['{ host: b.test, port: 80, auth: }', 'auth has no value'],
+  ['{ host: b.test, port: 80, certificate: ~ }', 'certificate has no value'],
+  ['{ host: b.test, port: 80, allow: }', 'allow has no value'],
+  ['{ host: b.test, port: 80, allow: [] }', 'allow has no value'],
+  ['{ host: b.test, port: 80, allow: [""] }', 'not a block of IP addresses'],
+  ['b.test:80,allow=192.0.2.0/33', 'not a block of IP addresses'],
+  ['b.test:80,strip_auth=true', 'strip_auth needs auth'],
 ])('%s is refused with its line', (route, reason) => {
   expect(() => labelOf(web('a.test:80', route))).toThrow('stack.yml:6: ');
   expect(() => labelOf(web('a.test:80', route))).toThrow(reason);
@@ -68,4 +75,16 @@ test.each([
   ['  api: { image: x, x-routes: ["a.test/api:80,tls=off"] }', 'all routes of a host need the same'],
 ])('a route is refused beside %s', (more, reason) => {
   expect(() => labelOf(web('a.test:80') + more)).toThrow(reason);
+});
+
+test('allow takes blocks and addresses', () => {
+  const file = web('{ host: a.test, port: 80, auth: s, strip_auth: true, allow: [192.0.2.0/24, "2001:db8::1"] }');
+  expect(labelOf(`${file}secrets: { s: { external: true } }`)).toBe(
+    'a.test:80,auth=s,strip_auth=true,allow=192.0.2.0/24,allow=2001:db8::1/128',
+  );
+});
+
+test.each(['x-schedule', 'x-exclusive'])("%s needs a value, unlike Compose's keys", (key) => {
+  expect(() => labelOf(`${web('a.test:80')}    ${key}:\n`)).toThrow(`stack.yml:6: services.web.${key} has no value`);
+  expect(labelOf(`${web('a.test:80')}    ports:\n    labels: { auth: }\n    ${key}: !reset\n`)).toBe('a.test:80');
 });

@@ -12,7 +12,12 @@ import { type ConvertInput, scopedName } from './names.ts';
 
 export function routeOfEntry(entry: unknown): Route {
   if (!isRecord(entry)) return parseRoute(String(entry));
-  return routeOfFields(Object.entries(entry).map(([key, value]) => [key, String(value)]));
+  const pairsOf = ([key, value]: [string, unknown]) => {
+    const values = [value].flat();
+    if (values.length === 0) throw invalid(`${key} has no value: give one, or remove the key`);
+    return values.map((one) => [key, String(one)] as const);
+  };
+  return routeOfFields(Object.entries(entry).flatMap(pairsOf));
 }
 
 /** An entry whose variables are not replaced yet stands for itself. */
@@ -57,11 +62,15 @@ export function routeLabels(key: string, { file, stack }: ConvertInput): Labels 
 }
 
 export function checkStackRoutes(services: readonly { readonly key: string; readonly spec: ServiceSpec }[]): void {
-  const routed = services.filter(({ spec }) => routesOf(spec).length > 0);
-  for (const [index, { key, spec }] of routed.entries()) {
-    for (const other of routed.slice(0, index))
-      at(['services', key, 'x-routes'], () =>
-        checkRoutesApart(routesOf(spec), routesOf(other.spec), `service ${other.key}`),
-      );
+  // A route can conflict only with that of its address, and with the first of its host.
+  const earlier = new Map<string, { readonly key: string; readonly route: Route }>();
+  for (const { key, spec } of services) {
+    for (const route of routesOf(spec)) {
+      for (const claim of [`address ${routeAddress(route)}`, `host ${route.host}`]) {
+        const other = earlier.get(claim);
+        if (other === undefined) earlier.set(claim, { key, route });
+        else at(['services', key, 'x-routes'], () => checkRoutesApart([route], [other.route], `service ${other.key}`));
+      }
+    }
   }
 }

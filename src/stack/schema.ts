@@ -72,12 +72,17 @@ const route = either(
       tls: text,
       certificate: text,
       auth: text,
+      strip_auth: boolean,
+      allow: textOrTexts,
     },
     required: ['host'],
     open: false,
     check: routeOfEntry,
   },
 );
+
+/** Our own keys that must not be empty: without them a route would be open, or a job run all the time. */
+export const protections = ['auth', 'strip_auth', 'allow', 'certificate', 'x-schedule', 'x-exclusive'];
 
 const labelShapes = { routes: list(route), duration, switch: boolean, list: texts, text };
 export const extensions = Object.fromEntries(

@@ -2,6 +2,7 @@
 
 import { allGpus } from '../model/rules/host.ts';
 import { securityOption } from '../model/rules/host-values.ts';
+import { ownLabels } from '../model/service-labels.ts';
 import { hostNetwork, publishedPorts } from './attachments.ts';
 import type { GpuUse, NetworkEntry, ServiceEntry, StackFile } from './document.ts';
 import { hasConditions, scheduledDependencies } from './start-order.ts';
@@ -55,7 +56,13 @@ function serviceWarnings(entry: ServiceEntry, file: StackFile): string[] {
     ...hostWarnings(entry),
     ...runtimeWarnings(entry),
     ...cronjobWarnings(entry),
+    ...misplacedLabelWarnings(entry),
   ];
+}
+
+function misplacedLabelWarnings({ labels = {} }: ServiceEntry): string[] {
+  const misplaced = Object.values(ownLabels).filter(({ name }) => Object.hasOwn(labels, name));
+  return misplaced.map(({ name }) => `the label ${name} has no effect on a container: move it to deploy.labels`);
 }
 
 function restartWarnings({ restart, deploy }: ServiceEntry): string[] {

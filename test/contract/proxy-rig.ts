@@ -184,6 +184,7 @@ export class Rig {
       if (url === '/crash' && task === 1) return void request.socket.end();
       if (url === '/stream') return void request.pipe(response);
       if (url === '/silent') return;
+      if (url === '/events') return void response.writeHead(200, { 'content-type': 'text/event-stream' }).write(':\n');
       response.statusCode = url === '/500' ? 500 : 200;
       request.resume().on('end', () => response.end(JSON.stringify({ task, url, headers })));
     });

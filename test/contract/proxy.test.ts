@@ -1,7 +1,7 @@
 /** Routes on a real HAProxy. */
 
 import { once } from 'node:events';
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { copyFileSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import http from 'node:http';
 import http2 from 'node:http2';
 import https from 'node:https';
@@ -163,6 +163,55 @@ describe('requests', () => {
 });
 
 describe('changes', () => {
+  test('a task that has left is busy until its requests end, whatever its streams do', async () => {
+    const rig = await Rig.up();
+    const sites = [rig.site('a.test')];
+    await rig.apply(sites);
+    const webSocket = await rig.webSocket('a.test');
+    await once(
+      rig
+        .request('https://a.test/events')
+        .on('error', () => {})
+        .end(),
+      'response',
+    );
+    const upload = rig.request('https://a.test/upload', { method: 'POST' });
+    upload.write('.');
+    await expect.poll(() => rig.seen).toContain('POST /upload');
+    await rig.sync();
+    expect(rig.part.busyTasks()).toEqual([]);
+    await rig.apply(sites, { web: [2] });
+    expect(rig.part.busyTasks()).toEqual(['t1']);
+    expect((await once(upload.end(), 'response'))[0].resume().statusCode).toBe(200);
+    await expect.poll(() => rig.tick().then(() => rig.part.busyTasks())).toEqual([]);
+    expect(await webSocket.echoes()).toBe(true);
+  });
+
+  test('the proxy finds dead tasks by itself, and tells a balancer if it reaches none', async () => {
+    const rig = await Rig.up();
+    const sites = [rig.site('a.test')];
+    const up = () => rig.status('http://127.0.0.1/.tscluster/up');
+    await rig.apply(sites, {});
+    const withoutHost = connect(rig.ports.http, '127.0.0.1');
+    withoutHost.write('GET /.tscluster/up HTTP/1.0\r\n\r\n');
+    expect(await text(withoutHost)).toMatch(/^HTTP\/1.1 200/);
+    // More dead ones than a request has tries.
+    await rig.apply(sites, { web: [1, 5, 6, 7, 8, 9] });
+    await expect.poll(() => rig.part.accepting()).toEqual({ 'a.test': 1 });
+    for (let round = 0; round < 6; round++) expect((await rig.echo('https://a.test')).task).toBe(1);
+    expect(await up()).toBe(200);
+    await rig.apply(sites, { web: [9] });
+    await rig.part.close();
+    await expect.poll(up).toBe(503);
+    await listen(
+      http.createServer((_, response) => response.end()),
+      rig.ports.task,
+      '127.0.1.9',
+    );
+    expect(await rig.status('https://a.test')).toBe(200);
+    await expect.poll(up).toBe(200);
+  });
+
   test('new tasks, targets, routes and certificates cost no request and no WebSocket', async () => {
     const rig = await Rig.up();
     await rig.apply([rig.site('a.test')]);
@@ -333,17 +382,49 @@ describe('the process', () => {
     expect(await rig.status('https://b.test')).toBe(200);
   });
 
-  test('one that hangs holds back the acknowledgement, and is then replaced', async () => {
+  test.each([
+    ['at rest', false],
+    ['during a change, which it holds back,', true],
+  ])('one that hangs %s is replaced within 30 s', async (_, isChanging) => {
     const rig = await Rig.up();
     await rig.apply([rig.site('a.test')]);
-    for (const pid of await rig.pids()) process.kill(pid, 'SIGSTOP');
-    for (let round = 0; round < 3; round++) {
-      const problems = rig.sync();
-      while ((await Promise.race([problems, sleep(50)])) === undefined) await rig.clock.advance(10_000);
-      expect([await problems, rig.part.isBehind]).toEqual([['routes: HAProxy does not answer within 10 s'], true]);
-    }
-    await expect.poll(() => rig.tick().then(() => rig.sync())).toEqual([]);
-    expect(await rig.status('https://a.test')).toBe(200);
+    const [pid] = await rig.pids();
+    process.kill(pid, 'SIGSTOP');
+    const change = isChanging && rig.sync().then((problems) => [problems, rig.part.isBehind]);
+    for (let second = 0; second < 28 && (await rig.pids()).includes(pid); second++) await rig.clock.advance(1_000);
+    await expect.poll(() => rig.pids()).not.toContain(pid);
+    expect(await change).toEqual(isChanging && [['routes: HAProxy does not answer within 10 s'], true]);
+    await expect.poll(() => rig.tick().then(() => rig.status('https://a.test'))).toBe(200);
+  });
+
+  test('one whose library was upgraded hands over, and loses nothing', async () => {
+    const rig = await Rig.up();
+    const library = `${rig.stateDir}/libown.so.1`;
+    const original = /\/\S+\/libdl\.so\.2/.exec(readFileSync('/proc/self/maps', 'utf8'))?.[0];
+    copyFileSync(original, library);
+    rig.install(`LD_PRELOAD=${library} exec haproxy "$@"`);
+    await rig.apply([rig.site('a.test')]);
+    const [[pid], webSocket, stop] = [await rig.pids(), await rig.webSocket('a.test'), rig.load('https://a.test')];
+    rmSync(library);
+    copyFileSync(original, library);
+    await expect.poll(() => rig.tick().then(() => rig.socket.info())).not.toMatchObject({ pid });
+    expect([await rig.sync(), await stop(), await webSocket.echoes()]).toEqual([[], ['200'], true]);
+    expect(await rig.pids()).toHaveLength(2);
+  });
+
+  test("a node's own copy of the sites starts one, but does not change one that runs", async () => {
+    const rig = await Rig.up();
+    await rig.apply([rig.site('old.test')]);
+    const stored = { state: rig.state, sandboxes: new Map(), isFromDisk: true };
+    await rig.apply([rig.site('new.test')]);
+    await rig.part.close();
+    rig.startDaemon();
+    await rig.part.sync(stored);
+    expect(await rig.status('https://new.test')).toBe(200);
+    await rig.part.destroy();
+    await expect.poll(() => rig.tick().then(() => rig.pids())).toEqual([]);
+    await expect.poll(() => rig.part.sync(stored)).toEqual([]);
+    expect(await rig.status('https://old.test')).toBe(200);
   });
 
   test('a missing or old HAProxy and a taken port are reported, and hold back nothing', async () => {

@@ -317,7 +317,12 @@ const agentMessages: { readonly [K in AgentMessage['kind']]: Extract<AgentMessag
   leaving: { kind: 'leaving' },
   lease: { kind: 'lease', askedAt: 1, held: ['t0'], wanted: ['t0'] },
   status: { kind: 'status', reports: [{ taskId: 't0', status }] },
-  networkAck: { kind: 'networkAck', version: 1, problems: [{ serviceId: 'web', networkId: 'app', message: 'no' }] },
+  networkAck: {
+    kind: 'networkAck',
+    version: 1,
+    problems: [{ serviceId: 'web', networkId: 'app', message: 'no' }],
+    busyTasks: ['t0'],
+  },
   volumes: {
     kind: 'volumes',
     volumes: [{ name: 'data', usedBy: 'web.1', usedAt: 1, earlier: [{ usedBy: 'db.1', usedAt: 0 }] }],

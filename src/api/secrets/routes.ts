@@ -47,6 +47,14 @@ export function secretRoutes(app: FastifyInstance, context: ApiContext): void {
     return respond.json(reply, { ID: id, Services: services });
   });
 
+  app.post('/tscluster/secrets/:id/restore', async (request, reply) => {
+    await controlOf(context, request).call('secret.restore', {
+      id: pathId(request),
+      replaces: param(request, 'replaces'),
+    });
+    return respond.json(reply, {});
+  });
+
   app.delete('/secrets/:id', async (request, reply) => {
     await controlOf(context, request).call('secret.remove', { id: pathId(request) });
     return respond.empty(reply, 204);

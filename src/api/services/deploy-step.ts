@@ -1,13 +1,17 @@
 import type { FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
 import { list, object, string, unsigned } from '../../model/rules/types.ts';
-import { type DeployStep, removedNamesMax } from '../../model/service.ts';
+import { type DeployStep, removedNamesMax, type SecretChange, secretChangesMax } from '../../model/service.ts';
 import { checkName } from '../../model/values/names.ts';
 import { decodeBody } from '../body.ts';
 import { param } from '../query.ts';
 
+export const secretChange = object<SecretChange>(
+  { Before: string, After: string },
+  { zero: { Before: '', After: '' } },
+);
 const stepRules = object<DeployStep>(
-  { Number: unsigned, Step: unsigned, Next: string, Removed: list(string) },
+  { Number: unsigned, Step: unsigned, Next: string, Removed: list(string), RouteSecrets: list(secretChange) },
   { zero: { Number: 0, Step: 0, Next: '', Removed: [] } },
 );
 
@@ -18,5 +22,6 @@ export function deployStep(request: FastifyRequest): { readonly step?: DeploySte
   const step = decodeBody(Buffer.from(text), stepRules);
   if (step.Removed.length > removedNamesMax) throw invalid(`step: at most ${removedNamesMax} removed services`);
   for (const name of [step.Next, ...step.Removed].filter(Boolean)) checkName(name);
+  if ((step.RouteSecrets?.length ?? 0) > secretChangesMax) throw invalid(`step: at most ${secretChangesMax} secrets`);
   return { step };
 }

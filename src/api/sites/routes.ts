@@ -3,20 +3,23 @@ import type { FastifyInstance } from 'fastify';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { acmeAccountId, internalRootId } from '../../model/certificate.ts';
+import { proxiesWithoutAccessRules } from '../../model/kinds.ts';
 import type { ApiRoute, ApiRoutes } from '../../model/messages/routes.ts';
 import type { Node } from '../../model/objects.ts';
-import { proxyProblems, type RouteAnswers } from '../../model/proxy.ts';
+import { proxyProblems } from '../../model/proxy.ts';
 import { letsEncrypt, routeSettings } from '../../model/route-settings.ts';
 import { devRoutePort, isPending, routeProblem } from '../../model/route-status.ts';
-import { routeAddress, routeUrl } from '../../model/routes.ts';
-import { clusterRoutes, isProxyNode, routesOf, servedCertificate } from '../../model/routing.ts';
+import { hasAccessRules, routeAddress, routeUrl } from '../../model/routes.ts';
+import { clusterRoutes, proxyNodes, routesOf, servedCertificate } from '../../model/routing.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { missingIssuer } from '../../pki/chain.ts';
 import { countTasks } from '../../tasks/count.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { time } from '../common.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { flag } from '../query.ts';
-import { readRouteAnswers } from '../route-answers.ts';
+import { type ClusterAnswers, readRouteAnswers } from '../route-answers.ts';
+import { readRouteLog } from './logs.ts';
 
 const noProxy = 'no node serves routes: none matches --route-nodes of "tscluster update"';
 
@@ -26,8 +29,12 @@ export function siteRoutes(app: FastifyInstance, context: ApiContext): void {
     const isUsed = clusterRoutes(view).length > 0;
     const proxies = proxyNodes(view);
     const counted = isUsed && flag(request, 'answers') ? await readRouteAnswers(context, proxies) : undefined;
-    const warnings = proxies.flatMap((node) => proxyWarnings(node, counted?.unreported[node.id]));
-    const routes = listRoutes(view, counted?.answers);
+    const warnings = [
+      ...proxies.flatMap((node) => proxyWarnings(node, counted?.unreported[node.id])),
+      ...olderProxyWarnings(view),
+      ...chainWarnings(view),
+    ];
+    const routes = listRoutes(view, counted);
     return context.respond.json(reply, {
       Routes: routes,
       Proxies: proxies.map((node) => ({ Name: hostnameOf(node), Addr: node.status.addr })),
@@ -35,6 +42,10 @@ export function siteRoutes(app: FastifyInstance, context: ApiContext): void {
       Acme: acmeOf(view),
     } satisfies ApiRoutes);
   });
+
+  app.get('/tscluster/routes/logs', async (request, reply) =>
+    context.respond.json(reply, await readRouteLog(context, request)),
+  );
 
   app.get('/tscluster/routes/ca', (_request, reply) => {
     const root = freshView(context).get('certificate', internalRootId)?.issued;
@@ -53,12 +64,29 @@ export function routeFaults(view: ClusterView): readonly string[] | undefined {
   if (routes.length === 0) return undefined;
   return [
     ...(proxyNodes(view).length === 0 ? [noProxy] : []),
+    ...olderProxyWarnings(view),
     ...new Set(routes.flatMap(({ Problem }) => Problem ?? [])),
   ];
 }
 
-function proxyNodes(view: ClusterView): readonly Node[] {
-  return [...view.list('node')].filter((node) => isProxyNode(view, node));
+/** Such a node became a proxy, or was put back, after the route was accepted. */
+function olderProxyWarnings(view: ClusterView): readonly string[] {
+  if (!clusterRoutes(view).some(({ route }) => hasAccessRules(route))) return [];
+  return proxiesWithoutAccessRules(view).map(
+    (name) =>
+      `proxy node ${name} lets nobody into routes with "allow", and ignores "strip_auth": upgrade tscluster on it`,
+  );
+}
+
+/** No fault: the clients of a private CA may have the missing certificate. */
+function chainWarnings(view: ClusterView): readonly string[] {
+  const bySecret = new Map(clusterRoutes(view).map(({ route }) => [route.certificate, route]));
+  return [...bySecret].flatMap(([secret, route]) => {
+    const issued = secret === undefined ? undefined : servedCertificate(view, route);
+    const missing = issued && missingIssuer(issued);
+    if (missing === undefined) return [];
+    return `the chain in secret ${secret} lacks the certificate of ${missing}: add it, unless it is a root that clients trust`;
+  });
 }
 
 function proxyWarnings(node: Node, unreported: string | undefined): readonly string[] {
@@ -71,13 +99,18 @@ function proxyWarnings(node: Node, unreported: string | undefined): readonly str
 }
 
 /** A wrong port, or a program that listens on localhost, shows nowhere else: its tasks run. */
-function portWarning({ URL, Service, Port, RunningTasks, Answers }: ApiRoute): readonly string[] {
-  if (RunningTasks === 0 || !Answers?.['5xx'] || Answers['1xx'] + Answers['2xx'] > 0) return [];
-  return [`${URL} has answered with 5xx and never with 2xx: check that ${Service} listens on 0.0.0.0:${Port}`];
+function portWarning({ URL, Service, Port, RunningTasks, AcceptingTasks, Answers }: ApiRoute): readonly string[] {
+  if (RunningTasks === 0) return [];
+  const listens = `check that ${Service} listens on 0.0.0.0:${Port}`;
+  if (Answers?.['5xx'] && Answers['1xx'] + Answers['2xx'] === 0) {
+    const advice = AcceptingTasks ? 'see "tscluster route logs --status 5xx"' : listens;
+    return [`${URL} has answered with 5xx and never with 2xx: ${advice}`];
+  }
+  return AcceptingTasks === 0 ? [`a proxy reaches no task of ${URL}: ${listens}, and run "tscluster doctor"`] : [];
 }
 
-function listRoutes(view: ClusterView, answers: RouteAnswers = {}): readonly ApiRoute[] {
-  const counts = new Map(Object.entries(answers));
+function listRoutes(view: ClusterView, counted?: ClusterAnswers): readonly ApiRoute[] {
+  const counts = new Map(Object.entries(counted?.answers ?? {}));
   const devPort = devRoutePort(view);
   const routed = [...view.list('service')].filter(({ spec }) => routesOf(spec).length > 0);
   return routed.flatMap((service) => {
@@ -92,6 +125,7 @@ function listRoutes(view: ClusterView, answers: RouteAnswers = {}): readonly Api
         Redirect: route.redirect,
         TLS: devPort === undefined ? route.tls : 'off',
         RunningTasks: running,
+        AcceptingTasks: route.port === undefined ? undefined : counted?.accepting.get(routeAddress(route)),
         DesiredTasks: desired,
         Certificate: issued && { Issuer: issued.issuer, ExpiresAt: time(issued.notAfter) },
         Pending: isPending(view, route),

@@ -6,7 +6,7 @@ const groups: readonly (readonly [heading: string, flags: RegExp])[] = [
     'Service',
     /^--(name|mode|replicas|label|max-concurrent|image|args|force|rollback$|dry-run|detach|quiet|timeout)\b(?!-max)/,
   ],
-  ['Network', /^--(network|publish|route|endpoint-mode|dns|host(?!name)|drain-delay)/],
+  ['Network', /^--(network|publish|route|endpoint-mode|dns|host(?!name)|drain-)/],
   ['Files and storage', /^--(config|secret|mount|read-only|exclusive)/],
   ['Placement and resources', /^--(constraint|placement|replicas-max|limit|reserve|generic|failover-delay)/],
   ['Health and restarts', /^--(health|no-healthcheck|restart|stop)/],

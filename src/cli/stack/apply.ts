@@ -6,7 +6,7 @@ import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { sameService } from '../../model/equal.ts';
 import { hasSchedule, isJobSpec } from '../../model/job.ts';
-import { type DeployStep, removedNamesMax } from '../../model/service.ts';
+import { type DeployStep, removedNamesMax, type SecretChange } from '../../model/service.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import { isScaled } from '../../model/update.ts';
 import { lastDeployOf } from '../../stack/last-deploy.ts';
@@ -16,6 +16,7 @@ import { causeText } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import type { Target } from '../service/outcome.ts';
 import { type Deploy, readReferenced } from './plan.ts';
+import { changedRouteSecrets } from './route-secrets.ts';
 
 /** Returns the services of the file, to wait for. */
 export async function applyOperations(ctx: Context, deploy: Deploy): Promise<readonly Target[]> {
@@ -29,7 +30,7 @@ export async function applyOperations(ctx: Context, deploy: Deploy): Promise<rea
     await during(ctx, one, () => prepare(client, one));
   }
   const known = await readReferenced(client);
-  const steps = stepsOf(deploy, services);
+  const steps = stepsOf(deploy, services, changedRouteSecrets(operations, known));
   const targets = new Map<string, Target>();
   for (const one of services) {
     const { name, existing: before } = one;
@@ -57,26 +58,39 @@ export async function applyOperations(ctx: Context, deploy: Deploy): Promise<rea
 function stepsOf(
   { operations, repeated }: Deploy,
   services: readonly ServiceOperation[],
+  secrets: readonly SecretChange[],
 ): ReadonlyMap<Operation, DeployStep> {
   const removed = operations.filter(({ action }) => action === 'removed').map(({ name }) => name);
   const changed = services.filter(({ action }) => action !== 'unchanged');
-  // If a deploy only removes services, another one keeps its record.
+  const hasOtherWork = removed.length > 0 || secrets.length > 0;
+  // If a deploy only removes services or changes secrets of routes, another service keeps its record.
   const writes =
-    changed.length === 0 && removed.length > 0 ? services.filter(({ spec }) => !isJobSpec(spec)).slice(0, 1) : changed;
+    changed.length === 0 && hasOtherWork ? services.filter(({ spec }) => !isJobSpec(spec)).slice(0, 1) : changed;
   const last = lastDeployOf(
     operations.flatMap((one): ApiService | [] => (one.kind === 'service' && one.existing) || []),
   );
   const isRetry = ({ name, existing, changes }: ServiceOperation) =>
     (changes.length === 0 || repeated?.has(name)) && existing?.TsCluster?.Deployed?.Number === last?.Number;
   const first = writes.find((one) => !isRetry(one));
-  const goesOn = last !== undefined && removed.length === 0 && (first === undefined || first.name === last.Next);
-  const start = goesOn
+  const goesOn = last !== undefined && !hasOtherWork && (first === undefined || first.name === last.Next);
+  const start: Omit<DeployStep, 'Next'> = goesOn
     ? last
-    : { Number: (last?.Number ?? 0) + 1, Step: 0, Removed: removed.slice(0, removedNamesMax) };
+    : {
+        Number: (last?.Number ?? 0) + 1,
+        Step: 0,
+        Removed: removed.slice(0, removedNamesMax),
+        ...(secrets.length > 0 && { RouteSecrets: secrets }),
+      };
   return new Map(
     writes.map((one, at) => [
       one,
-      { Number: start.Number, Step: start.Step + at + 1, Removed: start.Removed, Next: writes[at + 1]?.name ?? '' },
+      {
+        Number: start.Number,
+        Step: start.Step + at + 1,
+        Removed: start.Removed,
+        Next: writes[at + 1]?.name ?? '',
+        ...defined({ RouteSecrets: start.RouteSecrets }),
+      },
     ]),
   );
 }

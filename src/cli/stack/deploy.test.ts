@@ -7,7 +7,9 @@ import { TestApi } from '../../api/testing/fake-node.ts';
 import { DaemonError } from '../../client/errors.ts';
 import { createClient } from '../../client/index.ts';
 import { ClusterError } from '../../lib/errors.ts';
-import { clusterRoutes } from '../../model/routing.ts';
+import { neededVersions } from '../../model/file-versions.ts';
+import { clusterRoutes, secretText } from '../../model/routing.ts';
+import { createInternalRoot, issueSite } from '../../pki/site.ts';
 import type { World } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { runCommand } from '../testing/fake-daemon.ts';
@@ -292,5 +294,54 @@ describe('in the middle of a deploy', () => {
       'x:3,x:3',
     ]);
     expect([(await deploy(both('x:2'))).code, images('a', 'b')]).toEqual([0, 'x:2,x:2']);
+  });
+});
+
+describe('stack rollback and the secrets of routes', () => {
+  const file = (image: string, content: string, route = 'a.test:80,tls=off,auth=key') => ({
+    ...both(image, { 'x-routes': [route] }),
+    secrets: { key: { content } },
+  });
+  const current = (api: TestApi) => api.node.store.view.secretByName('app_key');
+
+  test.each(['x:2', 'x:3'])(
+    'returns the password that the deploy of %s changed, and no earlier image',
+    async (image) => {
+      const { deploy, run, api, images } = await cluster();
+      await deploy(file('x:1', 'me:old'));
+      await deploy(file('x:2', 'me:old'));
+      const { id } = current(api);
+      await deploy(file(image, 'me:new'));
+      expect(neededVersions(api.node.store.view)).toContain(id);
+      for (const _ of ['once', 'again']) {
+        expect(await run('stack rollback -d app')).toMatchObject({ code: 0, stderr: '' });
+        expect([secretText(current(api)), images('a', 'b')]).toEqual(['me:old', 'x:2,x:2']);
+      }
+    },
+  );
+
+  test.each([
+    ['me:old', /^$/],
+    ['me:new', /^Not undone: .* secret app_key was updated later/],
+  ])('keeps a "secret update" that followed a deploy with %s', async (content, note) => {
+    const { deploy, run, api, images } = await cluster();
+    await deploy(file('x:1', 'me:old'));
+    await deploy(file('x:2', content));
+    await run('secret update app_key -', {}, { readStdin: async () => Buffer.from('me:later') });
+    expect((await run('stack rollback -d app')).stderr).toMatch(note);
+    expect([secretText(current(api)), images('a')]).toEqual(['me:later', 'x:1']);
+  });
+
+  test('returns a certificate together with its host', async () => {
+    const { deploy, run, api } = await cluster();
+    const now = await api.node.store.transact((tx) => tx.now);
+    const [first, second] = ['a.test', 'b.test'].map((host) => {
+      const { chainPem, keyPem } = issueSite(createInternalRoot(now), host, now);
+      return file('x:1', chainPem + keyPem, `${host}:80,certificate=key`);
+    });
+    for (const one of [first, second]) expect((await deploy(one)).code).toBe(0);
+    expect((await run('stack rollback -d app')).stdout).toContain('Restoring secret app_key');
+    expect(secretText(current(api))).toBe(first.secrets.key.content);
+    expect(clusterRoutes(api.node.store.view)).toMatchObject([{ route: { host: 'a.test' } }]);
   });
 });

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { ApiService, Client } from '../../client/index.ts';
+import { defined } from '../../lib/defined.ts';
 import { printable } from '../../lib/text.ts';
 import { keepingReplicas } from '../../model/autoscale.ts';
 import type { ApiNetwork } from '../../model/messages/api-types.ts';
@@ -15,6 +16,7 @@ import { CliError } from '../failure.ts';
 import { ago } from '../output/time.ts';
 import { addTimeoutOption, type WaitOptions, waitForServices } from '../service/progress.ts';
 import { during } from './apply.ts';
+import { type NamedChange, restorable } from './route-secrets.ts';
 import { summaryOf, summaryText } from './summary.ts';
 
 interface Options extends WaitOptions {
@@ -33,13 +35,19 @@ export function define(command: Command, ctx: Context): void {
 
 async function rollback(ctx: Context, stack: string, options: Options): Promise<void> {
   const client = await ctx.client();
-  const operations = await plan(ctx, stack);
-  const checked = await client.checkPlan(requestOf(operations)).catch((error: unknown) => {
-    throw new CliError(
-      `Error: nothing was rolled back: ${causeText(error)}\nRestore what is missing, or deploy the earlier file.`,
-    );
-  });
+  const { operations, secrets } = await plan(ctx, stack);
+  const checked = await client
+    .checkPlan({ ...requestOf(operations), restoredSecrets: secrets })
+    .catch((error: unknown) => {
+      throw new CliError(
+        `Error: nothing was rolled back: ${causeText(error)}\nRestore what is missing, or deploy the earlier file.`,
+      );
+    });
   if (options.quiet !== true) ctx.stdout.write(summaryText(summaryOf({ operations, checked })));
+  for (const { name, Before, After } of secrets) {
+    ctx.stdout.write(`Restoring secret ${name}\n`);
+    await client.secrets.restore(Before, After);
+  }
   for (const one of operations.filter(({ action }) => action === 'changed')) {
     await during(ctx, one, () => undo(client, one));
   }
@@ -53,8 +61,13 @@ async function rollback(ctx: Context, stack: string, options: Options): Promise<
   if (options.detach !== true) await waitForServices(ctx, targets, { ...options, named: true });
 }
 
+interface Rollback {
+  readonly operations: readonly ServiceOperation[];
+  readonly secrets: readonly NamedChange[];
+}
+
 /** Says what it leaves out. */
-async function plan(ctx: Context, stack: string): Promise<readonly ServiceOperation[]> {
+async function plan(ctx: Context, stack: string): Promise<Rollback> {
   const client = await ctx.client();
   const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
   if (services.length === 0) throw new CliError(`Nothing found in stack: ${stack}`);
@@ -82,8 +95,10 @@ async function plan(ctx: Context, stack: string): Promise<readonly ServiceOperat
       cannot(`what the job ${Name} has done; its earlier version does not run again`);
     else operations.push(await wayBack(client, service, networks));
   }
-  if (operations.length === 0) throw new CliError('Error: that deploy changed no service that can be rolled back');
-  return inOrder(operations);
+  const secrets = await restorable(client, last.RouteSecrets ?? [], cannot);
+  if (operations.length + secrets.length === 0)
+    throw new CliError('Error: that deploy changed no service that can be rolled back');
+  return { operations: inOrder(operations), secrets };
 }
 
 async function wayBack(
@@ -114,9 +129,16 @@ async function undo(client: Client, { name, spec, isInterim, existing }: Service
     ID,
     Version: { Index: version },
   } = await client.services.inspect(name);
-  const { Number: deploy = 0, Before, Step = 0, Next = '', Removed = [] } = existing?.TsCluster?.Deployed ?? {};
+  const {
+    Number: deploy = 0,
+    Before,
+    Step = 0,
+    Next = '',
+    Removed = [],
+    RouteSecrets,
+  } = existing?.TsCluster?.Deployed ?? {};
   // Only a step of a deploy may take a route that another service still has.
-  const step = routesOf(spec).length > 0 && { step: { Number: deploy, Step, Next, Removed } };
+  const step = routesOf(spec).length > 0 && { step: defined({ Number: deploy, Step, Next, Removed, RouteSecrets }) };
   if (isInterim) return client.services.update(ID, spec, { version, ...step });
   return client.services.rollback(ID, { version, to: Before?.Revision ?? 0, deploy });
 }

@@ -28,6 +28,7 @@ import {
   createSecret,
   removeConfig,
   removeSecret,
+  restoreSecret,
   updateConfig,
   updateSecret,
 } from './secrets-and-configs.ts';
@@ -54,6 +55,7 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'task.rebalance': rebalance,
   'secret.create': createSecret,
   'secret.update': updateSecret,
+  'secret.restore': restoreSecret,
   'secret.remove': removeSecret,
   'config.create': createConfig,
   'config.update': updateConfig,

@@ -16,7 +16,7 @@ import type { Store, Transaction } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { createNetwork } from './network.ts';
 import { checkRoutesHandedOver } from './routes.ts';
-import { createConfig, createSecret, updateConfig, updateSecret } from './secrets-and-configs.ts';
+import { createConfig, createSecret, restoreSecret, updateConfig, updateSecret } from './secrets-and-configs.ts';
 import { createService, removeService, updateService } from './service.ts';
 
 export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
@@ -68,6 +68,8 @@ function fileIds(tx: Transaction, { secrets = [], configs = [] }: PlanRequest): 
 }
 
 async function checkFiles(options: ControlApiOptions, tx: Transaction, plan: PlanRequest): Promise<void> {
+  for (const { Before, After } of plan.restoredSecrets ?? [])
+    await restoreSecret(options, { id: Before, replaces: After });
   for (const spec of plan.secrets ?? []) {
     const known = tx.secretByName(spec.Name);
     const update = known && { id: known.id, version: known.meta.version, spec };

@@ -5,6 +5,7 @@ import { stackLabel } from '../../model/service-labels.ts';
 import { createInternalRoot, issueSite } from '../../pki/site.ts';
 import { newNode } from '../ca/ca.ts';
 import { routed, routeWorld } from '../certificates/testing/world.ts';
+import { sitesFor } from '../dispatcher/network/sites.ts';
 
 const clock = new VirtualClock();
 const world = () => routeWorld(clock);
@@ -159,4 +160,24 @@ test.each([
   ['proxy-protocol', 'true', '--trusted-proxies'],
 ])('the setting %s=%s is refused', async (name, value, reason) => {
   await expect((await world()).set({ [`tscluster.${name}`]: value })).rejects.toThrow(reason);
+});
+
+test('allow waits for the upgrade of every proxy, and closes its route on an older one that comes later', async () => {
+  const { deploy, store, set, view } = await world();
+  const route = 'a.test:80,tls=off,allow=192.0.2.0/24';
+  await store.transact((tx) => tx.create('node', newNode('old', 'worker', 'active', 0)));
+  await deploy('web', route);
+  expect(sitesFor(view, 'old')).toBeUndefined();
+  await set({ 'tscluster.route-nodes': 'node.role==worker' });
+  expect(sitesFor(view, 'old').sites[0].routes).toMatchObject([
+    { credentials: '', guard: { allow: ['192.0.2.0/24'] } },
+  ]);
+  await expect(deploy('api', `b.${route}`)).rejects.toThrow(/not every proxy knows "allow".*upgrade tscluster on old/);
+});
+
+test('a password may have empty lines after it; a space is pointed out, and a hash refused', async () => {
+  const { deploy, secret } = await world();
+  await secret('staff', 'ann:pw \r\n\r\n');
+  expect((await deploy('web', 'a.example:80,auth=staff')).warnings.join()).toContain('ends with a space');
+  await expect(secret('staff', 'ann:$$apr1$$x\n\n')).rejects.toThrow('has a hash');
 });

@@ -1,8 +1,16 @@
 /** Checks routes against the rest of the cluster: other routes, published ports and secrets. */
 import { ClusterError, invalid } from '../../lib/errors.ts';
+import { proxiesWithoutAccessRules } from '../../model/kinds.ts';
 import type { Secret } from '../../model/objects.ts';
 import { routeSettings, whyNoCaSigns } from '../../model/route-settings.ts';
-import { checkRoutesApart, formatRoute, type Route, routeAddress, routesMax } from '../../model/routes.ts';
+import {
+  checkRoutesApart,
+  formatRoute,
+  hasAccessRules,
+  type Route,
+  routeAddress,
+  routesMax,
+} from '../../model/routes.ts';
 import { credentialsIn, externalAccountIn, proxyPortOf, routesOf, secretText } from '../../model/routing.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { Labels, ServiceSpec } from '../../model/spec.ts';
@@ -44,6 +52,17 @@ export function checkRoutes(tx: Transaction, spec: ServiceSpec, serviceId = '', 
     checkRoutesApart(added, routesOf(other), `service ${other.Name}`, isSibling ? hosts : undefined);
   }
   for (const route of added) within(`route ${routeAddress(route)}`, () => checkSources(tx, route));
+  checkProxies(tx, added);
+}
+
+function checkProxies(view: ClusterView, routes: readonly Route[]): void {
+  const route = routes.find(hasAccessRules);
+  const older = route === undefined ? [] : proxiesWithoutAccessRules(view);
+  if (route === undefined || older.length === 0) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `route ${routeAddress(route)}: not every proxy knows "allow" and "strip_auth" yet: upgrade tscluster on ${older.join(', ')}`,
+  );
 }
 
 /** The new routes of a service conflict with none that are left after a whole plan. */
@@ -94,8 +113,8 @@ function checkCertificate(secret: Content, now: number, host?: string): void {
 
 function checkPassword(secret: Content): void {
   const { Name } = secret.spec;
-  if (credentialsIn(secret) === undefined) throw invalid(`secret ${Name} must be one line USER:PASSWORD`);
-  if (/^[^:]*:(\$(apr1|2[aby]|[156])\$|\{SHA\})/.test(secretText(secret)))
+  if (credentialsIn(secret) === undefined) throw invalid(`secret ${Name} must be one line USER:PASSWORD, in UTF-8`);
+  if (/^[^:]*:(\${1,2}(apr1|2[aby]|[156])\$|\{SHA\})/.test(secretText(secret)))
     throw invalid(`secret ${Name} has a hash, as htpasswd writes it: give the password itself`);
 }
 
@@ -133,6 +152,15 @@ export function checkRouteSecretUnused(view: ClusterView, name: string): void {
 }
 
 export function routeWarnings(view: ClusterView, spec: ServiceSpec): string[] {
+  const passwords = new Set(routesOf(spec).flatMap(({ auth }) => auth ?? []));
+  const padded = [...passwords].filter((name) => /^[^:]*: | $/m.test(secretText(view.secretByName(name))));
+  return [
+    ...padded.map((name) => `the password in secret ${name} begins or ends with a space, which clients must send too`),
+    ...encryptionWarnings(view, spec),
+  ];
+}
+
+function encryptionWarnings(view: ClusterView, spec: ServiceSpec): string[] {
   const hasEncrypted = (spec.TaskTemplate.Networks ?? []).some(({ Target }) =>
     isEncrypted(view.get('network', Target)?.spec.Options),
   );

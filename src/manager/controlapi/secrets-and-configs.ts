@@ -56,6 +56,18 @@ export const removeSecret: Handler<'secret.remove'> = ({ store }, { id }) =>
 export const removeConfig: Handler<'config.remove'> = ({ store }, { id }) =>
   store.transact((tx) => remove(tx, 'config', id));
 
+export const restoreSecret: Handler<'secret.restore'> = ({ store }, { id, replaces }) =>
+  store.transact((tx) => {
+    const { id: earlierId, spec, replacedAt } = lookup(tx, 'secret', id);
+    if (replacedAt === undefined) return {};
+    const current = tx.secretByName(spec.Name);
+    if (current?.id !== replaces) throw invalid(`secret ${spec.Name} was updated later`);
+    checkRouteSecretUpdate(tx, { spec });
+    tx.update('secret', { id: current.id, spec: current.spec, replacedAt: tx.now });
+    tx.update('secret', { id: earlierId, spec });
+    return {};
+  });
+
 /**
  * Without `roll` no service changes: a deploy sends the new id together with the new image, so that
  * old code never meets new content.

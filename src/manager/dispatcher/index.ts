@@ -258,9 +258,9 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     this.#intake.add(session.nodeId, reports, batchedAcks(session, this.#options.clock));
   }
 
-  networkAck(session: Session, { version, problems }: NetworkAck): void {
+  networkAck(session: Session, ack: NetworkAck): void {
     if (this.#alive(session) === undefined) return;
-    this.#networks.acknowledged(session.nodeId, version, problems);
+    this.#networks.acknowledged(session.nodeId, ack);
   }
 
   volumes(session: Session, volumes: readonly KnownVolume[]): void {

@@ -133,7 +133,13 @@ export type AgentMessage =
    * The node has applied this version, except for the problems. Sent again when the problems
    * change.
    */
-  | { readonly kind: 'networkAck'; readonly version: number; readonly problems: readonly NetworkProblem[] }
+  | {
+      readonly kind: 'networkAck';
+      readonly version: number;
+      readonly problems: readonly NetworkProblem[];
+      /** Tasks that have left their routes, but to which this node's proxy still has requests open. */
+      readonly busyTasks?: readonly string[];
+    }
   /** Sent after `welcome`, and whenever the node's volumes change. */
   | { readonly kind: 'volumes'; readonly volumes: readonly KnownVolume[] }
   /**

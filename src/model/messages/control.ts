@@ -12,7 +12,7 @@ import type { NetworkState } from '../network.ts';
 import type { ClusterNetwork, NetworkProblem } from '../objects.ts';
 import type { OneOffCommand } from '../one-off.ts';
 import { type RebalancePlan } from '../rebalancing.ts';
-import type { DeployStep } from '../service.ts';
+import type { DeployStep, SecretChange } from '../service.ts';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -91,6 +91,8 @@ export interface ControlMethods {
     request: { id: string; version: number; spec: SecretSpec; roll?: boolean };
     response: FileUpdated;
   };
+  /** Makes an earlier version the current one, if `replaces` still is. No service changes. */
+  'secret.restore': { request: { id: string; replaces: string }; response: Record<string, never> };
   'secret.remove': { request: { id: string }; response: Record<string, never> };
   'config.create': { request: Creating & { spec: ConfigSpec }; response: { id: string } };
   'config.update': {
@@ -206,6 +208,8 @@ export interface PlanRequest {
   readonly removedServices?: readonly string[];
   readonly networks?: readonly NetworkSpec[];
   readonly secrets?: readonly SecretSpec[];
+  /** A rollback undoes these. */
+  readonly restoredSecrets?: readonly SecretChange[];
   readonly configs?: readonly ConfigSpec[];
   readonly services?: readonly PlannedService[];
 }

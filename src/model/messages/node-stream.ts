@@ -10,6 +10,7 @@ import type { ByteStream } from '../../lib/byte-stream.ts';
 import type { ImageSummary } from '../image.ts';
 import type { LogRead } from '../log-read.ts';
 import type { RouteAnswers } from '../proxy.ts';
+import type { RouteLog, RouteLogQuery } from '../route-log.ts';
 import type { Labels } from '../spec.ts';
 import type { VolumeFacts } from '../volume.ts';
 import type { AssignedTask } from './assignment.ts';
@@ -189,6 +190,8 @@ export type ToNode =
   | { readonly kind: 'queryRates'; readonly query: UsageQuery }
   /** Answered with `answers`. */
   | { readonly kind: 'queryAnswers' }
+  /** Answered with `routeLog`. */
+  | { readonly kind: 'queryRouteLog'; readonly query: RouteLogQuery }
   /** Forwards bytes to a container port, even one bound to the container's loopback. */
   | { readonly kind: 'forward'; readonly taskId: string; readonly port: number }
   /** Answered with `facts`. The node then answers packets of these nodes until the stream ends. */
@@ -219,7 +222,9 @@ export type FromNode =
   /** By task. Null: its container does not run. */
   | { readonly kind: 'usage'; readonly usages: Readonly<Record<string, Usage | null>> }
   | { readonly kind: 'rates'; readonly usage: NodeUsage }
-  | { readonly kind: 'answers'; readonly answers: RouteAnswers }
+  /** `accepting`: by route, the tasks that accept connections. */
+  | { readonly kind: 'answers'; readonly answers: RouteAnswers; readonly accepting?: Readonly<Record<string, number>> }
+  | { readonly kind: 'routeLog'; readonly log: RouteLog }
   | { readonly kind: 'facts'; readonly facts: NodeFacts }
   /** Ms since the epoch. */
   | { readonly kind: 'time'; readonly now: number }

@@ -1,4 +1,4 @@
-/** The answer of `GET /tscluster/routes`. */
+/** The answers of `GET /tscluster/routes` and `GET /tscluster/routes/logs`. */
 import type { AnswerCounts } from '../proxy.ts';
 import type { Route } from '../routes.ts';
 
@@ -19,6 +19,8 @@ export interface ApiRoute {
   readonly Redirect?: string;
   readonly TLS: Route['tls'];
   readonly RunningTasks: number;
+  /** With `?answers=1`: those that accept connections, from the proxy that reaches fewest. */
+  readonly AcceptingTasks?: number;
   readonly DesiredTasks: number;
   /** The one that is served. */
   readonly Certificate?: { readonly Issuer: string; readonly ExpiresAt: string };
@@ -28,4 +30,25 @@ export interface ApiRoute {
   readonly Problem?: string;
   /** With `?answers=1`: the sums of all proxies. */
   readonly Answers?: AnswerCounts;
+}
+
+export interface ApiRouteLog {
+  /** Oldest first. */
+  readonly Requests: readonly ApiLoggedRequest[];
+  /** As `?after=`, with the same filters, it gives the requests that have ended since. */
+  readonly Cursor: string;
+  readonly Warnings: readonly string[];
+}
+
+export interface ApiLoggedRequest {
+  readonly Time: string;
+  readonly Proxy: string;
+  readonly Client: string;
+  readonly Method: string;
+  readonly Host: string;
+  readonly Path: string;
+  readonly Status: number;
+  readonly DurationMs: number;
+  readonly Task?: string;
+  readonly Reason?: string;
 }

@@ -10,6 +10,7 @@ import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
 import type { Internet } from '../../manager/certificates/port.ts';
+import { sitesFor } from '../../manager/dispatcher/network/sites.ts';
 import type { ManagerPeer } from '../../model/messages/assignment.ts';
 import type { FinalBackup, NodeInfo } from '../../model/messages/control.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
@@ -172,6 +173,7 @@ export class Membership {
     // After a power cut this may be the first manager up: it waits a little for the others, then
     // serves what it can.
     if (!isNew) await this.manager?.ready(managerReturnMs).catch(() => {});
+    if (!isNew) this.#serially(async () => this.#serveStoredRoutes());
     if (isPromotion && this.#role.desired === undefined) this.#role.follow('manager');
     if (isNew) await this.#addresses.settle();
   }
@@ -228,6 +230,12 @@ export class Membership {
     } finally {
       await this.#role.leave().catch((error) => this.#options.log.warn('leaving', { reason: messageOf(error) }));
     }
+  }
+
+  /** Without a quorum no leader sends them, but this manager's copy of the store has the keys. */
+  #serveStoredRoutes(): void {
+    const records = this.manager && sitesFor(this.manager.backend.view, this.identity.subject.nodeId);
+    if (records !== undefined) this.#options.worker.network?.assumeSites?.(records);
   }
 
   #managers(): readonly ManagerPeer[] {

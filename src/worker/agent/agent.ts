@@ -173,6 +173,7 @@ class NodeAgent implements Agent {
     this.#streams = new ManagerStreams({
       fromManagers,
       routeAnswers,
+      routeProxy: options.network?.routeProxy,
       executor,
       history: this.#usage,
       examiner,

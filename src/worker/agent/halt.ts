@@ -9,7 +9,7 @@ import { deferred } from '../../lib/deferred.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { NodeDescription } from '../../model/objects.ts';
-import { ownLabels } from '../../model/service-labels.ts';
+import { drainLimitMs } from '../../model/service-labels.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { NodeTasks } from './node-tasks.ts';
 import type { Reporter } from './reporter.ts';
@@ -61,7 +61,7 @@ export class Halt {
     const { tasks, reporter, log } = this.#options;
     log.info('the host shuts down: stopping the containers');
     const running = tasks.list().filter(({ status }) => status.state === TaskState.running);
-    const drainMs = Math.max(0, ...running.map(({ task }) => ownLabels.drainDelay.read(task.serviceLabels)));
+    const drainMs = Math.max(0, ...running.map(({ task }) => drainLimitMs(task.serviceLabels)));
     await this.#tolerate('taking the traffic from the tasks', drainMs + withdrawalLimitMs, this.#withdraw());
     await tasks.halt();
     await this.#tolerate('reporting the stopped tasks', reportLimitMs, reporter.delivered());

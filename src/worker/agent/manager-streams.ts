@@ -24,10 +24,12 @@ import {
 } from '../../model/messages/node-stream.ts';
 import type { UsageQuery } from '../../model/messages/usage.ts';
 import type { RouteAnswers } from '../../model/proxy.ts';
+import type { RouteLogQuery } from '../../model/route-log.ts';
 import { BlobFetch, sendBlob } from '../../rpc/blobs.ts';
 import type { Dialer, Peer } from '../../rpc/port.ts';
 import type { Examiner } from '../executor/examiner.ts';
 import type { Connection, Dependencies, Execution, Executor } from '../executor/port.ts';
+import type { RouteProxy } from '../network/network-driver.ts';
 import { MoveSteps, serveTrial } from './move-steps.ts';
 import type { UsageHistory } from './usage-history.ts';
 import { serveArchive } from './volume-archives.ts';
@@ -52,6 +54,7 @@ export interface ManagerStreamsOptions {
   readonly reply?: (request: NodeRequest) => Promise<NodeReply>;
   readonly history?: UsageHistory | undefined;
   readonly routeAnswers?: () => Promise<RouteAnswers>;
+  readonly routeProxy?: RouteProxy | undefined;
   /** Absent: this node has no real disk or network to examine. */
   readonly examiner?: Examiner | undefined;
   readonly dialer: Dialer;
@@ -119,8 +122,8 @@ export class ManagerStreams {
     top: (stream, { taskId }) => this.#top(stream, taskId),
     queryHealth: (stream, { taskId }) => this.#health(stream, taskId),
     queryRates: (stream, { query }) => this.#rates(stream, query),
-    queryAnswers: async (stream) =>
-      stream.send({ kind: 'answers', answers: (await this.#options.routeAnswers?.()) ?? {} }),
+    queryAnswers: (stream) => this.#answers(stream),
+    queryRouteLog: (stream, { query }) => this.#routeLog(stream, query),
     examine: (stream, { nodeIds }) => this.#examine(stream, nodeIds),
     request: async (stream, { request }) =>
       stream.send({ kind: 'reply', reply: (await this.#options.reply?.(request)) ?? {} }),
@@ -251,6 +254,18 @@ export class ManagerStreams {
 
   async #health(stream: ManagerStream, taskId: string): Promise<void> {
     stream.send({ kind: 'health', ...defined({ log: this.#options.executor.healthLogs?.get(taskId) }) });
+  }
+
+  async #answers(stream: ManagerStream): Promise<void> {
+    const { routeAnswers, routeProxy } = this.#options;
+    const [answers = {}, accepting] = await Promise.all([routeAnswers?.(), routeProxy?.accepting()]);
+    stream.send({ kind: 'answers', answers, ...defined({ accepting }) });
+  }
+
+  async #routeLog(stream: ManagerStream, query: RouteLogQuery): Promise<void> {
+    const { routeProxy } = this.#options;
+    if (routeProxy === undefined) throw new ClusterError('unimplemented', 'it runs no HAProxy, and keeps no log');
+    stream.send({ kind: 'routeLog', log: await routeProxy.log(query) });
   }
 
   async #top(stream: ManagerStream, taskId: string): Promise<void> {

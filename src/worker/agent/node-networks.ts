@@ -10,6 +10,7 @@ import { Loop } from '../../lib/loop.ts';
 import { type AgentMessage, boundedProblems } from '../../model/messages/assignment.ts';
 import type { NetworkSet, NetworkState } from '../../model/network.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
+import { busyTasksMax } from '../../model/proxy.ts';
 import type { ProblemSource } from '../executor/port.ts';
 import type { NetworkStateDriver } from '../network/network-driver.ts';
 import { NetworkInbox } from './network-inbox.ts';
@@ -58,6 +59,7 @@ export class NodeNetworks {
       (error) => this.#failed(error),
     );
     options.driver?.onProblems((problems) => this.#acknowledge(problems));
+    options.driver?.routeProxy?.onBusyTasks(() => this.#acknowledge(this.#problems));
     for (const other of options.others ?? []) other.onProblems(() => this.#acknowledge(this.#problems));
   }
 
@@ -123,6 +125,8 @@ export class NodeNetworks {
     const all = boundedProblems([...this.#inbox.problems(), ...problems, ...others]);
     const state = this.#handedOver ?? this.#latest?.state;
     this.#latest = state && { state, problems: all };
-    if (!this.#stopped) this.#options.send({ kind: 'networkAck', version: this.#applied, problems: all });
+    const busyTasks = this.#options.driver?.routeProxy?.busyTasks().slice(0, busyTasksMax) ?? [];
+    const busy = busyTasks.length === 0 ? {} : { busyTasks };
+    if (!this.#stopped) this.#options.send({ kind: 'networkAck', version: this.#applied, problems: all, ...busy });
   }
 }

@@ -7,13 +7,14 @@ import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
 import type { RouteAnswers } from '../../model/proxy.ts';
+import type { RouteProxy } from './network-driver.ts';
 import { type Desired, type DriverPart, type Failures, type SandboxRecord, without } from './parts.ts';
 
 export interface DriverParts {
   readonly host: DriverPart;
   readonly overlay: DriverPart;
   readonly names: DriverPart;
-  readonly proxy?: DriverPart & { answers(): Promise<RouteAnswers> };
+  readonly proxy?: DriverPart & RouteProxy & { answers(): Promise<RouteAnswers> };
 }
 
 export interface SyncOutcome {
@@ -85,6 +86,10 @@ export class AllParts {
       needsRetry: hasFailed || parts.some(({ needsRetry }) => needsRetry === true),
       isBehind: hasFailed || parts.some(({ isBehind }) => isBehind === true),
     };
+  }
+
+  get routeProxy(): RouteProxy | undefined {
+    return this.#parts.proxy;
   }
 
   async routeAnswers(): Promise<RouteAnswers> {

@@ -16,7 +16,7 @@ import type { Random } from '../../lib/random.ts';
 import { SerialQueue, SerialQueues } from '../../lib/serial-queue.ts';
 import { emptyNetworkState, type NetworkState, type SelfRecord } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
-import type { RouteAnswers } from '../../model/proxy.ts';
+import type { ProxyRecords, RouteAnswers } from '../../model/proxy.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { contains, parseBlock } from '../../model/values/ip.ts';
 import { AllParts, type DriverParts } from './all-parts.ts';
@@ -29,11 +29,11 @@ import { withNumbers } from './host/reserve-port.ts';
 import { netnsPath } from './kernel/netns.ts';
 import { KnownState, unwanted } from './known-state.ts';
 import { Namespaces } from './namespaces.ts';
-import type { NetworkDriver, Sandbox, SandboxRequest } from './network-driver.ts';
+import type { NetworkDriver, RouteProxy, Sandbox, SandboxRequest } from './network-driver.ts';
 import { createOverlayPart } from './overlay/index.ts';
 import { allFailed, type Desired, type Failures, type SandboxRecord } from './parts.ts';
 import { ProxyPart } from './proxy/index.ts';
-import { readRequest } from './readers.ts';
+import { readRequest, recordReaders } from './readers.ts';
 import { StateFile, type TaskFilePaths } from './records.ts';
 import { Sandboxes } from './sandboxes.ts';
 import { SyncSchedule } from './sync-schedule.ts';
@@ -160,6 +160,17 @@ class Driver implements NetworkDriver {
 
   routeAnswers(): Promise<RouteAnswers> {
     return this.#parts.routeAnswers();
+  }
+
+  get routeProxy(): RouteProxy | undefined {
+    return this.#parts.routeProxy;
+  }
+
+  assumeSites(records: ProxyRecords): void {
+    if (!this.#isFromDisk) return;
+    const sites = new Map(records.sites.map((site) => [site.host, recordReaders.sites(site)]));
+    this.#known.set({ ...this.#known.current, sites, trust: recordReaders.trust(records.trust) });
+    void this.#schedule.request(true);
   }
 
   dropSites(): void {

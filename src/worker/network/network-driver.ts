@@ -6,7 +6,8 @@
 
 import type { NetworkState } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
-import type { RouteAnswers } from '../../model/proxy.ts';
+import type { ProxyRecords, RouteAnswers } from '../../model/proxy.ts';
+import type { RouteLog, RouteLogQuery } from '../../model/route-log.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { HostPort } from '../../model/values/ports.ts';
 
@@ -51,6 +52,16 @@ export interface Sandbox {
   readonly hostnamePath: string;
 }
 
+/** What a node's HAProxy knows of tasks and requests. All is empty while none runs. */
+export interface RouteProxy {
+  /** By `routeAddress`: how many tasks accept its connections. */
+  accepting(): Promise<Readonly<Record<string, number>>>;
+  log(query: RouteLogQuery): Promise<RouteLog>;
+  /** The tasks that have left their routes, and still have requests other than WebSockets and event streams. */
+  busyTasks(): readonly string[];
+  onBusyTasks(handle: () => void): void;
+}
+
 /** The part of a driver through which the agent applies the managers' network state. */
 export interface NetworkStateDriver {
   /**
@@ -66,6 +77,9 @@ export interface NetworkStateDriver {
   inPlace?(): NetworkState | undefined;
   /** What this node's proxy has answered. */
   routeAnswers?(): Promise<RouteAnswers>;
+  readonly routeProxy?: RouteProxy | undefined;
+  /** Serves these until the first `apply`, unless a proxy still runs. Errors: `invalid`. */
+  assumeSites?(records: ProxyRecords): void;
   /** Ends the proxy, with its keys, because no manager will send another state. */
   dropSites?(): void;
   /** Called when problems come or go by themselves, and when `inPlace` catches up. */

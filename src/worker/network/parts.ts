@@ -33,7 +33,7 @@ export interface SandboxRecord {
 export interface Desired {
   readonly sandboxes: ReadonlyMap<string, SandboxRecord>;
   readonly state: NetworkState;
-  /** No manager has answered since the start, so the state lacks what is never stored. */
+  /** No manager has answered since the start, so the state may be old, and lack the sites. */
   readonly isFromDisk?: boolean;
 }
 

@@ -12,7 +12,7 @@ import type {
   TaskRecord,
 } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkKey, NetworkSubnet } from '../../model/objects.ts';
-import type { SiteRecord, SiteRoute, TrustRecord } from '../../model/proxy.ts';
+import type { RouteGuard, SiteRecord, SiteRoute, TrustRecord } from '../../model/proxy.ts';
 import { routeHost, routePath } from '../../model/routes.ts';
 import { vxlanIdMax } from '../../model/values/network-options.ts';
 import {
@@ -121,6 +121,8 @@ const site = record<SiteRecord>({
       protocol: oneOf('http', 'h2c'),
       secure: flag,
       credentials: optional(text), // HAProxy gets only its hash
+      stripAuth: optional(flag),
+      guard: optional(record<RouteGuard>({ allow: list(block), credentials: optional(text) })),
     }),
   ),
   pem: optional(pem),

@@ -13,7 +13,9 @@ import { ownLabels } from '../../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import { isOnNode, isWanted } from '../../../tasks/task.ts';
+import type { NetworkAck } from '../session.ts';
 import { NetworkFeed } from './feed.ts';
+import { OpenRequests } from './open-requests.ts';
 import { StopGate } from './stop-gate.ts';
 
 export interface NetworksOptions {
@@ -40,6 +42,7 @@ export class Networks {
   readonly #options: NetworksOptions;
   readonly #feed: NetworkFeed;
   readonly #gate: StopGate;
+  readonly #requests: OpenRequests;
   /** The problems that nodes have reported to this leader. */
   readonly #problems = new Map<string, Problems>();
   /** Running tasks whose desired state became shutdown since the last push. */
@@ -49,7 +52,8 @@ export class Networks {
     this.#options = options;
     const { view, clock, released } = options;
     this.#feed = new NetworkFeed(view);
-    this.#gate = new StopGate({ clock, released });
+    this.#requests = new OpenRequests(view);
+    this.#gate = new StopGate({ clock, released, isBusy: (taskId) => this.#requests.holds(taskId) });
   }
 
   start(): void {
@@ -71,7 +75,7 @@ export class Networks {
   record(event: ChangeEvent): boolean {
     if (event.table === 'node' && event.before !== undefined && isAway(event.after)) {
       // It may have registered again before its `down` was committed.
-      if (this.#feed.versionOf(event.before.id) === 0) this.#gate.lost(event.before.id);
+      if (this.#feed.versionOf(event.before.id) === 0) this.#lost(event.before.id);
       if (event.after === undefined) this.#forgetProblems(event.before.id);
     } else if (event.table === 'task' && (event.after === undefined || isTerminal(event.after.status.state))) {
       this.#gate.release(event.after?.id ?? event.before?.id ?? '');
@@ -92,6 +96,12 @@ export class Networks {
       else this.#gate.release(taskId);
     }
     this.#delayOnLostNodes();
+    this.#gate.recheck();
+  }
+
+  #lost(nodeId: string): void {
+    this.#requests.report(nodeId, []);
+    this.#gate.lost(nodeId);
   }
 
   /**
@@ -123,9 +133,13 @@ export class Networks {
     this.#gate.left(nodeId);
   }
 
-  acknowledged(nodeId: string, version: number, problems: readonly NetworkProblem[]): void {
+  acknowledged(nodeId: string, { version, problems, busyTasks = [] }: NetworkAck): void {
     // A node that has applied nothing in this session reports with a version that was never sent.
-    if (version <= this.#feed.versionOf(nodeId)) this.#gate.acknowledged(nodeId, version);
+    if (version <= this.#feed.versionOf(nodeId)) {
+      this.#requests.report(nodeId, busyTasks);
+      this.#gate.acknowledged(nodeId, version);
+      this.#gate.recheck();
+    }
     this.#note(nodeId, problems);
   }
 
@@ -137,7 +151,8 @@ export class Networks {
   #delay(task: Task): void {
     const { id: taskId, nodeId, serviceLabels } = task;
     const connected = this.#feed.versionOf(nodeId) > 0;
-    this.#gate.delay({ taskId, nodeId, drainMs: ownLabels.drainDelay.read(serviceLabels) }, { connected });
+    const requestsMs = ownLabels.drainTimeout.read(serviceLabels);
+    this.#gate.delay({ taskId, nodeId, drainMs: ownLabels.drainDelay.read(serviceLabels), requestsMs }, { connected });
   }
 
   /** The store no longer says whether a removed service had published ports. */

@@ -620,3 +620,69 @@ describe('routes', () => {
     expect(sentState(n1)).toBe(TaskState.shutdown);
   });
 });
+
+describe('a stopping task with open requests', () => {
+  /** n2 is the proxy. Of two replicas, `twin` is the other one. */
+  async function stopping(Replicas: number, serviceLabels = {}) {
+    const cluster = await twoTasks({ serviceId: 'shop', serviceLabels });
+    await cluster.change((tx) => {
+      const spec = {
+        Name: 'shop',
+        Labels: {},
+        Mode: { Replicated: { Replicas } },
+        TaskTemplate: tx.get('task', 'web').spec,
+      };
+      tx.create('service', { id: 'shop', spec, specVersion: 1 });
+      tx.update('node', { ...tx.get('node', 'n2'), role: 'manager' });
+      if (Replicas === 2) tx.create('task', running('twin', 'n2', { serviceId: 'shop', slot: 2 }));
+    });
+    const sessions = await connected(cluster);
+    const [n1, n2] = sessions;
+    const report = (session: RawSession, ...busyTasks: string[]) =>
+      session.left.send({
+        kind: 'networkAck',
+        version: networkSets(session.received).at(-1).resultsIn,
+        problems: [],
+        busyTasks,
+      });
+    await stop(cluster);
+    await cluster.clock.runUntilIdle();
+    report(n1, 'web'); // no proxy, so it does not count
+    report(n2, 'web');
+    const runsAfter = async (seconds: number, alive: readonly RawSession[] = sessions) => {
+      await pass(cluster, seconds, alive);
+      await cluster.clock.advance(20);
+      return sentState(n1) === TaskState.running;
+    };
+    return { cluster, sessions, runsAfter, finish: () => report(n2) };
+  }
+
+  test.each([0, 2])('runs until they are done, in a service of %i replicas', async (replicas) => {
+    const { runsAfter, finish } = await stopping(replicas);
+    expect(await runsAfter(20)).toBe(true);
+    finish();
+    expect(await runsAfter(0)).toBe(false);
+  });
+
+  test.each([
+    [30, {}],
+    [90, { 'tscluster.drain-timeout': '90s' }],
+    [1, { 'tscluster.drain-timeout': '0s' }],
+  ])('runs for at most %i s with %j', async (seconds, labels) => {
+    const { runsAfter } = await stopping(2, labels);
+    expect([await runsAfter(seconds - 1), await runsAfter(1)]).toEqual([true, false]);
+  });
+
+  test('does not wait while no other task serves', async () => {
+    expect(await (await stopping(1)).runsAfter(1)).toBe(false);
+    const { cluster, runsAfter } = await stopping(2);
+    expect(await runsAfter(5)).toBe(true);
+    await stop(cluster, 'twin');
+    expect(await runsAfter(0)).toBe(false);
+  });
+
+  test('does not wait for a proxy that is down', async () => {
+    const { sessions, runsAfter } = await stopping(0);
+    expect(await runsAfter(20, [sessions[0], sessions[2]])).toBe(false);
+  });
+});

@@ -1,7 +1,7 @@
 /** The sites, with their keys and passwords, and which nodes have them: proxy nodes alone. Pure. */
 import { defined } from '../../../lib/defined.ts';
-import type { SiteRecord, SiteRoute, TrustRecord } from '../../../model/proxy.ts';
-import { changesRouting, isProxyNode, type Routing, routingOf } from '../../../model/routing.ts';
+import type { ProxyRecords, SiteRecord, SiteRoute, TrustRecord } from '../../../model/proxy.ts';
+import { changesRouting, isProxyNode, type Routing, routingOf, type ServedRoute } from '../../../model/routing.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import { type Part, siteParts } from './parts.ts';
 
@@ -53,7 +53,7 @@ export class SiteFeed {
   #refresh(): void {
     const routing = routingOf(this.#view);
     this.#sites = new Map(sitesOf(routing).map((site) => [site.host, kept(this.#sites.get(site.host), site)]));
-    this.#trust = kept(this.#trust, { blocks: routing.trustedProxies, proxyProtocol: routing.proxyProtocol });
+    this.#trust = kept(this.#trust, trustOf(routing));
   }
 
   #news(nodeId: string): readonly Part[] {
@@ -75,13 +75,31 @@ function kept<T>(old: T | undefined, now: T): T {
   return old !== undefined && JSON.stringify(old) === JSON.stringify(now) ? old : now;
 }
 
+function trustOf({ trustedProxies, proxyProtocol }: Routing): TrustRecord {
+  return { blocks: trustedProxies, proxyProtocol };
+}
+
+/** What a leader with this view would send the node. Undefined: it would run no proxy. */
+export function sitesFor(view: ClusterView, nodeId: string): ProxyRecords | undefined {
+  const node = view.get('node', nodeId);
+  if (node === undefined || !isProxyNode(view, node)) return undefined;
+  const routing = routingOf(view);
+  return routing.routes.size === 0 ? undefined : { sites: sitesOf(routing), trust: trustOf(routing) };
+}
+
+function siteRoute(serviceId: string, route: ServedRoute): SiteRoute {
+  const { path, port, redirect, strip, stripAuth, protocol, tls, auth, allow } = route;
+  const password = auth === undefined ? {} : { credentials: route.credentials ?? '' };
+  const access = allow === undefined ? password : { credentials: '', guard: { allow, ...password } };
+  return defined({ serviceId, path, strip, protocol, secure: tls !== 'off', port, redirect, stripAuth, ...access });
+}
+
 export function sitesOf({ routes, certificates, acme }: Routing): readonly SiteRecord[] {
   const byHost = new Map<string, SiteRoute[]>();
   for (const [serviceId, served] of routes) {
-    for (const { host, path, port, redirect, strip, protocol, tls, auth, credentials = '' } of served) {
-      const optional = defined({ port, redirect, credentials: auth === undefined ? undefined : credentials });
-      if (!byHost.has(host)) byHost.set(host, []);
-      byHost.get(host)?.push({ serviceId, path, strip, protocol, secure: tls !== 'off', ...optional });
+    for (const route of served) {
+      if (!byHost.has(route.host)) byHost.set(route.host, []);
+      byHost.get(route.host)?.push(siteRoute(serviceId, route));
     }
   }
   const ordered = new Set(acme?.hosts);

@@ -1,7 +1,8 @@
 /**
  * Delays the stop of a task until no node routes to it: every connected node that had a route has
  * acknowledged a version without it, or ten seconds have passed. Then requests under way get the
- * drain time. Only the order of events is kept here, in memory. A new leader knows of no
+ * drain time, and those that a proxy reports get more.
+ * Only the order of events is kept here, in memory. A new leader knows of no
  * acknowledgement, and delays each stopping task once more.
  */
 import { assert } from '../../../lib/assert.ts';
@@ -19,10 +20,7 @@ const withdrawalLimitMs = 10_000;
  */
 const withdrawalsMax = 1_000;
 
-interface Delay {
-  readonly taskId: string;
-  readonly nodeId: string;
-  readonly drainMs: number;
+interface Delay extends StoppingTask {
   /**
    * The registration count when the delay began. A node that registers later may have a stale route
    * until its first acknowledgement.
@@ -34,6 +32,8 @@ interface Delay {
   state: 'away' | 'waiting' | 'draining';
   /** The end of the wait for nodes; 0: it has not begun. */
   deadline: number;
+  /** The end of the wait for open requests. */
+  readonly requestsDeadline: number;
   isDrained: boolean;
   cancel: Cancel;
 }
@@ -42,17 +42,23 @@ export interface StopGateOptions {
   readonly clock: Clock;
   /** Called when the task's stop may be sent to its node. */
   readonly released: (taskId: string, nodeId: string) => void;
+  /** Whether the task has open requests to wait for. Call `recheck` when that may have changed. */
+  readonly isBusy: (taskId: string) => boolean;
 }
 
 export interface StoppingTask {
   readonly taskId: string;
   readonly nodeId: string;
   readonly drainMs: number;
+  /** The longest wait for open requests, from the start of the delay. */
+  readonly requestsMs: number;
 }
 
 export class StopGate {
   readonly #options: StopGateOptions;
   readonly #delays = new Map<string, Delay>();
+  /** The tasks that wait for nothing but their open requests. */
+  readonly #busy = new Set<string>();
   /** By node, oldest first: withdrawals that it has not acknowledged. */
   readonly #withdrawals = new Map<string, Withdrawal[]>();
   /** The number of unacknowledged withdrawals, by task. */
@@ -97,6 +103,7 @@ export class StopGate {
       if (delay.nodeId !== nodeId) continue;
       delay.cancel();
       delay.state = 'away';
+      this.#busy.delete(delay.taskId);
     }
     this.lost(nodeId);
   }
@@ -122,7 +129,9 @@ export class StopGate {
   delay(task: StoppingTask, { connected }: { readonly connected: boolean }): void {
     this.#delays.get(task.taskId)?.cancel();
     const start = { after: this.#registrations, deadline: 0, isDrained: false, cancel: () => {} };
-    const delay: Delay = { ...task, ...start, state: 'away' };
+    const requestsDeadline = this.#options.clock.monotonic() + task.requestsMs;
+    this.#busy.delete(task.taskId);
+    const delay: Delay = { ...task, ...start, requestsDeadline, state: 'away' };
     this.#delays.set(task.taskId, delay);
     if (connected) this.#wait(delay);
   }
@@ -133,6 +142,7 @@ export class StopGate {
     if (delay === undefined) return;
     delay.cancel();
     this.#delays.delete(taskId);
+    this.#busy.delete(taskId);
     this.#options.released(taskId, delay.nodeId);
   }
 
@@ -145,9 +155,13 @@ export class StopGate {
     this.#settled(nodeId);
   }
 
+  recheck(): void {
+    for (const taskId of this.#busy) if (!this.#options.isBusy(taskId)) this.release(taskId);
+  }
+
   stop(): void {
     for (const delay of this.#delays.values()) delay.cancel();
-    for (const map of [this.#delays, this.#withdrawals, this.#counts, this.#fresh]) map.clear();
+    for (const map of [this.#delays, this.#busy, this.#withdrawals, this.#counts, this.#fresh]) map.clear();
     this.#newestFresh = 0;
   }
 
@@ -201,7 +215,7 @@ export class StopGate {
   #drain(delay: Delay): void {
     delay.cancel();
     delay.state = 'draining';
-    if (delay.isDrained || delay.drainMs === 0) this.release(delay.taskId);
+    if (delay.isDrained || delay.drainMs === 0) this.#awaitRequests(delay);
     else delay.cancel = this.#options.clock.timer(delay.drainMs, () => this.#endDrain(delay));
   }
 
@@ -209,6 +223,14 @@ export class StopGate {
   #endDrain(delay: Delay): void {
     delay.isDrained = true;
     if (this.#isRouted(delay) && this.#options.clock.monotonic() < delay.deadline) this.#wait(delay);
-    else this.release(delay.taskId);
+    else this.#awaitRequests(delay);
+  }
+
+  #awaitRequests(delay: Delay): void {
+    const { clock, isBusy } = this.#options;
+    const leftMs = delay.requestsDeadline - clock.monotonic();
+    if (leftMs <= 0 || !isBusy(delay.taskId)) return this.release(delay.taskId);
+    this.#busy.add(delay.taskId);
+    delay.cancel = clock.timer(leftMs, () => this.release(delay.taskId));
   }
 }

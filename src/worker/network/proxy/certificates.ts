@@ -2,7 +2,7 @@
 import type { NetworkState } from '../../../model/network.ts';
 import type { SiteRecord } from '../../../model/proxy.ts';
 import { pathsIn } from './config.ts';
-import { digest } from './plan.ts';
+import { digest, wildcardOf } from './rules.ts';
 import type { ProxySocket } from './socket.ts';
 
 export interface SiteCertificate {
@@ -10,6 +10,8 @@ export interface SiteCertificate {
   readonly path: string;
   readonly host: string;
   readonly pem: string;
+  /** In HAProxy's list of certificates. */
+  readonly line: string;
 }
 
 /** A command and its payload must fit HAProxy's buffer. */
@@ -21,7 +23,11 @@ export function certificatesOf({ sites }: NetworkState, dir: string): readonly S
     const { host, pem } = site;
     if (pem === undefined) return [];
     if (!digests.has(site)) digests.set(site, digest(`${host} ${pem}`).slice(0, 32));
-    return { path: `${dir}/${digests.get(site)}.pem`, host, pem };
+    // gRPC needs HTTP/2, also on a version of HAProxy where other hosts go without.
+    const routes = [...site.routes, ...(sites?.get(wildcardOf(host))?.routes ?? [])];
+    const needsHttp2 = routes.some(({ protocol }) => protocol === 'h2c');
+    const path = `${dir}/${digests.get(site)}${needsHttp2 ? '-h2' : ''}.pem`;
+    return { path, host, pem, line: `${path} ${needsHttp2 ? '[alpn h2,http/1.1] ' : ''}${host}` };
   });
 }
 
@@ -59,13 +65,13 @@ function discard(path: string): readonly string[] {
 }
 
 /** Returns why it failed, if so. */
-async function add(socket: ProxySocket, { path, host, pem }: SiteCertificate): Promise<string | undefined> {
+async function add(socket: ProxySocket, { path, line, pem }: SiteCertificate): Promise<string | undefined> {
   if (pem.length > pemCharsMax) return `chain and key have more than ${pemCharsMax} bytes`;
   const steps = [
     [`new ssl cert ${path}`, 'New empty'],
     [`set ssl cert ${path} <<\n${pem}\n`, 'Transaction created'],
     [`commit ssl cert ${path}`, 'Success!'],
-    [`add ssl crt-list ${pathsIn(socket.dir).certificates} <<\n${path} ${host}\n`, 'Success!'],
+    [`add ssl crt-list ${pathsIn(socket.dir).certificates} <<\n${line}\n`, 'Success!'],
   ] as const;
   for (const [command, success] of steps) {
     const said = await socket.ask(command);

@@ -7,6 +7,8 @@ export interface ProxySetup {
   readonly addresses: readonly string[];
   readonly ports: { readonly http: number; readonly https: number };
   readonly threads: number;
+  /** How many it may have open. */
+  readonly files: number;
   /** A request ends after this much silence, however long it has lasted. */
   readonly silenceMs: number;
 }
@@ -14,20 +16,44 @@ export interface ProxySetup {
 /**
  * - `trusted`: block → `proxy` if it speaks the PROXY protocol, else `headers`.
  * - `challenges`: host → thumbprint.
+ * - `allowed`: `LIST/DIGITS/PREFIX`, where an address has so many hex digits, and begins with these.
  * - `routes`: `HOST/PATH/` → `routeFields`, joined by `|`.
  */
-export const mapNames = ['trusted', 'challenges', 'routes'] as const;
+export const mapNames = ['trusted', 'challenges', 'allowed', 'routes'] as const;
 export type MapName = (typeof mapNames)[number];
 
-/** HAProxy ignores the last two. They tell the next daemon what the backend stands for. */
-export const routeFields = ['backend', 'scheme', 'strip', 'redirect', 'password', 'target', 'counted'] as const;
+/**
+ * HAProxy ignores `target` and `counted`: they tell the next daemon what the backend stands for. New
+ * fields go last, because the process of an earlier release serves on if a hand-over fails.
+ */
+export const routeFields = [
+  'backend',
+  'scheme',
+  'strip',
+  'redirect',
+  'password',
+  'target',
+  'counted',
+  'prefix',
+  'anyPath',
+  'stripAuth',
+  'allow',
+] as const;
 export type RouteRow = Readonly<Record<(typeof routeFields)[number], string>>;
 /** The value of a field that does not apply. */
 export const unset = '-';
 
 /** Backends cannot be added at run time. A route that changes its target needs a spare one. */
 export const backendNames = Array.from({ length: routesMax + 128 }, (_, at) => `b${at}`);
-export const successorPrefix = 'successor_';
+/** Gets no requests. While one of its servers is up, this proxy can serve. */
+export const probeBackend = 'probe';
+/** Counts WebSockets and event streams by server. */
+export const streamsTable = 'streams';
+/** Failures have a ring of their own, so that other requests do not push them out. */
+export const logRings = ['requests', 'failures'] as const;
+export type LogRing = (typeof logRings)[number];
+/** Balancers in a row before the proxy, and lines of their `X-Forwarded-For`. */
+const forwardersMax = 4;
 
 export function pathsIn(dir: string) {
   return {
@@ -40,6 +66,9 @@ export function pathsIn(dir: string) {
 }
 
 const field = (name: keyof RouteRow) => `var(txn.route),field(${routeFields.indexOf(name) + 1},|)`;
+const lacks = (name: keyof RouteRow) => `{ ${field(name)} -m str -- ${unset} }`;
+const isGrpc = `-m reg '^application/grpc($|[+;])'`;
+const upTo = (count: number) => Array.from({ length: count }, (_, at) => at + 1);
 
 /** `stamp` comes back in `show info`. `servers`: by backend, those that the process starts with. */
 export function configText(setup: ProxySetup, stamp: string, servers: ReadonlyMap<string, readonly string[]>): string {
@@ -51,94 +80,186 @@ export function configText(setup: ProxySetup, stamp: string, servers: ReadonlyMa
   gid 65534
   chroot ${paths.jail}
   nbthread ${setup.threads}
-  fd-hard-limit 40000
+  fd-hard-limit ${setup.files}
   # Otherwise it would silently share its ports with another HAProxy.
   noreuseport
   tune.bufsize 32768
+  tune.http.maxhdr 512
+  # An upload carries one window in each round trip. This is as much as Linux lets TCP send.
+  tune.h2.initial-window-size 4194304
   hard-stop-after 1h
   stats socket ${paths.socket} mode 600 level admin expose-fd listeners
   ssl-default-bind-options ssl-min-ver TLSv1.2
   ssl-default-bind-ciphers ECDHE+AESGCM:ECDHE+CHACHA20
-${frontend(setup)}
-${successor(setup, 'http')}
-${successor(setup, 'https')}
+${logRings.map((name) => `ring ${name}\n  format raw\n  maxlen 2048\n  size 1048576`).join('\n')}
+backend ${streamsTable}
+  stick-table type string len 128 size 100k expire 10s store conn_cur
+${edge(setup)}
+${hop(setup, 'http')}
+${hop(setup, 'https')}
+${routers(setup)}
 ${backendDefaults(setup)}
-${backendNames.flatMap(backend).join('\n')}
+${[probeBackend, ...backendNames].flatMap(backend).join('\n')}
 `;
 }
 
-function frontend({ dir, addresses, ports, silenceMs }: ProxySetup): string {
-  const { map, certificates, jail } = pathsIn(dir);
+/**
+ * Holds the clients' connections, and passes each request to a router. A client takes up to four
+ * files, and `maxconn` leaves the routers their share.
+ */
+function edge({ dir, addresses, ports, silenceMs, files }: ProxySetup): string {
+  const { map, certificates } = pathsIn(dir);
   const bind = (port: number) => `bind ${addresses.map((address) => `${address}:${port}`).join(',')} v6only`;
-  const lookUp = `concat(,txn.path,/),map_beg(${map('routes')})`;
-  return String.raw`frontend web
+  const secure = `${bind(ports.https)} name https ssl crt-list ${certificates} strict-sni`;
+  return `defaults edge
   mode http
-  ${bind(ports.http)} name http
-  ${bind(ports.https)} name https ssl crt-list ${certificates} strict-sni alpn h2,http/1.1
-  bind ${jail}/http.sock name http accept-proxy mode 666
-  bind ${jail}/https.sock name https accept-proxy mode 666
+  option abortonclose
   timeout client ${silenceMs}
   timeout http-request 20s
   timeout http-keep-alive 75s
+  timeout connect 5s
+  timeout tunnel 1h
+frontend web
+  maxconn ${Math.floor(files / 4)}
+  ${bind(ports.http)} name http
+  # Over HTTP/2, HAProxy 2.6 ends a cut answer like a whole one.
+.if version_atleast(3.0)
+  ${secure} alpn h2,http/1.1
+.else
+  ${secure} alpn http/1.1
+.endif
   option idle-close-on-response
-  http-error status 503 content-type text/plain string "No task of this service accepts a connection.\n"
   tcp-request connection expect-proxy layer4 if { src,map_ip(${map('trusted')}) -m str proxy }
-  acl late var(txn.late) -m found
-  http-request set-var(txn.late) bool(1) if { stopping }
-  http-request allow if late
-  http-request deny deny_status 400 if !{ req.hdr_cnt(host) eq 1 } || !{ req.fhdr(host) -m reg '^([\w.-]+|\[[\w:.]+\])(:\d+)?$' }
+  acl has_body req.hdr_val(content-length) gt 0
+  acl has_body req.hdr(transfer-encoding) -m found
+  http-request set-var(txn.repeatable) bool(1) if { method GET HEAD OPTIONS } !has_body !{ stopping }
+  use_backend to_%[so_name]`;
+}
+
+/**
+ * If a task closes without an answer, HAProxy sends 502 only where both connections are new.
+ * Otherwise it closes too, which invites the client to repeat the request. So only the first try of
+ * a safe request uses kept connections, and all others get new ones. Those also lead from a process
+ * that has handed over, and hears of no more changes, to the current one.
+ */
+function hop({ silenceMs }: ProxySetup, scheme: string): string {
+  return `backend to_${scheme}
+  # The router's limit comes first.
+  timeout server ${silenceMs + 10_000}
+  retries 1
+  option redispatch 1
+  retry-on conn-failure empty-response
+  http-request disable-l7-retry if !{ var(txn.repeatable) -m found }
+  use-server first if { var(txn.repeatable) -m found }
+  server first /first-${scheme}.sock send-proxy-v2 weight 0 pool-max-conn 1024 pool-purge-delay 1s
+  server last /${scheme}.sock send-proxy-v2 pool-max-conn 0
+  # To HAProxy 2.6, no stream of HTTP/2 is on a new connection.
+.if version_atleast(3.0)
+  use-server grpc if { req.ver 2.0 } { req.fhdr(content-type) ${isGrpc} }
+  server grpc /${scheme}.sock send-proxy-v2 weight 0 proto h2 max-reuse 0 pool-max-conn 0
+.endif`;
+}
+
+/** `log.ts` reads the lines of the log. */
+function routers({ dir, silenceMs }: ProxySetup): string {
+  const router = (name: string, prefix: string) => `frontend ${name}
+  bind ${pathsIn(dir).jail}/${prefix}http.sock name http accept-proxy mode 666
+  bind ${pathsIn(dir).jail}/${prefix}https.sock name https accept-proxy mode 666
+  use_backend %[${field('backend')}]`;
+  return String.raw`defaults router
+  mode http
+  option abortonclose
+  option idle-close-on-response
+  timeout client ${silenceMs + 10_000}
+  http-error status 502 content-type text/plain string "The task of this service gave no valid answer.\n"
+  http-error status 503 content-type text/plain string "No task of this service accepts a connection.\n"
+  option dontlognull
+  option log-separate-errors
+  log ring@requests len 2048 format raw local0
+  log ring@failures len 2048 format raw local0 err
+  log-format "%pid.%rt %f %Ts%ms %Ta %ST %ts %s %[var(txn.client)] %[var(txn.host)] %HM %HPO"
+  acl asks_up path /.tscluster/up
+  http-request set-log-level silent if asks_up
+  http-request return status 200 content-type text/plain string "up\n" if asks_up { nbsrv(${probeBackend}) gt 0 }
+  http-request return status 503 content-type text/plain string "This proxy reaches no task.\n" if asks_up
+${clientRules(dir)}
+${choiceRules(dir)}
+${router('last', '')}
+${router('first', 'first-')}
+  # Without an answer, the edge tries once more.
+  errorfile 502 /dev/null`;
+}
+
+/** The client is the last address in the chain that is no trusted proxy. It may have made up the others. */
+function clientRules(dir: string): string {
+  const isTrusted = `map_ip(${pathsIn(dir).map('trusted')}) -m found`;
+  const bare = String.raw`regsub("^\[|\].*","",g),regsub("^(::ffff:)?([\d.]+)(:\d+)?$","\2",i)`;
+  const stepBack = (at: number) =>
+    `  http-request set-var(txn.sender) 'req.hdr(x-forwarded-for,-${at}),${bare}' if chained { var(txn.sender),${isTrusted} }`;
+  const lines = upTo(forwardersMax).map((at) => `%[req.fhdr(x-forwarded-for,-${at})], `);
+  return `  acl trusted src,${isTrusted}
+  acl chained var(txn.sender) -m found
+  http-request del-header '^(forwarded$|x[-_]forwarded[-_]|x[-_]real[-_]ip$)' -m reg if !trusted
+  http-request set-var(txn.sender) src if { req.hdr(x-forwarded-for) -m found }
+${upTo(forwardersMax).map(stepBack).join('\n')}
+  http-request set-var(txn.client) src if !chained
+  http-request set-var(txn.client) var(txn.sender),ipmask(32,128) if chained
+  http-request set-header x-forwarded-for %[src] if !chained
+  http-request set-header x-forwarded-for "${lines.toReversed().join('')}%[src]" if chained
+  http-request replace-header x-forwarded-for '^[, ]+(.*)' '\\1' if chained
+  http-request set-header x-real-ip %[var(txn.client)] if chained || !{ req.hdr(x-real-ip) -m found }
+  http-request add-header x-forwarded-proto %[so_name] if !{ req.hdr(x-forwarded-proto) -m found }
+  http-request add-header x-forwarded-host %[req.fhdr(host)] if !{ req.hdr(x-forwarded-host) -m found }`;
+}
+
+function choiceRules(dir: string): string {
+  const { map } = pathsIn(dir);
+  const lookUp = `concat(,txn.path,/),map_beg(${map('routes')})`;
+  return String.raw`  http-request deny deny_status 400 if !{ req.hdr_cnt(host) eq 1 } || !{ req.fhdr(host) -m reg '^([\w.-]{1,254}|\[[\w:.]+\])(:\d+)?$' }
   http-request set-var(txn.host) req.fhdr(host),lower,field(1,:),rtrim(.)
   http-request set-var(txn.key) var(txn.host),map_str(${map('challenges')}) if { path_reg '^/\.well-known/acme-challenge/[\w-]{22,128}$' }
   http-request return status 200 content-type text/plain lf-string "%[path,field(-1,/)].%[var(txn.key)]" if { var(txn.key) -m found }
   # Another spelling of a path must not lead past the password of its route.
   http-request set-var(txn.path) 'path,url_dec,regsub([/;\x5c]+,/,g)'
-  http-request deny deny_status 400 if !{ var(txn.path) -m beg / } || { var(txn.path) -m reg '/\.\.?(/|$)' }
+  http-request unset-var(txn.path) if !{ var(txn.path) -m beg / } || { var(txn.path) -m reg '/\.\.?(/|$)' }
   http-request set-var(txn.route) var(txn.host),${lookUp}
   http-request set-var(txn.route) var(txn.host),regsub(^[^.]+,*),${lookUp} if !{ var(txn.route) -m found }
-  http-request return status 404 content-type text/plain string "No service has this address.\n" if !{ var(txn.route) -m found }
-  acl trusted src,map_ip(${map('trusted')}) -m found
-  http-request del-header '^(forwarded$|x[-_]forwarded[-_]|x[-_]real[-_]ip$)' -m reg if !trusted
-  http-request add-header x-forwarded-for %[src]
-  http-request add-header x-real-ip %[src] if !{ req.hdr(x-real-ip) -m found }
-  http-request add-header x-forwarded-proto %[so_name] if !{ req.hdr(x-forwarded-proto) -m found }
-  http-request add-header x-forwarded-host %[req.fhdr(host)] if !{ req.hdr(x-forwarded-host) -m found }
-  use_backend ${successorPrefix}%[so_name] if late
-  use_backend %[${field('backend')}]`;
-}
-
-/**
- * A process that has handed over hears of no more changes. So it passes the last request of each
- * connection to the current one, through a socket in their common root.
- */
-function successor({ silenceMs }: ProxySetup, scheme: string): string {
-  return `backend ${successorPrefix}${scheme}
-  mode http
-  timeout connect 5s
-  timeout server ${silenceMs}
-  timeout tunnel 1h
-  server current /${scheme}.sock send-proxy-v2`;
+  http-request deny deny_status 400 if !{ var(txn.path) -m found } !{ ${field('anyPath')} -m str yes }
+  http-request return status 404 content-type text/plain string "No service has this address.\n" if !{ var(txn.route) -m found }`;
 }
 
 /** These rules run in the route's backend, so that it counts their answers. */
-function backendDefaults({ silenceMs }: ProxySetup): string {
+function backendDefaults({ dir, silenceMs }: ProxySetup): string {
   const strip = (count: number) =>
     String.raw`  http-request replace-path '^(/+[^/]*){${count}}/*(.*)' '/\2' if { ${field('strip')} -m str ${count} }`;
-  return `defaults route
+  return String.raw`defaults route
   mode http
   balance roundrobin
+  option abortonclose
   timeout connect 1500ms
+  timeout check 1500ms
   timeout server ${silenceMs}
   timeout tunnel 1h
   timeout http-keep-alive 75s
   retries 3
   option redispatch 1
-  retry-on conn-failure empty-response
-  http-request disable-l7-retry if !{ method GET HEAD OPTIONS }
-  http-request redirect location %[${field('redirect')}]%[pathq] code 308 if !{ ${field('redirect')} -m str -- ${unset} }
+  retry-on conn-failure
+  http-request set-var-fmt(txn.source) %[${field('allow')}]/%[var(txn.client),hex,length]/%[var(txn.client),hex] if !${lacks('allow')}
+  http-request return status 403 content-type text/plain string "Your address may not use this route.\n" if !${lacks('allow')} !{ var(txn.source),map_beg(${pathsIn(dir).map('allowed')}) -m found }
+  http-request redirect location %[${field('redirect')}]%[pathq] code 308 if !${lacks('redirect')}
   http-request set-var(txn.password) ${field('password')}
   # A task may order certificates itself. Nobody is asked for a password in clear, though.
-  http-request set-var(txn.challenge) bool(1) if { path_beg /.well-known/acme-challenge/ } { var(txn.password) -m str -- ${unset} }
+  http-request set-var(txn.challenge) bool(1) if { var(txn.path) -m beg /.well-known/acme-challenge/ } ${lacks('password')}
   http-request redirect location https://%[var(txn.host)]%[pathq] code 308 if { so_name -m str http } { ${field('scheme')} -m str https } !{ req.hdr(x-forwarded-proto) -i https } !{ var(txn.challenge) -m found }
-  http-request auth realm Restricted if !{ var(txn.password) -m str -- ${unset} } !{ 'req.fhdr(authorization),regsub("^basic +",,i),sha2(256),hex,strcmp(txn.password)' eq 0 }
-${Array.from({ length: strippedSegmentsMax }, (_, at) => strip(at + 1)).join('\n')}`;
+  http-request auth realm Restricted if !${lacks('password')} !{ 'req.fhdr(authorization),regsub("^basic +",,i),sha2(256),hex,strcmp(txn.password)' eq 0 }
+  http-request del-header authorization if !${lacks('stripAuth')}
+  http-request allow if ${lacks('strip')}
+  http-request set-header x-forwarded-prefix %[req.fhdr(x-forwarded-prefix),rtrim(/)]%[${field('prefix')}]
+${upTo(strippedSegmentsMax).map(strip).join('\n')}
+  # Over HTTP/1.1 to the edge, gRPC's trailers need chunks, and its errors must not gain an empty body.
+.if version_before(3.0)
+  http-response del-header content-length if { res.fhdr(content-type) ${isGrpc} }
+  http-response set-header content-length 0 if { res.hdr(grpc-status) -m found } { res.fhdr(content-type) ${isGrpc} }
+.endif
+  http-response track-sc0 srv_name table ${streamsTable} if { status 101 } || { res.hdr(content-type) -i -m beg text/event-stream }`;
 }

@@ -1,21 +1,26 @@
 /** The part of the driver that runs HAProxy while this node has sites. See design/routes.md. */
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { Backoff } from '../../../lib/backoff.ts';
 import type { Cancel, Clock } from '../../../lib/clock.ts';
-import { ClusterError, messageOf, toClusterError } from '../../../lib/errors.ts';
+import { ClusterError, isKind, messageOf, toClusterError } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/log.ts';
 import type { NetworkState } from '../../../model/network.ts';
 import type { NetworkProblem } from '../../../model/objects.ts';
 import { proxyPorts, proxyProblemPrefix, type RouteAnswers } from '../../../model/proxy.ts';
+import type { RouteLog, RouteLogQuery } from '../../../model/route-log.ts';
 import { removeTree } from '../../system/files.ts';
 import { memoryFolderName, privateDirectory, sharedMemory } from '../../system/memory-folder.ts';
+import type { RouteProxy } from '../network-driver.ts';
 import type { Desired, DriverPart, Failures, SyncOptions } from '../parts.ts';
+import { BusyTasks } from './busy-tasks.ts';
 import { certificatesOf, syncCertificates } from './certificates.ts';
-import { configText, type ProxySetup } from './config.ts';
-import { answersOf, changes, cleanUp, digest, needsBackend, nothingObserved, planOf } from './plan.ts';
-import { isProxy, programIdentity, proxyPids, signalProxies, startProxy } from './process.ts';
+import { configText, type LogRing, type ProxySetup } from './config.ts';
+import { logOf } from './log.ts';
+import { acceptingOf, answersOf, changes, cleanUp, needsBackend, nothingObserved, planOf } from './plan.ts';
+import { hasOldLibraries, isProxy, programIdentity, proxyPids, signalProxies, startProxy } from './process.ts';
+import { digest } from './rules.ts';
 import { type ProxyInfo, ProxySocket } from './socket.ts';
 
 export interface ProxyOptions {
@@ -35,8 +40,10 @@ const watchEveryMs = 1_000;
 const steadyMs = 60_000;
 /** For the requests under way when this node stops being a proxy. Then its keys are gone. */
 const lastRequestsMs = 10_000;
-/** Syncs in a row without an answer, after which the process counts as hung. */
-const silencesMax = 3;
+const examineEveryMs = 5_000;
+/** After these in a row the process counts as hung. One alone may be a pause of the whole host. */
+const silencesMax = 2;
+const filesMax = 80_000;
 const roundsMax = 3;
 const threadsMax = 8;
 
@@ -44,11 +51,12 @@ export function proxyFolderName(stateDir: string): string {
   return `${memoryFolderName(stateDir)}-proxy`;
 }
 
-export class ProxyPart implements DriverPart {
+export class ProxyPart implements DriverPart, RouteProxy {
   isBehind = false;
   readonly #options: ProxyOptions;
   readonly #program: string;
   readonly #backoff = new Backoff({ firstMs: 1_000, maxMs: 60_000 });
+  readonly #busy: BusyTasks;
   #socket: ProxySocket | undefined;
   #pid: number | undefined;
   /** Of the program, at the last sync. */
@@ -59,13 +67,14 @@ export class ProxyPart implements DriverPart {
   #failure: string | undefined;
   #refused: ReadonlyMap<string, string> = new Map();
   #applied: NetworkState | undefined;
-  #silences = 0;
+  #nextExamAt = 0;
   #cancelWatch: Cancel | undefined;
   #ending: { readonly pids: readonly number[]; readonly dir: string; readonly cancel: Cancel } | undefined;
 
   constructor(options: ProxyOptions) {
     this.#options = options;
     this.#program = options.program ?? 'haproxy';
+    this.#busy = new BusyTasks(options.clock);
   }
 
   get needsRetry(): boolean {
@@ -83,19 +92,19 @@ export class ProxyPart implements DriverPart {
     { full }: SyncOptions = { full: true },
   ): Promise<readonly NetworkProblem[]> {
     // The disk has no sites. HAProxy keeps what it has until a manager has answered.
-    if (isFromDisk === true) return [];
+    if (isFromDisk === true && state.sites === undefined) return [];
     if (!full && this.#applied !== undefined && isSameForProxy(this.#applied, state)) return this.#problems();
     this.#applied = undefined;
     try {
-      await (state.sites === undefined ? this.#stop() : this.#serve(state));
+      await (state.sites === undefined ? this.#stop() : this.#serve(state, isFromDisk === true));
       this.#applied = state;
       this.isBehind = false;
-      this.#silences = 0;
       return this.#problems();
     } catch (error) {
       // Only a process that runs can still send requests to a task that is about to stop.
-      this.isBehind = (await this.#pids()).length > 0;
-      if (toClusterError(error).kind === 'deadline' && ++this.#silences >= silencesMax) await this.destroy();
+      const pids = await this.#pids();
+      this.isBehind = pids.length > 0;
+      this.#pid = pids.find((pid) => pid === this.#pid);
       return [{ message: proxyProblemPrefix + messageOf(error) }];
     }
   }
@@ -105,6 +114,26 @@ export class ProxyPart implements DriverPart {
     const socket = this.#socket;
     if (socket === undefined || this.#pid === undefined) return {};
     return answersOf(await socket.rows('routes'), await socket.counts());
+  }
+
+  async accepting(): Promise<Readonly<Record<string, number>>> {
+    const socket = this.#socket;
+    if (socket === undefined || this.#pid === undefined) return {};
+    return acceptingOf(await socket.rows('routes'), await socket.servers());
+  }
+
+  async log(query: RouteLogQuery): Promise<RouteLog> {
+    const ring: LogRing = query.status?.startsWith('5') ? 'failures' : 'requests';
+    const lines = this.#pid === undefined ? undefined : await this.#socket?.ask(`show events ${ring}`);
+    return logOf(lines ?? '', query);
+  }
+
+  busyTasks(): readonly string[] {
+    return this.#busy.ids;
+  }
+
+  onBusyTasks(handle: () => void): void {
+    this.#busy.changed.add(handle);
   }
 
   async close(): Promise<void> {
@@ -135,20 +164,28 @@ export class ProxyPart implements DriverPart {
     return this.#socket === undefined ? [] : proxyPids(this.#socket.dir);
   }
 
-  async #serve(state: NetworkState): Promise<void> {
+  async #serve(state: NetworkState, isFromDisk: boolean): Promise<void> {
     const socket = await this.#open();
     if (socket === undefined)
       throw new ClusterError('failed_precondition', 'keys must not reach a disk: mount a tmpfs on /run');
     await privateDirectory(socket.dir);
-    this.#watch(socket.dir);
+    this.#watch(socket);
+    // What a running process has from a leader may be newer than this node's own copy.
+    const kept = isFromDisk ? await socket.info() : undefined;
+    if (kept !== undefined) {
+      this.#pid = kept.pid;
+      this.#identity = await programIdentity(this.#program);
+      return;
+    }
     const running = await this.#keepRunning(socket, state);
     this.#pid = running?.pid;
     if (running === undefined) return;
     this.#refused = await syncCertificates(socket, certificatesOf(state, socket.dir));
     await syncRoutes(socket, state);
+    await this.#busy.follow(socket);
   }
 
-  /** Starts a process if there is none, or if its program or configuration is out of date. */
+  /** Starts a process if there is none, or if its program, libraries or configuration are out of date. */
   async #keepRunning(socket: ProxySocket, state: NetworkState): Promise<ProxyInfo | undefined> {
     const { clock, log } = this.#options;
     const setup = { ...hostSetup(socket.dir), ...this.#options.setup };
@@ -157,12 +194,14 @@ export class ProxyPart implements DriverPart {
     this.#identity = identity;
     const stamp = digest(configText(setup, identity, new Map()));
     const running = await socket.info();
-    if (running?.stamp === stamp) {
+    if (running?.stamp === stamp && !(await hasOldLibraries(running.pid))) {
       if (clock.monotonic() - this.#startedAt >= steadyMs) this.#backoff.reset();
       this.#failure = undefined;
       return running;
     }
-    this.#failure ??= 'HAProxy has ended, and is started again: see "dmesg" for a crash or a lack of memory';
+    if (running === undefined)
+      this.#failure ??= 'HAProxy has ended, and is started again: see "dmesg" for a crash or a lack of memory';
+    else this.#failure ??= 'HAProxy is out of date, and about to hand over';
     if (clock.monotonic() < this.#nextStartAt) return running;
     // One whose socket was deleted would keep the ports for ever.
     if (running === undefined) await signalProxies(await this.#pids(), socket.dir, 'SIGUSR1');
@@ -188,22 +227,40 @@ export class ProxyPart implements DriverPart {
   }
 
   /** HAProxy is no child of this process, so nothing tells of its end. */
-  #watch(dir: string): void {
+  #watch(socket: ProxySocket): void {
     const { clock, again } = this.#options;
     const isDue = async () => {
+      if (clock.monotonic() >= this.#nextExamAt && (await this.#examine(socket))) return true;
       if ((await programIdentity(this.#program)) !== this.#identity) return true;
+      if (this.#pid !== undefined && !(await isProxy(this.#pid, socket.dir))) return true;
       if (this.isBehind) return false;
-      if (this.#pid !== undefined && !(await isProxy(this.#pid, dir))) return true;
       return (this.#pid === undefined || this.#failure !== undefined) && clock.monotonic() >= this.#nextStartAt;
     };
     this.#cancelWatch ??= clock.timer(watchEveryMs, () => {
       this.#cancelWatch = undefined;
-      this.#watch(dir);
+      this.#watch(socket);
       void isDue().then((due) => due && this.#cancelWatch !== undefined && again());
     });
   }
 
+  /** Ends a process that hangs. True: a new one is needed. */
+  async #examine(socket: ProxySocket): Promise<boolean> {
+    const { clock, log } = this.#options;
+    const pid = this.#pid;
+    this.#nextExamAt = Number.POSITIVE_INFINITY;
+    const condition = await conditionOf(socket);
+    this.#nextExamAt = clock.monotonic() + examineEveryMs;
+    if (this.#cancelWatch === undefined || pid !== this.#pid) return false;
+    if (condition !== 'hung') return condition === 'unfit' && this.#failure === undefined;
+    log.warn('HAProxy hangs: replacing it');
+    await signalProxies(pid === undefined ? await this.#pids() : [pid], socket.dir, 'SIGKILL');
+    this.#backoff.reset();
+    this.#nextStartAt = 0;
+    return true;
+  }
+
   #unwatch(): void {
+    this.#busy.stop();
     this.#cancelWatch?.();
     this.#cancelWatch = undefined;
   }
@@ -231,13 +288,27 @@ export class ProxyPart implements DriverPart {
   }
 }
 
+async function conditionOf(socket: ProxySocket): Promise<'well' | 'unfit' | 'hung'> {
+  for (let silences = 0; silences < silencesMax; silences++) {
+    try {
+      const running = await socket.info();
+      return running === undefined || (await hasOldLibraries(running.pid)) ? 'unfit' : 'well';
+    } catch (error) {
+      if (!isKind(error, 'deadline')) return 'unfit';
+    }
+  }
+  return 'hung';
+}
+
 function hostSetup(dir: string): ProxySetup {
+  const [, hardLimit = filesMax] = /^Max open files +\S+ +(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8')) ?? [];
   const addresses = existsSync('/proc/net/if_inet6') ? ['0.0.0.0', '::'] : ['0.0.0.0'];
   return {
     dir,
     addresses,
     ports: proxyPorts,
     threads: Math.min(threadsMax, availableParallelism()),
+    files: Math.min(filesMax, Number(hardLimit)),
     silenceMs: 300_000,
   };
 }

@@ -2,7 +2,7 @@
  * What HAProxy should have, and the commands that lead there from what it has. All text in here has
  * passed `readers.ts`. Pure.
  */
-import { createHash } from 'node:crypto';
+import { defined } from '../../../lib/defined.ts';
 import type { NetworkState, TaskRecord } from '../../../model/network.ts';
 import {
   type AnswerCounts,
@@ -13,7 +13,17 @@ import {
   statusClasses,
 } from '../../../model/proxy.ts';
 import { contains, parseBlock } from '../../../model/values/ip.ts';
-import { backendNames, type MapName, mapNames, pathsIn, type RouteRow, routeFields, unset } from './config.ts';
+import {
+  backendNames,
+  type MapName,
+  mapNames,
+  pathsIn,
+  probeBackend,
+  type RouteRow,
+  routeFields,
+  unset,
+} from './config.ts';
+import { allowedKeys, hostsWithChoice, rulesOf } from './rules.ts';
 
 type Rows = ReadonlyMap<string, string>;
 export type Maps = Readonly<Record<MapName, Rows>>;
@@ -26,6 +36,8 @@ export interface Plan {
 
 export interface ObservedServer {
   readonly isEnabled: boolean;
+  /** It is enabled, and has not failed its check. */
+  readonly isUp: boolean;
   readonly sessions: number;
   /** Since it was enabled or disabled. */
   readonly seconds: number;
@@ -34,22 +46,24 @@ export interface ObservedServer {
 export interface Observed {
   readonly maps: Maps;
   readonly servers: ReadonlyMap<string, ObservedServer>;
+  /** The configuration of an earlier release, which has neither probes nor `allow`. */
+  readonly isOlder?: boolean;
 }
 
 /** By backend, since HAProxy started. */
 export type Counts = ReadonlyMap<string, AnswerCounts>;
 
 export const nothingObserved: Observed = {
-  maps: { trusted: new Map(), challenges: new Map(), routes: new Map() },
+  maps: { trusted: new Map(), challenges: new Map(), allowed: new Map(), routes: new Map() },
   servers: new Map(),
 };
 
 /** A request between two tries still refers to its server, though it is not among its sessions. */
 const deleteAfterSeconds = 120;
-
-export function digest(text: string): string {
-  return createHash('sha256').update(text).digest('hex');
-}
+/** It only connects. */
+const check = 'check inter 2s fastinter 1s downinter 1s fall 2 rise 1';
+const lastResortSuffix = ':last';
+const probesMax = 64;
 
 /** A route keeps its backend while it keeps its target. One row switches it to another. */
 export function planOf(state: NetworkState, observed: Observed, counts: Counts): Plan {
@@ -60,26 +74,29 @@ export function planOf(state: NetworkState, observed: Observed, counts: Counts):
   const free = freeBackends(observed);
   const routes = new Map<string, string>();
   const servers = new Map<string, string>();
-  for (const { key, route } of routesIn(sites)) {
+  const allowed = new Map<string, string>();
+  const withChoice = hostsWithChoice(sites);
+  for (const { key, host, route: given } of routesIn(sites)) {
+    // Without its guard, a route lets nobody in.
+    const route = observed.isOlder ? defined({ ...given, guard: undefined }) : given;
     const old = rowAt(observed.maps.routes, key);
     const target = targetOf(route);
     const backend = old?.target === target ? old.backend : (free.shift() ?? old?.backend);
     // The next round finds the backends of the routes that this one removes.
     if (backend === undefined) continue;
     const counted = backend === old?.backend ? old.counted : countText(counts.get(backend));
-    const row: RouteRow = { backend, target, counted, ...rulesOf(route, state) };
+    const anyPath = withChoice.has(host) ? unset : 'yes';
+    const row: RouteRow = { backend, target, counted, anyPath, ...rulesOf(route, state.sites) };
     routes.set(key, routeFields.map((name) => row[name]).join('|'));
-    for (const { taskId, gateway } of route.port === undefined ? [] : (tasksOf.get(route.serviceId) ?? [])) {
-      // Idle connections end before common servers close them, which would fail a POST.
-      const options = `weight 1 pool-max-conn 256 pool-purge-delay 500ms${route.protocol === 'h2c' ? ' proto h2' : ''}`;
-      const address = `${gateway}:${route.port}`;
-      servers.set(`${backend}/${taskId}:${address}:${route.protocol}`, `${address} ${options}`);
-    }
+    for (const source of allowedKeys(route.guard?.allow ?? [])) allowed.set(source, 'yes');
+    const tasks = route.port === undefined ? [] : (tasksOf.get(route.serviceId) ?? []);
+    for (const [name, options] of serversOf(route, tasks)) servers.set(`${backend}/${name}`, options);
   }
+  if (!observed.isOlder) for (const [name, options] of probesOf(servers)) servers.set(name, options);
   const { blocks = [], proxyProtocol = false } = state.trust ?? {};
   const trusted = new Map(blocks.map((block) => [block, proxyProtocol ? 'proxy' : 'headers']));
   const challenges = new Map(sites.flatMap(({ host, thumbprint }) => (thumbprint ? [[host, thumbprint]] : [])));
-  return { maps: { trusted, challenges, routes }, servers };
+  return { maps: { trusted, challenges, allowed, routes }, servers };
 }
 
 /** Only then does `planOf` use the counts, which are long to read. */
@@ -90,7 +107,9 @@ export function needsBackend({ sites }: NetworkState, { maps }: Observed): boole
 
 /** Longest first, so that `/` never serves for a moment what `/admin` is about to guard. */
 function routesIn(sites: readonly SiteRecord[]) {
-  const all = sites.flatMap(({ host, routes }) => routes.map((route) => ({ key: `${host}${route.path}/`, route })));
+  const all = sites.flatMap(({ host, routes }) =>
+    routes.map((route) => ({ key: `${host}${route.path}/`, host, route })),
+  );
   return all.toSorted((a, b) => precedence(b.key) - precedence(a.key));
 }
 
@@ -102,16 +121,33 @@ function targetOf({ serviceId, port = 0, protocol }: SiteRoute): string {
   return `${serviceId}:${port}:${protocol}`;
 }
 
-function rulesOf({ path, strip, redirect, secure, credentials }: SiteRoute, { sites }: NetworkState) {
-  const schemeOf = (isSecure: boolean) => (isSecure ? 'https' : 'http');
-  const isTargetSecure = sites?.get(redirect ?? '')?.routes[0]?.secure ?? secure;
-  const password = credentials ? digest(credentials).toUpperCase() : 'closed';
-  return {
-    scheme: schemeOf(secure),
-    strip: strip ? `${path.split('/').length - 1}` : unset,
-    redirect: redirect === undefined ? unset : `${schemeOf(isTargetSecure)}://${redirect}`,
-    password: credentials === undefined ? unset : password,
-  };
+function serversOf({ port, protocol }: SiteRoute, tasks: readonly TaskRecord[]): readonly [string, string][] {
+  // Idle connections end before common servers close them.
+  const options = `weight 1 pool-max-conn 256 pool-purge-delay 500ms${protocol === 'h2c' ? ' proto h2 ws h1' : ''}`;
+  const server = ({ taskId, gateway }: TaskRecord, suffix: string, more: string): [string, string] => [
+    `${taskId}:${gateway}:${port}:${protocol}${suffix}`,
+    `${gateway}:${port} ${options} ${more}`,
+  ];
+  // While all checks fail, one task is tried anyway: it may be about to listen, or only busy.
+  const lastResort = tasks.slice(-1).map((task) => server(task, lastResortSuffix, 'backup'));
+  return [...tasks.map((task) => server(task, '', check)), ...lastResort];
+}
+
+/** Ids are random, so the first ones are a fair sample. Without tasks there is nothing to miss. */
+function probesOf(servers: Rows): readonly [string, string][] {
+  const targets = new Set([...servers.keys()].map((name) => `${taskOf(name)}:${addressOf(name)}`));
+  if (targets.size === 0) return [[`${probeBackend}/none`, '127.0.0.1:1 weight 1']];
+  const sample = [...targets].toSorted().slice(0, probesMax);
+  return sample.map((name) => [`${probeBackend}/${name}`, `${addressOf(name)} weight 1 ${check}`]);
+}
+
+/** Servers are named `[BACKEND/]TASK:ADDRESS:PORT…`. */
+function taskOf(server: string): string {
+  return server.replace(/^[^/]*\//, '').split(':')[0] ?? '';
+}
+
+function addressOf(server: string): string {
+  return server.split(':').slice(1, 3).join(':');
 }
 
 /** Packets to an address outside the nodes' subnets would take the host's default route. */
@@ -151,24 +187,54 @@ export function answersOf(routes: Rows, counts: Counts): RouteAnswers {
   return Object.fromEntries([...routes.keys()].map((key) => [key.slice(0, -1), of(key)]));
 }
 
-/** New servers come before the rows that lead to them, and old ones leave last. */
-export function changes(plan: Plan, observed: Observed, dir: string): readonly string[] {
-  const coming = [...plan.servers].flatMap(([name, options]) => [
-    ...(observed.servers.has(name) ? [] : [`add server ${name} ${options}`]),
-    ...(observed.servers.get(name)?.isEnabled ? [] : [`enable server ${name}`]),
-  ]);
-  const rows = mapNames.flatMap((name) => rowChanges(pathsIn(dir).map(name), plan.maps[name], observed.maps[name]));
-  const leaving = [...observed.servers].filter(([name, { isEnabled }]) => isEnabled && !plan.servers.has(name));
-  return [...coming, ...rows, ...leaving.map(([name]) => `disable server ${name}`)];
+/** By route: the tasks that pass their check. */
+export function acceptingOf(routes: Rows, servers: Observed['servers']): Readonly<Record<string, number>> {
+  const counts = new Map<string | undefined, number>();
+  for (const [name, { isUp }] of servers) {
+    const [backend] = name.split('/');
+    if (isUp && !name.endsWith(lastResortSuffix)) counts.set(backend, (counts.get(backend) ?? 0) + 1);
+  }
+  const of = (key: string) => counts.get(rowAt(routes, key)?.backend) ?? 0;
+  return Object.fromEntries([...routes.keys()].map((key) => [key.slice(0, -1), of(key)]));
 }
 
-function rowChanges(path: string, wanted: Rows, observed: Rows): readonly string[] {
+/** Tasks that get no more requests, but still have some. `streams`, by server, do not count. */
+export function busyTasksOf(servers: Observed['servers'], streams: ReadonlyMap<string, number>): readonly string[] {
+  const open = new Map<string, number>();
+  const add = (name: string, count: number) => open.set(taskOf(name), (open.get(taskOf(name)) ?? 0) + count);
+  for (const [name, { sessions }] of servers) add(name, sessions);
+  for (const [name, count] of streams) add(name, -count);
+  for (const [name, { isEnabled }] of servers) if (isEnabled) open.delete(taskOf(name));
+  return [...open].flatMap(([taskId, count]) => (count > 0 ? taskId : [])).toSorted();
+}
+
+/** Servers and lists come before the rows that lead to them, and leave after those. */
+export function changes(plan: Plan, observed: Observed, dir: string): readonly string[] {
+  const coming = [...plan.servers].flatMap(([name, options]) => {
+    if (observed.servers.get(name)?.isEnabled) return [];
+    return [
+      ...(observed.servers.has(name) ? [] : [`add server ${name} ${options}`]),
+      ...(options.endsWith(check) ? [`enable health ${name}`] : []),
+      `enable server ${name}`,
+    ];
+  });
+  const rows = mapNames.map((name) => rowChanges(pathsIn(dir).map(name), plan.maps[name], observed.maps[name]));
+  const leaving = [...observed.servers].filter(([name, { isEnabled }]) => isEnabled && !plan.servers.has(name));
+  return [
+    ...coming,
+    ...rows.flatMap(({ writes }) => writes),
+    ...rows.toReversed().flatMap(({ deletions }) => deletions),
+    ...leaving.map(([name]) => `disable server ${name}`),
+  ];
+}
+
+function rowChanges(path: string, wanted: Rows, observed: Rows) {
   const changed = [...wanted].filter(([key, value]) => observed.get(key) !== value);
   const gone = [...observed.keys()].filter((key) => !wanted.has(key));
-  return [
-    ...changed.map(([key, value]) => `${observed.has(key) ? 'set' : 'add'} map ${path} ${key} ${value}`),
-    ...gone.toSorted((a, b) => precedence(a) - precedence(b)).map((key) => `del map ${path} ${key}`),
-  ];
+  return {
+    writes: changed.map(([key, value]) => `${observed.has(key) ? 'set' : 'add'} map ${path} ${key} ${value}`),
+    deletions: gone.toSorted((a, b) => precedence(a) - precedence(b)).map((key) => `del map ${path} ${key}`),
+  };
 }
 
 /** A disabled server keeps its sessions until its task ends, or its node is down or gone. */

@@ -55,7 +55,7 @@ async function writeFiles(setup: ProxySetup, { stamp, plan, certificates }: Star
   await chmod(paths.jail, 0o755); // whatever the umask
   const write = (path: string, text: string) => writeFile(path, text, { mode: 0o600 });
   for (const { path, pem } of certificates) await write(path, `${pem}\n`);
-  await write(paths.certificates, certificates.map(({ path, host }) => `${path} ${host}\n`).join(''));
+  await write(paths.certificates, certificates.map(({ line }) => `${line}\n`).join(''));
   for (const name of mapNames)
     await write(paths.map(name), [...plan.maps[name]].map((row) => `${row.join(' ')}\n`).join(''));
   const servers = new Map<string, string[]>();
@@ -86,6 +86,11 @@ function explain(cause: unknown): ClusterError {
 export async function isProxy(pid: number, dir: string): Promise<boolean> {
   const words = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
   return words.includes(`\0-D\0-f\0${pathsIn(dir).config}\0`);
+}
+
+/** An upgrade has replaced one, OpenSSL for instance, and the process still runs the old code. */
+export async function hasOldLibraries(pid: number): Promise<boolean> {
+  return /\.so[.\d]* \(deleted\)$/m.test(await readFile(`/proc/${pid}/maps`, 'utf8').catch(() => ''));
 }
 
 /** Also those that have handed over, and finish their connections. */

@@ -1,15 +1,17 @@
 /** HAProxy's command socket. Its answers have no status, so callers read back what they changed. */
 import { connect } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { type Clock, deadline } from '../../../lib/clock.ts';
+import { type Clock, deadline, sleep } from '../../../lib/clock.ts';
 import { ClusterError } from '../../../lib/errors.ts';
 import { answerCounts } from '../../../model/proxy.ts';
-import { type MapName, pathsIn, successorPrefix } from './config.ts';
+import { backendNames, type MapName, pathsIn, probeBackend, streamsTable } from './config.ts';
 import type { Counts, Observed } from './plan.ts';
 
 const answerLimitMs = 10_000;
+const fullQueueMs = 1_000;
 /** HAProxy 2.6 drops a line that is longer than its buffer, without a word. */
 const lineCharsMax = 8_000;
+const plannedBackends = new Set([probeBackend, ...backendNames]);
 
 export interface ProxyInfo {
   readonly pid: number;
@@ -27,13 +29,28 @@ export class ProxySocket {
 
   /** Errors: `deadline`, and the system's. */
   async ask(command: string): Promise<string> {
-    const socket = connect(pathsIn(this.dir).socket);
+    const ended = new AbortController();
     const silent = () => new ClusterError('deadline', `HAProxy does not answer within ${answerLimitMs / 1000} s`);
     try {
-      socket.write(`${command}\n`);
-      return (await deadline(this.#clock, answerLimitMs, text(socket), silent)).trim();
+      return (await deadline(this.#clock, answerLimitMs, this.#exchange(command, ended.signal), silent)).trim();
     } finally {
-      socket.destroy();
+      ended.abort();
+    }
+  }
+
+  /** The queue of a process that hangs fills up. That must count as silence, too. */
+  async #exchange(command: string, signal: AbortSignal): Promise<string> {
+    for (;;) {
+      const socket = connect({ path: pathsIn(this.dir).socket, signal });
+      try {
+        socket.write(`${command}\n`);
+        return await text(socket);
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
+      } finally {
+        socket.destroy();
+      }
+      await sleep(this.#clock, fullQueueMs, signal);
     }
   }
 
@@ -68,22 +85,38 @@ export class ProxySocket {
 
   async rows(name: MapName): Promise<ReadonlyMap<string, string>> {
     const lines = await this.list(`show map ${pathsIn(this.dir).map(name)}`);
-    return new Map(lines.map(([, key = '', value = '']) => [key, value]));
+    const rows = lines.filter(([pointer]) => pointer?.startsWith('0x'));
+    return new Map(rows.map(([, key = '', value = '']) => [key, value]));
   }
 
   async observe(): Promise<Observed> {
-    const [trusted, challenges, routes, table] = await Promise.all([
+    const [trusted, challenges, allowed, routes, servers] = await Promise.all([
       this.rows('trusted'),
       this.rows('challenges'),
+      this.rows('allowed'),
       this.rows('routes'),
-      this.#table('show stat -1 4 -1'),
+      this.servers(),
     ]);
-    const tasks = table.filter((cell) => !cell('pxname').startsWith(successorPrefix));
-    const servers = tasks.map((cell) => {
-      const server = { sessions: Number(cell('scur')), seconds: Number(cell('lastchg')) };
-      return [`${cell('pxname')}/${cell('svname')}`, { ...server, isEnabled: cell('status') !== 'MAINT' }] as const;
+    const isOlder = ![...servers.keys()].some((name) => name.startsWith(`${probeBackend}/`));
+    return { maps: { trusted, challenges, allowed, routes }, servers, isOlder };
+  }
+
+  async servers(): Promise<Observed['servers']> {
+    const table = await this.#table('show stat -1 4 -1');
+    const planned = table.filter((cell) => plannedBackends.has(cell('pxname')));
+    const serverOf = (cell: (column: string) => string) => ({
+      sessions: Number(cell('scur')),
+      seconds: Number(cell('lastchg')),
+      isEnabled: cell('status') !== 'MAINT',
+      isUp: !/^(MAINT|DOWN)/.test(cell('status')),
     });
-    return { maps: { trusted, challenges, routes }, servers: new Map(servers) };
+    return new Map(planned.map((cell) => [`${cell('pxname')}/${cell('svname')}`, serverOf(cell)]));
+  }
+
+  /** Open WebSockets and event streams, by server. */
+  async streams(): Promise<ReadonlyMap<string, number>> {
+    const rows = (await this.ask(`show table ${streamsTable}`)).matchAll(/ key=(\S+) .* conn_cur=(\d+)/g);
+    return new Map([...rows].map(([, name = '', count]) => [name, Number(count)]));
   }
 
   async counts(): Promise<Counts> {

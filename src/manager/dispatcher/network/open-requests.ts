@@ -1,0 +1,38 @@
+/** Which stopping tasks still have requests from the proxies, and whether those are worth a wait. Pure. */
+import type { Task } from '../../../model/objects.ts';
+import { isProxyNode } from '../../../model/routing.ts';
+import type { ClusterView } from '../../../model/view.ts';
+import { countTasks } from '../../../tasks/count.ts';
+import { isWanted } from '../../../tasks/task.ts';
+import { isActive } from './records.ts';
+
+export class OpenRequests {
+  readonly #view: ClusterView;
+  /** By node. A report outlasts its session, as the proxy outlasts its daemon. */
+  readonly #busyTasks = new Map<string, ReadonlySet<string>>();
+
+  constructor(view: ClusterView) {
+    this.#view = view;
+  }
+
+  report(nodeId: string, taskIds: readonly string[]): void {
+    const node = taskIds.length === 0 ? undefined : this.#view.get('node', nodeId);
+    if (node !== undefined && isProxyNode(this.#view, node)) this.#busyTasks.set(nodeId, new Set(taskIds));
+    else this.#busyTasks.delete(nodeId);
+  }
+
+  holds(taskId: string): boolean {
+    if (![...this.#busyTasks.values()].some((ids) => ids.has(taskId))) return false;
+    const task = this.#view.get('task', taskId);
+    return task !== undefined && !isInTheWay(this.#view, task);
+  }
+}
+
+/** No other task serves meanwhile, so a wait would lengthen an outage. */
+function isInTheWay(view: ClusterView, { serviceId, spec }: Task): boolean {
+  const service = view.get('service', serviceId);
+  // A service that is created again would not wait for this task before it uses the same files.
+  if (service === undefined) return (spec.ContainerSpec.Mounts ?? []).length > 0;
+  const serves = (other: Task) => isWanted(other) && isActive(other, view.get('node', other.nodeId));
+  return ![...view.tasksOfService(serviceId)].some(serves) && countTasks(view, service).desired > 0;
+}

@@ -1,0 +1,54 @@
+/** Follows the requests that are still open to tasks that have left their routes. */
+import type { Cancel, Clock } from '../../../lib/clock.ts';
+import { Listeners } from '../../../lib/listeners.ts';
+import { SerialQueue } from '../../../lib/serial-queue.ts';
+import { busyTasksOf } from './plan.ts';
+import type { ProxySocket } from './socket.ts';
+
+const readEveryMs = 250;
+/** A request that is still connecting is not among the sessions of its server. */
+const connectSeconds = 2;
+
+export class BusyTasks {
+  ids: readonly string[] = [];
+  readonly changed = new Listeners<[]>();
+  readonly #clock: Clock;
+  /** An earlier reading must not replace a later one. */
+  readonly #readings = new SerialQueue();
+  #socket: ProxySocket | undefined;
+  #cancel: Cancel | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Reads now, and again until no task is busy. */
+  follow(socket: ProxySocket): Promise<void> {
+    this.#socket = socket;
+    return this.#readings.run(() => this.#read(socket));
+  }
+
+  stop(): void {
+    this.#socket = undefined;
+    this.#cancel?.();
+    this.#set([]);
+  }
+
+  async #read(socket: ProxySocket): Promise<void> {
+    const servers = await socket.servers();
+    const ids = busyTasksOf(servers, await socket.streams());
+    if (this.#socket === undefined) return;
+    this.#set(ids);
+    this.#cancel?.();
+    const hasJustLeft = [...servers.values()].some(({ isEnabled, seconds }) => !isEnabled && seconds <= connectSeconds);
+    if (ids.length === 0 && !hasJustLeft) return;
+    // A proxy that has ended, or hangs, finishes no request.
+    this.#cancel = this.#clock.timer(readEveryMs, () => void this.follow(socket).catch(() => this.#set([])));
+  }
+
+  #set(ids: readonly string[]): void {
+    if (ids.join() === this.ids.join()) return;
+    this.ids = ids;
+    this.changed.emit();
+  }
+}

@@ -1,0 +1,62 @@
+/** What a route asks of its requests, as fields and rows of HAProxy's maps. Pure. */
+import { createHash } from 'node:crypto';
+import { credentialsOf, type SiteRecord, type SiteRoute } from '../../../model/proxy.ts';
+import { parseBlock } from '../../../model/values/ip.ts';
+import { unset } from './config.ts';
+
+type Sites = ReadonlyMap<string, SiteRecord>;
+
+export function digest(text: string): string {
+  return createHash('sha256').update(text).digest('hex');
+}
+
+export function wildcardOf(host: string): string {
+  return host.replace(/^[^.]+/, '*');
+}
+
+export function rulesOf(route: SiteRoute, sites: Sites | undefined) {
+  const { path, strip, redirect, secure, stripAuth, guard } = route;
+  const schemeOf = (isSecure: boolean) => (isSecure ? 'https' : 'http');
+  const isTargetSecure = sites?.get(redirect ?? '')?.routes[0]?.secure ?? secure;
+  const credentials = credentialsOf(route);
+  const password = credentials ? digest(credentials).toUpperCase() : 'closed';
+  return {
+    scheme: schemeOf(secure),
+    strip: strip ? `${path.split('/').length - 1}` : unset,
+    prefix: strip ? path : unset,
+    redirect: redirect === undefined ? unset : `${schemeOf(isTargetSecure)}://${redirect}`,
+    password: credentials === undefined ? unset : password,
+    stripAuth: stripAuth ? 'yes' : unset,
+    allow: guard === undefined ? unset : listName(guard.allow),
+  };
+}
+
+/** Where the path chooses the route. A host with no route for `/` leaves its other paths to a wildcard. */
+export function hostsWithChoice(sites: readonly SiteRecord[]): ReadonlySet<string> {
+  const divided = sites.filter(({ routes }) => routes.some(({ path }) => path !== ''));
+  const partial = divided.filter(({ routes }) => routes.every(({ path }) => path !== ''));
+  return new Set([...divided.map(({ host }) => host), ...partial.map(({ host }) => wildcardOf(host))]);
+}
+
+/** A changed list has another name, so one row switches a route to it. */
+function listName(blocks: readonly string[]): string {
+  return digest(blocks.join()).slice(0, 24);
+}
+
+/**
+ * A map of addresses gives only the longest match of all lists. As text behind the list's name,
+ * each list stands alone. A block that ends within a hex digit takes up to eight keys.
+ */
+export function allowedKeys(blocks: readonly string[]): readonly string[] {
+  const name = listName(blocks);
+  return blocks
+    .flatMap((text) => parseBlock(text) ?? [])
+    .flatMap(({ family, base, prefix }) => {
+      const digits = family === 4 ? 8 : 32;
+      const kept = Math.ceil(prefix / 4);
+      return Array.from({ length: 2 ** (4 * kept - prefix) }, (_, at) => {
+        const first = base + (BigInt(at) << BigInt(4 * (digits - kept)));
+        return `${name}/${digits}/${first.toString(16).toUpperCase().padStart(digits, '0').slice(0, kept)}`;
+      });
+    });
+}

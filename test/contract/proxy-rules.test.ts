@@ -1,0 +1,189 @@
+/** What a real HAProxy tells tasks about a request, whom it lets in, and what it logs. */
+import http from 'node:http';
+import https from 'node:https';
+import { expect, test } from 'vitest';
+import { listen, Rig } from './proxy-rig.ts';
+
+const trust = { blocks: ['127.0.0.8/32', '198.51.100.0/24'], proxyProtocol: false };
+const forwarded = (chain: string | string[], localAddress = '127.0.0.8') => ({
+  localAddress,
+  headers: { 'x-forwarded-for': chain, 'x-real-ip': '203.0.113.66' },
+});
+const only = (...allow: string[]) => ({ credentials: '', guard: { allow } });
+
+test('a task learns its stripped prefix, and gets the password unless its route keeps it', async () => {
+  const rig = await Rig.up();
+  const credentials = btoa('me:pw');
+  await rig.apply([rig.site('a.test', { credentials }, { path: '/a/b', strip: true, credentials, stripAuth: true })]);
+  const got = async (path: string) => {
+    const { headers } = await rig.echo(`https://a.test${path}`, {
+      auth: 'me:pw',
+      headers: { 'x-forwarded-prefix': '/x' },
+    });
+    return [headers['x-forwarded-prefix'], headers['authorization']];
+  };
+  expect([await got('/'), await got('/a/b/c')]).toEqual([
+    [undefined, `Basic ${credentials}`],
+    ['/a/b', undefined],
+  ]);
+});
+
+test('behind trusted proxies a task gets one X-Forwarded-For, and the client in X-Real-IP', async () => {
+  const rig = await Rig.up();
+  const server = http.createServer((request, response) => response.end(JSON.stringify(request.headersDistinct)));
+  await rig.apply([rig.site('a.test', { port: await listen(server, 0, '127.0.1.1') })], undefined, { trust });
+  for (const [client, ...lines] of [
+    ['192.0.2.1', '192.0.2.1'],
+    ['192.0.2.1', '203.0.113.66, 192.0.2.1', '198.51.100.1'],
+    ['192.0.2.1', '192.0.2.1:4711'],
+    ['192.0.2.1', '::ffff:192.0.2.1'],
+    ['2001:db8::1', '[2001:db8::1]:4711'],
+    ['198.51.100.1', '198.51.100.1'],
+  ])
+    expect(await rig.echo('https://a.test', forwarded(lines))).toMatchObject({
+      'x-forwarded-for': [`${lines.join(', ')}, 127.0.0.8`],
+      'x-real-ip': [client],
+    });
+});
+
+test('an h2c route takes WebSockets', async () => {
+  const rig = await Rig.up();
+  await rig.apply([rig.site('other.test')]);
+  await rig.apply([rig.site('a.test', { protocol: 'h2c' })]);
+  expect(await (await rig.webSocket('a.test')).echoes()).toBe(true);
+});
+
+test('500 header lines, or 30 KiB in a few, pass in both directions', async () => {
+  const rig = await Rig.up();
+  const large = { maxHeaderSize: 100_000 };
+  const lines = (count: number, bytes: number) =>
+    Object.fromEntries(Array.from({ length: count }, (_, at) => [`h${at}`, 'x'.repeat(bytes)]));
+  const server = http.createServer(large, ({ url }, response) =>
+    response.writeHead(200, lines(...url.split('/').slice(1).map(Number))).end(),
+  );
+  await rig.apply([rig.site('a.test', { port: await listen(server, 0, '127.0.1.1') })]);
+  const both = async (count: number, bytes: number) => [
+    await rig.status('https://a.test/0/0', { headers: lines(count, bytes) }).catch(() => 400),
+    await rig.status(`https://a.test/${count}/${bytes}`, large),
+  ];
+  expect([await both(500, 20), await both(10, 3072)].flat()).toEqual([200, 200, 200, 200]);
+  expect([await both(520, 1), await both(11, 3072)].flat()).toEqual([400, 502, 400, 502]);
+  const told = { status: 502, reason: expect.stringContaining('headers are too many') };
+  await expect.poll(() => rig.part.log({ status: '5xx' })).toMatchObject({ requests: [told, told] });
+});
+
+test('the task judges a path on which no choice depends', async () => {
+  const rig = await Rig.up();
+  const admin = { path: '/admin', credentials: '' };
+  await rig.apply([
+    rig.site('a.test'),
+    rig.site('*.any.test'),
+    rig.site('*.x.test'),
+    rig.site('b.x.test', admin),
+    rig.site('c.test', { credentials: '' }),
+  ]);
+  for (const path of ['/50%-off', '/100%.pdf', '/f/.%2Fx', '/f/../admin']) {
+    for (const host of ['a.test', 'b.any.test']) expect((await rig.echo(`https://${host}${path}`)).url).toBe(path);
+    expect([await rig.status(`https://b.x.test${path}`), await rig.status(`https://c.test${path}`)]).toEqual([
+      400, 401,
+    ]);
+  }
+  expect(await rig.status('http://a.test/.well-known/acme-challenge/../../x')).toBe(308);
+});
+
+test('allow holds for each spelling of its path, beside a password, and lets challenges pass', async () => {
+  const rig = await Rig.up();
+  const guard = { allow: ['127.0.0.7/32'], credentials: btoa('me:pw') };
+  await rig.apply([
+    rig.site('a.test', {}, { path: '/admin', credentials: '', guard }),
+    { ...rig.site('b.test', only('192.0.2.0/24')), thumbprint: 'p'.repeat(43) },
+  ]);
+  for (const path of ['/admin', '//admin', '/%61dmin/x', '/admin%2Fx', '/admin;x', '/\\admin'])
+    expect(await rig.status(`https://a.test${path}`, { auth: 'me:pw' }), path).toBe(403);
+  expect(await rig.status(`http://b.test/.well-known/acme-challenge/${'t'.repeat(43)}`)).toBe(200);
+  expect(await rig.status('https://a.test/admin', { localAddress: '127.0.0.7' })).toBe(401);
+  expect(rig.seen).toEqual([]);
+  expect(await rig.status('https://a.test/admin', { localAddress: '127.0.0.7', auth: 'me:pw' })).toBe(200);
+});
+
+test('nested blocks of two routes both hold, and only a trusted proxy names the client', async () => {
+  const rig = await Rig.up();
+  const sites = [
+    rig.site('wide.test', only('192.0.2.0/25', '2001:db8::/33')),
+    rig.site('narrow.test', only('192.0.2.10/31')),
+    rig.site('four.test', only('0.0.0.0/0')),
+  ];
+  await rig.apply(sites.slice(0, 1));
+  await rig.apply(sites, undefined, { trust });
+  for (const [chain, ...statuses] of [
+    ['192.0.2.11', 200, 200, 200],
+    ['192.0.2.12', 200, 403, 200],
+    ['192.0.2.127', 200, 403, 200],
+    ['192.0.2.128', 403, 403, 200],
+    ['2001:db8:7fff::1', 200, 403, 403],
+    ['2001:db8:8000::1', 403, 403, 403],
+    ['c000:20b::', 403, 403, 403],
+    ['192.0.2.11, 203.0.113.1', 403, 403, 200],
+    ['192.0.2.11, unknown', 403, 403, 403],
+  ])
+    expect(await Promise.all(sites.map(({ host }) => rig.status(`https://${host}`, forwarded(chain)))), chain).toEqual(
+      statuses,
+    );
+  expect(await rig.status('https://wide.test', forwarded('192.0.2.11', '127.0.0.7'))).toBe(403);
+});
+
+test('kept connections never lend one client the address of another, and a changed list costs no request', async () => {
+  const rig = await Rig.up();
+  await rig.apply([rig.site('a.test')]);
+  const stop = rig.load('https://a.test');
+  const agents = ['127.0.0.1', '127.0.0.7'].map((localAddress) => new https.Agent({ keepAlive: true, localAddress }));
+  for (let round = 0; round < 10; round++) {
+    await rig.apply([rig.site('a.test', only('127.0.0.1/32', `192.0.2.${round}/32`))]);
+    expect(await Promise.all(agents.map((agent) => rig.status('https://a.test', { agent })))).toEqual([200, 403]);
+  }
+  expect(await stop()).toEqual(['200']);
+  expect((await rig.socket.rows('allowed')).size).toBe(2);
+});
+
+test('the log has each request once, without its query, and says why one failed', async () => {
+  const rig = await Rig.up();
+  await rig.apply(
+    [rig.site('a.test'), rig.site('none.test', { serviceId: 'none' }), rig.site('deaf.test', { serviceId: 'deaf' })],
+    { web: [1], deaf: [9] },
+  );
+  let after = '';
+  const logs = async (request: object) => {
+    await expect.poll(() => rig.part.log({ after })).toMatchObject({ requests: [request], hasGap: false });
+    after = (await rig.part.log({})).cursor;
+  };
+  await rig.ask('http://127.0.0.1/.tscluster/up');
+  await rig.ask('https://a.test/x%0A?token=secret', { localAddress: '127.0.0.7' });
+  await logs({ client: '127.0.0.7', method: 'GET', host: 'a.test', path: '/x%0A', status: 200, taskId: 't1' });
+  expect(await rig.socket.ask('show events requests')).not.toContain('secret');
+  for (const [url, status, reason] of [
+    ['a.test/crash', 502, 'closed the connection without an answer'],
+    ['none.test', 503, 'no task of the service'],
+    ['deaf.test', 503, 'refused the connection'],
+  ]) {
+    await rig.ask(`https://${url}`);
+    await logs({ status, reason: expect.stringContaining(reason) });
+  }
+  const request = rig
+    .request('https://a.test/silent')
+    .on('error', () => {})
+    .end();
+  await expect.poll(() => rig.seen).toContain('GET /silent');
+  request.destroy();
+  await logs({ status: 499, reason: 'the client left' });
+  await rig.ask('https://a.test/500');
+  await logs({ status: 500 });
+
+  const agent = new https.Agent({ keepAlive: true });
+  for (let count = 0; count < 1_200; count++)
+    await rig.ask(`https://other.test/${'x'.repeat(900)}`, { agent, servername: 'a.test' });
+  expect(await rig.part.log({ after, host: 'a.test' })).toMatchObject({ requests: [], hasGap: true });
+  expect((await rig.part.log({ status: '5xx', host: 'a.test' })).requests).toMatchObject([
+    { status: 502 },
+    { status: 500 },
+  ]);
+});
