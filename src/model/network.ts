@@ -112,6 +112,17 @@ export interface NetworkState {
   readonly trust?: TrustRecord;
 }
 
+/** What a manager's own copy of the store adds to the records on its disk. */
+export interface ProxyRecords {
+  readonly sites: readonly SiteRecord[];
+  readonly trust: TrustRecord;
+  /**
+   * Its own routed tasks. An orderly shutdown has taken them out of the records, but they start
+   * again.
+   */
+  readonly tasks: readonly TaskRecord[];
+}
+
 export const emptyNetworkState: NetworkState = {
   version: 0,
   peers: new Map(),

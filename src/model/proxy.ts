@@ -41,11 +41,6 @@ export interface TrustRecord {
   readonly proxyProtocol: boolean;
 }
 
-export interface ProxyRecords {
-  readonly sites: readonly SiteRecord[];
-  readonly trust: TrustRecord;
-}
-
 /** In one report of a node. Further tasks stop without waiting for their requests. */
 export const busyTasksMax = 10_000;
 

@@ -64,7 +64,10 @@ export interface DeployStep {
   readonly Next: string;
   /** The services that the deploy removed, up to `removedNamesMax`. */
   readonly Removed: readonly string[];
-  /** What the deploy did to secrets of routes, whose versions no spec names. Up to `secretChangesMax`. */
+  /**
+   * What the deploy did to secrets of routes, whose versions no spec names. Up to
+   * `secretChangesMax`.
+   */
   readonly RouteSecrets?: readonly SecretChange[];
 }
 

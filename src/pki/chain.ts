@@ -18,7 +18,9 @@ export function pathFrom(first: X509Certificate, others: readonly X509Certificat
 /** Each list of routes asks, and stored objects are immutable. */
 const missing = new WeakMap<Issued, string | undefined>();
 
-/** The quoted name of the link that is missing. A chain may end below its root, but not at the leaf. */
+/**
+ * The quoted name of the link that is missing. A chain may end below its root, but not at the leaf.
+ */
 export function missingIssuer(issued: Issued): string | undefined {
   if (missing.has(issued)) return missing.get(issued);
   const [leaf, ...others] = certificatesIn(issued.chainPem).map((text) => new X509Certificate(text));

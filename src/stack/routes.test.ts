@@ -88,3 +88,7 @@ test.each(['x-schedule', 'x-exclusive'])("%s needs a value, unlike Compose's key
   expect(() => labelOf(`${web('a.test:80')}    ${key}:\n`)).toThrow(`stack.yml:6: services.web.${key} has no value`);
   expect(labelOf(`${web('a.test:80')}    ports:\n    labels: { auth: }\n    ${key}: !reset\n`)).toBe('a.test:80');
 });
+
+test.each(['*/5 * * * *', '@daily'])('the schedule %s without quotes is explained', (cron) => {
+  expect(() => labelOf(`services:\n  job:\n    x-schedule: ${cron}\n`)).toThrow('put it in quotes');
+});

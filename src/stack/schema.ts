@@ -81,7 +81,10 @@ const route = either(
   },
 );
 
-/** Our own keys that must not be empty: without them a route would be open, or a job run all the time. */
+/**
+ * Our own keys that must not be empty: without them a route would be open, or a job run all the
+ * time.
+ */
 export const protections = ['auth', 'strip_auth', 'allow', 'certificate', 'x-schedule', 'x-exclusive'];
 
 const labelShapes = { routes: list(route), duration, switch: boolean, list: texts, text };

@@ -21,12 +21,13 @@ def about():
 
 @app.post("/orders")
 def order():
-    """The item's row stays locked while the payment takes `payment_seconds`."""
+    """The item's row stays locked while the payment takes `payment_seconds`. The receipt follows the commit."""
     reference, item = request.json["reference"], request.json["item"]
     with transaction() as sql:
         sql.execute("INSERT INTO items VALUES (%s, 1) ON CONFLICT (name) DO UPDATE SET sold = items.sold + 1", [item])
         time.sleep(request.json.get("payment_seconds", 0))
         sql.execute("INSERT INTO orders (reference, item) VALUES (%s, %s)", [reference, item])
+    time.sleep(request.json.get("receipt_seconds", 0))
     return about(), 201
 
 
@@ -35,6 +36,22 @@ def orders():
     with transaction() as sql:
         sql.execute("SELECT reference, item FROM orders ORDER BY number")
         return sql.fetchall()
+
+
+@app.get("/report")
+def report():
+    """Ten lines a second. Its length is not known in advance."""
+    def lines(count):
+        for number in range(count):
+            yield f"line {number}\n"
+            time.sleep(0.1)
+        yield "end\n"
+    return app.response_class(lines(request.args.get("lines", 10, int)), mimetype="text/plain")
+
+
+@app.post("/checksums")
+def checksum():
+    return hashlib.sha256(request.get_data()).hexdigest()
 
 
 @app.get("/checksums")

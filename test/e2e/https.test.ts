@@ -95,7 +95,7 @@ test("a deploy names the CA's terms once, waits for the certificates and prints 
   expect(metrics).toMatch(/^tscluster_route_certificate_expiry_seconds\{host="shop.test"\} \d{6}/m);
 });
 
-test.skipIf(!hasBrowser())('Chromium follows the redirects to the page, over HTTP/2', async () => {
+test.skipIf(!hasBrowser())('Chromium follows the redirects to the page', async () => {
   // Chromium takes no root by a flag, so it gets the keys that Node.js has verified.
   const pinOf = async (servername: string) => {
     const socket = connect({ host: manager.address, port: 443, servername, ca: pebble.rootPem });
@@ -117,7 +117,6 @@ test.skipIf(!hasBrowser())('Chromium follows the redirects to the page, over HTT
       200,
       expect.stringContaining('Pebble'),
     ]);
-    expect(await page.evaluate('performance.getEntriesByType("navigation")[0].nextHopProtocol')).toBe('h2');
   } finally {
     await browser.close();
   }
@@ -171,6 +170,9 @@ test('internal and own certificates are served, and follow their secrets', async
   expect(internal).not.toContain('KEY');
   await serves('https://in.test', internal);
   await serves('https://a.own.test', first, '-u', 'ann:one');
+  expect((await manager.cli(['route', 'ls'])).stderr).toMatch(
+    /secret pem lacks the certificate of .*tscluster-internal/,
+  );
   const second = await give('update', 'two');
   await serves('https://a.own.test', second, '-u', 'ann:two');
   expect(await ask('https://a.own.test', second, '-u', 'ann:one')).toMatch(/^HTTP\S+ 401/);

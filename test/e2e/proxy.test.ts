@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { beCalm, formCluster, running } from './cluster.ts';
-import { execute, type Host, Hosts } from './hosts.ts';
+import { execute, type Host, Hosts, projectDir } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
 import { askRoute, underLoad } from './route-load.ts';
 
@@ -93,6 +93,42 @@ test('a route to a port on which no task listens is pointed out', async () => {
   await expect
     .poll(async () => (await manager.cli(['route', 'ls'])).stderr)
     .toContain('https://wrong.test has answered with 5xx and never with 2xx: check that web listens on 0.0.0.0:81');
+  expect(await ok('route ls')).toMatch(/web.test +web +:80 +2\/2 .*\n.*wrong.test +web +:81 +0\/2 /);
+  expect(await ok('route logs --status 5xx wrong.test')).toMatch(
+    /Z n1 [\d.]+ POST wrong.test\/ 503 \d+ms web\.\d\S+ \(the task refused the connection/,
+  );
+  expect(await manager.cli(['route', 'logs', '--status', 'bad'])).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('"bad" is not a status'),
+  });
+});
+
+test('allow keeps other clients out, and route logs -f shows each request once', async ({ onTestFinished }) => {
+  const host = 'office.test';
+  await ok(`service update -d --route-add ${host}:80,tls=internal,allow=${worker.address},allow=::1 web`);
+  await expect.poll(() => askRoute(manager.address, host)).toMatch(/^403/);
+  const args = [`${projectDir}/bin/tscluster`, '-H', `unix://${manager.socket}`, 'route', 'logs', '-f', host];
+  const follower = spawn(process.execPath, args);
+  onTestFinished(() => void follower.kill());
+  let log = '';
+  follower.stdout.on('data', (chunk) => (log += String(chunk)));
+  await expect.poll(() => log).toContain(' 403 ');
+  for (const [client, address, line] of [
+    [worker, manager.address, `${worker.address} GET ${host}/ 200`],
+    [manager, '[::1]', `::1 GET ${host}/ 200`],
+    [manager, '127.0.0.1', `127.0.0.1 GET ${host}/ 403`],
+  ]) {
+    await client.run('curl', [
+      '-sk',
+      '--noproxy',
+      '*',
+      '--resolve',
+      `${host}:443:${address}`,
+      `https://${host}/?key=1`,
+    ]);
+    await expect.poll(() => log).toContain(line);
+  }
+  expect(log.match(/ GET /g)).toHaveLength(3);
 });
 
 test('the same proxy serves on while its daemon is killed and comes back', async () => {

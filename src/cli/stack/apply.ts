@@ -63,7 +63,7 @@ function stepsOf(
   const removed = operations.filter(({ action }) => action === 'removed').map(({ name }) => name);
   const changed = services.filter(({ action }) => action !== 'unchanged');
   const hasOtherWork = removed.length > 0 || secrets.length > 0;
-  // If a deploy only removes services or changes secrets of routes, another service keeps its record.
+  // If that is all, an unchanged service keeps the deploy's record.
   const writes =
     changed.length === 0 && hasOtherWork ? services.filter(({ spec }) => !isJobSpec(spec)).slice(0, 1) : changed;
   const last = lastDeployOf(

@@ -1,4 +1,6 @@
-/** Routes follow their secrets by name, so the rollback of a service does not return their content. */
+/**
+ * Routes follow their secrets by name, so the rollback of a service does not return their content.
+ */
 import type { Client } from '../../client/index.ts';
 import { isKind } from '../../lib/errors.ts';
 import { routesOf } from '../../model/routing.ts';

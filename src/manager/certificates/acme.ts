@@ -36,8 +36,8 @@ export class AcmeRefusal extends Error {
   }
 
   /**
-   * Let's Encrypt reads from replicas. For a moment they lack a new object, or show a state for which
-   * the next request is refused.
+   * Let's Encrypt reads from replicas. For a moment they lack a new object, or show a state for
+   * which the next request is refused.
    */
   get mayBeLag(): boolean {
     return this.status === 404 || ['malformed', 'orderNotReady'].includes(this.type);

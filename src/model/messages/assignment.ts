@@ -137,7 +137,9 @@ export type AgentMessage =
       readonly kind: 'networkAck';
       readonly version: number;
       readonly problems: readonly NetworkProblem[];
-      /** Tasks that have left their routes, but to which this node's proxy still has requests open. */
+      /**
+       * Tasks that have left their routes, but to which this node's proxy still has requests open.
+       */
       readonly busyTasks?: readonly string[];
     }
   /** Sent after `welcome`, and whenever the node's volumes change. */

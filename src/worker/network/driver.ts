@@ -14,9 +14,9 @@ import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import { SerialQueue, SerialQueues } from '../../lib/serial-queue.ts';
-import { emptyNetworkState, type NetworkState, type SelfRecord } from '../../model/network.ts';
+import { emptyNetworkState, type NetworkState, type ProxyRecords, type SelfRecord } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
-import type { ProxyRecords, RouteAnswers } from '../../model/proxy.ts';
+import type { RouteAnswers } from '../../model/proxy.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import { contains, parseBlock } from '../../model/values/ip.ts';
 import { AllParts, type DriverParts } from './all-parts.ts';
@@ -169,7 +169,9 @@ class Driver implements NetworkDriver {
   assumeSites(records: ProxyRecords): void {
     if (!this.#isFromDisk) return;
     const sites = new Map(records.sites.map((site) => [site.host, recordReaders.sites(site)]));
-    this.#known.set({ ...this.#known.current, sites, trust: recordReaders.trust(records.trust) });
+    const tasks = new Map(this.#known.current.tasks);
+    for (const task of records.tasks) tasks.set(task.taskId, recordReaders.tasks(task));
+    this.#known.set({ ...this.#known.current, sites, tasks, trust: recordReaders.trust(records.trust) });
     void this.#schedule.request(true);
   }
 

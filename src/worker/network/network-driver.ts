@@ -4,9 +4,9 @@
  * `driver.ts` is the real driver, `fake.ts` one in memory; both pass the suite in `contract.ts`.
  */
 
-import type { NetworkState } from '../../model/network.ts';
+import type { NetworkState, ProxyRecords } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
-import type { ProxyRecords, RouteAnswers } from '../../model/proxy.ts';
+import type { RouteAnswers } from '../../model/proxy.ts';
 import type { RouteLog, RouteLogQuery } from '../../model/route-log.ts';
 import type { PortConfig } from '../../model/spec.ts';
 import type { HostPort } from '../../model/values/ports.ts';
@@ -57,7 +57,10 @@ export interface RouteProxy {
   /** By `routeAddress`: how many tasks accept its connections. */
   accepting(): Promise<Readonly<Record<string, number>>>;
   log(query: RouteLogQuery): Promise<RouteLog>;
-  /** The tasks that have left their routes, and still have requests other than WebSockets and event streams. */
+  /**
+   * The tasks that have left their routes, and still have requests other than WebSockets and event
+   * streams.
+   */
   busyTasks(): readonly string[];
   onBusyTasks(handle: () => void): void;
 }

@@ -1,4 +1,7 @@
-/** Which stopping tasks still have requests from the proxies, and whether those are worth a wait. Pure. */
+/**
+ * Which stopping tasks still have requests from the proxies, and whether those are worth a wait.
+ * Pure.
+ */
 import type { Task } from '../../../model/objects.ts';
 import { isProxyNode } from '../../../model/routing.ts';
 import type { ClusterView } from '../../../model/view.ts';

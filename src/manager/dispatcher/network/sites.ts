@@ -1,9 +1,13 @@
 /** The sites, with their keys and passwords, and which nodes have them: proxy nodes alone. Pure. */
 import { defined } from '../../../lib/defined.ts';
-import type { ProxyRecords, SiteRecord, SiteRoute, TrustRecord } from '../../../model/proxy.ts';
+import type { ProxyRecords } from '../../../model/network.ts';
+import type { SiteRecord, SiteRoute, TrustRecord } from '../../../model/proxy.ts';
 import { changesRouting, isProxyNode, type Routing, routingOf, type ServedRoute } from '../../../model/routing.ts';
+import { TaskState } from '../../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
+import { isWanted } from '../../../tasks/task.ts';
 import { type Part, siteParts } from './parts.ts';
+import { taskRecord } from './records.ts';
 
 type Sites = ReadonlyMap<string, SiteRecord>;
 const noSites: Sites = new Map();
@@ -79,12 +83,15 @@ function trustOf({ trustedProxies, proxyProtocol }: Routing): TrustRecord {
   return { blocks: trustedProxies, proxyProtocol };
 }
 
-/** What a leader with this view would send the node. Undefined: it would run no proxy. */
+/** For a manager that finds no leader. Undefined: it runs no proxy. */
 export function sitesFor(view: ClusterView, nodeId: string): ProxyRecords | undefined {
   const node = view.get('node', nodeId);
   if (node === undefined || !isProxyNode(view, node)) return undefined;
   const routing = routingOf(view);
-  return routing.routes.size === 0 ? undefined : { sites: sitesOf(routing), trust: trustOf(routing) };
+  const tasks = [...view.tasksOfNode(nodeId)]
+    .filter((task) => routing.routes.has(task.serviceId) && isWanted(task) && task.status.state === TaskState.running)
+    .map((task) => taskRecord(task, node, true));
+  return routing.routes.size === 0 ? undefined : { sites: sitesOf(routing), trust: trustOf(routing), tasks };
 }
 
 function siteRoute(serviceId: string, route: ServedRoute): SiteRoute {

@@ -10,7 +10,7 @@ import { stopGraceMs } from '../../../model/defaults.ts';
 import { isBetweenRuns } from '../../../model/job.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { openRun } from '../../../model/runs.ts';
-import { ownLabels } from '../../../model/service-labels.ts';
+import { drainLimitMs } from '../../../model/service-labels.ts';
 import { isStopped } from '../../../model/stopped.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
@@ -142,7 +142,7 @@ function startIfDue(task: Task, tasks: readonly Task[], context: SlotContext): S
 
 /** The task's stop deadline, counted from now if its stop has not been requested yet. */
 function stopsBy({ stopAskedAt, spec, serviceLabels }: Task, now: number): number {
-  return (stopAskedAt ?? now) + ownLabels.drainDelay.read(serviceLabels) + stopGraceMs(spec) + stopPatienceMs;
+  return (stopAskedAt ?? now) + drainLimitMs(serviceLabels) + stopGraceMs(spec) + stopPatienceMs;
 }
 
 /**

@@ -16,15 +16,15 @@ export interface ProxySetup {
 /**
  * - `trusted`: block → `proxy` if it speaks the PROXY protocol, else `headers`.
  * - `challenges`: host → thumbprint.
- * - `allowed`: `LIST/DIGITS/PREFIX`, where an address has so many hex digits, and begins with these.
+ * - `allowed`: `LIST/DIGITS/PREFIX`, for addresses of so many hex digits.
  * - `routes`: `HOST/PATH/` → `routeFields`, joined by `|`.
  */
 export const mapNames = ['trusted', 'challenges', 'allowed', 'routes'] as const;
 export type MapName = (typeof mapNames)[number];
 
 /**
- * HAProxy ignores `target` and `counted`: they tell the next daemon what the backend stands for. New
- * fields go last, because the process of an earlier release serves on if a hand-over fails.
+ * HAProxy ignores `target` and `counted`: they tell the next daemon what the backend stands for.
+ * New fields go last, because the process of an earlier release serves on if a hand-over fails.
  */
 export const routeFields = [
   'backend',
@@ -190,7 +190,10 @@ ${router('first', 'first-')}
   errorfile 502 /dev/null`;
 }
 
-/** The client is the last address in the chain that is no trusted proxy. It may have made up the others. */
+/**
+ * The client is the last address in the chain that is no trusted proxy. It may have made up the
+ * others.
+ */
 function clientRules(dir: string): string {
   const isTrusted = `map_ip(${pathsIn(dir).map('trusted')}) -m found`;
   const bare = String.raw`regsub("^\[|\].*","",g),regsub("^(::ffff:)?([\d.]+)(:\d+)?$","\2",i)`;

@@ -185,7 +185,10 @@ export class ProxyPart implements DriverPart, RouteProxy {
     await this.#busy.follow(socket);
   }
 
-  /** Starts a process if there is none, or if its program, libraries or configuration are out of date. */
+  /**
+   * Starts a process if there is none, or if its program, libraries or configuration are out of
+   * date.
+   */
   async #keepRunning(socket: ProxySocket, state: NetworkState): Promise<ProxyInfo | undefined> {
     const { clock, log } = this.#options;
     const setup = { ...hostSetup(socket.dir), ...this.#options.setup };

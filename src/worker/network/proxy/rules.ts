@@ -31,7 +31,10 @@ export function rulesOf(route: SiteRoute, sites: Sites | undefined) {
   };
 }
 
-/** Where the path chooses the route. A host with no route for `/` leaves its other paths to a wildcard. */
+/**
+ * Where the path chooses the route. A host with no route for `/` leaves its other paths to a
+ * wildcard.
+ */
 export function hostsWithChoice(sites: readonly SiteRecord[]): ReadonlySet<string> {
   const divided = sites.filter(({ routes }) => routes.some(({ path }) => path !== ''));
   const partial = divided.filter(({ routes }) => routes.every(({ path }) => path !== ''));
