@@ -1,6 +1,6 @@
 /** Runs the configurations of docs/floating-address.md before three managers. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { findProgram } from '../../src/worker/system/programs.ts';
@@ -26,6 +26,7 @@ function localized(text: string, nodes = managers): string {
 }
 
 function write({ dir }: Host, name: string, text: string, mode = 0o644): string {
+  mkdirSync(dir, { recursive: true });
   writeFileSync(join(dir, name), text, { mode });
   return join(dir, name);
 }

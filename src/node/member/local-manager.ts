@@ -17,6 +17,7 @@ import type { Internet } from '../../manager/certificates/port.ts';
 import { EventLog } from '../../manager/events/log.ts';
 import { Manager, peersOf } from '../../manager/manager.ts';
 import { MembershipGuard } from '../../manager/raft/guard.ts';
+import { LogTail } from '../../manager/raft/log-tail.ts';
 import { RaftMember } from '../../manager/raft/member.ts';
 import { raftRuntime } from '../../manager/raft/runtime.ts';
 import { openRaftStorage, type RaftStorage } from '../../manager/raft/storage.ts';
@@ -71,6 +72,7 @@ const handOverLimitMs = 500;
 
 export class LocalManager {
   readonly backend: ManagerBackend;
+  readonly tail: LogTail;
   readonly #options: LocalManagerOptions;
   readonly #manager: Manager;
   readonly #raft: RaftMember;
@@ -85,6 +87,7 @@ export class LocalManager {
     this.#options = options;
     this.#trustRoot = options.identity.caPem;
     this.#events = parts.events;
+    this.tail = parts.tail;
     this.#guard = parts.guard;
     this.#manager = parts.manager;
     this.#raft = parts.raft;
@@ -107,11 +110,12 @@ export class LocalManager {
     const { recoveredAt = 0, isAlone = false } = options.raft;
     const transport = raftTransport(options, runtime, late);
     const storage = openRaftStorage({ directory: options.dataDir, random, dataKeys: options.raft.dataKeys });
+    const tail = new LogTail(storage.log, store);
     const self = { raftId: options.raft.id, nodeId, addr: identity.advertiseAddr };
     const raft = await RaftMember.open({
       self,
       store,
-      ports: { ...storage, transport, runtime },
+      ports: { ...storage, log: tail.log, transport, runtime },
       clock,
       log: log.part('raft'),
       // Only `init` bootstraps: a first manager that lost its directory must not start a second
@@ -156,7 +160,7 @@ export class LocalManager {
       obsolete: (later) =>
         later > recoveredAt ? options.onLaterGroup({ recoveredAt: later, managers: [] }) : options.onObsolete(local),
     });
-    const parts = { manager, raft, storage, server, transport, guard, events };
+    const parts = { manager, raft, storage, server, transport, guard, events, tail };
     const local: LocalManager = new LocalManager(options, parts);
     try {
       await server.listen(identity.listenAddr);
@@ -314,6 +318,7 @@ async function openEventLog(store: Store, { dataDir, clock, log }: LocalManagerO
 }
 
 interface Parts {
+  readonly tail: LogTail;
   readonly events: EventLog;
   readonly manager: Manager;
   readonly raft: RaftMember;

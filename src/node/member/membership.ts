@@ -173,7 +173,7 @@ export class Membership {
     // After a power cut this may be the first manager up: it waits a little for the others, then
     // serves what it can.
     if (!isNew) await this.manager?.ready(managerReturnMs).catch(() => {});
-    if (!isNew) this.#serially(async () => this.#serveStoredRoutes());
+    if (!isNew && role === 'manager') void this.#serveStoredRoutes();
     if (isPromotion && this.#role.desired === undefined) this.#role.follow('manager');
     if (isNew) await this.#addresses.settle();
   }
@@ -233,9 +233,17 @@ export class Membership {
   }
 
   /** Without a quorum no leader sends them, but this manager's copy of the store has the keys. */
-  #serveStoredRoutes(): void {
-    const records = this.manager && sitesFor(this.manager.backend.view, this.identity.subject.nodeId);
-    if (records !== undefined) this.#options.worker.network?.assumeSites?.(records);
+  async #serveStoredRoutes(): Promise<void> {
+    const { clock, log, worker } = this.#options;
+    const ended = this.#end.signal;
+    try {
+      if (await waitUntil({ clock, ended }, managerReturnMs, () => this.#agent.networks() !== undefined)) return;
+      const view = await this.manager?.tail.presumedView();
+      const records = view && sitesFor(view, this.identity.subject.nodeId);
+      if (records !== undefined && !ended.aborted) worker.network?.assumeSites?.(records);
+    } catch (error) {
+      if (!ended.aborted) log.warn('serving the stored routes', { reason: messageOf(error) });
+    }
   }
 
   #managers(): readonly ManagerPeer[] {

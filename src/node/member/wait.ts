@@ -8,7 +8,7 @@ export interface Waiting {
 
 const lookMs = 25;
 
-/** For a user's command that waits for the agent. False: the time is up, or the node stops. */
+/** Waits for the agent. False: the time is up, or the node stops. */
 export async function waitUntil({ clock, ended }: Waiting, limitMs: number, isTrue: () => boolean): Promise<boolean> {
   for (const end = clock.monotonic() + limitMs; !isTrue(); await sleep(clock, lookMs))
     if (clock.monotonic() >= end || ended.aborted) return false;
