@@ -160,6 +160,12 @@ export class Client {
     }
   }
 
+  /** A fault may have swallowed a promotion, or may still demote. So this repeats without end. */
+  promoteManagers(): void {
+    for (const { name } of this.#world.managers) void this.setRole(name, 'manager');
+    this.#world.clock.timer(1_000, () => this.promoteManagers());
+  }
+
   /** Reactivates every drained node, retrying until it succeeds. */
   activateNodes(): void {
     this.#world.run(this.#activate());
@@ -167,7 +173,6 @@ export class Client {
   }
 
   async #activate(): Promise<void> {
-    for (const { name } of this.#world.managers) await this.setRole(name, 'manager');
     const backend = this.#world.leader()?.process?.manager.backend;
     for (const node of [...(backend?.view.list('node') ?? [])]) {
       if (backend === undefined || node.spec.Availability === 'active' || !node.id.startsWith('a')) continue;

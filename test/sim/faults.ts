@@ -36,6 +36,7 @@ export class Faults {
   stop(): void {
     this.#active = false;
     for (const end of [...this.#pending.values()]) end();
+    this.#world.client.promoteManagers();
   }
 
   #later(): void {

@@ -26,6 +26,22 @@ describe('a run', () => {
     expect(digests[2]).not.toBe(digests[0]);
   });
 
+  test('ends with three managers, though one has lost its log and its promotion', async () => {
+    const lines: string[] = [];
+    const world = new World(1, { onTrace: (line) => lines.push(line) });
+    await world.setUp();
+    const [, demoted] = world.managers;
+    demoted.crash();
+    demoted.loseLog();
+    world.run(world.client.desireRole('m2', 'worker'));
+    await world.pass(10_000);
+    world.run(demoted.start());
+    await world.pass(5_000);
+    expect(lines.join()).toContain('m2 cannot join yet: node m2 is not a manager of this cluster');
+    await world.finish();
+    expect(world.leader()?.process?.raft.status().conf.voters).toContain(demoted.raftId);
+  });
+
   test('has leaders that fall, nodes that go down, updates, jobs, and many acknowledged writes', async () => {
     const lines: string[] = [];
     let acknowledged = 0;

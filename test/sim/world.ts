@@ -123,6 +123,11 @@ export class World {
     this.client.start();
     this.#owners.start();
     await this.pass(faultsMs);
+    await this.finish();
+  }
+
+  /** Ends the faults, waits for convergence and quiescence, and judges the run. */
+  async finish(): Promise<void> {
     this.trace('faults end');
     this.client.stop();
     this.#owners.stop();
