@@ -62,6 +62,7 @@ export class AgentHost {
         return world.slowContainers ? slowMs : ([5, 2_000] as const);
       },
       networksMs: [1, 200],
+      program: (task, { ended }) => world.files.started(task, this, ended),
     });
     this.#disk = new TaskDisk(clock, random);
     this.#watchdog = new HostWatchdog(clock, this.executor);
@@ -89,7 +90,7 @@ export class AgentHost {
   }
 
   start(): void {
-    if (this.alive) return;
+    if (this.alive || !this.#world.agents.includes(this)) return;
     const { clock: worldClock, random, network, sabotage, stops } = this.#world;
     const { networks } = this.executor;
     const clock = new ProcessClock(worldClock, this.name, { skewMs: this.#world.skewOf(this.name) });
@@ -137,6 +138,7 @@ export class AgentHost {
 
   /** The host loses power: containers and unsynced writes are gone. */
   powerOff(): void {
+    if (!this.#world.agents.includes(this)) return;
     this.#end();
     this.executor.reboot();
     this.#watchdog.powerOff();

@@ -4,12 +4,12 @@
  */
 
 import type { CommitEvent } from '../../src/manager/store/port.ts';
-import type { StoreObject, Task } from '../../src/model/objects.ts';
+import type { Stamp } from '../../src/model/claim.ts';
+import type { Node, StoreObject, Task } from '../../src/model/objects.ts';
 import { isTerminal, TaskState } from '../../src/model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../src/model/view.ts';
 import { Addresses } from './addresses.ts';
 import { slowMs } from './agent-host.ts';
-import { Homes } from './data.ts';
 import { Doubles } from './doubles.ts';
 import { Failovers } from './failovers.ts';
 import { OneWriter } from './leases.ts';
@@ -50,7 +50,6 @@ export class Checkers {
   readonly #addresses: Addresses;
   readonly #doubles: Doubles;
   readonly #oneWriter: OneWriter;
-  readonly #homes: Homes;
   readonly failovers: Failovers;
   #newest = 0;
   #newestWork = 0;
@@ -62,7 +61,6 @@ export class Checkers {
     this.#addresses = new Addresses(world);
     this.#doubles = new Doubles(world);
     this.#oneWriter = new OneWriter(world);
-    this.#homes = new Homes(world);
     this.failovers = new Failovers(world);
   }
 
@@ -89,7 +87,7 @@ export class Checkers {
     this.#addresses.committed(commit.events);
     this.#doubles.committed(commit.events);
     this.#oneWriter.committed(commit.events);
-    this.#homes.committed(commit.events);
+    this.#world.files.committed(commit.events);
     this.failovers.committed(commit.events);
     this.#world.stops.committed(commit.events);
     for (const event of commit.events) this.#world.trace(`${host} v${commit.version} ${describe(event)}`);
@@ -100,7 +98,7 @@ export class Checkers {
     this.#raftIsSafe();
     this.#doubles.step();
     this.#oneWriter.step();
-    this.#homes.step();
+    this.#world.files.step();
     this.failovers.step();
     this.#noLongDoubles();
     this.#absenceIsNoticed();
@@ -265,11 +263,25 @@ function describe(event: ChangeEvent): string {
   }
   if (event.table === 'node') {
     const node = event.after ?? event.before;
-    return `node ${node?.id} ${action}: ${node?.status.state} ${node?.spec.Availability}`;
+    return `node ${node?.id} ${action}: ${node?.status.state} ${node?.spec.Availability}${node ? volumesText(node) : ''}`;
   }
   if (event.table === 'service') {
     const service = event.after ?? event.before;
     return `service ${service?.spec.Name} ${action}: spec ${service?.specVersion} replicas ${service?.spec.Mode.Replicated?.Replicas} update ${service?.updateStatus?.state ?? '-'}`;
   }
+  if (event.table === 'move' && event.after !== undefined) {
+    const { volumes, from, to, phase, error = '' } = event.after;
+    return `move of ${volumes.join()} from ${from} to ${to}: ${phase} ${error}`;
+  }
   return `${event.table} ${(event.after ?? event.before)?.id.slice(0, 6)} ${action}`;
+}
+
+/** Only for the reader of a trace. */
+function volumesText({ claims = [], volumes = [], isUnreported }: Node): string {
+  const stamped = (name: string, stamp: Stamp | undefined) => `${name}@${Object.values(stamp ?? {}).join(':')}`;
+  return [
+    isUnreported ? ' unreported' : '',
+    ...claims.map(({ volume, stamp, state, slots }) => `${state} ${stamped(volume, stamp)} for ${slots.join()}`),
+    ...volumes.map(({ name, stamp, mark }) => `${mark?.state ?? 'has'} ${stamped(name, stamp)}`),
+  ].join('; ');
 }

@@ -91,7 +91,8 @@ export class Client {
     const backend = this.#backend();
     if (backend === undefined) return;
     const number = this.#count;
-    const spec = withData(this.#newSpec(backend, replicas), number);
+    const plain = this.#newSpec(backend, replicas);
+    const spec = this.#world.hasOperator ? plain : withData(plain, number);
     const answer = await this.#call(backend, 'service.create', { spec });
     if (answer === undefined) return;
     this.#services.set(answer.id, { certain: fingerprint(spec), removing: false });
@@ -175,7 +176,8 @@ export class Client {
   async #activate(): Promise<void> {
     const backend = this.#world.leader()?.process?.manager.backend;
     for (const node of [...(backend?.view.list('node') ?? [])]) {
-      if (backend === undefined || node.spec.Availability === 'active' || !node.id.startsWith('a')) continue;
+      const hasAgent = this.#world.agents.some(({ name }) => name === node.id);
+      if (backend === undefined || node.spec.Availability === 'active' || !hasAgent) continue;
       const { id, meta, spec } = node;
       await this.#call(backend, 'node.update', {
         id,

@@ -1,16 +1,15 @@
-/** Services whose tasks own a volume, their owners' decisions, and the invariant of their data. */
+/** Services whose tasks own a volume, the hosts' disks, and the owners' decisions. */
 
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError } from '../../src/lib/errors.ts';
-import { between, type Random, seededRandom } from '../../src/lib/random.ts';
-import type { Task } from '../../src/model/objects.ts';
+import { between, seededRandom } from '../../src/lib/random.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
-import { TaskState } from '../../src/model/task-state.ts';
-import type { ChangeEvent } from '../../src/model/view.ts';
 import { volumesOf } from '../../src/tasks/volumes.ts';
 import { type MemoryExecutor, memoryDescription } from '../../src/worker/executor/memory.ts';
 import { MemoryVolumes } from '../../src/worker/executor/memory-volumes.ts';
 import type { Executor, Transfer } from '../../src/worker/executor/port.ts';
+import { Terminal } from './operator/terminal.ts';
+import { moveTask } from './operator/volumes.ts';
 import type { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';
 
@@ -54,6 +53,7 @@ export class HostVolumes {
 
   addTo(executor: Executor, process: ProcessClock): Executor {
     const { disk, users } = this;
+    this.#releaseEnded();
     return {
       ...executor,
       ...(this.hasRsync && { describe: async () => ({ ...(await executor.describe()), movesVolumes: true }) }),
@@ -66,17 +66,26 @@ export class HostVolumes {
         moves: {
           facts: (name, withSize) => process.outside(() => disk.moves.facts(name, withSize)),
           create: (original, mark) => process.outside(() => disk.moves.create(original, mark)),
-          mark: (name, mark) => process.outside(() => (this.#releaseEnded(), disk.moves.mark(name, mark))),
+          mark: (name, mark) => process.outside(() => disk.moves.mark(name, mark)),
           transfer: (transfer) => this.#transfer(transfer, process),
         },
       },
+      discard: (taskId) => executor.discard(taskId).then(() => disk.release(taskId)),
       controller(task, dependencies) {
         const controller = executor.controller(task, dependencies);
         users.set(
           task.id,
           volumesOf(task, undefined).map(({ name }) => name),
         );
-        return { ...controller, prepare: (signal) => (disk.use(task), controller.prepare(signal)) };
+        const release = <T>(result: T) => (disk.release(task.id), result);
+        return {
+          ...controller,
+          prepare: async (signal) => (disk.use(task), controller.prepare(signal)),
+          wait: (signal) => controller.wait(signal).then(release),
+          shutdown: () => controller.shutdown().then(release),
+          halt: () => controller.halt().then(release),
+          remove: () => controller.remove().then(release),
+        };
       },
     };
   }
@@ -98,93 +107,22 @@ export class HostVolumes {
 
 /** Now and then an owner starts a task empty, or sends it to some node in the hope of a copy. */
 export class Owners {
-  readonly #world: World;
-  readonly #random: Random;
+  readonly #terminal: Terminal;
   #cancel = () => {};
 
   constructor(world: World, seed: number) {
-    this.#world = world;
-    this.#random = seededRandom(seed * 8 + 1_000_003);
+    this.#terminal = new Terminal(world, seededRandom(seed * 8 + 1_000_003));
   }
 
   start(): void {
-    const world = this.#world;
-    this.#cancel = world.clock.timer(between(this.#random, 1_000, 6_000), () => {
-      const process = world.leader()?.process;
-      const tasks = [...(process?.store.view.list('task') ?? [])].filter(waitsWithoutLimit);
-      const task = tasks[between(this.#random, 0, Math.max(0, tasks.length - 1))];
-      const dice = between(this.#random, 1, 2 * world.agents.length);
-      const to = dice > world.agents.length ? { withoutData: true } : { node: `a${dice}`, withoutData: dice === 1 };
-      if (task !== undefined && process?.clock.frozen === false) {
-        const moving = process.manager.backend.call('task.move', { task: task.id, ...to });
-        world.run(moving.then(() => world.trace('client task.move: acknowledged'), rethrowBug));
-      }
+    const { world } = this.#terminal;
+    this.#cancel = world.clock.timer(this.#terminal.between(1_000, 6_000), () => {
+      world.run(moveTask(this.#terminal));
       this.start();
     });
   }
 
   stop(): void {
     this.#cancel();
-  }
-}
-
-function rethrowBug(error: unknown): void {
-  if (!(error instanceof ClusterError) || error.kind === 'internal') throw error;
-}
-
-function waitsWithoutLimit({ spec, serviceLabels }: Task): boolean {
-  return spec.ContainerSpec.Mounts?.[0]?.Type === 'volume' && serviceLabels['tscluster.failover-delay'] === undefined;
-}
-
-/**
- * Checks that a slot that has run with its volume gets no task on another node, until its owner
- * names that node or removes the old one. Two containers use one volume only under start-first.
- */
-export class Homes {
-  readonly #world: World;
-  readonly #homes = new Map<string, string>();
-  readonly #tasks = new Map<string, { readonly slot: string; readonly isBeside: boolean }>();
-
-  constructor(world: World) {
-    this.#world = world;
-  }
-
-  /** Call once per commit. */
-  committed(events: readonly ChangeEvent[]): void {
-    for (const { table, before, after } of events) {
-      if (table === 'task' && after !== undefined && waitsWithoutLimit(after)) this.#note(before, after);
-      if (table === 'move' && after?.phase === 'done' && before?.phase !== 'done')
-        for (const slot of after.slots) this.#homes.set(slot, after.to);
-      if (table !== 'node' || after !== undefined) continue;
-      for (const [slot, nodeId] of this.#homes) if (nodeId === before?.id) this.#homes.delete(slot);
-    }
-  }
-
-  #note(before: Task | undefined, task: Task): void {
-    const slot = `${task.serviceName}.${task.slot}`;
-    if (before === undefined) this.#tasks.set(task.id, { slot, isBeside: task.handover === 'start-first' });
-    if (task.movesTo !== undefined && task.movesTo !== before?.movesTo) this.#homes.set(slot, task.movesTo);
-    const home = this.#homes.get(slot);
-    const serves = task.status.state === TaskState.running && task.desired === TaskState.running;
-    if (home === undefined && serves) this.#homes.set(slot, task.nodeId);
-    if (home !== undefined && before?.nodeId === '' && ![home, ''].includes(task.nodeId) && !this.#isAhead(task, home))
-      this.#world.fail(`task ${task.id} of ${slot} is assigned to ${task.nodeId}, and its data is on ${home}`);
-  }
-
-  /** Its node has writes that the home lacks: a restored store has missed a move. */
-  #isAhead(task: Task, home: string): boolean {
-    const bytesOn = (node: string, volume: string) =>
-      this.#world.agents.find(({ name }) => name === node)?.volumes.disk.contents.get(volume)?.length ?? 0;
-    return volumesOf(task, undefined).some(({ name }) => bytesOn(task.nodeId, name) > bytesOn(home, name));
-  }
-
-  /** After every step. */
-  step(): void {
-    for (const { name, executor } of this.#world.agents) {
-      const running = executor.running().flatMap((id) => this.#tasks.get(id) ?? []);
-      const slots = running.filter(({ isBeside }) => !isBeside).map(({ slot }) => slot);
-      if (new Set(slots).size < slots.length)
-        this.#world.fail(`two containers use one volume on ${name}: ${slots.join()}`);
-    }
   }
 }

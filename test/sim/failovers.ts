@@ -50,11 +50,14 @@ export class Failovers {
 
   /** Call once per commit. */
   committed(events: readonly ChangeEvent[]): void {
+    // The tasks of a backup arrive all at once, and were not created in that state.
+    const isRestored = this.#nodes.size === 0;
     for (const { table, before, after } of events) {
       if (table === 'node') put(this.#nodes, before, after);
       else if (table === 'service') put(this.#services, before, after);
       else if (table === 'task') put(this.#tasks, before, after);
     }
+    if (isRestored) return;
     for (const { table, before, after } of events) {
       if (table === 'node' && before !== undefined && after !== undefined) this.#nodeChanged(before, after);
       if (table !== 'task' || after === undefined) continue;

@@ -16,6 +16,7 @@ export class Faults {
   readonly #random: Random;
   readonly #pending = new Map<string, () => void>();
   #active = false;
+  #sparesManagers = false;
   #stopping = 0;
 
   constructor(world: World, seed: number) {
@@ -37,6 +38,14 @@ export class Faults {
     this.#active = false;
     for (const end of [...this.#pending.values()]) end();
     this.#world.client.promoteManagers();
+  }
+
+  /** Ends the faults of the managers, and begins no fault until `work` is done. */
+  async sparingManagers(work: () => Promise<void>): Promise<void> {
+    this.#sparesManagers = true;
+    for (const [name, end] of [...this.#pending]) if (hitsManager(name) || name === 'blackout') end();
+    await work();
+    this.#sparesManagers = false;
   }
 
   #later(): void {
@@ -63,7 +72,7 @@ export class Faults {
   }
 
   #start(name: string, fault: Fault, ms?: number): void {
-    if (this.#pending.has(name)) return;
+    if (this.#sparesManagers || this.#pending.has(name)) return;
     // Usually preserves a quorum, so that the leader's loops are exercised.
     const managersHit = [...this.#pending.keys()].filter(hitsManager).length;
     if (hitsManager(name) && managersHit > 0 && between(this.#random, 0, 3) > 0) return;

@@ -1,6 +1,6 @@
 /**
- * `npm run sim -- --seed N [--trace]` replays one run, `--seeds A..B` a range. Exit code 1: at
- * least one failed.
+ * `npm run sim -- --seed N [--trace]` replays one run, `--seeds A..B` a range. `--operator` runs
+ * only the seeds that have one. Exit code 1: at least one failed.
  */
 import { parseArgs } from 'node:util';
 import { realClock } from '../../src/lib/real.ts';
@@ -8,14 +8,22 @@ import { optionsOf } from './seeds.ts';
 import { World } from './world.ts';
 
 const { values } = parseArgs({
-  options: { seed: { type: 'string' }, seeds: { type: 'string' }, trace: { type: 'boolean', default: false } },
+  options: {
+    seed: { type: 'string' },
+    seeds: { type: 'string' },
+    trace: { type: 'boolean', default: false },
+    operator: { type: 'boolean', default: false },
+  },
 });
 const [first, last] = range(values.seeds ?? values.seed ?? '1..100');
 const began = realClock.monotonic();
 const onTrace = (line: string) => process.stdout.write(`${line}\n`);
+let count = 0;
 let failed = 0;
 let virtualMs = 0;
 for (let seed = first; seed <= last; seed++) {
+  if (values.operator && optionsOf(seed).hasOperator !== true) continue;
+  count += 1;
   const world = new World(seed, { ...optionsOf(seed), ...(values.trace && { onTrace }) });
   try {
     await world.simulate();
@@ -31,7 +39,6 @@ for (let seed = first; seed <= last; seed++) {
   }
   virtualMs += world.clock.monotonic();
 }
-const count = last - first + 1;
 const minutes = (realClock.monotonic() - began) / 60_000;
 const speed = `${Math.round(count / minutes)} seeds per minute, ${Math.round(virtualMs / 60_000 / minutes)} times real time`;
 process.stdout.write(`${count - failed} of ${count} seeds passed; ${speed}\n`);

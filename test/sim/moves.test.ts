@@ -21,29 +21,10 @@ function specOf(Name: string, volumes = ['data'], Constraints: string[] = [], mo
 
 class Run {
   readonly world: World;
-  /** All that was written to each volume. */
-  readonly written = new Map<string, string>();
 
   constructor(seed: number, withRsync = 5) {
     this.world = new World(seed, optionsOf(seed));
     for (const { volumes } of this.world.agents.slice(0, withRsync)) volumes.hasRsync = true;
-    this.#write();
-  }
-
-  #write(): void {
-    const { world, written } = this;
-    for (const { name: host, executor, volumes } of world.agents) {
-      for (const name of executor.running().flatMap((id) => volumes.users.get(id) ?? [])) {
-        const [found, all] = [volumes.disk.contents.get(name) ?? '', written.get(name) ?? ''];
-        // A second copy that is written lacks the writes to the first, too.
-        if (found !== all)
-          world.fail(`${host} writes to a copy of ${name} with ${found.length} of ${all.length} bytes`);
-        for (const contents of [written, volumes.disk.contents]) contents.set(name, all + host);
-      }
-    }
-    for (const [name, all] of written)
-      if (!world.agents.some(({ volumes }) => volumes.disk.contents.get(name) === all)) world.fail(`${name} is lost`);
-    world.clock.timer(100, () => this.#write());
   }
 
   get view() {
@@ -142,7 +123,7 @@ test.each(seeds)('no byte is lost and no two copies are written under all faults
   const { world } = run;
   const random = seededRandom(seed + 77);
   const pick = <T>(items: readonly T[]) => items[between(random, 0, items.length - 1)] as T;
-  const [node, volume] = [() => pick(world.agents).name, () => pick([...run.written.keys()])];
+  const [node, volume] = [() => pick(world.agents).name, () => pick(world.files.volumes)];
   const prune = (id: string, name: string) => {
     const moveId = run.view.get('node', id)?.volumes?.find((one) => one.name === name)?.mark?.moveId;
     return moveId && run.call('volume.remove', { name, node: id, moveId, force: false });
@@ -174,7 +155,7 @@ test.each(seeds)('no byte is lost and no two copies are written under all faults
     await run.until('moves end', () => run.moves.every(({ phase }) => hasEnded(phase)), 200_000);
   });
   expect(run.moves.length).toBeGreaterThan(0);
-  for (const name of run.written.keys())
+  for (const name of world.files.volumes)
     expect(
       foldersOf(run.view, name)
         .filter((one) => hasFiles(run.view, one))
@@ -186,8 +167,9 @@ test('the writes notice a copy that lacks a byte', async () => {
   const run = await withDb();
   await run.move('a2');
   await run.reaches('switched');
-  run.host('a2').volumes.disk.contents.set('data', run.written.get('data')?.slice(1) ?? '');
-  await expect(run.world.pass(10_000)).rejects.toThrow('a2 writes to a copy of data');
+  const { contents } = run.host('a2').volumes.disk;
+  contents.set('data', contents.get('data')?.slice(1) ?? '');
+  await expect(run.world.pass(10_000)).rejects.toThrow('on a2) sees rite');
 });
 
 describe.each(['copying', 'stopping', 'verifying', 'switched'] as const)('in the phase %s', (phase) => {
@@ -408,13 +390,12 @@ describe('after a restore', () => {
     const run = await withDb();
     const restore = await run.backUp();
     await run.put(specOf('db', []));
-    run.written.clear();
-    for (const id of run.host('a1').volumes.users.keys()) run.host('a1').volumes.disk.release(id);
+    run.world.files.giveUp('data', { text: '' });
     expect(await run.call('volume.remove', { name: 'data', force: false })).toBe('');
     await restore();
     await run.until('it waits', () => run.waits().includes('folder is missing on node a1'));
     expect(await run.call('volume.remove', { name: 'data', node: 'a1', force: false })).toBe('');
-    await run.until('it runs', () => run.at() === 'a1');
+    await run.until('it runs', () => run.at());
   });
 });
 

@@ -9,7 +9,7 @@ export interface SeedGroup {
 }
 
 export function optionsOf(seed: number): WorldOptions {
-  return { hasAgentOnManager: seed % 3 === 0 };
+  return { hasAgentOnManager: seed % 3 === 0, hasOperator: seed % 5 < 2 };
 }
 
 /** Every `step`th seed from `first` to `last`. */

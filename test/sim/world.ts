@@ -12,6 +12,7 @@ import { between, type Random, seededRandom } from '../../src/lib/random.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import { difference, impliedState } from '../../src/manager/dispatcher/testing/implied.ts';
 import { replicasOf } from '../../src/model/defaults.ts';
+import { hasEnded } from '../../src/model/move.ts';
 import type { Service } from '../../src/model/objects.ts';
 import { isTerminal, TaskState } from '../../src/model/task-state.ts';
 import type { ClusterView } from '../../src/model/view.ts';
@@ -25,9 +26,11 @@ import { Checkers } from './checkers.ts';
 import { Client } from './client.ts';
 import { Owners } from './data.ts';
 import { Faults } from './faults.ts';
+import { Files } from './files.ts';
 import { ManagerAgent } from './manager-agent.ts';
 import { ManagerHost } from './manager-host.ts';
 import { SimNetwork } from './network.ts';
+import { Operator } from './operator/index.ts';
 import type { ProcessClock } from './process-clock.ts';
 import { Stops } from './stops.ts';
 import { Workload } from './workload.ts';
@@ -52,6 +55,8 @@ export interface WorldOptions {
   readonly root?: Authority;
   /** The last agent runs in the daemon of the first manager, and has its name. */
   readonly hasAgentOnManager?: boolean;
+  /** An operator of applications with data takes the place of the other users. */
+  readonly hasOperator?: boolean;
 }
 
 const stepMs = 20;
@@ -73,12 +78,14 @@ export class World {
   readonly network: SimNetwork;
   readonly stops: Stops;
   readonly managers: readonly ManagerHost[];
-  readonly agents: readonly AgentHost[];
+  agents: readonly AgentHost[];
   readonly sabotage: Sabotage;
   readonly root: Authority | undefined;
   readonly client: Client;
   readonly faults: Faults;
-  readonly #owners: Owners;
+  readonly files = new Files(this);
+  readonly #operator: Operator | undefined;
+  readonly #users: readonly (Client | Owners | Operator)[];
   /** By Raft group: members of one do not hear those of another. */
   readonly #buses = new Map<number, MemoryBus>();
   readonly #checkers = new Map<number, Checkers>();
@@ -108,7 +115,8 @@ export class World {
     this.#agentLookup = new Map(this.agents.map((agent) => [agent.name, agent]));
     this.client = new Client(this, seed);
     this.faults = new Faults(this, seed);
-    this.#owners = new Owners(this, seed);
+    this.#operator = options.hasOperator === true ? new Operator(this, seed) : undefined;
+    this.#users = this.#operator === undefined ? [this.client, new Owners(this, seed)] : [this.#operator];
     new Workload(this, seed).start();
     const skews = seededRandom(seed * 8 + 7);
     for (const { name } of [...this.managers, ...this.agents])
@@ -117,11 +125,11 @@ export class World {
 
   /** The whole run. Throws {@link SimulationFailure}. */
   async simulate(): Promise<void> {
+    if (this.hasOperator) for (const { volumes } of this.agents) volumes.hasRsync = true;
     await this.setUp();
     this.trace('faults begin');
     this.faults.start();
-    this.client.start();
-    this.#owners.start();
+    for (const user of this.#users) user.start();
     await this.pass(faultsMs);
     await this.finish();
   }
@@ -129,18 +137,22 @@ export class World {
   /** Ends the faults, waits for convergence and quiescence, and judges the run. */
   async finish(): Promise<void> {
     this.trace('faults end');
-    this.client.stop();
-    this.#owners.stop();
+    for (const user of this.#users) user.stop();
     this.faults.stop();
     this.network.healAll();
     await this.until(
       () => (this.faults.none && this.client.idle ? undefined : 'something takes too long to stop'),
       stopLimitMs,
     );
+    await this.#operatorDone();
     this.#startAll();
     await this.until(() => (this.leader() === undefined ? 'nobody leads' : undefined), stopLimitMs);
-    await this.until(() => this.#undrained(), settleLimitMs);
+    this.#operator?.clearTheWay();
+    await this.#operatorDone();
+    await this.until(() => this.#undrained() ?? this.#operator?.undrained(), settleLimitMs);
     this.client.activateNodes();
+    this.#operator?.startAll();
+    await this.#operatorDone();
     await this.until(() => this.unfinished(), settleLimitMs);
     this.trace('settled');
     await this.#rest();
@@ -167,6 +179,7 @@ export class World {
   judge(): void {
     this.checkers.final();
     this.client.final();
+    this.files.final();
     this.#throwIfFailed();
   }
 
@@ -194,6 +207,17 @@ export class World {
   newGroup(): number {
     this.#group = this.clock.now();
     return this.#group;
+  }
+
+  /** The host never starts again. */
+  scrap(host: AgentHost): void {
+    host.powerOff();
+    this.network.boot(host.name); // it no longer counts as a fault
+    this.agents = this.agents.filter((other) => other !== host);
+  }
+
+  get hasOperator(): boolean {
+    return this.#operator !== undefined;
   }
 
   skewOf(host: string): number {
@@ -305,6 +329,8 @@ export class World {
       const node = view.get('node', agent.name);
       if (node?.status.state !== 'ready' || node.spec.Availability !== 'active') return `${agent.name} is not ready`;
     }
+    const move = [...view.list('move')].find(({ phase }) => !hasEnded(phase));
+    if (move !== undefined) return `the move of ${move.volumes.join()} is ${move.phase}`;
     return this.wrongService() ?? this.#wrongContainer(view);
   }
 
@@ -315,7 +341,8 @@ export class World {
     for (const service of view.list('service')) {
       const { Name } = service.spec;
       const updating = service.updateStatus?.state;
-      if (updating === 'updating' || updating === 'rollback_started') return `${Name} is being updated`;
+      if (updating === 'updating' || updating === 'rollback_started')
+        return `${Name} is being updated${lastError(view, service)}`;
       if (service.jobStatus !== undefined) {
         const wrong = this.#wrongJob(view, service);
         if (wrong !== undefined) return wrong;
@@ -326,7 +353,7 @@ export class World {
         return wanted && this.#agentLookup.get(task.nodeId)?.executor.isRunning(task.id) === true;
       });
       const wanted = service.spec.Mode.Global === undefined ? replicasOf(service.spec) : this.agents.length;
-      if (up.length !== wanted) return `${Name} runs ${up.length} of ${wanted}`;
+      if (up.length !== wanted) return `${Name} runs ${up.length} of ${wanted}${lastError(view, service)}`;
       if (new Set(up.map(slotOf)).size !== up.length) return `${Name} has a slot that runs twice`;
       const old = up.find(
         (task) =>
@@ -358,7 +385,7 @@ export class World {
     const done = tasks.filter((task) => task.status.state === TaskState.complete);
     const slots = new Set(done.map(slotOf));
     const total = Mode.GlobalJob === undefined ? (Mode.ReplicatedJob?.TotalCompletions ?? 1) : this.agents.length;
-    if (slots.size !== total) return `${Name} completed ${slots.size} of ${total}`;
+    if (slots.size !== total) return `${Name} completed ${slots.size} of ${total}${lastError(view, service)}`;
     const busy = tasks.find((task) => task.desired <= TaskState.complete && !isTerminal(task.status.state));
     return busy === undefined ? undefined : `${Name} is done, and task ${busy.id} goes on`;
   }
@@ -400,6 +427,10 @@ export class World {
     for (const replicas of [3, 5]) this.run(this.client.createService(replicas).then(() => void (created += 1)));
     await this.until(() => (created < 2 ? 'services are not created' : this.unfinished()), setUpLimitMs);
     this.trace('set up');
+  }
+
+  #operatorDone(): Promise<void> {
+    return this.until(() => (this.#operator?.idle === false ? 'the operator is not done' : undefined), stopLimitMs);
   }
 
   #startAll(): void {
@@ -494,6 +525,11 @@ export class World {
   #nameOf(raftId: number, group: number): string | undefined {
     return this.managers.find((host) => host.group === group && host.raftId === raftId)?.name;
   }
+}
+
+function lastError(view: ClusterView, { id }: Service): string {
+  const task = [...view.tasksOfService(id)].findLast(({ status }) => status.err !== '');
+  return task === undefined ? '' : ` (${task.status.err})`;
 }
 
 function show(fields: LogFields | undefined): string {

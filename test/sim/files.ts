@@ -1,0 +1,230 @@
+/**
+ * What the files of each volume should be. Containers write all the time, and each write replaces
+ * the folder's text by a new one. The model knows the users' commands, the tasks and these texts,
+ * and nothing of how the product finds a volume. It checks that
+ *
+ * - a container sees the last write to its volume, unless a command gave that data up;
+ * - some disk has the last write, unless a command or a fault deleted it;
+ * - no container starts beside a departing writer.
+ */
+import type { AssignedTask } from '../../src/model/messages/assignment.ts';
+import { isTerminal } from '../../src/model/task-state.ts';
+import type { ChangeEvent } from '../../src/model/view.ts';
+import type { AgentHost } from './agent-host.ts';
+import type { World } from './world.ts';
+
+const never = Number.POSITIVE_INFINITY;
+
+export const databaseFolder = '/var/lib/postgresql/data';
+
+/** What a command puts in place of a volume's data. Without `text`: whatever is there. */
+export interface Substitute {
+  readonly text?: string;
+  readonly host?: string;
+}
+
+/** Writes that follow each other. A command that gives data up begins a new history. */
+interface History {
+  text: string | undefined;
+  readonly host: string | undefined;
+  readonly beganAt: number;
+  /** It has files. Until then it is only a permission. */
+  isReal: boolean;
+  realSince: number;
+  /** Its files were deleted with cause. */
+  isDeleted: boolean;
+  /** A task that had its node before this may still use it: that node may not have heard. */
+  endedAt: number;
+}
+
+/** A command that gives data up. While its outcome is unknown, both the old and the new data count. */
+export interface Consent {
+  refused(): void;
+  /** The new files are there, and the old ones no longer count. */
+  replaced(): void;
+}
+
+interface Use {
+  readonly task: AssignedTask;
+  readonly host: AgentHost;
+  readonly volume: string;
+  readonly writes: boolean;
+  readonly isDatabase: boolean;
+  /** When a command that ends the task was acknowledged. */
+  dismissedAt: number;
+}
+
+/** The volumes that a task of this slot has to wait for. */
+export function mountsOf({ spec, slot, serviceLabels }: Pick<AssignedTask, 'spec' | 'slot' | 'serviceLabels'>) {
+  if ('tscluster.failover-delay' in serviceLabels) return [];
+  return (spec.ContainerSpec.Mounts ?? [])
+    .filter(({ Type }) => Type === 'volume')
+    .map(({ Source = '', Target, ReadOnly }) => ({
+      volume: Source.replace('{{.Task.Slot}}', String(slot)),
+      writes: ReadOnly !== true,
+      isDatabase: Target === databaseFolder,
+    }));
+}
+
+export class Files {
+  readonly #world: World;
+  /** By volume, oldest first. */
+  readonly #histories = new Map<string, History[]>();
+  readonly #uses = new Set<Use>();
+  readonly #createdAt = new Map<string, number>();
+  readonly #assignedAt = new Map<string, number>();
+  readonly #startsFirst = new Set<string>();
+  #writes = 0;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  get volumes(): readonly string[] {
+    return [...this.#histories.keys()];
+  }
+
+  /** The hosts that have the last write. Undefined: nothing was written. */
+  hostsWith(volume: string): readonly AgentHost[] | undefined {
+    const last = this.#of(volume).findLast(({ isReal }) => isReal);
+    return last && this.#world.agents.filter(({ volumes }) => volumes.disk.contents.get(volume) === last.text);
+  }
+
+  /** The time of the first write to the present data. */
+  existsSince(volume: string): number {
+    return this.#of(volume).findLast(({ isReal }) => isReal)?.realSince ?? never;
+  }
+
+  /** Call before the command is sent. */
+  giveUp(volume: string, substitute: Substitute): Consent {
+    const history = this.#newHistory(substitute);
+    this.#of(volume).push(history);
+    return {
+      refused: () => void (history.endedAt = -1),
+      replaced: () => this.#realize(volume, history),
+    };
+  }
+
+  /** A fault takes the files from this host. That allows no task to start without them. */
+  destroyed(volume: string, { volumes }: AgentHost): void {
+    const history = this.#of(volume).findLast(({ text }) => text === volumes.disk.contents.get(volume));
+    if (history !== undefined) history.isDeleted = true;
+  }
+
+  /** A command has ended the present containers of the service. */
+  dismiss(service: string): void {
+    for (const use of this.#uses)
+      if (use.task.serviceName === service) use.dismissedAt = Math.min(use.dismissedAt, this.#now);
+  }
+
+  /** A command may keep containers that were dismissed: those of one service, or all. */
+  recall(service?: string): void {
+    for (const use of this.#uses)
+      if (service === undefined || use.task.serviceName === service) use.dismissedAt = never;
+  }
+
+  /** Call once per commit. */
+  committed(events: readonly ChangeEvent[]): void {
+    for (const { table, before, after } of events) {
+      if (table !== 'task' || after === undefined) continue;
+      if (after.handover === 'start-first') this.#startsFirst.add(after.id);
+      if (before === undefined) this.#createdAt.set(after.id, this.#now);
+      if (before?.nodeId === '' && after.nodeId !== '') this.#assignedAt.set(after.id, this.#now);
+      // A restore may bring the task back, but not its right to old data.
+      if (isTerminal(after.status.state) && ![...this.#uses].some(({ task }) => task.id === after.id))
+        this.#assignedAt.delete(after.id);
+    }
+  }
+
+  started(task: AssignedTask, host: AgentHost, ended: AbortSignal): void {
+    for (const mount of mountsOf(task)) {
+      const use: Use = { ...mount, task, host, dismissedAt: never };
+      this.#world.trace(`${nameOf(use)} starts on "${use.volume}": ${textOf(use) || 'nothing'}`);
+      for (const other of this.#uses)
+        if (this.#mustWaitFor(use, other))
+          this.#world.fail(`${nameOf(use)} starts beside the departing writer ${nameOf(other)} of "${use.volume}"`);
+      this.#uses.add(use);
+      ended.addEventListener('abort', () => this.#uses.delete(use));
+      this.#access(use, this.#since(use));
+    }
+  }
+
+  /** After every step. */
+  step(): void {
+    for (const use of this.#uses) this.#access(use, this.#since(use));
+    for (const [volume, histories] of this.#histories) {
+      const last = histories.findLast(({ endedAt }) => endedAt === never);
+      if (last?.isReal === true && !last.isDeleted && this.hostsWith(volume)?.length === 0)
+        this.#world.fail(`no disk has the last write to "${volume}": ${last.text}`);
+    }
+  }
+
+  /** Once the cluster has settled, no container is left on data that was given up. */
+  final(): void {
+    for (const use of this.#uses) this.#access(use, never);
+  }
+
+  get #now(): number {
+    return this.#world.clock.monotonic();
+  }
+
+  #since({ task }: Use): number {
+    return this.#assignedAt.get(task.id) ?? this.#now;
+  }
+
+  #mustWaitFor(use: Use, other: Use): boolean {
+    if (!other.writes || other.host !== use.host || other.volume !== use.volume) return false;
+    // An older task shares the folder, and may have got its node just as the command came.
+    if (other.task.serviceName !== use.task.serviceName || other.task.slot !== use.task.slot)
+      return other.dismissedAt < (this.#createdAt.get(use.task.id) ?? this.#now);
+    return use.isDatabase || ![use, other].some(({ task }) => this.#startsFirst.has(task.id));
+  }
+
+  #access(use: Use, since: number): void {
+    const { volume, host } = use;
+    const found = textOf(use);
+    const open = this.#of(volume).filter(({ endedAt }) => endedAt >= since);
+    const permitted = open.filter(
+      (one) => !one.isReal && (one.text ?? found) === found && (one.host ?? host.name) === host.name,
+    );
+    const history =
+      open.findLast(({ isReal, text }) => isReal && text === found) ??
+      permitted.findLast(({ beganAt }) => beganAt <= since) ??
+      permitted[0];
+    if (history === undefined) {
+      const last = open.findLast(({ isReal }) => isReal)?.text;
+      return this.#world.fail(`${nameOf(use)} sees ${found || 'nothing'} in "${volume}" instead of ${last}`);
+    }
+    if (!use.writes) return;
+    this.#realize(volume, history);
+    history.text = `write ${++this.#writes} on ${host.name}`;
+    history.isDeleted = false;
+    host.volumes.disk.contents.set(volume, history.text);
+  }
+
+  #realize(volume: string, history: History): void {
+    if (history.isReal) return;
+    history.isReal = true;
+    history.realSince = this.#now;
+    const all = this.#of(volume);
+    for (const older of all.slice(0, all.indexOf(history))) older.endedAt = Math.min(older.endedAt, this.#now);
+  }
+
+  #of(volume: string): History[] {
+    const histories = this.#histories.get(volume) ?? [{ ...this.#newHistory({ text: '' }), beganAt: 0 }];
+    this.#histories.set(volume, histories);
+    return histories;
+  }
+
+  #newHistory({ text, host }: Substitute): History {
+    return { text, host, beganAt: this.#now, isReal: false, realSince: never, isDeleted: false, endedAt: never };
+  }
+}
+
+function textOf({ host, volume }: Use): string {
+  return host.volumes.disk.contents.get(volume) ?? '';
+}
+
+function nameOf({ task, host }: Use): string {
+  return `${task.serviceName}.${task.slot} (${task.id.slice(0, 6)} on ${host.name})`;
+}

@@ -1,0 +1,143 @@
+/** The operator's commands on services. None of them gives data up. */
+import type { Service } from '../../../src/model/objects.ts';
+import type { Mount, ServiceSpec } from '../../../src/model/spec.ts';
+import { databaseFolder } from '../files.ts';
+import type { Terminal } from './terminal.ts';
+
+export const scheduleLabel = 'tscluster.schedule';
+const oneNode = { 'tscluster.one-node': 'true' };
+const usersMax = 3;
+
+/** The services of one application share its first volume. */
+interface Application {
+  readonly name: string;
+  readonly mounts: readonly Mount[];
+  /** More replicas would rightly get a folder on each node. */
+  readonly replicasMax: number;
+}
+
+const volume = (Source: string, Target: string): Mount => ({ Type: 'volume', Source, Target });
+
+const applications: readonly Application[] = [
+  { name: 'db', mounts: [volume('data', databaseFolder), volume('wal', '/wal')], replicasMax: 1 },
+  { name: 'web', mounts: [volume('uploads', '/uploads')], replicasMax: 1 },
+  { name: 'site', mounts: [{ ...volume('pages', '/pages'), VolumeOptions: { Labels: oneNode } }], replicasMax: 3 },
+  { name: 'shards', mounts: [volume('shard-{{.Task.Slot}}', '/shard')], replicasMax: 3 },
+];
+
+export class ServiceCommands {
+  readonly #terminal: Terminal;
+  /** It fits every writer, because writers that are pinned apart rightly get a folder each. */
+  readonly commonHost: string;
+  /** Few, so that the commands of a run meet the same volumes. */
+  readonly #applications: readonly Application[];
+  #count = 0;
+
+  constructor(terminal: Terminal) {
+    this.#terminal = terminal;
+    this.commonHost = terminal.anyHost();
+    this.#applications = [1, 2].flatMap(() => terminal.pick(applications) ?? []);
+  }
+
+  /** The first service of an application, or one that shares its volume. */
+  async create(kind: 'service' | 'job' | 'schedule'): Promise<void> {
+    const terminal = this.#terminal;
+    const application = terminal.pick(this.#applications);
+    const users = terminal.services.filter((service) => applicationOf(service) === application);
+    if (application === undefined || users.length >= usersMax) return;
+    const ReadOnly = users.length > 0 && terminal.oneIn(3);
+    const Mounts = application.mounts.slice(0, terminal.between(1, 3)).map((mount) => ({ ...mount, ReadOnly }));
+    const Replicas = terminal.between(1, application.replicasMax);
+    const Order = terminal.oneIn(3) ? 'start-first' : 'stop-first';
+    await this.#create(users.length > 0 && kind === 'service' ? 'share' : kind, {
+      // Names return, as after `stack rm`.
+      Name: `${application.name}-${terminal.between(1, 2 * usersMax)}`,
+      Labels: {
+        'tscluster.drain-delay': `${terminal.between(0, 3)}s`,
+        ...(kind === 'schedule' && { [scheduleLabel]: '* * * * *' }),
+      },
+      TaskTemplate: {
+        ContainerSpec: { Image: `registry.example/${application.name}-${++this.#count}:1`, Mounts },
+        RestartPolicy: { Condition: 'any', Delay: terminal.between(0, 2) * 1e9 },
+        Placement: { Constraints: terminal.oneIn(3) ? this.#constraints(ReadOnly) : [] },
+      },
+      ...(kind === 'service'
+        ? { Mode: { Replicated: { Replicas } }, UpdateConfig: { Order } }
+        : { Mode: { ReplicatedJob: {} } }),
+    });
+  }
+
+  async deploy(service: Service): Promise<void> {
+    const { TaskTemplate } = service.spec;
+    const ContainerSpec = { ...TaskTemplate.ContainerSpec, Env: [`ROUND=${++this.#count}`] };
+    await this.update('deploy', service, { TaskTemplate: { ...TaskTemplate, ContainerSpec } });
+  }
+
+  async rename(service: Service): Promise<void> {
+    const spec = { ...service.spec, Name: `${applicationOf(service)?.name}-renamed-${++this.#count}` };
+    const Placement = { Constraints: this.#constraints(onlyReads(service)) };
+    const TaskTemplate = this.#terminal.oneIn(3) ? { ...spec.TaskTemplate, Placement } : spec.TaskTemplate;
+    if (await this.remove(service)) await this.#create('rename', { ...spec, TaskTemplate });
+  }
+
+  async remove({ id, spec }: Service): Promise<boolean> {
+    const isDone = (await this.#terminal.call(`remove ${spec.Name}`, 'service.remove', { id })) === 'done';
+    if (isDone) this.#terminal.world.files.dismiss(spec.Name);
+    return isDone;
+  }
+
+  async act(verb: 'stop' | 'start' | 'restart', { id, spec }: Service): Promise<void> {
+    const { files } = this.#terminal.world;
+    if (verb !== 'stop') files.recall(spec.Name);
+    const outcome = await this.#terminal.call(`${verb} ${spec.Name}`, 'service.act', { verb, of: 'service', id });
+    if (verb === 'stop' && outcome === 'done') files.dismiss(spec.Name);
+  }
+
+  async scale(service: Service, wanted?: number): Promise<void> {
+    if (service.spec.Mode.Replicated === undefined) return;
+    const Replicas = wanted ?? this.#terminal.between(0, applicationOf(service)?.replicasMax ?? 1);
+    const isDone = await this.update('scale', service, { Mode: { Replicated: { Replicas } } });
+    if (isDone && Replicas === 0) this.#terminal.world.files.dismiss(service.spec.Name);
+  }
+
+  async constrain(service: Service, Constraints = this.#constraints(onlyReads(service))): Promise<void> {
+    const TaskTemplate = { ...service.spec.TaskTemplate, Placement: { Constraints } };
+    await this.update('constrain', service, { TaskTemplate });
+  }
+
+  async startRun(): Promise<void> {
+    const job = this.#terminal.pick(this.#terminal.services.filter(({ spec }) => scheduleLabel in spec.Labels));
+    if (job !== undefined) await this.#terminal.call(`run ${job.spec.Name}`, 'service.startRun', { id: job.id });
+  }
+
+  async update(what: string, { id, meta, spec: before }: Service, change: Partial<ServiceSpec>): Promise<boolean> {
+    const spec = { ...before, ...change };
+    this.#terminal.world.files.recall(spec.Name);
+    const request = { id, version: meta.version, spec };
+    return (await this.#terminal.call(`${what} ${summaryOf(spec)}`, 'service.update', request)) === 'done';
+  }
+
+  async #create(what: string, spec: ServiceSpec): Promise<void> {
+    await this.#terminal.call(`${what} ${summaryOf(spec)}`, 'service.create', { spec });
+  }
+
+  #constraints(isReader: boolean): readonly string[] {
+    const host = this.#terminal.anyHost();
+    if (this.#terminal.oneIn(3)) return [`node.hostname==${isReader ? host : this.commonHost}`];
+    return host === this.commonHost ? [] : [`node.hostname!=${host}`];
+  }
+}
+
+function applicationOf({ spec }: Service): Application | undefined {
+  return applications.find(({ name }) => spec.Name.startsWith(`${name}-`));
+}
+
+function onlyReads({ spec }: Service): boolean {
+  return spec.TaskTemplate.ContainerSpec.Mounts?.[0]?.ReadOnly === true;
+}
+
+function summaryOf({ Name, Mode, TaskTemplate, UpdateConfig }: ServiceSpec): string {
+  const mounts = TaskTemplate.ContainerSpec.Mounts?.map(({ Source, ReadOnly }) => `${Source}${ReadOnly ? ':ro' : ''}`);
+  const size = Mode.Replicated === undefined ? 'job' : `${Mode.Replicated.Replicas} ${UpdateConfig?.Order}`;
+  return `${Name} (${[size, ...(mounts ?? []), ...(TaskTemplate.Placement?.Constraints ?? [])].join(' ')})`;
+}
