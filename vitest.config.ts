@@ -28,7 +28,7 @@ const more = {
   ],
   sim: [
     'test/sim/{sim,leases,migrations,rebalance,shutdown}.test.ts',
-    'test/sim/{seeds-*,moves,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
+    'test/sim/{seeds-*,moves,mutants,restores,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
   ],
   contract: [
     'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy*,volume-archives,volume-move,volume-plugins}.test.ts',

@@ -1,0 +1,142 @@
+/**
+ * An invariant with exceptions may end up excusing everything. Each of those meets a product that
+ * is broken in one place, and has to object. The same scenario passes with the real product.
+ */
+import { afterEach, expect, test, vi } from 'vitest';
+import { Brake } from '../../src/manager/dispatcher/brake.ts';
+import { Networks } from '../../src/manager/dispatcher/network/index.ts';
+import * as replacement from '../../src/manager/orchestrator/reconcile/replacement.ts';
+import * as slots from '../../src/manager/orchestrator/reconcile/slot.ts';
+import { TaskState } from '../../src/model/task-state.ts';
+import * as affinity from '../../src/scheduler/volume-affinity.ts';
+import * as home from '../../src/tasks/home.ts';
+import { ClaimGate } from '../../src/worker/agent/claim-gate.ts';
+import { Run, specOf } from './run.ts';
+import { cutOff, overload } from './storms.ts';
+
+afterEach(() => void vi.restoreAllMocks());
+
+const { decideSlot } = slots;
+const { sendHome } = affinity;
+const Ports = [{ TargetPort: 80, PublishedPort: 7000, Protocol: 'tcp', PublishMode: 'ingress' }] as const;
+
+const web = (version: number, Order: 'stop-first' | 'start-first' = 'stop-first') => ({
+  Name: 'web',
+  Labels: {},
+  Mode: { Replicated: { Replicas: 5 } },
+  TaskTemplate: { ContainerSpec: { Image: `registry.example/web:${version}` } },
+  UpdateConfig: { Parallelism: 0, Order },
+  EndpointSpec: { Ports },
+});
+
+interface Mutant {
+  readonly name: string;
+  mutate(): unknown;
+  scenario(run: Run): Promise<void>;
+  readonly complaint: RegExp;
+}
+
+const mutants: readonly Mutant[] = [
+  {
+    name: 'a brake that catches no node',
+    mutate: () => vi.spyOn(Brake.prototype, 'catches').mockReturnValue(false),
+    async scenario(run) {
+      for (const name of ['a1', 'a2']) {
+        run.host(name).powerOff();
+        await run.world.pass(10_000);
+      }
+    },
+    complaint: /a2 follows a1 down without the brake/,
+  },
+  {
+    name: 'an orchestrator that ignores the brake',
+    mutate: () =>
+      vi
+        .spyOn(slots, 'decideSlot')
+        .mockImplementation((tasks, context, intent) => decideSlot(tasks, { ...context, turn: 'brake' }, intent)),
+    async scenario({ world }) {
+      cutOff(world, world.agents.slice(0, 3));
+      await world.pass(10_000);
+    },
+    complaint: /passes the brake/,
+  },
+  {
+    name: 'a leader that spares a busy node for ever',
+    mutate: () => vi.spyOn(Brake.prototype, 'spares').mockImplementation((nodeId) => nodeId !== 'a1'),
+    async scenario(run) {
+      overload(run.world, run.host('a1'));
+      await run.world.pass(35_000);
+    },
+    complaint: /is away for 24000 ms and still ready/,
+  },
+  {
+    name: 'a drain that stops a task before its successor runs',
+    mutate: () => vi.spyOn(replacement, 'moveOrder').mockReturnValue('stop-first'),
+    async scenario(run) {
+      await run.set('a1', 'drain');
+      await run.world.pass(10_000);
+    },
+    complaint: /leaves a1 before its successor runs/,
+  },
+  {
+    name: 'a stop that does not wait for the routes of other nodes',
+    mutate: () => vi.spyOn(Networks.prototype, 'delaysStop').mockReturnValue(false),
+    scenario: (run) => run.put(web(2)),
+    complaint: /leads clients to it/,
+  },
+  {
+    name: 'an update that does not wait for the old task to end',
+    mutate: () =>
+      vi.spyOn(slots, 'decideSlot').mockImplementation((tasks, ...rest) => {
+        const wanted = tasks.filter(({ desired }) => desired <= TaskState.running);
+        return decideSlot(wanted, ...rest);
+      }),
+    scenario: (run) => run.put(web(2)),
+    complaint: /before it in its slot/,
+  },
+  {
+    name: 'a start-first update whose old task never gets its stop',
+    mutate: () => vi.spyOn(Networks.prototype, 'delaysStop').mockReturnValue(true),
+    scenario: (run) => run.put(web(2, 'start-first'), 20_000),
+    complaint: /runs more than once/,
+  },
+  {
+    name: 'a scheduler that forgets where a volume is',
+    mutate: () => vi.spyOn(home, 'homesOf').mockReturnValue([]),
+    async scenario(run) {
+      await run.put(specOf('db'));
+      run.host(run.at() ?? '').powerOff();
+      await run.world.pass(10_000);
+    },
+    complaint: /db\.1 .* sees nothing in "data"/,
+  },
+  {
+    name: 'a renamed service that waits for no writer',
+    mutate() {
+      vi.spyOn(affinity, 'sendHome').mockImplementation((tasks, { isFinal: _, ...context }) =>
+        sendHome(tasks, context),
+      );
+      vi.spyOn(ClaimGate.prototype, 'pass').mockResolvedValue();
+    },
+    async scenario(run) {
+      const EndpointSpec = { Ports: [{ ...Ports[0], PublishedPort: 7001 }] };
+      await run.put(specOf('db', ['data'], [], { Labels: { 'tscluster.drain-delay': '5s' }, EndpointSpec }));
+      await run.call('service.remove', { id: run.view.serviceByName('db')?.id ?? '' });
+      run.world.files.dismiss('db');
+      await run.put(specOf('postgres'), 10_000);
+    },
+    complaint: /postgres\.1 .* starts beside the departing writer db\.1/,
+  },
+];
+
+test.each(mutants)('the checkers notice $name', async (mutant) => {
+  const play = async (change: () => unknown) => {
+    const run = new Run(4);
+    await run.world.setUp();
+    await run.put(web(1), 12_000);
+    change();
+    await mutant.scenario(run);
+  };
+  await play(() => {});
+  await expect(play(() => mutant.mutate())).rejects.toThrow(mutant.complaint);
+});
