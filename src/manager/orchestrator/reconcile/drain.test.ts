@@ -45,6 +45,16 @@ describe('a drain', () => {
     await stays(world);
   });
 
+  test('goes on when the constraint is removed that kept the successor from every other node', async () => {
+    const TaskTemplate = { ...nginx(), Placement: { Constraints: ['node.id==n1'] } };
+    const { world, counts, drain } = await crowded({ TaskTemplate }, obedient);
+    await drain();
+    expect(counts()).toEqual([4, 0]);
+    await world.spec('web', { TaskTemplate: nginx() });
+    expect(counts()).toEqual([0, 4]);
+    await stays(world);
+  });
+
   test('keeps its pace under a new leader, and ends where it is when the node is active again', async () => {
     const { world, on, counts, run, drain } = await crowded();
     await drain();

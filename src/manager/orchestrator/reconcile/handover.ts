@@ -78,6 +78,11 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   const isUpdate = fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
   if (isUpdate && !isRunning && isPaused(service)) return { actions: [stop(fresh, context)] };
 
+  // Only the placement has changed since a move began. No update replaces the new task, because the
+  // old one still meets the spec, so the move begins again.
+  const isCurrent = (task: Task) => !isOutdated(task, service, context.nodeOf(task.nodeId));
+  if (!isCurrent(fresh) && isCurrent(old)) return { actions: [stop(fresh, context)] };
+
   const leavesAt = isRunning ? Number.POSITIVE_INFINITY : givesUpAt(pair, context);
   if (leavesAt <= now) return { actions: [stop(old, context)] };
 
