@@ -153,6 +153,9 @@ export class Client {
 
   /** Like `node rm --force`. Retries until acknowledged. */
   async removeNode(id: string): Promise<void> {
+    const { files } = this.#world;
+    for (const volume of files.volumes)
+      if (files.hostsWith(volume)?.some(({ name }) => name === id)) files.giveUp(volume, {});
     for (;;) {
       const backend = this.#world.leader()?.process?.manager.backend;
       if (backend !== undefined && backend.view.get('node', id) === undefined) return;

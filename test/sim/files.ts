@@ -87,6 +87,8 @@ export class Files {
   /** The hosts that have the last write. Undefined: nothing was written. */
   hostsWith(volume: string): readonly AgentHost[] | undefined {
     const last = this.#of(volume).findLast(({ isReal }) => isReal);
+    // An old copy may be equal, but only a user may put it in the real one's place.
+    if (last?.isDeleted === true) return [];
     return last && this.#world.agents.filter(({ volumes }) => volumes.disk.contents.get(volume) === last.text);
   }
 
@@ -105,10 +107,13 @@ export class Files {
     };
   }
 
-  /** A fault takes the files from this host. That allows no task to start without them. */
-  destroyed(volume: string, { volumes }: AgentHost): void {
-    const history = this.#of(volume).findLast(({ text }) => text === volumes.disk.contents.get(volume));
-    if (history !== undefined) history.isDeleted = true;
+  /** Call before this host loses the files, which allows no task to start without them. The result undoes it. */
+  destroyed(volume: string, { volumes }: AgentHost): () => void {
+    const found = volumes.disk.contents.get(volume);
+    const history = this.#of(volume).findLast(({ text }) => text === found);
+    if (history === undefined || found === undefined || history.isDeleted) return () => {};
+    history.isDeleted = true;
+    return () => void (history.isDeleted = history.isDeleted && volumes.disk.contents.get(volume) !== history.text);
   }
 
   /** A command has ended the present containers of the service. */

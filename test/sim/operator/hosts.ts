@@ -39,13 +39,14 @@ export class HostCommands {
     if (host === undefined) return;
     world.trace(`${host.name} loses the folder of "${volume}"`);
     host.powerOff();
-    world.files.destroyed(volume, host);
+    const found = world.files.destroyed(volume, host);
     const putBack = host.volumes.disk.vanish(volume);
     this.mountDisk = async () => {
       this.mountDisk = async () => {};
       if (await host.volumes.disk.has(volume)) return;
       world.trace(`${host.name} has the folder of "${volume}" again`);
       putBack();
+      found();
     };
     host.start();
     this.#excuseUnknown();

@@ -48,12 +48,15 @@ export async function importVolume(terminal: Terminal, name: string): Promise<vo
 export async function removeVolume(terminal: Terminal, name: string): Promise<void> {
   const { files } = terminal.world;
   const node = terminal.oneIn(2) ? terminal.pick(files.hostsWith(name) ?? [])?.name : undefined;
-  const before = files.hostsWith(name)?.length;
+  const before = files.hostsWith(name) ?? [];
+  const undo = before.filter((host) => host.name === (node ?? host.name)).map((host) => files.destroyed(name, host));
   const consent = files.giveUp(name, {});
   const request = { name, force: false, ...(node !== undefined && { node }) };
   const outcome = await terminal.call(`delete ${name} on ${node ?? 'all nodes'}`, 'volume.remove', request);
+  if (outcome !== 'refused') return;
+  for (const found of undo) found();
   // One node may refuse while another deletes.
-  if (outcome === 'refused' && files.hostsWith(name)?.length === before) consent.refused();
+  if ((files.hostsWith(name) ?? []).length === before.length) consent.refused();
 }
 
 /** Starts a task empty, or sends it to some node in the hope of a copy. */
