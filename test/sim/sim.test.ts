@@ -108,7 +108,7 @@ describe('the checkers notice', () => {
     const executor = (real: Executor) =>
       withController(real, () => ({ shutdown: async () => {}, remove: async () => {} }));
     expect(await complaintAbout({ executor }, [1, 2, 3])).toMatch(
-      /before it in its slot|which nobody wants|runs more than once|is no task of it/,
+      /before it in its slot|beside the departing writer|which nobody wants|runs more than once|is no task of it/,
     );
   });
 
