@@ -7,8 +7,8 @@ import type { Node, Task } from '../model/objects.ts';
 import { isOneOff } from '../model/one-off.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Folder } from '../tasks/claims.ts';
-import { awaitedNodes, claimedOn, defectOf, folderOn, ownersOf, recordedFolder } from '../tasks/claims.ts';
-import { homesOf } from '../tasks/home.ts';
+import { awaitedNodes, claimedOn, defectOf, folderOn, recordedFolder } from '../tasks/claims.ts';
+import { dependantsOf, homesOf } from '../tasks/home.ts';
 import { activeMoves, copyOn, moveText, usesAny } from '../tasks/moves.ts';
 import { displayName, hostnameOf, parseSlot } from '../tasks/name.ts';
 import { isLive, isOnNode } from '../tasks/task.ts';
@@ -137,7 +137,7 @@ export function idleVolumes(view: ClusterView, node: Node): readonly Folder[] {
     (folder) =>
       folder.claim?.state === 'bound' &&
       ![...view.tasksOfNode(node.id)].some((task) => isLive(task) && usesAny(task, [folder.volume])) &&
-      ownersOf(view, folder).length > 0 &&
+      dependantsOf(view, folder).length > 0 &&
       tasksWith(view, node, [folder.volume]).length === 0,
   );
 }
@@ -195,7 +195,7 @@ function partyOf(view: ClusterView, source: Node, names: readonly string[], extr
   const volumes = new Set(names);
   // The loop also visits the names that it adds: a slot needs all its volumes on one node.
   for (const name of volumes) {
-    for (const { slot, task } of ownersOf(view, folderOn(view, source, name))) {
+    for (const { slot, task } of dependantsOf(view, folderOn(view, source, name))) {
       if (!owners.has(slot)) needs.set(task, namesOn(view, source, task));
       owners.set(slot, task);
     }

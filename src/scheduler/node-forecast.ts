@@ -10,9 +10,9 @@ import { constraintsMatch } from '../model/values/constraint.ts';
 import { humanDuration } from '../model/values/duration.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Folder } from '../tasks/claims.ts';
-import { claimedOn, hasFiles, holdsFilesOf, ownersOf, usersOf } from '../tasks/claims.ts';
+import { claimedOn, hasFiles, holdsFilesOf, usersOf } from '../tasks/claims.ts';
 import { presentOwners, startEmptyText } from '../tasks/data-notes.ts';
-import { homeOf, homesOf } from '../tasks/home.ts';
+import { dependantsOf, homeOf, homesOf } from '../tasks/home.ts';
 import { copyOn } from '../tasks/moves.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { isGlobal } from '../tasks/slot.ts';
@@ -76,7 +76,7 @@ function pauseOf(view: ClusterView, service: Service, { id }: Node): NodeForecas
 function idleDataOf(node: Node, context: MoveContext): readonly NodeForecast[] {
   const { view } = context;
   const owned = idleVolumes(view, node).map((folder): NodeForecast => {
-    const slots = ownersOf(view, folder).map(({ slot }) => slot);
+    const slots = dependantsOf(view, folder).map(({ slot }) => slot);
     const subject = `The volume "${folder.volume}" of ${listed(slots)}, which has no task now,`;
     const plan = planLeaving(context, node, [folder.volume]);
     if ('refusal' in plan) return { Effects: [], Warnings: [`${subject} stays here: ${plan.refusal}.`] };
@@ -140,7 +140,7 @@ function waitOf({ task, dataWait, err, until, obstacle }: Waiting, now: number):
 
 export function forecastNodeRemoval(view: ClusterView, node: Node): NodeForecast {
   const folders = claimedOn(view, node);
-  const losses = folders.flatMap((folder) => ownersOf(view, folder).map((user) => lossText(view, user, folder)));
+  const losses = folders.flatMap((folder) => dependantsOf(view, folder).map((user) => lossText(view, user, folder)));
   const names = [...new Set([...folders.map(({ volume }) => volume), ...(node.volumes ?? []).map(({ name }) => name)])];
   const files = `The files of these volumes stay on the disk of ${hostnameOf(node)}: ${bounded(names).join(', ')}.`;
   const Lost = names.filter((name) => copyOn(node, name)?.mark === undefined);

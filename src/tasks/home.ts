@@ -3,6 +3,7 @@
  */
 
 import { isJobSpec } from '../model/job.ts';
+import { isOneOff } from '../model/one-off.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Folder } from './claims.ts';
 import {
@@ -18,8 +19,8 @@ import {
   usersOf,
 } from './claims.ts';
 import type { VolumeUser } from './volume-users.ts';
-import { isPinnedApart, isWritingOwner, mayLiveOn, sharersOf } from './volume-users.ts';
-import { isOneNode, writesTo } from './volumes.ts';
+import { imaginedUser, isPinnedApart, isWritingOwner, mayLiveOn, sharersOf } from './volume-users.ts';
+import { hasNamedVolume, isOneNode, writesTo } from './volumes.ts';
 /** One for each own volume that has a folder. Those that the slot has written come first. */
 export function homesOf(view: ClusterView, user: VolumeUser): readonly Folder[] {
   const weight = ({ claim, volume }: Folder) =>
@@ -94,6 +95,22 @@ export function writersOf(view: ClusterView, user: VolumeUser, folder: Folder): 
   return sharersOf(view, user, volume).filter(
     (other) => isOther(other) && mayLiveOn(other, node) && recordedFolder(view, other, volume) === undefined,
   );
+}
+
+/**
+ * The folder's owners or, if it has none, the slots whose first task will join it: a scheduled job
+ * that was renamed is in no claim until its next run.
+ */
+export function dependantsOf(view: ClusterView, folder: Folder): readonly VolumeUser[] {
+  const owners = ownersOf(view, folder);
+  if (owners.length > 0) return owners;
+  const { volume, node } = folder;
+  // A name from a template has the number of its slot in it.
+  const slots = [undefined, ...(volume.match(/\d+/g) ?? []).map(Number)];
+  const joins = (user: VolumeUser) => user.own.includes(volume) && homeOf(view, user, volume)?.node.id === node.id;
+  return [...view.list('service')]
+    .filter(({ spec }) => hasNamedVolume(spec.TaskTemplate) && !isOneOff(spec.Labels))
+    .flatMap((service) => slots.map((slot) => imaginedUser(view, service, slot)).find(joins) ?? []);
 }
 
 /** The first folder that needs no move, or else the first. */

@@ -310,6 +310,17 @@ test('a service without tasks finds all its volumes after a move', async () => {
   expect(run.at('log')).toBe('a2');
 });
 
+test('a drain moves the volume of a scheduled job that has not run under its name yet', async () => {
+  const run = await withDb();
+  await run.call('service.remove', { id: run.view.serviceByName('db')?.id ?? '' });
+  await run.put(
+    specOf('report', ['data'], [], { Mode: { ReplicatedJob: {} }, Labels: { 'tscluster.schedule': '0 3 * * *' } }),
+  );
+  await run.set('a1', 'drain');
+  await run.reaches('done');
+  expect(run.moves).toMatchObject([{ volumes: ['data'], slots: ['report.0'] }]);
+});
+
 test('no task starts on the old copy, even when the real one is gone', async () => {
   const run = await withDb();
   await run.move('a2');
