@@ -30,6 +30,7 @@ export class Doubles {
   readonly #tasks = new Map<string, Known>();
   /** Nodes that are down and tasks that are halted, or were, and until when by the world's clock. */
   readonly #downUntil = new Map<string, number>();
+  #hasBegun = false;
 
   constructor(world: World) {
     this.#world = world;
@@ -41,7 +42,11 @@ export class Doubles {
       if (table !== 'node') continue;
       this.#setDown((after ?? before)?.id ?? '', after === undefined || after.status.state === 'down');
     }
-    for (const { table, after } of events) if (table === 'task' && after !== undefined) this.#note(after);
+    const tasks = events.flatMap(({ table, after }) => (table === 'task' && after) || []);
+    // The first commit is a backup or has no tasks. The earlier managers' checker has judged them.
+    const judged = this.#hasBegun ? undefined : new Set(tasks.map(({ id }) => id));
+    this.#hasBegun = true;
+    for (const task of tasks) this.#note(task, judged);
   }
 
   #setDown(id: string, isDown: boolean): void {
@@ -50,13 +55,13 @@ export class Doubles {
       this.#downUntil.set(id, this.#world.clock.monotonic());
   }
 
-  #note(task: Task): void {
+  #note(task: Task, judged: ReadonlySet<string> | undefined): void {
     this.#setDown(task.id, task.status.halted === true);
     const { id, nodeId, serviceId, desired, handover } = task;
     const known = this.#tasks.get(id);
     const slot = `${serviceId} ${slotOf(task)}`;
     const isReleased = desired > TaskState.ready && desired < TaskState.shutdown;
-    const excused = known?.excused ?? (isReleased ? this.#lostAt(slot) : undefined);
+    const excused = known?.excused ?? judged ?? (isReleased ? this.#lostAt(slot) : undefined);
     this.#tasks.set(id, {
       ...{ id, nodeId, slot, order: known?.order ?? this.#tasks.size },
       isBeside: known?.isBeside ?? handover === 'start-first',

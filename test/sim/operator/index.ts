@@ -94,9 +94,9 @@ export class Operator {
     this.#repeat(() => {
       if (this.#hosts.listsDeadHost) return this.#hosts.removeDeadHost();
       for (const service of this.#terminal.services) {
-        const hosts = this.#hostsOfSlots(service);
+        const hosts = this.#hostsOfVolumes(service);
         const constraints = service.spec.TaskTemplate.Placement?.Constraints ?? [];
-        if (hosts.some((ofSlot) => ofSlot.length === 0)) return this.#services.remove(service);
+        if (hosts.some((ofVolume) => ofVolume.length === 0)) return this.#services.remove(service);
         if (constraints.length > 0) return this.#services.constrain(service, []);
       }
       return undefined;
@@ -107,7 +107,7 @@ export class Operator {
   undrained(): string | undefined {
     const { view, services } = this.#terminal;
     const isDrained = (host: string) => view?.get('node', host)?.spec.Availability === 'drain';
-    const left = services.find((service) => this.#hostsOfSlots(service).some((hosts) => hosts.every(isDrained)));
+    const left = services.find((service) => this.#hostsOfVolumes(service).some((hosts) => hosts.every(isDrained)));
     return left && `a drain leaves the data of ${left.spec.Name} behind`;
   }
 
@@ -124,18 +124,15 @@ export class Operator {
     });
   }
 
-  /** For each slot, the hosts that have the last writes to all its volumes. */
-  #hostsOfSlots({ spec }: Service): readonly (readonly string[])[] {
-    const { agents, files } = this.#world;
+  /** For each volume that was written, the hosts that have the last write. */
+  #hostsOfVolumes({ spec }: Service): readonly (readonly string[])[] {
+    const { files } = this.#world;
     const { Replicated } = spec.Mode;
     const slots = Replicated ? Array.from({ length: Replicated.Replicas || 1 }, (_, at) => at + 1) : [0];
-    return slots.map((slot) => {
-      const mounts = mountsOf({ spec: spec.TaskTemplate, slot, serviceLabels: spec.Labels });
-      const hosts = agents.filter((host) =>
-        mounts.every(({ volume }) => files.hostsWith(volume)?.includes(host) ?? true),
-      );
-      return hosts.map(({ name }) => name);
-    });
+    return slots
+      .flatMap((slot) => mountsOf({ spec: spec.TaskTemplate, slot, serviceLabels: spec.Labels }))
+      .map(({ volume }) => files.hostsWith(volume)?.map(({ name }) => name))
+      .filter((hosts) => hosts !== undefined);
   }
 
   /** Until `next` has no command left. */
