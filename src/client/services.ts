@@ -68,8 +68,8 @@ export class ServicesClient {
   }
 
   /** Errors: `failed_precondition` if the daemon is so old that it would ignore a label. */
-  async checkLabels({ Labels }: ServiceSpec): Promise<void> {
-    for (const kind of kindsOfLabels(Labels)) {
+  async checkLabels(spec: ServiceSpec): Promise<void> {
+    for (const kind of kindsOfLabels(spec)) {
       const known = await this.#http.json<string[]>('GET', '/tscluster/kinds').catch((error: unknown): string[] => {
         if (isKind(error, 'not_found')) return [];
         throw error;

@@ -12,7 +12,7 @@ import { accessRulesKind, hasAccessRules } from './routes.ts';
 import { proxyNodes, routesOf } from './routing.ts';
 import { serviceConstraints } from './values/constraint.ts';
 import type { Change, ClusterView } from './view.ts';
-import { asksOneNode, oneNodeLabel } from './volume.ts';
+import { oneNodeLabel } from './volume.ts';
 
 /** Changes that an older manager would misread although it knows their table, by name. */
 export const entryKinds = new Map<string, (change: Change) => boolean>([
@@ -34,19 +34,10 @@ export const entryKinds = new Map<string, (change: Change) => boolean>([
     ({ table, object }) => table === 'service' && object !== undefined && routesOf(object.spec).some(hasAccessRules),
   ],
   ['rebalancing', ({ table, object }) => table === 'cluster' && object?.rebalancing !== undefined],
-  // An older leader would give each node a folder.
-  [
-    'one-node volumes',
-    ({ table, object }) =>
-      (table === 'service' && object?.spec.TaskTemplate.ContainerSpec.Mounts?.some(asksOneNode) === true) ||
-      (table === 'volume' && oneNodeLabel.read(object?.spec.Labels)),
-  ],
+  ['one-node label of volumes', ({ table, object }) => table === 'volume' && oneNodeLabel.read(object?.spec.Labels)],
   ...labelKinds.map(
     (kind) =>
-      [
-        kind,
-        ({ table, object }: Change) => table === 'service' && kindsOfLabels(object?.spec.Labels).includes(kind),
-      ] as const,
+      [kind, ({ table, object }: Change) => table === 'service' && kindsOfLabels(object?.spec).includes(kind)] as const,
   ),
 ]);
 

@@ -1,12 +1,17 @@
 /**
- * Labels that are kinds (`kinds.ts`): an older leader would run a scheduled job at once, and let a
- * deploy undo autoscaling. Client, API and store each check them, since any of them may be older.
+ * Labels that are kinds (`kinds.ts`): an older leader would run a scheduled job at once, let a
+ * deploy undo autoscaling, and give each node a folder of a one-node volume. Client, API and store
+ * each check them, since any of them may be older.
  */
 import { ownLabels } from './service-labels.ts';
-import type { Labels } from './spec.ts';
+import type { ServiceSpec } from './spec.ts';
+import { asksOneNode } from './volume.ts';
 
-export const labelKinds = ['schedule', 'autoscale'] as const;
+const serviceLabelKinds = ['schedule', 'autoscale'] as const;
+const oneNodeKind = 'one-node volumes';
+export const labelKinds = [...serviceLabelKinds, oneNodeKind] as const;
 
-export function kindsOfLabels(labels: Labels | undefined): readonly string[] {
-  return labelKinds.filter((kind) => labels?.[ownLabels[kind].name]);
+export function kindsOfLabels({ Labels, TaskTemplate }: Partial<ServiceSpec> = {}): readonly string[] {
+  const ofService = serviceLabelKinds.filter((kind) => Labels?.[ownLabels[kind].name]);
+  return TaskTemplate?.ContainerSpec?.Mounts?.some(asksOneNode) ? [...ofService, oneNodeKind] : ofService;
 }

@@ -375,6 +375,20 @@ describe('the users of one volume', () => {
     expect([...nodesOf(world), world.tasks('save').at(-1).nodeId]).toEqual(['n2', 'n2']);
   });
 
+  test('get to it in a scheduled run that has waited, once the constraint is corrected', async () => {
+    const world = await running();
+    const { TaskTemplate } = mounts(reads);
+    await world.spec('save', {
+      TaskTemplate: { ...TaskTemplate, Placement: { Constraints: ['node.hostname==n2'] } },
+      Labels: { 'tscluster.schedule': '@daily' },
+      Mode: { ReplicatedJob: {} },
+    });
+    await world.advance(day);
+    expect(world.tasks('save')).toMatchObject([{ nodeId: '', dataWait: { nodeId: 'n1' } }]);
+    await world.spec('save', { TaskTemplate });
+    expect(world.tasks('save')).toMatchObject([{ nodeId: 'n1' }]);
+  });
+
   test('read it on a node where one of the replicas writes', async () => {
     const world = await worldOf(5);
     world.agent = () => undefined;

@@ -72,6 +72,8 @@ test.skipIf(!releases.every(hasPreviousCommit)).for(releases)('the volumes of %s
 
   // The release leads again. It adds a volume, and takes another to n3: with its files if it can.
   await become(manager, previousVersion);
+  const oneNode = 'service create -d --mount source=one,target=/d,volume-label=tscluster.one-node=true busybox';
+  expect((await manager.cli(oneNode.split(' '))).stderr).toContain('upgrade tscluster on all managers');
   await create('late', 'late', 'n3');
   await ok('service update -d --constraint-add node.hostname==n3 idle');
   await runsOn('idle', 'n3');

@@ -156,9 +156,9 @@ function authSource(request: FastifyRequest): 'spec' | 'previous-spec' {
 }
 
 /** Checked here, because an older leader would accept the label and ignore it. */
-function checkManagers(context: ApiContext, { Labels }: ServiceSpec): void {
-  for (const kind of kindsOfLabels(Labels)) assertWritable(manager(context).view, kind);
-  if (!isExclusive(Labels)) return;
+function checkManagers(context: ApiContext, spec: ServiceSpec): void {
+  for (const kind of kindsOfLabels(spec)) assertWritable(manager(context).view, kind);
+  if (!isExclusive(spec.Labels)) return;
   const old = [...manager(context).view.list('node')].filter(
     ({ role, description }) => role === 'manager' && description !== undefined && description.leases !== true,
   );

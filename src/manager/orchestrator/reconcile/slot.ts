@@ -17,7 +17,7 @@ import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused } from '../../../model/update.ts';
 import { standInOf } from '../../../tasks/migration.ts';
 import { isJob } from '../../../tasks/slot.ts';
-import { endedByItself, isKept, isLost, isWanted, leavingSince, mayRunOn } from '../../../tasks/task.ts';
+import { endedByItself, isKept, isLost, isPending, isWanted, leavingSince, mayRunOn } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
 import { ownsVolume } from '../../../tasks/volumes.ts';
 import { failuresAfter, mayMove, restartDueAt, restartsAfter, shouldRestart } from '../restart-policy.ts';
@@ -76,6 +76,12 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
     const running = wanted.filter((task) => task.status.state !== TaskState.complete);
     return { actions: running.map((task) => stop(task, context)) };
   }
+
+  // An update leaves the run of a scheduled job alone, but may be just what its task waits for.
+  const stale = isJob(context.service)
+    ? wanted.filter((task) => isPending(task) && !isSettled(task, context.service))
+    : [];
+  if (stale.length > 0) return { actions: stale.map((task) => desire(task, TaskState.remove)) };
 
   const handover = intent === 'keep' ? decideHandover(kept, context) : undefined;
   if (handover !== undefined) return handover;
