@@ -69,3 +69,12 @@ test('a runtime that refuses for long rejects a new task, but not one that start
   const { running, rejected } = TaskState;
   expect(next.list().map(({ status }) => status.state)).toEqual([running, running, rejected]);
 });
+
+test('a task that is assigned again while its container is being removed runs again', async () => {
+  const { clock, executor, tasks } = await started();
+  const rest = { removedTasks: [], secrets: [], removedSecrets: [], configs: [], removedConfigs: [] };
+  tasks.apply({ kind: 'full', appliesTo: 0, resultsIn: 1, tasks: [], ...rest });
+  tasks.apply({ kind: 'incremental', appliesTo: 1, resultsIn: 2, tasks: [assignedTask('a')], ...rest });
+  await clock.advance(1_000);
+  expect([executor.running(), executor.starts('a')]).toEqual([['a'], 2]);
+});

@@ -57,6 +57,8 @@ export class NodeTasks {
   readonly #dependencies: DependencyStore;
   readonly #tasks = new Map<string, TaskManager>();
   readonly #preparing = new Semaphore(preparingMax);
+  /** Tasks that restored managers have assigned again while this node was removing them. */
+  readonly #returning = new Map<string, AssignedTask>();
   readonly #applying = new SerialQueue();
   readonly #taskGone = new Signal();
   readonly #disk: TaskWriter;
@@ -189,6 +191,7 @@ export class NodeTasks {
     for (const task of changed) this.#update(task);
     for (const taskId of this.#gone(set)) {
       this.#options.reporter.forget(taskId);
+      this.#returning.delete(taskId);
       this.#tasks.get(taskId)?.unassign();
     }
     if (set.kind === 'full' && !this.#isReconciled) {
@@ -240,7 +243,9 @@ export class NodeTasks {
 
   #update(task: AssignedTask): void {
     const manager = this.#tasks.get(task.id);
-    if (manager === undefined) return;
+    // A removal cannot be taken back, so the task begins anew after it.
+    if (manager === undefined) return this.#beginAnew(task);
+    if (manager.unassigned) return void this.#returning.set(task.id, task);
     manager.update(task);
     this.#gate.set(task.id, task.claims);
     const { reporter } = this.#options;
@@ -322,7 +327,16 @@ export class NodeTasks {
     this.#gate.set(taskId, undefined);
     this.#options.reporter.forget(taskId);
     void this.#disk.write([{ kind: 'remove', taskId }]);
+    const returning = this.#returning.get(taskId);
+    this.#returning.delete(taskId);
+    if (returning !== undefined && !this.#hasStopped()) this.#beginAnew(returning);
     this.#taskGone.notify();
+  }
+
+  #beginAnew(task: AssignedTask): void {
+    const entry = this.#unknown(task);
+    void this.#disk.write([{ kind: 'put', entry }]);
+    this.#manage(entry, { isResumed: false });
   }
 }
 
