@@ -1,10 +1,12 @@
 /** Decides whether a volume can move, what moves with it, and to which node. Pure. */
 import { messageOf } from '../lib/errors.ts';
 import { effectiveRestartPolicy } from '../model/defaults.ts';
+import { sameSpec } from '../model/equal.ts';
 import { assertWritable } from '../model/kinds.ts';
 import type { Move, MoveRoute } from '../model/move.ts';
 import type { Node, Task } from '../model/objects.ts';
 import { isOneOff } from '../model/one-off.ts';
+import { isUpdating } from '../model/update.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Folder } from '../tasks/claims.ts';
 import { awaitedNodes, claimedOn, defectOf, folderOn, recordedFolder } from '../tasks/claims.ts';
@@ -113,6 +115,7 @@ export function planLeaving(
  */
 function askerRefusal(view: ClusterView, task: Task, party: Party): string | undefined {
   if (isOneOff(task.serviceLabels)) return 'it does not follow a one-off task';
+  if (task.nodeId === '' && awaitsNewPlacement(view, task)) return 'the update has yet to reach this task';
   if (party.volumes.some((name) => writesTo(task, name))) return undefined;
   const others = [...party.tasks, ...party.idle].filter(({ serviceId }) => serviceId !== task.serviceId);
   if (isShutOut(view, task, party)) return 'no node meets its constraints and those of the services that write it';
@@ -313,9 +316,20 @@ function arrivalsOf(view: ClusterView, tasks: readonly Task[]): readonly Task[] 
 
 /** The task that would start on the target. A running one may predate its service's constraints. */
 function arrivalOf(view: ClusterView, { handover: _, replaces: __, returnsTo: ___, ...task }: Task): Task {
-  const service = task.nodeId === '' ? undefined : view.get('service', task.serviceId);
-  const isCurrent = service && (isSettled(task, service) || !isOutdated(task, service, view.get('node', task.nodeId)));
-  return { ...task, id: `${task.id}-moved`, nodeId: '', spec: isCurrent ? service.spec.TaskTemplate : task.spec };
+  const service = view.get('service', task.serviceId);
+  const node = view.get('node', task.nodeId);
+  const isCurrent = service && node && (isSettled(task, service) || !isOutdated(task, service, node));
+  const spec = service && (isCurrent || awaitsNewPlacement(view, task)) ? service.spec.TaskTemplate : task.spec;
+  return { ...task, id: `${task.id}-moved`, nodeId: '', spec };
+}
+
+/**
+ * An update takes one slot after the other, but replicas with one folder move together. The old
+ * constraints of the later slots must not hold the first one up.
+ */
+function awaitsNewPlacement(view: ClusterView, { serviceId, spec }: Task): boolean {
+  const service = view.get('service', serviceId);
+  return service !== undefined && isUpdating(service) && !sameSpec(spec.Placement, service.spec.TaskTemplate.Placement);
 }
 
 function nameOf(task: Task): string {

@@ -206,9 +206,10 @@ function waitForUnion(seeker: Seeker, home: Folder, stray: Folder): Wait {
     planLeaving(seeker, stray.node, [stray.volume], task, home.node),
     planLeaving(seeker, home.node, [home.volume], task, stray.node),
   ];
-  // If it fits neither node, one volume goes ahead to a third.
-  if (![home, stray].some(({ node }) => mayLiveOn(user, node) && node.spec.Availability !== 'drain'))
-    plans.push(planLeaving(seeker, home.node, [home.volume], task));
+  // A volume whose node the task cannot use goes ahead to a third, if it cannot join the other.
+  for (const { node, volume } of [home, stray])
+    if (!mayLiveOn(user, node) || node.spec.Availability === 'drain')
+      plans.push(planLeaving(seeker, node, [volume], task));
   const route = plans.find((plan): plan is MoveRoute => !('refusal' in plan));
   if (route !== undefined) return { ...movingWait(view, stray, route), route };
   const [obstacle = ''] = plans.flatMap((plan) => ('refusal' in plan ? plan.refusal : []));

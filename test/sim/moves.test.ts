@@ -321,6 +321,30 @@ test('a drain moves the volume of a scheduled job that has not run under its nam
   expect(run.moves).toMatchObject([{ volumes: ['data'], slots: ['report.0'] }]);
 });
 
+test('replicas with one folder follow a new constraint together', async () => {
+  const run = new Run(2);
+  await run.world.setUp();
+  for (const host of ['a1', 'a2']) {
+    const spec = specOf('site', ['data'], [`node.hostname==${host}`], { Mode: { Replicated: { Replicas: 2 } } });
+    const VolumeOptions = { Labels: { 'tscluster.one-node': 'true' } };
+    Object.assign(spec.TaskTemplate.ContainerSpec.Mounts[0], { VolumeOptions });
+    await run.put(spec);
+    await run.until('both run', () => run.at() === host && run.world.wrongService() === undefined);
+  }
+  expect(run.moves).toHaveLength(1);
+});
+
+test('two volumes meet on a third node if one node is drained and the other has files in the way', async () => {
+  const run = await withDb();
+  await run.put(specOf('logger', ['log'], ['node.hostname==a2']));
+  for (const name of ['db', 'logger']) await run.call('service.remove', { id: run.view.serviceByName(name)?.id ?? '' });
+  run.host('a2').volumes.disk.import('data', 'other files');
+  await run.set('a1', 'drain');
+  await run.put(specOf('db', ['data', 'log']));
+  await run.until('it runs', () => run.world.wrongService() === undefined);
+  expect(['a3', 'a4', 'a5']).toContain(run.at());
+});
+
 test('no task starts on the old copy, even when the real one is gone', async () => {
   const run = await withDb();
   await run.move('a2');

@@ -74,7 +74,7 @@ function catchUp(view: ClusterView, { isRecovered: _, ...move }: Move): Decision
 export function forgottenMoves(view: ClusterView, target: Node): readonly Omit<Move, 'meta'>[] {
   const found = new Map<string, Omit<Move, 'meta'>>();
   for (const { name, mark } of target.isUnreported ? [] : (target.volumes ?? [])) {
-    if (mark?.state !== 'partial' || view.get('move', mark.moveId) || activeMoveOf(view, name)) continue;
+    if (mark?.state !== 'partial' || view.get('move', mark.moveId)) continue;
     const id = mark.moveId;
     const source = foldersOf(view, name).find(({ copy }) => copy?.mark?.state === 'old' && copy.mark.moveId === id);
     if (source === undefined) continue;
@@ -86,7 +86,8 @@ export function forgottenMoves(view: ClusterView, target: Node): readonly Omit<M
     };
     found.set(id, { ...route, id, phase: 'undoing', isAutomatic: false, error: 'the cluster was recovered' });
   }
-  return [...found.values()];
+  // A move is recorded only once, so it waits until all its volumes are free.
+  return [...found.values()].filter(({ volumes }) => !volumes.some((name) => activeMoveOf(view, name)));
 }
 
 /** A task stays on a node that it should leave for as long as the store has this failure. */
