@@ -31,6 +31,8 @@ const awayLimitMs = 12_000;
 const goodbyeLimitMs = 35_000;
 /** A node that starts the tasks of a lost one has 15 s instead of 3 s. */
 const busyLimitMs = 24_000;
+/** After a restore, workers have 32 s to find the new manager. */
+const recoveryLimitMs = 32_000 + awayLimitMs;
 /** The interval in steps between full state comparisons, the most expensive check. */
 const replicaCheckEvery = 100;
 
@@ -207,7 +209,7 @@ export class Checkers {
         const state = leader.process?.store.view.get('node', agent.name)?.status.state ?? 'down';
         const silentLimitMs = this.failovers.isBusy(agent.name, awayLimitMs) ? busyLimitMs : awayLimitMs;
         const limitMs = state === 'disconnected' ? goodbyeLimitMs : silentLimitMs;
-        if (state !== 'down' && now - known.since > limitMs)
+        if (state !== 'down' && now - known.since > limitMs && world.msSinceRecovery > recoveryLimitMs)
           world.fail(`${agent.name} is away for ${limitMs} ms and still ${state}`);
       }
     }

@@ -29,6 +29,12 @@ const web = (version: number, Order: 'stop-first' | 'start-first' = 'stop-first'
   EndpointSpec: { Ports },
 });
 
+async function restore(run: Run): Promise<void> {
+  await (await run.backUp())();
+  for (const manager of run.world.managers) run.world.run(manager.start());
+  await run.world.pass(5_000);
+}
+
 interface Mutant {
   readonly name: string;
   mutate(): unknown;
@@ -68,6 +74,22 @@ const mutants: readonly Mutant[] = [
       await run.world.pass(35_000);
     },
     complaint: /is away for 24000 ms and still ready/,
+  },
+  {
+    name: 'a restored leader that waits for a node for ever',
+    mutate: () => vi.spyOn(Brake.prototype, 'spares').mockReturnValue(true),
+    async scenario(run) {
+      run.host('a1').powerOff();
+      await restore(run);
+      await run.world.pass(45_000);
+    },
+    complaint: /a1 is away/,
+  },
+  {
+    name: 'a restored leader that stops tasks at once',
+    mutate: () => vi.spyOn(Networks.prototype, 'delaysStop').mockReturnValue(false),
+    scenario: (run) => restore(run).then(() => run.put(web(2))),
+    complaint: /leads clients to it/,
   },
   {
     name: 'a drain that stops a task before its successor runs',

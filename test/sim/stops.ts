@@ -104,6 +104,8 @@ export class Stops {
     this.#letGo.add(id);
     if (this.#halted.has(id)) return;
     const world = this.#world;
+    // Only the managers before a restore knew that it runs.
+    if (status.state < TaskState.running && Number.isFinite(world.msSinceRecovery)) return;
     const unpublishedAt = this.#unpublished.get(serviceId) ?? Number.POSITIVE_INFINITY;
     const since = Math.min(this.#decided.get(id) ?? 0, unpublishedAt, this.#halting.get(nodeId) ?? unpublishedAt);
     const now = world.clock.monotonic();

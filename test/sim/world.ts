@@ -216,6 +216,11 @@ export class World {
     this.agents = this.agents.filter((other) => other !== host);
   }
 
+  /** Infinity: the cluster was never recovered or restored. */
+  get msSinceRecovery(): number {
+    return this.#group === 0 ? Number.POSITIVE_INFINITY : this.clock.now() - this.#group;
+  }
+
   get hasOperator(): boolean {
     return this.#operator !== undefined;
   }
