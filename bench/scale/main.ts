@@ -5,12 +5,15 @@
  * of the three. Prints a table and a JSON line per phase; exits with 1 when the event loop was held
  * for more than 100 ms. What is measured is the leader's process; after the last phase, the new
  * leader's.
+ *
+ * `--registration-ms MS` makes the new leader slow: each registration keeps it busy for that long.
+ * `--no-loop-limit` is for a machine that has other work, which holds the event loop too.
  */
 import { parseArgs } from 'node:util';
 import { sleep } from '../../src/lib/clock.ts';
 import { realClock } from '../../src/lib/real.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
-import { ScaleCluster } from './cluster.ts';
+import { type Peer, ScaleCluster } from './cluster.ts';
 import { type Cost, Meter } from './measure.ts';
 
 const { values } = parseArgs({
@@ -19,12 +22,16 @@ const { values } = parseArgs({
     tasks: { type: 'string', default: '30000' },
     services: { type: 'string' },
     idle: { type: 'string', default: '10' },
+    'registration-ms': { type: 'string' },
+    'no-loop-limit': { type: 'boolean', default: false },
   },
 });
 const nodes = count('nodes', values.nodes);
 const tasks = count('tasks', values.tasks);
 const services = count('services', values.services ?? String(Math.max(1, Math.round(tasks / 100))));
 const replicas = Math.max(1, Math.round(tasks / services));
+const slowness = values['registration-ms'];
+const registrationMs = slowness === undefined ? 0 : count('registration-ms', slowness);
 const limitMs = 30 * 60_000;
 
 const cluster = await ScaleCluster.open(nodes);
@@ -53,6 +60,7 @@ async function run(): Promise<void> {
     await until(() => view.serviceByName('service0')?.updateStatus?.state === 'completed');
   });
   await phase('two managers join', () => cluster.addManagers(until));
+  if (census.failures > 1) throw new Error(`the leader took ${census.failures - 1} healthy nodes for down`);
   await loseLeader();
 }
 
@@ -60,14 +68,14 @@ async function run(): Promise<void> {
 async function loseLeader(): Promise<void> {
   const name = 'the leader is lost';
   const [before, { version }] = [census.fingerprint(), view];
-  await Promise.all(cluster.peers.map((peer) => peer.ask({ kind: 'begin', phase: name }, 'begun')));
+  await Promise.all(cluster.peers.map((peer) => peer.ask({ kind: 'begin', phase: name, registrationMs }, 'begun')));
   process.stderr.write(`${name} …`);
   const lostAt = realClock.monotonic();
   const since = () => ((realClock.monotonic() - lostAt) / 1000).toFixed(1);
   const leader = await cluster.loseLeader();
   process.stderr.write(` ${leader.name} leads after ${since()} s,`);
   const end = realClock.monotonic() + limitMs;
-  while ((await leader.ask({ kind: 'look' }, 'seen')).registered < nodes - 1) {
+  while ((await lookAt(leader)).registered < nodes - 1) {
     if (!leader.leads) throw new Error(`${leader.name} has lost the leadership again`);
     if (realClock.monotonic() > end) throw new Error(`not all registered after ${limitMs / 60_000} minutes`);
     await sleep(realClock, 100);
@@ -79,8 +87,14 @@ async function loseLeader(): Promise<void> {
   process.stderr.write(` ${cost.seconds.toFixed(1)} s\n`);
   const after = await leader.ask({ kind: 'census' }, 'counted');
   if (after.running !== before) throw new Error('a change of leader moved tasks');
-  if ((await leader.ask({ kind: 'look' }, 'seen')).version < version)
-    throw new Error('the new leader has lost commits');
+  if ((await lookAt(leader)).version < version) throw new Error('the new leader has lost commits');
+}
+
+/** No node may go down, even where the brake keeps its tasks in place. */
+async function lookAt(leader: Peer) {
+  const seen = await leader.ask({ kind: 'look' }, 'seen');
+  if (seen.failures > 0) throw new Error(`the new leader took ${seen.failures} healthy nodes for down`);
+  return seen;
 }
 
 async function phase(name: string, work: () => Promise<void>): Promise<void> {
@@ -169,7 +183,7 @@ function report(costs: readonly Cost[]): void {
         }),
       );
   }
-  if (costs.some(({ delayLongestMs }) => delayLongestMs > 100)) process.exitCode = 1;
+  if (!values['no-loop-limit'] && costs.some(({ delayLongestMs }) => delayLongestMs > 100)) process.exitCode = 1;
 }
 
 function round(value: number): number {

@@ -9,7 +9,7 @@ import { Sessions } from './sessions.ts';
 export type PeerOrder =
   | { readonly kind: 'open'; readonly self: MemberInfo; readonly members: readonly MemberInfo[] }
   | { readonly kind: 'parcels'; readonly parcels: readonly Parcel[] }
-  | { readonly kind: 'begin'; readonly phase: string }
+  | { readonly kind: 'begin'; readonly phase: string; readonly registrationMs: number }
   | { readonly kind: 'end' | 'look' | 'census' };
 
 export type PeerNews =
@@ -19,7 +19,7 @@ export type PeerNews =
   | { readonly kind: 'parcels'; readonly parcels: readonly Parcel[] }
   | { readonly kind: 'begun' }
   | { readonly kind: 'cost'; readonly cost: Cost }
-  | { readonly kind: 'seen'; readonly version: number; readonly registered: number }
+  | { readonly kind: 'seen'; readonly version: number; readonly registered: number; readonly failures: number }
   | { readonly kind: 'counted'; readonly running: string };
 
 interface Opened {
@@ -52,13 +52,20 @@ async function obey(order: PeerOrder): Promise<void> {
     case 'parcels':
       return sessions.arrive(order.parcels);
     case 'begin':
+      sessions.registrationMs = order.registrationMs;
+      member.census.failures = 0;
       end = meter.begin(order.phase);
       return tell({ kind: 'begun' });
     case 'end':
       if (end !== undefined) tell({ kind: 'cost', cost: await end() });
       return undefined;
     case 'look':
-      return tell({ kind: 'seen', version: member.store.view.version, registered: sessions.registered });
+      return tell({
+        kind: 'seen',
+        version: member.store.view.version,
+        registered: sessions.registered,
+        failures: member.census.failures,
+      });
     case 'census':
       return tell({ kind: 'counted', running: member.census.fingerprint() });
     default:

@@ -7,6 +7,8 @@ const parcelsPerTurn = 50;
 
 /** The agents' streams to one manager. */
 export class Sessions {
+  /** How long a new stream keeps this process busy, as its handshake would on a slow machine. */
+  registrationMs = 0;
   readonly #service: ManagerService;
   readonly #outbox: Outbox;
   readonly #links = new Map<number, Link<ManagerMessage, AgentMessage>>();
@@ -37,7 +39,7 @@ export class Sessions {
 
   /** Reads a few messages at a time, as with separate connections. */
   #read(): void {
-    for (const parcel of this.#inbox.splice(0, parcelsPerTurn)) this.#hear(parcel);
+    for (const parcel of this.#inbox.splice(0, this.registrationMs > 0 ? 2 : parcelsPerTurn)) this.#hear(parcel);
     if (this.#inbox.length > 0) realClock.defer(() => this.#read());
   }
 
@@ -49,6 +51,7 @@ export class Sessions {
   }
 
   #accept(stream: number, nodeId: string): void {
+    for (const end = realClock.monotonic() + this.registrationMs; realClock.monotonic() < end; );
     const link = new Link<ManagerMessage, AgentMessage>(stream, (parcel) => {
       if (!this.#links.has(stream)) return;
       if (parcel.kind === 'close') this.#forget(stream);

@@ -10,6 +10,8 @@ export interface Clock {
   now(): number;
   /** Monotonic time in milliseconds; only differences mean something. */
   monotonic(): number;
+  /** How long this process has had nothing to do so far. Absent: work takes no time. */
+  idleMs?(): number;
   /** Calls `run` once, `delayMs` from now. */
   timer(delayMs: number, run: () => void): Cancel;
   /** Calls `run` after the current turn, before any timer: the batching point of every loop. */

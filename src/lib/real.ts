@@ -10,6 +10,7 @@ const timerLimitMs = 2 ** 31 - 1;
 export const realClock: Clock = {
   now: () => Date.now(),
   monotonic: () => performance.now(),
+  idleMs: () => performance.nodeTiming.idleTime,
   timer(delayMs, run) {
     const handle = setTimeout(run, Math.min(Math.max(delayMs, 0), timerLimitMs));
     return () => clearTimeout(handle);

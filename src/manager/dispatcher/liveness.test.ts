@@ -35,3 +35,28 @@ test('a heartbeat counts if a stalled process reads it right after its timers fi
   await clock.advance(1);
   expect(silent).toEqual(['n1']);
 });
+
+/** The same with a process that has work at every moment until `busyMs`. Its timers are punctual. */
+function watchedWhileBusy(busyMs: number) {
+  const virtual = new VirtualClock();
+  const clock = Object.assign(virtual, { idleMs: () => Math.max(0, virtual.monotonic() - busyMs) });
+  const silent: string[] = [];
+  new Liveness(clock, (nodeId) => silent.push(nodeId)).watch('n1', graceMs);
+  return { clock, silent };
+}
+
+test('a leader that is behind with its messages judges a node once it has caught up', async () => {
+  const { clock, silent } = watchedWhileBusy(4 * graceMs);
+  await clock.advance(4 * graceMs);
+  expect(silent).toEqual([]);
+  await clock.advance(graceMs);
+  expect(silent).toEqual(['n1']);
+});
+
+test('a leader that never catches up finds a dead node after ten times its grace', async () => {
+  const { clock, silent } = watchedWhileBusy(Number.POSITIVE_INFINITY);
+  await clock.advance(9 * graceMs);
+  expect(silent).toEqual([]);
+  await clock.advance(graceMs);
+  expect(silent).toEqual(['n1']);
+});
