@@ -222,7 +222,8 @@ export class MemoryExecutor implements Executor {
     requireDependencies(task, dependencies);
     await this.networks?.attach(task, signal);
     if (existing !== undefined && this.#containers.get(task.id) === existing) {
-      existing.state = 'created';
+      // The caller may have died, and its successor may have started the container by now.
+      if (existing.state === 'lost') existing.state = 'created';
     } else if (!this.#containers.has(task.id)) {
       this.#containers.set(task.id, new MemoryContainer(Buffer.from(this.#random.bytes(32)).toString('hex'), task));
     }
