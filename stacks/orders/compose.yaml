@@ -15,6 +15,9 @@ services:
     healthcheck: { <<: *check, test: "wget -qO- http://127.0.0.1:8000/" }
     x-routes:
       - { host: orders.internal, port: 8000, tls: internal }
+    # Without the route of `files`, as during a rename, uploads arrive here. They must fail, not vanish.
+    read_only: true
+    tmpfs: [/tmp]
     deploy:
       replicas: 2
       update_config: { order: start-first, failure_action: rollback }

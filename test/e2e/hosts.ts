@@ -238,8 +238,14 @@ export class Host {
    */
   async powerOff(): Promise<void> {
     await must('ip', ['-n', `${this.#hosts.options.prefix}sw`, 'link', 'delete', `v${this.namespace}`]);
-    await this.losePower();
-    await killAll((command) => command.includes(`${this.dir}/`));
+    await this.stop('SIGKILL');
+    // A shim need not answer once its daemon is killed. containerd ends the container of a dead one.
+    const shim = ` -namespace ${this.containerdNamespace} -id `;
+    await killAll((command) => command.includes(`${this.dir}/`) || command.includes(shim));
+    // Not `ctr tasks ls`, which leaves out a task whose shim does not answer.
+    const bundles = join(this.#hosts.dir, 'c/state/io.containerd.runtime.v2.task', this.containerdNamespace);
+    const areGone = async () => !existsSync(bundles) || readdirSync(bundles).length === 0 || undefined;
+    await until(`the containers of ${this.name} end`, areGone);
     await removeRemains(this);
     for (const name of readdirSync('/run/netns'))
       if (name === this.namespace || name.startsWith(`${this.containerdNamespace}-`))
