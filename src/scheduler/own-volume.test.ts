@@ -358,7 +358,7 @@ describe('the users of one volume', () => {
     await world.node('n1', { state: 'down' });
     expect(dataNotes(world.store.view, world.get('web')).waits).toEqual([expect.stringMatching(/\(it is down\)$/)]);
     await expect(move(world, { withoutData: true }, 'web.1')).rejects.toThrow('has to stay');
-    expect(notes(world).waits).toEqual([expect.stringContaining('then worker.1 starts empty, too')]);
+    expect(notes(world).waits).toEqual([expect.stringContaining('then worker.1 will start empty, too')]);
     await move(world, { withoutData: true });
     await world.node('n1');
     expect(['db', 'web', 'worker'].flatMap((id) => nodesOf(world, id))).toEqual(['n2', 'n2', 'n2']);

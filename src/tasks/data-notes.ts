@@ -31,7 +31,7 @@ export function startEmptyAdvice(view: ClusterView, user: VolumeUser, home: Fold
   const advice = `; ${startEmptyText(user.slot)}`;
   if (writers.length === 0) return advice;
   if (!mayGiveUp(view, user, home)) return mayPartFrom(view, user, home) ? advice : '';
-  return `${advice} (then ${listed(writers.map(({ slot }) => slot))} starts empty, too)`;
+  return `${advice} (then ${listed(writers.map(({ slot }) => slot))} will start empty, too)`;
 }
 
 /** A slot, one of its volumes, and the node that a note is about. */

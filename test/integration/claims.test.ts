@@ -72,7 +72,7 @@ test('a task whose volumes are on two nodes gets them onto one', async () => {
   }
   await create('both', 'part-n1', '--mount source=part-n2,target=/e ');
   await eventually(() => nodesOf('both')).toEqual(['n1']);
-  expect(await folders('part-n2')).toEqual(['n1:maker-n2.1, both.1', 'n2:']);
+  expect(await folders('part-n2')).toEqual(['n1:both.1', 'n2:']);
 });
 
 test.each([
@@ -116,7 +116,7 @@ test('a renamed service does not start beside its old self, and takes its volume
   });
   expect(await ok('service ls')).not.toContain('shop_pg');
   await ok('stack deploy --prune -c - shop', renamed);
-  await eventually(() => folders('shop_data')).toEqual(['n1:', 'n2:shop_db.1, shop_pg.1']);
+  await eventually(() => folders('shop_data')).toEqual(['n1:', 'n2:shop_pg.1']);
 });
 
 test('start-first says that a database stops first, and warns on another volume', async () => {

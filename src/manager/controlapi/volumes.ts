@@ -5,6 +5,7 @@
 
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
+import type { Claim } from '../../model/claim.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
 import type { Node, Service } from '../../model/objects.ts';
@@ -22,7 +23,7 @@ import type { KnownVolume } from '../../model/volume.ts';
 import { checkMark, oneNodeLabel, type VolumeFacts, type VolumeOnNode } from '../../model/volume.ts';
 import { foldersOf } from '../../tasks/claims.ts';
 import { copyOn, refuseMoving } from '../../tasks/moves.ts';
-import { displayName, hostnameOf } from '../../tasks/name.ts';
+import { displayName, hostnameOf, parseSlot } from '../../tasks/name.ts';
 import { isOnNode } from '../../tasks/task.ts';
 import {
   definedBy,
@@ -124,7 +125,7 @@ export const listVolumes: Handler<'volume.list'> = async ({ store, ask = nobody 
   const replies = await Promise.all(nodes.map(({ id }) => ask(id, { kind: 'listVolumes', withSizes })));
   const volumes = nodes.flatMap((node, at) => {
     const facts = replies[at]?.volumes ?? (node.volumes ?? []).map(asFacts);
-    const claims = new Map(node.claims?.map((claim) => [claim.volume, claim]));
+    const claims = new Map(node.claims?.map((claim) => [claim.volume, asListed(view, claim)]));
     const listed = new Set(facts.map(({ name }) => name));
     const unlisted = [...claims.values()].filter(({ volume, state }) => state === 'missing' && !listed.has(volume));
     return [
@@ -141,6 +142,12 @@ export const listVolumes: Handler<'volume.list'> = async ({ store, ask = nobody 
   });
   return { volumes, silent: nodes.filter((_, at) => replies[at]?.volumes === undefined).map(hostnameOf) };
 };
+
+/** Removed services are named only while no other has taken their place. */
+function asListed(view: ClusterView, claim: Claim): Claim {
+  const slots = claim.slots.filter((slot) => view.serviceByName(parseSlot(slot).service));
+  return slots.length === 0 ? claim : { ...claim, slots };
+}
 
 /** From what the store has. */
 function asFacts(known: KnownVolume): VolumeFacts {
