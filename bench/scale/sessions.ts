@@ -62,9 +62,9 @@ export class Sessions {
       send: (message: ManagerMessage) => {
         if (message.kind === 'welcome') this.#registered.add(stream);
         if (message.kind !== 'network') return link.send(message);
-        // Each node gets the records of all others, and the fake agents ignore them. In the one pipe
-        // that stands for all connections they would hold other nodes' welcomes up for seconds.
-        // The manager still pays for encoding them.
+        // Each node gets the records of all others, and the fake agents ignore them. In the one
+        // pipe that stands for all connections they would hold other nodes' welcomes up for
+        // seconds. The manager still pays for encoding them.
         return Buffer.from(JSON.stringify(message)).length > 0;
       },
       onMessage: (handle: (message: AgentMessage) => void) => link.onMessage(handle),

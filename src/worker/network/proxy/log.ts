@@ -52,17 +52,31 @@ function requestOf(line: string): LoggedRequest | [] {
   // The client got the answer of the second try, which has a line of its own.
   if (router === 'first' && code === '502' && state.endsWith('H')) return [];
   const taskId = server.includes(':') ? server.split(':')[0] : undefined;
-  const hasNoTask = state === 'SC' && taskId === undefined;
   return defined({
     at: Number(at),
     durationMs: Math.max(0, Number(ms)),
-    status: /^C[RQCH]/.test(state) || Number(code) < 100 ? clientLeftStatus : Number(code),
+    status: statusOf(state, Number(code)),
     client,
     host,
     method: method.slice(0, 32),
     // Some servers put the id of a session behind a semicolon.
     path: path.replace(/[?;].*/, '').slice(0, loggedPathCharsMax),
     taskId,
-    reason: hasNoTask ? 'no task of the service is running and healthy' : (reasons[state] ?? reasons[state.charAt(0)]),
+    reason: reasonOf(state, Number(code), taskId),
   });
+}
+
+/** A code below 100 says that no answer was sent. */
+function statusOf(state: string, code: number): number {
+  if (/^C[RQCH]/.test(state)) return clientLeftStatus;
+  if (code >= 100) return code;
+  return /^c/i.test(state) ? clientLeftStatus : 502;
+}
+
+function reasonOf(state: string, code: number, taskId: string | undefined): string | undefined {
+  if (taskId === undefined && state === 'SC') return 'no task of the service is running and healthy';
+  if (taskId === undefined && code === 403) return 'the route does not allow this address';
+  // The task ended during an upload, which HAProxy counts as the phase of the answer.
+  if (code < 100 && state.startsWith('S')) return reasons['SH'];
+  return reasons[state] ?? reasons[state.charAt(0)];
 }

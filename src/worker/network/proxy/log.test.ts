@@ -1,0 +1,13 @@
+import { expect, test } from 'vitest';
+import { logOf } from './log.ts';
+
+test.each([
+  ['-1 SD t1:80', 502, 'the task closed the connection without an answer'],
+  ['200 SD t1:80', 200, 'the task closed the connection during its answer'],
+  ['-1 CD t1:80', 499, 'the client left'],
+  ['403 LR <NOSRV>', 403, 'the route does not allow this address'],
+  ['403 -- t1:80', 403, undefined],
+])('"%s" is logged as %i', (end, status, reason) => {
+  const [request] = logOf(`1.1 last 1000 5 ${end} 192.0.2.1 a.test POST /upload`, {}).requests;
+  expect([request.status, request.reason]).toEqual([status, reason]);
+});
