@@ -13,18 +13,20 @@ type Order = 'stop-first' | 'start-first';
 
 /**
  * One service is updated; at the `at`-th write after that something goes wrong with the managers,
- * never with the agents. `hit`: it did, before the update was over.
+ * never with the agents. `hit`: it did, before the update was over. `writes`: how many were seen until then.
  */
-async function updated(seed: number, { order, at, fault }: Plan): Promise<{ readonly hit: boolean }> {
+async function updated(seed: number, { order, at, fault }: Plan) {
   const world = new World(seed);
   let hit = false;
+  let writes = 0;
   await world.script(async () => {
     await create(world, order);
     const base = await begin(world);
     await world.until(() => {
       checkBounds(world, order);
       const version = world.leader()?.process?.store.view.version ?? 0;
-      if (!hit && version >= base + at && state(world) !== 'completed') {
+      if (state(world) !== 'completed') writes = version - base;
+      if (!hit && writes >= at) {
         hit = true;
         fault(world);
       }
@@ -33,7 +35,7 @@ async function updated(seed: number, { order, at, fault }: Plan): Promise<{ read
   });
   const images = [...(service(world)?.tasks ?? [])].map((task) => task.spec.ContainerSpec.Image);
   expect(images).toEqual(Array(replicas).fill('app:2'));
-  return { hit };
+  return { hit, writes };
 }
 
 interface Plan {
@@ -129,23 +131,24 @@ function isolateLeader(world: World): void {
   world.clock.timer(8_000, () => world.network.healAll());
 }
 
-/** Writes that the whole update takes at the least. */
-const writes: Readonly<Record<Order, number>> = { 'stop-first': 41, 'start-first': 25 };
 const strikes = 12;
 
 /** From the first write to the last, evenly. */
-function pointsOf(order: Order): readonly number[] {
-  return Array.from({ length: strikes }, (_, at) => 1 + Math.round((at * (writes[order] - 1)) / (strikes - 1)));
+function pointsOf(writes: number): readonly number[] {
+  return Array.from({ length: strikes }, (_, at) => 1 + Math.round((at * (writes - 1)) / (strikes - 1)));
 }
 
-test.each<[string, Order, (world: World) => void]>([
-  ['the leader loses power, stop-first', 'stop-first', crashLeader],
-  ['the leader loses power, start-first', 'start-first', crashLeader],
-  ['the leader is cut off from the other managers', 'stop-first', isolateLeader],
-])('an update completes, within its bounds, when at each of twelve points of it %s', async (_name, order, fault) => {
-  const points = pointsOf(order);
+test.each<[string, Order, (world: World) => void, number]>([
+  ['the leader loses power, stop-first', 'stop-first', crashLeader, 41],
+  ['the leader loses power, start-first', 'start-first', crashLeader, 2],
+  ['the leader is cut off from the other managers', 'stop-first', isolateLeader, 3],
+])('an update completes, within its bounds, when at each of twelve points of it %s', async (_, order, fault, seed) => {
+  // How many writes an update takes depends on the seed, so an undisturbed run counts them.
+  const { writes } = await updated(seed, { order, at: Number.POSITIVE_INFINITY, fault });
+  const points = pointsOf(writes);
+  expect(new Set(points).size).toBe(strikes);
   const struck: number[] = [];
-  for (const at of points) if ((await updated(at, { order, at, fault })).hit) struck.push(at);
+  for (const at of points) if ((await updated(seed, { order, at, fault })).hit) struck.push(at);
   expect(struck).toEqual(points);
 });
 
