@@ -113,8 +113,8 @@ export class Networks {
       const task = this.#options.view.get('task', taskId);
       if (task === undefined || this.#gate.delays(taskId) || !this.#mayBeRouted(task)) continue;
       // A node has its session a moment before the store says that it is back.
-      const isLost = this.#feed.versionOf(task.nodeId) === 0 || isAway(this.#options.view.get('node', task.nodeId));
-      if (isLost || task.status.halted === true) this.#delay(task);
+      if (this.#feed.versionOf(task.nodeId) === 0 || isAway(this.#options.view.get('node', task.nodeId)))
+        this.#delay(task);
     }
     this.#stopping.clear();
   }
@@ -156,10 +156,8 @@ export class Networks {
   }
 
   /** The store no longer says whether a removed service had published ports. */
-  #mayBeRouted({ status, attachments = [], serviceId, nodeId }: Task): boolean {
-    if (status.state !== TaskState.running) return false;
-    // A host that is back starts its halted tasks before the store hears of it.
-    if (status.halted === true && this.#options.view.get('node', nodeId)?.status.state !== 'ready') return false;
+  #mayBeRouted({ status, attachments = [], serviceId }: Task): boolean {
+    if (status.state !== TaskState.running || status.halted === true) return false;
     const isRemoved = this.#options.view.get('service', serviceId) === undefined;
     return attachments.length > 0 || isRemoved || this.#feed.isPublished(serviceId);
   }
