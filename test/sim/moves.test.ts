@@ -357,3 +357,14 @@ test('no task starts on the old copy, even when the real one is gone', async () 
   expect(run.at()).toBeUndefined();
   expect(run.waits()).toContain('only as a copy that a move left');
 });
+
+test('an exclusive database keeps its lease when its agent has lost its tasks', async () => {
+  const run = await withDb({ more: { Labels: { 'tscluster.exclusive': 'true' } } });
+  await run.until('it runs', () => run.world.wrongService() === undefined);
+  const host = run.host('a1');
+  const before = host.executor.running();
+  host.loseDisk();
+  host.start();
+  await run.world.pass(30_000);
+  expect(host.executor.running()).toEqual(before);
+});

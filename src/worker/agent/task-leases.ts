@@ -45,6 +45,8 @@ export class TaskLeases {
     if (killAt !== undefined) {
       lease.extend(killAt - stopGraceMs(task.spec));
       this.#leases.set(task.id, lease);
+      // An agent that has lost its tasks hears of this one after its session has opened.
+      this.ask();
     }
     const release = () => {
       lease.drop();
