@@ -79,10 +79,11 @@ export class Doubles {
   /** After every step. */
   step(): void {
     const running = new Map<string, Known>();
-    for (const { executor } of this.#world.agents) {
+    for (const { name, executor } of this.#world.agents) {
       for (const taskId of executor.running()) {
         const task = this.#tasks.get(taskId);
-        if (task === undefined) continue;
+        // Restored managers do not know the containers that are newer than their backup.
+        if (task?.nodeId !== name) continue;
         const other = running.get(task.slot);
         if (other !== undefined)
           this.#judge(...((other.order < task.order ? [other, task] : [task, other]) as [Known, Known]));

@@ -133,7 +133,11 @@ export class Failovers {
       return state === 'down' && wasKnown && status.since - since < brakeMs - 2 * skewMs;
     });
     if (other !== undefined && status.braked !== true) world.fail(`${id} follows ${other.id} down without the brake`);
-    const lost = [...this.#tasks.values()].filter((task) => task.nodeId !== id && this.#isLost(task));
+    // Nodes that expire together are judged before the store has either of them as down.
+    const wasDown = (nodeId: string) => (this.#downAt.get(nodeId) ?? 0) <= (this.#lastInTouch.get(id) ?? 0);
+    const lost = [...this.#tasks.values()].filter(
+      (task) => task.nodeId !== id && this.#isLost(task) && wasDown(task.nodeId),
+    );
     for (const task of this.#replacing(lost)) {
       const given = task.nodeId === id ? this.#given.get(task.id) : undefined;
       const isRecent = given !== undefined && world.clock.monotonic() - given.at < settledMs;

@@ -271,7 +271,8 @@ export class ManagerHost {
 
   async stopManager(): Promise<void> {
     const process = this.#process;
-    if (process === undefined) return;
+    // One that still joins has nothing to hand over.
+    if (process === undefined) return this.alive ? this.kill() : undefined;
     const close = async () => {
       await process.manager.stop();
       await process.raft.close({ transfer: true });

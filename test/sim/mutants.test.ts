@@ -76,6 +76,15 @@ const mutants: readonly Mutant[] = [
     complaint: /is away for 24000 ms and still ready/,
   },
   {
+    name: 'a leader that spares no busy node',
+    mutate: () => vi.spyOn(Brake.prototype, 'spares').mockReturnValue(false),
+    async scenario(run) {
+      overload(run.world, run.host('a1'));
+      await run.world.pass(10_000);
+    },
+    complaint: /goes down while it starts/,
+  },
+  {
     name: 'a restored leader that waits for a node for ever',
     mutate: () => vi.spyOn(Brake.prototype, 'spares').mockReturnValue(true),
     async scenario(run) {
