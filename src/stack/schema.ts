@@ -85,7 +85,7 @@ const route = either(
  * Our own keys that must not be empty: without them a route would be open, or a job run all the
  * time.
  */
-export const protections = ['auth', 'strip_auth', 'allow', 'certificate', 'x-schedule', 'x-exclusive'];
+export const protections = ['auth', 'strip_auth', 'allow', 'certificate', 'x-schedule', 'x-exclusive', 'x-one-node'];
 
 const labelShapes = { routes: list(route), duration, switch: boolean, list: texts, text };
 export const extensions = Object.fromEntries(

@@ -296,3 +296,13 @@ describe('a file system that never answers', () => {
     }
   });
 });
+
+test('a folder that is put there by hand is announced, listed and kept', async () => {
+  const announced = new Promise((resolve) => volumes.onChange(resolve));
+  const stop = volumes.watch();
+  const folder = join(directory, `${number}`, 'found/_data');
+  mkdirSync(join(folder, 'rows'), { recursive: true });
+  expect(await announced.finally(stop)).toBe(true);
+  expect(await volumes.list(false)).toMatchObject([{ name: 'found' }]);
+  expect(readdirSync(await volumes.use(request('found', 't1'), noImage))).toEqual(['rows']);
+});

@@ -102,6 +102,8 @@ test('x-one-node gives replicas one folder, which moves with all of them', async
   const to = (await nodesOf('one_b'))[0] === 'n1' ? 'n2' : 'n1';
   await ok(`volume move one_data ${to}`);
   expect(await nodesOf('one_a', 'one_b')).toEqual([to, to, to, to]);
+  const withOptions = { data: { ...volumes.data, driver_opts: { type: 'tmpfs', device: 'tmpfs' } } };
+  expect((await cli('stack deploy -c - opt', file({ a: user() }, withOptions))).stderr).toContain('x-one-node needs');
   const global = await cli('service create -d --mode global --mount source=one_data,target=/d redis');
   expect(global).toMatchObject({ code: 1, stderr: expect.stringContaining('x-one-node') });
 });

@@ -25,7 +25,7 @@ test('a manager adds up the answers of the proxies, and names those that it cann
   const [node] = daemon.manager().view.list('node');
   const down = { ...node, id: 'lost', status: { state: 'down' } };
   await expect
-    .poll(() => readRouteAnswers({ node: daemon, clock }, [node, node, down]))
+    .poll(() => readRouteAnswers({ node: daemon, clock }, [node, { ...node }, down]))
     .toEqual({
       answers: { 'a.localhost': { '1xx': 0, '2xx': 0, '3xx': 0, '4xx': 0, '5xx': 2 } },
       accepting: new Map(),

@@ -9,12 +9,12 @@ export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS] NODE [NODE...]')
     .argument('<nodes...>')
-    .option('-f, --force', 'Force remove a node, even one that is not down, and do not ask')
+    .option('-f, --force', 'Force remove a node, even one that is not down')
     .action(async (nodes: string[], options: { force?: true }) => {
       const client = await ctx.client();
       // An older leader has no preview, and the removal reports its own errors.
       const preview = (name: string): Promise<Partial<NodeForecast>> => client.nodes.dryRun(name).catch(() => ({}));
-      const forecasts = options.force !== true && isInteractive(ctx) ? await Promise.all(nodes.map(preview)) : [];
+      const forecasts = isInteractive(ctx) ? await Promise.all(nodes.map(preview)) : [];
       const asks = forecasts.some(({ Lost }) => Lost !== undefined);
       if (asks)
         await confirm(

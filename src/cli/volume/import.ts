@@ -29,6 +29,6 @@ export function define(command: Command, ctx: Context): void {
         .finally(() => ended.abort());
       for (const warning of Warnings) ctx.stderr.write(`WARNING: ${printable(warning)}\n`);
       ctx.stdout.write(`imported volume "${name}" on node ${printable(Node)}\n`);
-      if (replace) ctx.stdout.write(`any files that it had are now ${name}.old-TIME, until "tscluster volume prune"\n`);
+      if (replace) ctx.stdout.write(`any files that it had are now an old copy: see "tscluster volume ls"\n`);
     });
 }

@@ -45,6 +45,6 @@ function replaced(view: ClusterView, others: readonly Folder[]): Folder | undefi
   if (owner === undefined) return folder;
   throw new ClusterError(
     'conflict',
-    `volume "${folder.volume}" is in use by ${owner.slot} on node ${hostnameOf(folder.node)}: stop the service and import there with --replace, or use another name`,
+    `volume "${folder.volume}" is in use by ${owner.slot} on node ${hostnameOf(folder.node)}: import there with --replace while the service is stopped, or use another name`,
   );
 }

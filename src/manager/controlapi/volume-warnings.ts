@@ -16,7 +16,7 @@ import { followedBy } from '../../tasks/neighbours.ts';
 import { isGlobal } from '../../tasks/slot.ts';
 import type { VolumeUser } from '../../tasks/volume-users.ts';
 import { imaginedUser, isPinnedApart, isWritingOwner, sharersOf } from '../../tasks/volume-users.ts';
-import { isOneNode, lastingVolumes, ownVolumes, volumesOf, waitsForData } from '../../tasks/volumes.ts';
+import { isOneNode, lastingVolumes, mountsOf, ownVolumes, volumesOf, waitsForData } from '../../tasks/volumes.ts';
 /** `before`: its present spec, if it has one. */
 export function volumeWarnings(view: ClusterView, spec: ServiceSpec, before?: ServiceSpec): string[] {
   const user = imaginedUser(view, { id: view.serviceByName(spec.Name)?.id ?? '', spec });
@@ -138,11 +138,18 @@ function secondServerWarning(view: ClusterView, user: VolumeUser, volume: string
     );
 }
 
-/** Errors: `invalid` if a volume is to have one folder, and a global service names it. */
+/** Errors: `invalid` if a volume is to have one folder, and cannot. */
 export function checkOneNode(view: ClusterView, spec: ServiceSpec): void {
   const user = imaginedUser(view, { id: '', spec });
-  for (const { mount } of volumesOf(user.task, undefined)) oneNodeLabel.parse(mount.VolumeOptions?.Labels);
-  for (const volume of lastingVolumes(view, user.task).filter((name) => isOneNode(view, user.task, name))) {
+  const lasting = lastingVolumes(view, user.task);
+  const plainMounts = lasting.flatMap((name) => mountsOf(user.task, name));
+  for (const mount of spec.TaskTemplate.ContainerSpec.Mounts ?? []) {
+    if (oneNodeLabel.parse(mount.VolumeOptions?.Labels) && !plainMounts.includes(mount))
+      throw invalid(
+        `x-one-node needs a volume with a fixed name and without driver options, unlike that at ${mount.Target}: use a constraint instead`,
+      );
+  }
+  for (const volume of lasting.filter((name) => isOneNode(view, user.task, name))) {
     const global = [user, ...sharersOf(view, user, volume)].find(isGlobal);
     if (global !== undefined)
       throw invalid(

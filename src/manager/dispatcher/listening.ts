@@ -4,7 +4,9 @@ import type { Clock } from '../../lib/clock.ts';
 const windowMs = 200;
 /** A process that is idle for this share of its time has read all that arrived. */
 const idleShare = 1 / 10;
-/** At least this share of the time counts, so that a leader that never rests still finds dead nodes. */
+/**
+ * At least this share of the time counts, so that a leader that never rests still finds dead nodes.
+ */
 const countedShareMin = 1 / 10;
 
 /**

@@ -36,7 +36,9 @@ test('a heartbeat counts if a stalled process reads it right after its timers fi
   expect(silent).toEqual(['n1']);
 });
 
-/** The same with a process that has work at every moment until `busyMs`. Its timers are punctual. */
+/**
+ * The same with a process that has work at every moment until `busyMs`. Its timers are punctual.
+ */
 function watchedWhileBusy(busyMs: number) {
   const virtual = new VirtualClock();
   const clock = Object.assign(virtual, { idleMs: () => Math.max(0, virtual.monotonic() - busyMs) });

@@ -40,13 +40,20 @@ export async function describeNode(context: ExecutorContext, settings: Settings)
   };
 }
 
-/** Calls `changed` when volume plugins or CDI devices may have come or gone. */
+/**
+ * Calls `changed` when volume plugins or CDI devices may have come or gone. Also watches volumes.
+ */
 export function watchNode({ clock, log, volumes }: ExecutorContext, changed: () => void): Cancel {
   const folders = () => [...new Plugins(clock).folders(), ...cdiFolders];
-  return watchFolders(clock, folders, () => {
+  const stopVolumes = volumes.watch();
+  const stopPlugins = watchFolders(clock, folders, () => {
     volumes.pluginsChanged().catch((error) => log.warn('unmounting volumes', { reason: messageOf(error) }));
     changed();
   });
+  return () => {
+    stopVolumes();
+    stopPlugins();
+  };
 }
 
 function isGpu({ NamedResourceSpec: named, DiscreteResourceSpec: discrete }: GenericResource): boolean {

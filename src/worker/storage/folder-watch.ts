@@ -2,14 +2,16 @@ import { existsSync, type FSWatcher, watch } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import type { Cancel, Clock } from '../../lib/clock.ts';
 
-/** Changes within this time make one call. */
-const settleMs = 2_000;
-
 /**
  * Calls `changed` after the entries of any of the folders have changed. The folders need not exist.
- * `folders` is called again after each change.
+ * `folders` is called again after each change. Changes within `settleMs` make one call.
  */
-export function watchFolders(clock: Clock, folders: () => readonly string[], changed: () => void): Cancel {
+export function watchFolders(
+  clock: Clock,
+  folders: () => readonly string[],
+  changed: () => void,
+  settleMs = 2_000,
+): Cancel {
   let cancel: Cancel | undefined;
   let watchers: readonly FSWatcher[] = [];
   const stop = () => {

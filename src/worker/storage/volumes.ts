@@ -7,7 +7,7 @@
 import { readdir, realpath, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { makeFolder } from '../../lib/atomic-file.ts';
-import type { Clock } from '../../lib/clock.ts';
+import type { Cancel, Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
@@ -22,6 +22,7 @@ import { Archives } from './archives.ts';
 import { checkRoom, refuseInnerMounts } from './confined.ts';
 import { copyUp } from './copy-up.ts';
 import { FilePrograms } from './file-programs.ts';
+import { watchFolders } from './folder-watch.ts';
 import { acceptIncoming, incomingOf } from './incoming.ts';
 import { isRemote, mountsIn, mountTable } from './mount-table.ts';
 import { PluginVolumes } from './plugin-volumes.ts';
@@ -62,6 +63,7 @@ type WithImage = (work: (root: string) => Promise<void>) => Promise<void>;
 
 /** Volumes that are not measured by then have no size. */
 const measureLimitS = 10;
+const noticeMs = 50;
 
 export interface VolumesOptions {
   readonly directory: string;
@@ -166,6 +168,15 @@ export class Volumes implements NodeVolumes {
   /** A plugin may be back: unmounts the volumes of tasks that ended while it was away. */
   pluginsChanged(): Promise<void> {
     return this.#plugins.releaseStale();
+  }
+
+  /** Notices a folder that is put here by hand, before the next command can place its service. */
+  watch(): Cancel {
+    const changed = () => {
+      this.#changed(true);
+      this.#changed(); // once more a moment later, when its `_data` has followed
+    };
+    return watchFolders(this.#options.clock, () => [this.#directory], changed, noticeMs);
   }
 
   onChange(handle: (isUrgent?: boolean) => void): void {
