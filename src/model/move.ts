@@ -24,6 +24,8 @@ export interface Move extends StoreObject, MoveRoute {
   readonly isAutomatic: boolean;
   /** It began before a recovery, so the nodes may be further than its phase. */
   readonly isRecovered?: true;
+  /** A folder of the source was missing when the move was undone, and may return with its mark. */
+  readonly mayLeaveMark?: true;
   readonly progress?: MoveProgress;
   /** Why it is undone or has failed. */
   readonly error?: string;

@@ -53,6 +53,8 @@ export class Failovers {
     // The tasks of a backup arrive all at once, and were not created in that state.
     const isRestored = this.#nodes.size === 0;
     for (const { table, before, after } of events) {
+      if (table === 'node' && after?.status.state === 'down' && (before?.status.state ?? 'down') !== 'down')
+        this.#downAt.set(after.id, this.#world.clock.monotonic());
       if (table === 'node') put(this.#nodes, before, after);
       else if (table === 'service') put(this.#services, before, after);
       else if (table === 'task') put(this.#tasks, before, after);
@@ -118,8 +120,7 @@ export class Failovers {
   #nodeChanged(before: Node, { id, status, meta }: Node): void {
     const world = this.#world;
     if (status.state !== 'down') return;
-    if (before.status.state !== 'down') this.#downAt.set(id, world.clock.monotonic());
-    else if (status.braked === true && before.status.braked !== true)
+    if (before.status.state === 'down' && status.braked === true && before.status.braked !== true)
       this.#brakedLateAt.set(id, world.clock.monotonic());
     if (before.status.braked === true && status.braked !== true && !this.#isConfigured()) {
       if (meta.updatedAt - status.since < brakeMs - skewMs) world.fail(`the brake releases ${id} early`);

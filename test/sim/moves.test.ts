@@ -112,6 +112,23 @@ test.each(['fails', 'loses its source'])('a move back that %s keeps the old copy
   expect(run.at()).toBe(how === 'fails' ? 'a2' : undefined);
 });
 
+test('a folder that is away while its move is undone is the real one when it returns', async () => {
+  const run = await withDb();
+  const source = run.host('a1');
+  run.host('a2').volumes.passMs = 10_000;
+  await run.move('a2');
+  await run.until('it is marked', () => run.view.get('node', 'a1')?.volumes?.[0]?.mark);
+  const text = source.volumes.disk.contents.get('data');
+  const putBack = source.volumes.disk.vanish('data');
+  source.volumes.disk.contents.set('data', text); // the files are only out of the node's sight
+  await run.move('a1');
+  await run.reaches('failed');
+  await run.world.pass(15_000);
+  expect(run.at()).toBeUndefined();
+  putBack();
+  await run.until('it is back', () => run.at() === 'a1');
+});
+
 test('naming the source cancels a move, and nothing else may touch the volume meanwhile', async () => {
   const run = await withDb();
   run.host('a2').volumes.passMs = 10_000;

@@ -336,7 +336,11 @@ export class World {
     }
     const move = [...view.list('move')].find(({ phase }) => !hasEnded(phase));
     if (move !== undefined) return `the move of ${move.volumes.join()} is ${move.phase}`;
-    return this.wrongService() ?? this.#wrongContainer(view);
+    const next = [...view.list('task')].find(
+      ({ replaces, desired, status }) =>
+        replaces !== undefined && desired <= TaskState.running && status.state < TaskState.running,
+    );
+    return this.wrongService() ?? (next && `${next.id} has yet to take over`) ?? this.#wrongContainer(view);
   }
 
   /** Why a service does not run as it should. */

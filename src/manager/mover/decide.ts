@@ -36,8 +36,10 @@ export function decideMove(view: ClusterView, move: Move, outcome: Outcome | und
     if (!hasUnmarked(target, move)) return { works: isReady(target) };
     return { move: { ...move, phase: 'done' }, tasks: released(view, move, now) };
   }
-  if (move.phase === 'undoing')
-    return source && outcome === undefined ? { works: isReady(source) } : { move: { ...move, phase: 'failed' } };
+  if (move.phase === 'undoing') {
+    if (source !== undefined && outcome === undefined) return { works: isReady(source) };
+    return { move: { ...move, phase: 'failed', ...(outcome?.error !== undefined && { mayLeaveMark: true }) } };
+  }
   if (source === undefined || target === undefined) return giveUp('one of the nodes was removed');
   const down = [source, target].find(({ status }) => status.state === 'down');
   if (down !== undefined) return giveUp(`node ${hostOf(view, down.id)} is down`);
@@ -68,13 +70,15 @@ function catchUp(view: ClusterView, { isRecovered: _, ...move }: Move): Decision
 }
 
 /**
- * The moves towards this node that a restored store lacks, and that have left both copies marked.
- * No task has run on the target, so they are undone.
+ * The moves towards this node that have left both copies marked: a restored store lacks them, or
+ * the source's disk was away. No task has run on the target, so they are undone.
  */
 export function forgottenMoves(view: ClusterView, target: Node): readonly Omit<Move, 'meta'>[] {
   const found = new Map<string, Omit<Move, 'meta'>>();
   for (const { name, mark } of target.isUnreported ? [] : (target.volumes ?? [])) {
-    if (mark?.state !== 'partial' || view.get('move', mark.moveId)) continue;
+    if (mark?.state !== 'partial') continue;
+    const known = view.get('move', mark.moveId);
+    if (known !== undefined && known.mayLeaveMark !== true) continue;
     const id = mark.moveId;
     const source = foldersOf(view, name).find(({ copy }) => copy?.mark?.state === 'old' && copy.mark.moveId === id);
     if (source === undefined) continue;
@@ -84,7 +88,7 @@ export function forgottenMoves(view: ClusterView, target: Node): readonly Omit<M
       to: target.id,
       slots: [],
     };
-    found.set(id, { ...route, id, phase: 'undoing', isAutomatic: false, error: 'the cluster was recovered' });
+    found.set(id, { isAutomatic: false, error: 'it was interrupted', ...known, ...route, id, phase: 'undoing' });
   }
   // A move is recorded only once, so it waits until all its volumes are free.
   return [...found.values()].filter(({ volumes }) => !volumes.some((name) => activeMoveOf(view, name)));

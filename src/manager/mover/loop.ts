@@ -127,7 +127,11 @@ export class Mover implements LeaderLoop {
   #beginUnasked(tx: Transaction, nodeId: string): void {
     const node = tx.get('node', nodeId);
     if (node === undefined || !isUnsettled(node)) return void this.#unsettled.delete(nodeId);
-    for (const move of forgottenMoves(tx, node)) tx.create('move', move);
+    for (const move of forgottenMoves(tx, node)) {
+      const known = tx.get('move', move.id);
+      if (known === undefined) tx.create('move', move);
+      else if (hasEnded(known.phase)) tx.update('move', move);
+    }
     const idle = node.spec.Availability === 'drain' && node.status.state === 'ready' ? idleVolumes(tx, node) : [];
     if (idle.length === 0) return;
     const index = ClusterIndex.of(tx.list('node'), tx.list('task'), tx.now);
