@@ -101,7 +101,7 @@ class PlacementLoop implements LeaderLoop {
       doing: 'placing tasks',
       record: (events) => this.#record(events),
       markAll: () => this.#tryAll(),
-      run: () => this.#loop.work(this.#steps(), { write, written: (items) => this.#settle(items) }),
+      run: () => this.#loop.work(this.#steps(), { write, written: (items, isKnown) => this.#settle(items, isKnown) }),
     });
   }
 
@@ -282,7 +282,7 @@ class PlacementLoop implements LeaderLoop {
    * Releases the resources of placements that were not written, and retries the tasks that may have
    * lacked them.
    */
-  #settle(items: readonly (Placement | Refused)[]): void {
+  #settle(items: readonly (Placement | Refused)[], isKnown: boolean): void {
     for (const item of items) {
       if ('err' in item) continue;
       const { task, nodeId } = item;
@@ -291,7 +291,8 @@ class PlacementLoop implements LeaderLoop {
       this.#index.release(nodeId, task.id);
       this.#noteFreed(nodeId);
     }
-    if (this.#stale) this.#loop.trigger();
+    // After a failed write the loop pauses, since the next one would fail too.
+    if (this.#stale && isKnown) this.#loop.trigger();
   }
 }
 

@@ -42,6 +42,18 @@ describe('pending tasks', () => {
     expect(world.running('everywhere')).toHaveLength(30);
   });
 
+  test('are tried again after a pause when the store takes no writes', async () => {
+    const world = await fullWorld(1, 1);
+    const batch = vi.spyOn(world.store, 'batch').mockRejectedValue(new Error('the leader is handing over'));
+    await world.node('n9', { resources: { NanoCPUs: 4e9, MemoryBytes: 16e9 } });
+    await world.settle();
+    expect(batch.mock.calls.length).toBeLessThan(10);
+    expect(placed(world)).toEqual([]);
+    batch.mockRestore();
+    await world.advance(1_000);
+    expect(placed(world)).toHaveLength(2);
+  });
+
   test('are placed when enough is freed, when a node comes, and when they ask for less', async () => {
     const world = await fullWorld(3, 3);
     expect(placed(world)).toEqual([]);
