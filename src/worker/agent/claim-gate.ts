@@ -7,6 +7,7 @@ import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { writesTo } from '../../tasks/volumes.ts';
 import type { NodeVolumes } from '../executor/port.ts';
 import { VolumeReports } from './volume-reports.ts';
+
 export interface ClaimGateOptions {
   readonly volumes: Pick<NodeVolumes, 'has'> | undefined;
   readonly reports: Pick<VolumeReports, 'stamp' | 'again'> | undefined;
@@ -21,6 +22,7 @@ export class ClaimGate {
   /** By task: what the managers said last. */
   readonly #claims = new Map<string, readonly TaskClaim[]>();
   readonly #changed = new Signal();
+  #isHeld = false;
 
   constructor(options: ClaimGateOptions) {
     this.#options = options;
@@ -30,6 +32,15 @@ export class ClaimGate {
     if (claims === undefined) this.#claims.delete(taskId);
     else this.#claims.set(taskId, claims);
     this.#changed.notify();
+  }
+
+  /** A container that the node has no record of may write to any volume until it is removed. */
+  async holdDuring(removal: Promise<void>): Promise<void> {
+    this.#isHeld = true;
+    await removal.finally(() => {
+      this.#isHeld = false;
+      this.#changed.notify();
+    });
   }
 
   taskEnded(): void {
@@ -73,7 +84,7 @@ export class ClaimGate {
     if (doubted !== undefined)
       return `waiting for the managers to confirm that volume "${doubted.volume}" is on this node`;
     if (step === 'prepare') return undefined;
-    if (claims.some(({ holds }) => holds === 'start')) return '';
+    if (this.#isHeld || claims.some(({ holds }) => holds === 'start')) return '';
     const writer = this.#options.departing().find((other) => claims.some(({ volume }) => writesTo(other, volume)));
     return writer && `waiting for task ${writer.id}, which has its volume, to stop`;
   }

@@ -11,6 +11,8 @@ import { Halt } from './halt.ts';
 import { NodeTasks } from './node-tasks.ts';
 import { MemoryTaskDisk } from './task-db.ts';
 
+const nothing = { tasks: [], secrets: [], configs: [], removedTasks: [], removedSecrets: [], removedConfigs: [] };
+
 /** A node whose one container needs 110 s to stop, and has two minutes. */
 async function node() {
   const [clock, random, disk] = [new VirtualClock(), seededRandom(1), new MemoryTaskDisk()];
@@ -62,6 +64,31 @@ test('a halt without a daemon starts no task that a boot has ended', async () =>
   await clock.settle((await resumed(true)).halt());
   await clock.advance(60_000);
   expect(executor.starts('db')).toBe(1);
+});
+
+test('a task that was taken from the node does not start again when the power fails while it stops', async () => {
+  const { clock, executor, tasks, resumed } = await node();
+  tasks.apply({ ...nothing, kind: 'full' });
+  await clock.advance(1_000);
+  await tasks.detach();
+  await tasks.close();
+  executor.reboot();
+  await resumed();
+  await clock.advance(60_000);
+  expect(executor.starts('db')).toBe(1);
+});
+
+test('a task with a volume starts only when the containers that the node has no record of are gone', async () => {
+  const { clock, executor, tasks, fresh } = await node();
+  await tasks.detach();
+  await tasks.close();
+  const discard = executor.discard.bind(executor);
+  vi.spyOn(executor, 'discard').mockImplementation((id) => sleep(clock, 30_000).then(() => discard(id)));
+  fresh().apply({ ...nothing, kind: 'full', tasks: [{ ...assignedTask('next'), claims: [{ volume: 'data' }] }] });
+  await clock.advance(20_000);
+  expect(executor.running()).toEqual(['db']);
+  await clock.advance(200_000);
+  expect(executor.running()).toEqual(['next']);
 });
 
 test('a runtime that does not answer ends the halt with the names of the tasks', async () => {

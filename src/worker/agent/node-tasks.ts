@@ -183,6 +183,7 @@ export class NodeTasks {
     await this.#disk.write([
       ...fresh.map((task): TaskDbChange => ({ kind: 'put', entry: this.#unknown(task) })),
       ...changed.flatMap((task) => this.#rewrite(task)),
+      ...this.#gone(set).flatMap((taskId) => this.#dismiss(taskId)),
     ]);
     if (this.#hasStopped()) return;
     this.#dependencies.apply(set);
@@ -196,7 +197,7 @@ export class NodeTasks {
     }
     if (set.kind === 'full' && !this.#isReconciled) {
       this.#isReconciled = true;
-      await this.#discardUnknown();
+      await this.#gate.holdDuring(this.#discardUnknown());
     }
   }
 
@@ -233,6 +234,13 @@ export class NodeTasks {
     const manager = this.#tasks.get(task.id);
     if (manager === undefined || manager.unassigned) return [];
     return [{ kind: 'put', entry: { task, status: manager.status, bootId: this.#bootOf(manager) } }];
+  }
+
+  /** Or a boot before it has stopped would start it again, beside its successor. */
+  #dismiss(taskId: string): TaskDbChange[] {
+    const manager = this.#tasks.get(taskId);
+    if (manager === undefined || isTerminal(manager.status.state)) return [];
+    return this.#rewrite({ ...manager.task, desired: TaskState.shutdown });
   }
 
   #gone(set: AssignmentSet): readonly string[] {
