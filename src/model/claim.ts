@@ -24,6 +24,8 @@ export interface Claim {
   readonly slots: readonly string[];
   /** Absent: no task has owned the folder yet. */
   readonly stamp?: Stamp;
+  /** Its node was down in a recovered store, so it may have been replaced without hearing of it. */
+  readonly isDoubtful?: true;
 }
 
 /**

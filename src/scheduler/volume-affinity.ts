@@ -158,7 +158,7 @@ function waitForReports({ view, user }: Seeker, homes: readonly Folder[]): Wait 
     const claim = homes.find((home) => home.volume === volume)?.claim;
     // A failover delay gives up what is on nodes that are down.
     const nodes = awaitedNodes(view, claim).filter(
-      ({ status }) => status.state !== 'down' || patienceOf(user) === forever,
+      ({ status }) => status.state !== 'down' || patienceOf(user) === forever || claim?.isDoubtful === true,
     );
     const [node] = nodes;
     if (node === undefined) continue;

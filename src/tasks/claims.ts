@@ -174,7 +174,8 @@ export function awaitedNodes(view: ClusterView, claim: Claim | undefined): reado
   // Generations after a recovery lie above its time.
   if (latestOf(claim?.stamp) > (view.cluster()?.recoveredAt ?? 0)) return [];
   // A lost manager never reports, and must not keep every database from restarting.
-  return view.unreportedNodes().filter(({ status }) => claim?.state !== 'bound' || status.state !== 'down');
+  const needsAll = claim?.state !== 'bound' || claim.isDoubtful === true;
+  return view.unreportedNodes().filter(({ status }) => needsAll || status.state !== 'down');
 }
 
 export function lostClaimOf(view: ClusterView, { slot }: VolumeUser, volume: string): LostClaim | undefined {

@@ -79,6 +79,24 @@ test.each(['up', 'off'])('an import outranks the copy of a node that had died, w
   expect(run.at()).toBe('a3');
 });
 
+test('a node that was down in the backup returns first, and has never heard of the import', async () => {
+  const run = await withDb();
+  run.host('a1').powerOff();
+  await run.world.pass(10_000);
+  const restore = await run.backUp();
+  run.host('a3').volumes.disk.import('data', 'the archive');
+  run.world.files.giveUp('data', { text: 'the archive' }).replaced();
+  expect(await run.call('volume.adopt', { name: 'data', node: 'a3', dryRun: false })).toBe('');
+  await run.until('it runs', () => run.at() === 'a3');
+  run.host('a3').powerOff();
+  await restore();
+  run.host('a1').start();
+  await run.world.pass(60_000);
+  expect(run.at()).toBeUndefined();
+  run.host('a3').start();
+  await run.until('it is back', () => run.at() === 'a3');
+});
+
 test.each(['copying', 'stopping', 'verifying', 'switched'] as const)(
   'a move that the backup lacks is cut off while %s',
   async (phase) => {

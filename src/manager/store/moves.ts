@@ -1,4 +1,5 @@
 import type { Move } from '../../model/move.ts';
+import type { Node } from '../../model/objects.ts';
 import { folderOn } from '../../tasks/claims.ts';
 import { activeMoves } from '../../tasks/moves.ts';
 import { renewClaim, settleGenerations, transferClaim } from './claims.ts';
@@ -34,8 +35,14 @@ export async function awaitReports(store: Store): Promise<void> {
       const [node, move] = [tx.get('node', id), tx.get('move', id)];
       // A node that has never connected is like one that joined later, and would never count as
       // down.
-      if (node !== undefined && node.status.state !== 'unknown') tx.update('node', { ...node, isUnreported: true });
+      if (node !== undefined && node.status.state !== 'unknown') tx.update('node', unreported(node));
       if (move !== undefined) tx.update('move', { ...move, isRecovered: true });
     });
   }
+}
+
+function unreported(node: Node): Node {
+  const doubt = node.status.state === 'down' ? ({ isDoubtful: true } as const) : {};
+  const claims = node.claims?.map(({ isDoubtful: _, ...claim }) => ({ ...claim, ...doubt }));
+  return { ...node, ...(claims && { claims }), isUnreported: true };
 }
