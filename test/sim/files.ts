@@ -102,7 +102,18 @@ export class Files {
     const history = this.#newHistory(substitute);
     this.#of(volume).push(history);
     return {
-      refused: () => void (history.endedAt = -1),
+      refused: () => {
+        // Of two equal commands, the model may have credited the one that then fails.
+        const twin = this.#of(volume).find(
+          ({ isReal, text, host, endedAt }) =>
+            history.isReal &&
+            !isReal &&
+            endedAt >= history.realSince &&
+            text === substitute.text &&
+            host === substitute.host,
+        );
+        (twin ?? history).endedAt = -1;
+      },
       replaced: () => this.#realize(volume, history),
     };
   }

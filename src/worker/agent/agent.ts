@@ -164,7 +164,10 @@ class NodeAgent implements Agent {
       random,
       log,
     });
-    const reply = (request: NodeRequest) => replyTo(request, { volumes: executor.volumes, images: this.#images });
+    const reply = async (request: NodeRequest) => {
+      if (request.kind === 'removeVolume') await this.#streams.moveSteps.end(request.name, request.moveId);
+      return replyTo(request, { volumes: executor.volumes, images: this.#images });
+    };
     this.#released = new SessionAnswers({ executor, clock, reply, send });
     const running = () => this.tasks().flatMap(({ task, status }) => (status.state === TaskState.running ? task : []));
     const disk = () => this.#images?.fullestDisk();

@@ -106,12 +106,12 @@ export class ManagerStreams {
   readonly #detached = new Set<ManagerStream>();
   /** Running commands whose stream has ended, oldest first. */
   readonly #abandoned = new Set<Execution>();
-  readonly #moveSteps = new MoveSteps();
+  readonly moveSteps = new MoveSteps();
   /** All that a manager can ask of a node. */
   readonly #handlers: { readonly [K in Kind]: Handler<Extract<ToNode, { kind: K }>> } = {
     exec: (stream, request) => this.#exec(stream, request),
     copy: (stream, request) => this.#copy(stream, request),
-    moveVolume: (stream, step) => this.#moveSteps.serve(this.#options.executor.volumes, stream, step),
+    moveVolume: (stream, step) => this.moveSteps.serve(this.#options.executor.volumes, stream, step),
     tryTask: (stream, trial) => serveTrial(stream, trial, this.#options),
     exportVolume: (stream, request) => serveArchive(stream, request, this.#options),
     importVolume: (stream, request) => serveArchive(stream, request, this.#options),

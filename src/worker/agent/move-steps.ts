@@ -10,7 +10,7 @@ import type { Dependencies, Executor, NodeVolumes, Transfer, VolumeMoves } from 
 
 export class MoveSteps {
   /** The newest stream for each volume. */
-  readonly #claims = new Map<string, ManagerStream>();
+  readonly #claims = new Map<string, { readonly stream: ManagerStream; readonly moveId: string }>();
   readonly #queues = new SerialQueues<string>();
 
   /** Ends the earlier step for this volume first, which may be that of a deposed leader. */
@@ -18,8 +18,8 @@ export class MoveSteps {
     const { name, action, isFinal } = step;
     const moves = volumes?.moves;
     if (volumes === undefined || moves === undefined) throw refused('its runtime moves no volumes');
-    this.#claims.get(name)?.close(new ClusterError('unavailable', 'a later step has taken over'));
-    this.#claims.set(name, stream);
+    this.#claims.get(name)?.stream.close(new ClusterError('unavailable', 'a later step has taken over'));
+    this.#claims.set(name, { stream, moveId: step.moveId });
     try {
       await this.#queues.run(name, async () => {
         const own = await moves.facts(name, action === 'send' && !isFinal);
@@ -34,8 +34,16 @@ export class MoveSteps {
         stream.send({ kind: 'moved', digest });
       });
     } finally {
-      if (this.#claims.get(name) === stream) this.#claims.delete(name);
+      if (this.#claims.get(name)?.stream === stream) this.#claims.delete(name);
     }
+  }
+
+  /** Call before a move's copy is removed, or its last files would arrive without their mark. */
+  async end(name: string, moveId: string | undefined): Promise<void> {
+    const claim = this.#claims.get(name);
+    if (claim === undefined || claim.moveId !== moveId) return;
+    claim.stream.close(new ClusterError('unavailable', 'its copy is being removed'));
+    await this.#queues.run(name, async () => {});
   }
 }
 
