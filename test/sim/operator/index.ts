@@ -96,7 +96,8 @@ export class Operator {
       for (const service of this.#terminal.services) {
         const hosts = this.#hostsOfVolumes(service);
         const constraints = service.spec.TaskTemplate.Placement?.Constraints ?? [];
-        if (hosts.some((ofVolume) => ofVolume.length === 0)) return this.#services.remove(service);
+        if (hosts.some((ofVolume) => ofVolume.length === 0) || this.#isCrossed(service))
+          return this.#services.remove(service);
         if (constraints.length > 0) return this.#services.constrain(service, []);
       }
       return undefined;
@@ -122,6 +123,16 @@ export class Operator {
       }
       return undefined;
     });
+  }
+
+  /** Its two volumes are on two hosts, and either move would overwrite other files. */
+  #isCrossed({ spec }: Service): boolean {
+    const [one, other] = mountsOf({ spec: spec.TaskTemplate, slot: 1, serviceLabels: spec.Labels });
+    const hostsWith = (volume: string) => this.#world.files.hostsWith(volume) ?? [];
+    const isInTheWay = (own: string, arriving: string) =>
+      hostsWith(own).some((host) => host.volumes.disk.contents.has(arriving) && !hostsWith(arriving).includes(host));
+    if (one === undefined || other === undefined) return false;
+    return isInTheWay(one.volume, other.volume) && isInTheWay(other.volume, one.volume);
   }
 
   /** For each volume that was written, the hosts that have the last write. */
