@@ -125,14 +125,17 @@ export class Operator {
     });
   }
 
-  /** Its two volumes are on two hosts, and either move would overwrite other files. */
+  /** No host has the data of both its volumes, and either move would overwrite another folder. */
   #isCrossed({ spec }: Service): boolean {
-    const [one, other] = mountsOf({ spec: spec.TaskTemplate, slot: 1, serviceLabels: spec.Labels });
-    const hostsWith = (volume: string) => this.#world.files.hostsWith(volume) ?? [];
-    const isInTheWay = (own: string, arriving: string) =>
-      hostsWith(own).some((host) => host.volumes.disk.contents.has(arriving) && !hostsWith(arriving).includes(host));
-    if (one === undefined || other === undefined) return false;
-    return isInTheWay(one.volume, other.volume) && isInTheWay(other.volume, one.volume);
+    const mounts = mountsOf({ spec: spec.TaskTemplate, slot: 1, serviceLabels: spec.Labels });
+    const [one, other] = mounts.map(({ volume }) => this.#world.files.hostsWith(volume) ?? []);
+    if (one === undefined || other === undefined || one.some((host) => other.includes(host))) return false;
+    const hasBoth = (host: { readonly name: string }) => {
+      const folders = this.#terminal.view?.get('node', host.name)?.volumes ?? [];
+      return mounts.every(({ volume }) => folders.some(({ name, mark }) => name === volume && mark === undefined));
+    };
+    const holders = [...one, ...other];
+    return holders.length > 0 && holders.every(hasBoth) && this.#world.agents.filter(hasBoth).length > 1;
   }
 
   /** For each volume that was written, the hosts that have the last write. */
