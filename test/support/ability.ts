@@ -24,7 +24,9 @@ export function missingForContainers(): string | undefined {
   if (right !== undefined) return right;
   const missing = programs.filter(
     (program) =>
-      !['peer', 'guests', 'lint'].includes(program.use) && isNeeded(program) && findProgram(program.name) === undefined,
+      !['peer', 'guests', 'apps', 'lint'].includes(program.use) &&
+      isNeeded(program) &&
+      findProgram(program.name) === undefined,
   );
   return missing.length === 0 ? undefined : missing.map(({ name }) => name).join(', ');
 }
