@@ -13,7 +13,9 @@ beforeAll(async () => {
   dev = await DevHosts.up(3);
   await dev.hosts[0].ok(beCalm);
   await ok('service create -d --name db --constraint node.hostname==n1 --mount source=data,target=/data redis');
-  expect(await until('n1 reports it', () => ok('volume move data n1'))).toContain('is on node n1 already');
+  // The claim is there before the folder, which a move needs.
+  await until('n1 reports it', async () => /db\.1/.exec((await cli('volume move --dry-run data n2')).stderr)?.[0]);
+  expect(await ok('volume move data n1')).toContain('is on node n1 already');
 });
 afterAll(() => dev?.down('SIGKILL'));
 
