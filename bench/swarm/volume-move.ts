@@ -32,8 +32,11 @@ export async function volumeMove({ orchestrator, leader, hosts, image }: Ground)
   await leader.ok(['service', 'rm', 'big']);
   await until('the volume is removed', () => leader.ok(['volume', 'rm', 'big']));
   return {
-    ...{ move: moveMs, 'move rsync': aloneMs, 'move down': downMs },
-    ...{ 'move ratio': (100 * moveMs) / aloneMs, 'move down ratio': (100 * downMs) / moveMs },
+    move: moveMs,
+    'move rsync': aloneMs,
+    'move down': downMs,
+    'move ratio': (100 * moveMs) / aloneMs,
+    'move down ratio': (100 * downMs) / moveMs,
   };
 }
 

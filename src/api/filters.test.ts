@@ -28,8 +28,20 @@ const images = [
 
 function detailsOf(digest: string, labels: Record<string, string>): ImageDetails {
   return {
-    ...{ digest, labels, os: 'linux', architecture: 'amd64', variant: '', entrypoint: [], command: ['serve'] },
-    ...{ env: ['A=1'], workingDir: '', user: '', stopSignal: '', volumes: [], exposedPorts: ['80/tcp'], diffIds: [] },
+    digest,
+    labels,
+    os: 'linux',
+    architecture: 'amd64',
+    variant: '',
+    entrypoint: [],
+    command: ['serve'],
+    env: ['A=1'],
+    workingDir: '',
+    user: '',
+    stopSignal: '',
+    volumes: [],
+    exposedPorts: ['80/tcp'],
+    diffIds: [],
   };
 }
 
@@ -66,7 +78,9 @@ async function cluster(): Promise<TestApi> {
   }
   const ports = [{ TargetPort: 80, PublishedPort: 8080 }];
   const web = await api.service({
-    ...{ Name: 'web', Labels: { tier: 'web' }, EndpointSpec: { Ports: ports } },
+    Name: 'web',
+    Labels: { tier: 'web' },
+    EndpointSpec: { Ports: ports },
     TaskTemplate: {
       ContainerSpec: { Image: 'nginx:1.27', Labels: { role: 'front' }, Healthcheck: { Test: ['CMD', 'true'] } },
       Networks: [{ Target: 'front' }],
@@ -80,11 +94,15 @@ async function cluster(): Promise<TestApi> {
   );
   const Mounts = [{ Type: 'volume', Source: 'data', Target: '/var/db' }];
   const db = await api.service({
-    ...{ Name: 'db', Mode: { Global: {} } },
+    Name: 'db',
+    Mode: { Global: {} },
     TaskTemplate: { ContainerSpec: { Image: 'registry.test/team/db:16', Mounts }, Networks: [{ Target: 'host' }] },
   });
   const status = (state: TaskState, exitCode = 0) => ({
-    ...{ state, timestamp: now, message: '', err: '' },
+    state,
+    timestamp: now,
+    message: '',
+    err: '',
     container: { containerId: 'x', pid: 7, exitCode },
   });
   const attachments = [{ networkId: 'f00d', addresses: ['10.0.1.5/24'] }];
@@ -297,7 +315,10 @@ describe('images', () => {
     'a listed one can be inspected as %s',
     async (name) => {
       expect((await (await cluster()).get(`/images/${name}/json`)).body).toMatchObject({
-        ...{ Id: digest('a'), RepoTags: ['nginx:1.27', 'nginx:stable'], Architecture: 'amd64', Size: 10 },
+        Id: digest('a'),
+        RepoTags: ['nginx:1.27', 'nginx:stable'],
+        Architecture: 'amd64',
+        Size: 10,
         Config: { Cmd: ['serve'], Env: ['A=1'], Labels: { vendor: 'x' }, ExposedPorts: { '80/tcp': {} } },
       });
     },

@@ -102,7 +102,11 @@ describe('explain', () => {
 
   test('service explain: of a global service also the nodes that have no task', async () => {
     const node = (Hostname: string, Reason: string, Remedy: string) => ({
-      ...{ NodeID: Hostname, Hostname, Filter: 'x', Reason, Remedy },
+      NodeID: Hostname,
+      Hostname,
+      Filter: 'x',
+      Reason,
+      Remedy,
     });
     const Nodes = [node('h2', 'the node is paused', 'activate it'), node('h3', 'node.role == worker, but', '')];
     const answer = { ...explanation, Findings: [], Tasks: [], More: 1, Mode: 'global', Nodes, MoreNodes: 7 };

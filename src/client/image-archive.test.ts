@@ -16,12 +16,16 @@ const oci = 'application/vnd.oci.image';
 const pathOf = (content: string | Buffer) => `blobs/sha256/${hexOf(content)}`;
 const blobs = (...all: (string | Buffer)[]) => Object.fromEntries(all.map((one) => [pathOf(one), one]));
 const entry = (type: string, content: string | Buffer, annotations?: object) => ({
-  ...{ mediaType: `${oci}.${type}`, digest: `sha256:${hexOf(content)}`, size: content.length },
+  mediaType: `${oci}.${type}`,
+  digest: `sha256:${hexOf(content)}`,
+  size: content.length,
   annotations,
 });
 const manifestOf = (config: string, ...layers: (string | Buffer)[]) =>
   JSON.stringify({
-    ...{ schemaVersion: 2, mediaType: `${oci}.manifest.v1+json`, config: entry('config.v1+json', config) },
+    schemaVersion: 2,
+    mediaType: `${oci}.manifest.v1+json`,
+    config: entry('config.v1+json', config),
     layers: layers.map((layer) => entry(Buffer.isBuffer(layer) ? 'layer.v1.tar+gzip' : 'layer.v1.tar', layer)),
   });
 const indexOf = (...manifests: object[]) => JSON.stringify({ schemaVersion: 2, manifests });
@@ -55,7 +59,10 @@ test.each<[string, Files | Buffer]>([
   [
     'podman, with links',
     {
-      ...{ 'a.tar': 'base', 'b.tar': 'app', 'id/layer.tar': { link: '../b.tar' }, 'c.json': config },
+      'a.tar': 'base',
+      'b.tar': 'app',
+      'id/layer.tar': { link: '../b.tar' },
+      'c.json': config,
       'manifest.json': listOf('c.json', ['a.tar', 'id/layer.tar'], 'localhost/shop/web:1'),
     },
   ],

@@ -22,8 +22,15 @@ export async function runShell(
   page.pause(); // keys that are typed early wait for the command
   try {
     const id = await client.containers.createExec(task, {
-      ...{ Cmd: command.trim().split(/\s+/), Env: ['TERM=xterm-256color'], User: '', WorkingDir: '' },
-      ...{ Privileged: false, Tty: true, AttachStdin: true, AttachStdout: true, AttachStderr: true },
+      Cmd: command.trim().split(/\s+/),
+      Env: ['TERM=xterm-256color'],
+      User: '',
+      WorkingDir: '',
+      Privileged: false,
+      Tty: true,
+      AttachStdin: true,
+      AttachStdout: true,
+      AttachStderr: true,
     });
     const socket = await client.containers.attachExec(id, { Tty: true, ConsoleSize: [Number(height), Number(width)] });
     // A resize fails when the command has just ended, which the stream reports.

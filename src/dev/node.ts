@@ -84,17 +84,31 @@ export class DevNode {
     const { name, dir, addr, route, clock, random, log, onFatal } = this.#options;
     const dataDir = join(dir, name);
     return new ClusterNode({
-      ...{ dataDir, listenAddr: addr, advertiseAddr: addr, route, clock, random, log, onFatal },
+      dataDir,
+      listenAddr: addr,
+      advertiseAddr: addr,
+      route,
+      clock,
+      random,
+      log,
+      onFatal,
       worker: {
         executor: this.runtime,
         network: this.runtime.networks,
         openTaskDb: () => createFileTaskDb({ path: join(dataDir, 'tasks') }),
       },
       machine: {
-        ...{ hostname: name, version, dataDir, ...platform, kernel: release(), cgroupVersion: '2' },
-        ...{ cpus: availableParallelism(), memoryBytes: totalmem() },
+        hostname: name,
+        version,
+        dataDir,
+        ...platform,
+        kernel: release(),
+        cgroupVersion: '2',
+        cpus: availableParallelism(),
+        memoryBytes: totalmem(),
         runtime: { name: 'embedded', version, snapshotter: 'none' },
-        ...{ registryMirrors: [], insecureRegistries: [] },
+        registryMirrors: [],
+        insecureRegistries: [],
       },
       // No registry is asked, so images have neither a digest nor a platform.
       resolveImage: async () => ({ mediaType: '', digest: '', size: 0, platforms: [] }),

@@ -56,7 +56,10 @@ export class EmbeddedRuntime implements Executor {
     this.#options = options;
     this.blobs = options.blobs;
     this.#containers = new MemoryExecutor({
-      ...{ clock, random, description, networksMs: [0, 0] },
+      clock,
+      random,
+      description,
+      networksMs: [0, 0],
       program: (task, process) => this.#run(task, process),
     });
     this.volumes = new MemoryVolumes({ clock, description });

@@ -16,8 +16,13 @@ const entries = fc
     name: names.map((name) => name.replace(/\/$/, '.')),
     type: fc.constantFrom(...entryTypes),
     target: fc.oneof(fc.constant(''), names),
-    ...{ mode: fc.nat(0o7777), uid: id, gid: id, size: fc.nat(1500), modifiedAt: fc.maxSafeNat() },
-    ...{ major: fc.nat(4095), minor: fc.nat(2 ** 20) },
+    mode: fc.nat(0o7777),
+    uid: id,
+    gid: id,
+    size: fc.nat(1500),
+    modifiedAt: fc.maxSafeNat(),
+    major: fc.nat(4095),
+    minor: fc.nat(2 ** 20),
   })
   .map((entry): TarEntry => ({ ...entry, size: entry.type === 'file' ? entry.size : 0 }));
 const lists = fc.array(entries, { minLength: 1, maxLength: 4 });

@@ -251,7 +251,11 @@ export class Manager {
   #mover(confirmLead: () => Promise<void>): LeaderLoop {
     const { store, clock, random, log } = this.#options;
     return new Mover({
-      ...{ store: attributed(store, 'mover'), clock, random, log: log.part('mover'), confirmLead },
+      store: attributed(store, 'mover'),
+      clock,
+      random,
+      log: log.part('mover'),
+      confirmLead,
       open: (id) => this.#streams.open(id),
       trialOf: (task) => trialOf(store.view, task, this.#images?.copyOf(task.spec.ContainerSpec.Image)),
       ask: (id, request) => this.#streams.request(id, request),

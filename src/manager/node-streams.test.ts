@@ -17,8 +17,15 @@ import { createStore } from './store/store.ts';
 const { signal } = new AbortController();
 const identity = { nodeId: 'n1', role: 'worker', clusterId: 'c' } as const;
 const request: Omit<ExecRequest, 'args'> = {
-  ...{ kind: 'exec', taskId: 't1', env: [], user: '', directory: '', privileged: false },
-  ...{ terminal: false, input: true, output: true },
+  kind: 'exec',
+  taskId: 't1',
+  env: [],
+  user: '',
+  directory: '',
+  privileged: false,
+  terminal: false,
+  input: true,
+  output: true,
 };
 
 /** A manager, and a node with a running container. */
@@ -43,7 +50,9 @@ async function setUp() {
   const view = createStore({ proposer: null, now: () => clock.now() }).view;
   const world = { hasSession: true, isAlive: true };
   const manager = new NodeStreams({
-    ...{ view, clock, random },
+    view,
+    clock,
+    random,
     ask: async (_nodeId, streamId) => {
       if (world.isAlive) void node.open(streamId, 'm1:2377');
       return world.hasSession;

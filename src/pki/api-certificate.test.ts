@@ -40,7 +40,11 @@ async function handshake(server: Kind, client: Kind, servername: string): Promis
   const accepted = once(listener, 'secureConnection') as Promise<[TLSSocket]>;
   const isAddress = /^[\d.:]+$/.test(servername);
   const socket = connect({
-    ...{ port, host: '127.0.0.1', ca, cert: certificates[client], key: keyPem },
+    port,
+    host: '127.0.0.1',
+    ca,
+    cert: certificates[client],
+    key: keyPem,
     ...(isAddress ? {} : { servername }),
   });
   const outcome = await once(socket, 'secureConnect').then(

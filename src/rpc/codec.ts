@@ -114,7 +114,10 @@ const status = shape({
   err: text,
   container: optional(
     shape({
-      ...{ containerId: short, pid: whole, exitCode: whole, gateway: optional(address) },
+      containerId: short,
+      pid: whole,
+      exitCode: whole,
+      gateway: optional(address),
       anonymousVolumes: optional(list(shape({ name: short, target: short }), anonymousVolumesMax)),
       isChecked: optional(set),
     }),
@@ -171,7 +174,10 @@ const knownVolume = {
   earlier: optional(list(shape(volumeUse), earlierUsesMax)),
 };
 const volumeFacts = shape({
-  ...{ ...knownVolume, createdAt: timestamp, labels: dictionary(text), options: dictionary(text) },
+  ...knownVolume,
+  createdAt: timestamp,
+  labels: dictionary(text),
+  options: dictionary(text),
   sizeBytes: optional(whole),
   driver: optional(short),
   taskId: optional(short),
@@ -179,9 +185,20 @@ const volumeFacts = shape({
 const image = shape({ name: short, digest: short, storedAt: timestamp, usedAt: optional(timestamp), sizeBytes: whole });
 const texts: Check = (value) => Array.isArray(value) && value.every(text);
 const imageDetails = shape({
-  ...{ digest: short, os: text, architecture: text, variant: text, labels: dictionary(text) },
-  ...{ entrypoint: texts, command: texts, env: texts, workingDir: text, user: text, stopSignal: text },
-  ...{ volumes: texts, exposedPorts: texts, diffIds: texts },
+  digest: short,
+  os: text,
+  architecture: text,
+  variant: text,
+  labels: dictionary(text),
+  entrypoint: texts,
+  command: texts,
+  env: texts,
+  workingDir: text,
+  user: text,
+  stopSignal: text,
+  volumes: texts,
+  exposedPorts: texts,
+  diffIds: texts,
 });
 const inventory = shape({
   images: list(image, imagesMax),
@@ -237,8 +254,13 @@ const managerMessages = new Map<unknown, Check>([
     'assignments',
     shape({
       set: shape({
-        ...{ tasks, secrets: records, configs: records, credentials: optional(records) },
-        ...{ removedTasks: texts, removedSecrets: texts, removedConfigs: texts },
+        tasks,
+        secrets: records,
+        configs: records,
+        credentials: optional(records),
+        removedTasks: texts,
+        removedSecrets: texts,
+        removedConfigs: texts,
       }),
     }),
   ],
@@ -246,9 +268,17 @@ const managerMessages = new Map<unknown, Check>([
     'network',
     shape({
       set: shape({
-        ...{ self: optional(isRecord), peers: records, networks: records, tasks: records, services: records },
-        ...{ removedPeers: texts, removedNetworks: texts, removedTasks: texts, removedServices: texts },
-        ...{ sites: optional(records), removedSites: optional(texts) },
+        self: optional(isRecord),
+        peers: records,
+        networks: records,
+        tasks: records,
+        services: records,
+        removedPeers: texts,
+        removedNetworks: texts,
+        removedTasks: texts,
+        removedServices: texts,
+        sites: optional(records),
+        removedSites: optional(texts),
       }),
     }),
   ],
@@ -287,15 +317,31 @@ export function decodeLogPart(json: string): LogPart {
 }
 
 const processInfo = shape({
-  ...{ pid: whole, parentPid: whole, uid: whole, startedAt: timestamp, cpuMs: number },
-  ...{ residentBytes: whole, virtualBytes: whole, state: short, command: text },
+  pid: whole,
+  parentPid: whole,
+  uid: whole,
+  startedAt: timestamp,
+  cpuMs: number,
+  residentBytes: whole,
+  virtualBytes: whole,
+  state: short,
+  command: text,
 });
 /** CPU nanoseconds can exceed 2^53. From 1e21 on, JSON.stringify uses exponent notation. */
 const total: Check = (value) => Number.isInteger(value) && (value as number) >= 0 && (value as number) < 1e21;
 const usage = shape({
-  ...{ at: timestamp, cpuNs: total, hostCpuNs: total, hostCpus: total, processes: total },
-  ...{ memoryBytes: total, inactiveFileBytes: total, memoryLimitBytes: total },
-  ...{ readBytes: total, writtenBytes: total, receivedBytes: total, sentBytes: total },
+  at: timestamp,
+  cpuNs: total,
+  hostCpuNs: total,
+  hostCpus: total,
+  processes: total,
+  memoryBytes: total,
+  inactiveFileBytes: total,
+  memoryLimitBytes: total,
+  readBytes: total,
+  writtenBytes: total,
+  receivedBytes: total,
+  sentBytes: total,
   throttling: optional(shape({ periods: total, throttledPeriods: total, throttledNs: total })),
 });
 const amount: Check = (value) => typeof value === 'number' && value >= 0 && value < 1e21;
@@ -310,13 +356,19 @@ const rates = shape({
 const history = list((value) => value === null || rates(value), usageStepsMax);
 const commands = list(short, 16);
 const networkFacts = shape({
-  ...{ underlay: address, device: optional(short), dataPathPort: portNumber, mtu: count, isEncrypted: flag },
+  underlay: address,
+  device: optional(short),
+  dataPathPort: portNumber,
+  mtu: count,
+  isEncrypted: flag,
   peerIds: list(short, groupNodesMax),
   admit: shape({ names: commands, forwarding: commands, overlay: commands, encrypted: commands }),
 });
 const nodeFacts = shape({
-  ...{ syncMs: optional(amount), diskError: optional(short) },
-  ...{ network: optional(networkFacts), networkError: optional(short) },
+  syncMs: optional(amount),
+  diskError: optional(short),
+  network: optional(networkFacts),
+  networkError: optional(short),
 });
 const probeResult = shape({
   names: short,

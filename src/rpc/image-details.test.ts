@@ -3,8 +3,21 @@ import { detailsToSend, type ImageDetails, imageDetailsCharsMax } from '../model
 import { decodeAgentMessage } from './codec.ts';
 
 const details = (digest: string, more: object = {}): ImageDetails => ({
-  ...{ digest, os: 'linux', architecture: 'amd64', variant: '', labels: {}, entrypoint: [], command: [], env: [] },
-  ...{ workingDir: '', user: '', stopSignal: '', volumes: [], exposedPorts: [], diffIds: [], ...more },
+  digest,
+  os: 'linux',
+  architecture: 'amd64',
+  variant: '',
+  labels: {},
+  entrypoint: [],
+  command: [],
+  env: [],
+  workingDir: '',
+  user: '',
+  stopSignal: '',
+  volumes: [],
+  exposedPorts: [],
+  diffIds: [],
+  ...more,
 });
 const decode = (more: object) =>
   decodeAgentMessage({ kind: 'reply', id: '1', reply: { inventory: { images: [], totalBytes: 0, ...more } } });

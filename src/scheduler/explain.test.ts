@@ -196,9 +196,19 @@ describe('explain: a task that waits for addresses', () => {
     await world.spec('web', {});
     const status = { state: TaskState.new, timestamp: 0, message: 'waiting for network addresses', err: '' };
     const made: Task = {
-      ...{ id: 't', meta: { version: 1, createdAt: 0, updatedAt: 0 }, serviceId: 'web', slot: 1, nodeId: '' },
-      ...{ spec: nginx(), specVersion: 1, serviceName: 'web', serviceLabels: {}, endpoint: {}, restarts: [] },
-      ...{ desired: TaskState.running, status },
+      id: 't',
+      meta: { version: 1, createdAt: 0, updatedAt: 0 },
+      serviceId: 'web',
+      slot: 1,
+      nodeId: '',
+      spec: nginx(),
+      specVersion: 1,
+      serviceName: 'web',
+      serviceLabels: {},
+      endpoint: {},
+      restarts: [],
+      desired: TaskState.running,
+      status,
     };
     expect(explainTask(world.store.view, made, 0).WaitsFor).toBe('its addresses: they are being allocated');
   });

@@ -172,7 +172,8 @@ describe('forecast of an update', () => {
     await world.service('web', 1);
     const service = world.get('web');
     const spec = {
-      ...{ Name: 'web', Labels: {} },
+      Name: 'web',
+      Labels: {},
       TaskTemplate: nginx({ Placement: { MaxReplicas: 250 } }),
       Mode: { Replicated: { Replicas: 252 } },
     };

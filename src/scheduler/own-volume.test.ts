@@ -20,7 +20,10 @@ const db = (Source = 'data', more = {}, Image = 'db:1') => ({
   ...more,
 });
 const specOf = (change: Partial<ServiceSpec> = {}) => ({
-  ...{ Name: 'db', Labels: {}, TaskTemplate: db(), Mode: { Replicated: { Replicas: 1 } } },
+  Name: 'db',
+  Labels: {},
+  TaskTemplate: db(),
+  Mode: { Replicated: { Replicas: 1 } },
   ...change,
 });
 const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } });

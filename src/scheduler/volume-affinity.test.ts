@@ -9,7 +9,9 @@ import { explainService } from './explain.ts';
 import { forecast } from './forecast.ts';
 
 const volume = (Source: string, VolumeOptions?: Mount['VolumeOptions']): Mount => ({
-  ...{ Type: 'volume', Source, Target: '/d' },
+  Type: 'volume',
+  Source,
+  Target: '/d',
   ...(VolumeOptions && { VolumeOptions }),
 });
 const db = (mount: Mount = volume('data'), image?: string) => {

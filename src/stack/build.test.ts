@@ -24,8 +24,14 @@ test('all keys of a build arrive, also after "stack config"', async () => {
           secrets: [one, { source: two, target: token }], ssh: [default, git=~/key] }
 secrets: { one: { file: one.txt }, two: { environment: SET } }`;
   const expected = {
-    ...{ image: 'shop/web:latest', services: ['web'], context: join(dir, 'site'), dockerfile: 'Site', target: 'prod' },
-    ...{ args: { A: 'b=c', SET: 'yes' }, platforms: ['linux/arm/v7'], ssh: ['default', 'git=/home/me/key'] },
+    image: 'shop/web:latest',
+    services: ['web'],
+    context: join(dir, 'site'),
+    dockerfile: 'Site',
+    target: 'prod',
+    args: { A: 'b=c', SET: 'yes' },
+    platforms: ['linux/arm/v7'],
+    ssh: ['default', 'git=/home/me/key'],
     secrets: [
       { id: 'one', file: join(dir, 'one.txt') },
       { id: 'token', value: 'yes' },

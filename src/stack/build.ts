@@ -90,7 +90,11 @@ function settings(given: unknown, file: StackFile, variables: LookUp): Omit<Buil
     throw new PathError(['secrets'], `: the secret "${source}" needs ${why}`);
   });
   return {
-    ...{ context, dockerfile, target, platforms, secrets },
+    context,
+    dockerfile,
+    target,
+    platforms,
+    secrets,
     args: Object.fromEntries(args.filter(([, value]) => value !== undefined)),
     ssh: Object.entries(entry.ssh ?? {}).map(([id, path]) => (path === null ? id : `${id}=${path}`)),
   };

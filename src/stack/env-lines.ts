@@ -94,8 +94,16 @@ function valueAt(scanner: Scanner, statement: Statement): string {
 }
 
 const escapes: Readonly<Record<string, string>> = {
-  ...{ a: '\x07', b: '\b', f: '\f', n: '\n', r: '\r', t: '\t', v: '\v' },
-  ...{ '"': '"', '\\': '\\', $: '$$' },
+  a: '\x07',
+  b: '\b',
+  f: '\f',
+  n: '\n',
+  r: '\r',
+  t: '\t',
+  v: '\v',
+  '"': '"',
+  '\\': '\\',
+  $: '$$',
 };
 
 /** `\0101` is octal. Compose drops the zero of one that is too short or too large. */

@@ -5,7 +5,9 @@ import { assignedTask } from '../worker/testing/tasks.ts';
 import { volumesOf, withDefinitions } from './volumes.ts';
 
 const mount = (Source: string, VolumeOptions?: Mount['VolumeOptions']): Mount => ({
-  ...{ Type: 'volume', Source, Target: '/d' },
+  Type: 'volume',
+  Source,
+  Target: '/d',
   ...(VolumeOptions && { VolumeOptions }),
 });
 const taskWith = (...Mounts: Mount[]) =>

@@ -12,8 +12,13 @@ import { Probe } from '../../src/worker/network/probe.ts';
 
 const [network, at] = [process.argv[2], Number(process.argv[3])];
 const recordOf = (index: number) => ({
-  ...{ nodeId: `n${index}`, underlay: `${network}.${index}`, gatewaySubnet: `172.28.${index}.0/24` },
-  ...{ ingressAddress: `10.255.0.${index}`, dataPathPort: 4789, gatewayPools: [], ingressPool: '10.255.0.0/16' },
+  nodeId: `n${index}`,
+  underlay: `${network}.${index}`,
+  gatewaySubnet: `172.28.${index}.0/24`,
+  ingressAddress: `10.255.0.${index}`,
+  dataPathPort: 4789,
+  gatewayPools: [],
+  ingressPool: '10.255.0.0/16',
 });
 const [self, peer] = [recordOf(at), recordOf(3 - at)];
 const app = { id: 'app', name: 'app', driver: 'overlay' as const, vni: 4097, subnets: [], internal: false };

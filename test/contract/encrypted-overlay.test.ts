@@ -55,13 +55,13 @@ class ScriptKernel implements Kernel {
 
 const key = (number: number): NetworkKey => ({ number, secret: `${number}`.repeat(64) });
 const peerOf = (at: number) => ({
-  ...{
-    nodeId: `n${at}`,
-    underlay: `10.99.0.${at}`,
-    gatewaySubnet: `172.28.${at}.0/24`,
-    ingressAddress: `10.255.0.${at}`,
-  },
-  ...{ dataPathPort: 4789, gatewayPools: ['172.28.0.0/14'], ingressPool: '10.255.0.0/16' },
+  nodeId: `n${at}`,
+  underlay: `10.99.0.${at}`,
+  gatewaySubnet: `172.28.${at}.0/24`,
+  ingressAddress: `10.255.0.${at}`,
+  dataPathPort: 4789,
+  gatewayPools: ['172.28.0.0/14'],
+  ingressPool: '10.255.0.0/16',
 });
 const on = (at: number) => [{ networkId: 'app', addresses: [`10.1.0.1${at}/24`] }];
 

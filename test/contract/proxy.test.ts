@@ -88,8 +88,11 @@ describe('requests', () => {
     await rig.apply(sites, undefined, { trust: { blocks: ['127.0.0.8/32', '2001:db8::/32'], proxyProtocol: false } });
     const got = (await rig.echo('http://off.test', { headers, localAddress: '127.0.0.7' })).headers;
     expect({ ...got, connection: undefined }).toEqual({
-      ...{ host: 'off.test', 'x-forwarded-host': 'off.test', 'x-forwarded-proto': 'http' },
-      ...{ 'x-forwarded-for': '127.0.0.7', 'x-real-ip': '127.0.0.7' },
+      host: 'off.test',
+      'x-forwarded-host': 'off.test',
+      'x-forwarded-proto': 'http',
+      'x-forwarded-for': '127.0.0.7',
+      'x-real-ip': '127.0.0.7',
     });
     expect(await rig.status('http://a.test', { headers })).toBe(308);
     expect((await rig.echo('http://a.test', { headers, localAddress: '127.0.0.8' })).headers).toMatchObject({

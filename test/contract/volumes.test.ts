@@ -42,18 +42,17 @@ afterAll(async () => {
 /** A new agent on the same folder. */
 const volumesWith = (clock: Clock) => new Volumes({ directory: join(directory, `${number}`), clock });
 const request = (name: string, taskId: string, more: Partial<VolumeRequest> = {}): VolumeRequest => ({
-  ...{
-    name,
-    taskId,
-    slot: 'web.1',
-    at: 0,
-    isAnonymous: false,
-    labels: {},
-    fileSystem: undefined,
-    target: '/data',
-    copy: false,
-  },
-  ...{ subpath: '', ...more },
+  name,
+  taskId,
+  slot: 'web.1',
+  at: 0,
+  isAnonymous: false,
+  labels: {},
+  fileSystem: undefined,
+  target: '/data',
+  copy: false,
+  subpath: '',
+  ...more,
 });
 const noImage = async () => {};
 /** What these tests have left under /run. */

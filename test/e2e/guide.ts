@@ -130,7 +130,9 @@ export class Guide {
     const script = `cd "$HOME"; PATH="${dirname(this.#command(host))}:$PATH"; ${line}`;
     return execute('nsenter', [`--net=/run/netns/${host.namespace}`, 'bash', '-o', 'pipefail', '-c', script], {
       env: {
-        ...{ PATH: process.env['PATH'], HOME: this.#home, TSCLUSTER_HOST: `unix://${host.socket}` },
+        PATH: process.env['PATH'],
+        HOME: this.#home,
+        TSCLUSTER_HOST: `unix://${host.socket}`,
         NODE_COMPILE_CACHE: join(this.#hosts.dir, 'cache'),
       },
       input: `${this.#tokens.manager}\n`,

@@ -42,9 +42,13 @@ export class Laptop {
   /** It sees the folder `etc-docker` as `/etc/docker`, and starts a containerd of its own. */
   async startDocker(): Promise<void> {
     const settings = {
-      ...{ hosts: [`unix://${this.#host.socket}`], bridge: 'none', iptables: false },
-      ...{ 'data-root': join(this.dir, 'docker'), 'cgroup-parent': `/${this.#hosts.host(1).containerdNamespace}` },
-      ...{ 'registry-mirrors': this.#hosts.mirrors, 'insecure-registries': [`${this.#hosts.outside}:5000`] },
+      hosts: [`unix://${this.#host.socket}`],
+      bridge: 'none',
+      iptables: false,
+      'data-root': join(this.dir, 'docker'),
+      'cgroup-parent': `/${this.#hosts.host(1).containerdNamespace}`,
+      'registry-mirrors': this.#hosts.mirrors,
+      'insecure-registries': [`${this.#hosts.outside}:5000`],
     };
     this.write({ 'etc-docker/daemon.json': JSON.stringify(settings) });
     const mounts = `mount --bind ${this.dir}/etc-docker /etc/docker && mount -t tmpfs none /run`;
@@ -65,7 +69,10 @@ export class Laptop {
   run(line: string): Promise<Result> {
     const { dir, socket, namespace } = this.#host;
     const env = {
-      ...{ PATH: process.env['PATH'], HOME: dir, TMPDIR: dir, DOCKER_HOST: `unix://${socket}` },
+      PATH: process.env['PATH'],
+      HOME: dir,
+      TMPDIR: dir,
+      DOCKER_HOST: `unix://${socket}`,
       TSCLUSTER_HOST: `unix://${this.#hosts.host(1).socket}`,
       CONTAINERS_CONF: join(dir, 'containers.conf'),
       CONTAINERS_STORAGE_CONF: join(dir, 'storage.conf'),

@@ -402,12 +402,28 @@ test('workers: nothing that they say reaches the tools of other nodes', async ()
 });
 
 const image = {
-  ...{ os: 'linux', architecture: 'amd64', variant: '', entrypoint: ['/entry'], command: [], env: [], workingDir: '/' },
-  ...{ user: '', stopSignal: '', volumes: [], shell: [], healthcheck: undefined, diffIds: [] },
+  os: 'linux',
+  architecture: 'amd64',
+  variant: '',
+  entrypoint: ['/entry'],
+  command: [],
+  env: [],
+  workingDir: '/',
+  user: '',
+  stopSignal: '',
+  volumes: [],
+  shell: [],
+  healthcheck: undefined,
+  diffIds: [],
 };
 const host = {
-  ...{ hostname: 'h', arch: 'x64', kernel: '6.1.0', capabilities: defaultCapabilities },
-  ...{ swapAccounting: true, cgroupV2: false, nofile: 4096 },
+  hostname: 'h',
+  arch: 'x64',
+  kernel: '6.1.0',
+  capabilities: defaultCapabilities,
+  swapAccounting: true,
+  cgroupV2: false,
+  nofile: 4096,
 };
 const user = { uid: 1, gid: 2, additionalGids: [], home: '/' };
 const file = { Name: 'key', UID: '0', GID: '0', Mode: 292 };
@@ -448,8 +464,16 @@ const service = {
   },
 } satisfies ServiceSpec;
 const assigned: AssignedTask = {
-  ...{ id: 'here', serviceId: 'web', serviceName: 'web', serviceLabels: { team: 'a' }, slot: 1, nodeId: 'n1' },
-  ...{ spec: service.TaskTemplate, specVersion: 1, endpoint: service.EndpointSpec, desired: TaskState.running },
+  id: 'here',
+  serviceId: 'web',
+  serviceName: 'web',
+  serviceLabels: { team: 'a' },
+  slot: 1,
+  nodeId: 'n1',
+  spec: service.TaskTemplate,
+  specVersion: 1,
+  endpoint: service.EndpointSpec,
+  desired: TaskState.running,
   status: { state: TaskState.assigned, timestamp: 0, message: '', err: '' },
   attachments: onBoth,
 };
@@ -468,12 +492,10 @@ async function taskOnNode(task: AssignedTask, state: NetworkState) {
   const files = taskFiles(request, { hosts: '', resolvConf: '' }, undefined);
   const paths = { hostsPath: '/hosts', resolvConfPath: '/resolv.conf', hostnamePath: '/hostname' };
   const mounts = await taskMounts({
-    ...{
-      task,
-      image,
-      templates,
-      volumes: new Volumes({ directory: join(directory, 'volumes'), clock: new VirtualClock() }),
-    },
+    task,
+    image,
+    templates,
+    volumes: new Volumes({ directory: join(directory, 'volumes'), clock: new VirtualClock() }),
     taskFiles: { write: async (_, all) => all.map((one) => ({ source: '/memory/0', destination: targetOf(one) })) },
     dependencies: {
       secret: (id) => ({ id, spec: { Name: 'key', Labels: {}, Data: 'aGk=' } }),

@@ -43,7 +43,11 @@ async function cluster() {
   const running = (id: string) => world.tasks(id).filter(({ status }) => status.state === TaskState.running);
   const versionOf = (id: string) => world.get(id)?.meta.version ?? 0;
   return {
-    ...{ world, view, call, running, describeNode },
+    world,
+    view,
+    call,
+    running,
+    describeNode,
     images: (id: string) => running(id).map(({ spec }) => spec.ContainerSpec.Image),
     act: (verb: Verb, id: string, of: 'service' | 'stack' = 'service') => call('service.act', { verb, of, id }),
     update: (id: string, change: Partial<ServiceSpec>, rollback = false) =>

@@ -73,8 +73,11 @@ async function storeIn(dataDir: string, unlockKey?: string) {
   const { raft, advertiseAddr: addr } = unlockKey === undefined ? stored : unlockIdentity(stored, unlockKey);
   const { store, close } = await openAlone({
     self: { raftId: raft?.id ?? 0, nodeId: 'n', addr },
-    ...{ directory: join(dataDir, 'raft'), dataKeys: raft?.dataKeys ?? [] },
-    ...{ clock: realClock, random: realRandom, log: silentLog },
+    directory: join(dataDir, 'raft'),
+    dataKeys: raft?.dataKeys ?? [],
+    clock: realClock,
+    random: realRandom,
+    log: silentLog,
   });
   onTestFinished(close);
   await convertObjects(store);

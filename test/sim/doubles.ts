@@ -63,7 +63,10 @@ export class Doubles {
     const isReleased = desired > TaskState.ready && desired < TaskState.shutdown;
     const excused = known?.excused ?? judged ?? (isReleased ? this.#lostAt(slot) : undefined);
     this.#tasks.set(id, {
-      ...{ id, nodeId, slot, order: known?.order ?? this.#tasks.size },
+      id,
+      nodeId,
+      slot,
+      order: known?.order ?? this.#tasks.size,
       isBeside: known?.isBeside ?? handover === 'start-first',
       ...(excused === undefined ? {} : { excused }),
     });

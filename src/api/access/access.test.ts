@@ -110,7 +110,9 @@ async function fill({ api }: World): Promise<Readonly<Record<string, string>>> {
     tx.update('cluster', { ...cluster, spec: { ...cluster.spec, TaskDefaults: { LogDriver } } });
   });
   const { status } = await api.send({
-    ...{ method: 'POST', url: '/services/create', headers: { 'x-registry-auth': registryAuth } },
+    method: 'POST',
+    url: '/services/create',
+    headers: { 'x-registry-auth': registryAuth },
     payload: { Name: 'thing', TaskTemplate: { ContainerSpec: { Image: 'nginx', Secrets, Mounts }, LogDriver } },
   });
   expect(status).toBe(201);

@@ -53,8 +53,16 @@ async function statOf(open: Open, { taskId, action, path }: CopyRequest): Promis
 async function* run(open: Open, taskId: string, args: readonly string[], input?: Readable): AsyncGenerator<Buffer> {
   const stream = await open();
   const request: ExecRequest = {
-    ...{ kind: 'exec', taskId, args, env: [], user: '0:0', directory: '/', privileged: false },
-    ...{ terminal: false, input: input !== undefined, output: true },
+    kind: 'exec',
+    taskId,
+    args,
+    env: [],
+    user: '0:0',
+    directory: '/',
+    privileged: false,
+    terminal: false,
+    input: input !== undefined,
+    output: true,
   };
   let exitCode: number | undefined;
   let complaint = '';

@@ -77,7 +77,9 @@ describe('stats', () => {
     const all = await Promise.all([1, 2, 3].map(() => api.get('/containers/web/stats?stream=0')));
     for (const { raw } of all)
       expect(JSON.parse(raw.toString())).toMatchObject({
-        ...{ name, cpu_stats: { online_cpus: 4 }, precpu_stats: { online_cpus: 4 } },
+        name,
+        cpu_stats: { online_cpus: 4 },
+        precpu_stats: { online_cpus: 4 },
       });
     const one = JSON.parse((await api.get('/containers/web/stats?stream=0&one-shot=1')).raw.toString());
     expect([one.preread, one.memory_stats.limit]).toEqual(['0001-01-01T00:00:00Z', 8 * 1024 ** 3]);

@@ -23,13 +23,26 @@ const command: Column = (process) => process.command;
 
 const formats: Readonly<Record<string, Readonly<Record<string, Column>>>> = {
   '-ef': {
-    ...{ UID: user, PID: pid, PPID: parent, C: (process, now) => String(Math.round(share(process, now))) },
-    ...{ STIME: started, TTY: terminal, TIME: time, CMD: command },
+    UID: user,
+    PID: pid,
+    PPID: parent,
+    C: (process, now) => String(Math.round(share(process, now))),
+    STIME: started,
+    TTY: terminal,
+    TIME: time,
+    CMD: command,
   },
   aux: {
-    ...{ USER: user, PID: pid, '%CPU': (process, now) => share(process, now).toFixed(1) },
-    ...{ VSZ: ({ virtualBytes }) => kilobytes(virtualBytes), RSS: ({ residentBytes }) => kilobytes(residentBytes) },
-    ...{ TTY: terminal, STAT: ({ state }) => state, START: started, TIME: time, COMMAND: command },
+    USER: user,
+    PID: pid,
+    '%CPU': (process, now) => share(process, now).toFixed(1),
+    VSZ: ({ virtualBytes }) => kilobytes(virtualBytes),
+    RSS: ({ residentBytes }) => kilobytes(residentBytes),
+    TTY: terminal,
+    STAT: ({ state }) => state,
+    START: started,
+    TIME: time,
+    COMMAND: command,
   },
 };
 

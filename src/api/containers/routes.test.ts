@@ -178,7 +178,10 @@ describe('docker inspect', () => {
     const service = (await api.get('/containers/web/json')).body;
     expect(service).toMatchObject({ Id: serviceId, ID: serviceId, Spec: { Name: 'web' }, Config: { Tty: false } });
     expect((await api.get(`/containers/${first}/json`)).body).toMatchObject({
-      ...{ Id: first, ID: first, NodeID: selfId, Slot: 1 },
+      Id: first,
+      ID: first,
+      NodeID: selfId,
+      Slot: 1,
       Status: { ContainerStatus: { ContainerID: containerId(first) } },
       State: { Running: true },
     });

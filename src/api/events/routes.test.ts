@@ -143,7 +143,9 @@ describe('GET /events', () => {
         'service',
         'update',
         {
-          ...{ name: 'web', 'updatestate.old': 'updating', 'updatestate.new': 'paused' },
+          name: 'web',
+          'updatestate.old': 'updating',
+          'updatestate.new': 'paused',
           message: 'update paused due to failure',
         },
       ],

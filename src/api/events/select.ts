@@ -37,7 +37,10 @@ function containerEvent({ id, at, attributes }: ClusterEvent): ClusterEvent | un
   if (to !== 'running' && from !== 'running' && exitCode === undefined) return undefined;
   const owners = Object.fromEntries(Object.entries(attributes).filter(([key]) => /^(service|node)\./.test(key)));
   return {
-    ...{ type: 'container', action: to === 'running' ? 'start' : 'die', id: containerId(id), at },
+    type: 'container',
+    action: to === 'running' ? 'start' : 'die',
+    id: containerId(id),
+    at,
     attributes: { ...owners, 'task.id': id, ...defined({ name, by, exitCode }) },
   };
 }
@@ -98,8 +101,11 @@ export function render(event: ClusterEvent): string {
   const { type, action, id, at, attributes } = event;
   const json = JSON.stringify({
     ...(type === 'container' && { status: action, id }), // older clients read these
-    ...{ Type: type, Action: action, Actor: { ID: id, Attributes: attributes } },
-    ...{ scope: scopeOf(event), time: Math.floor(at / 1000) },
+    Type: type,
+    Action: action,
+    Actor: { ID: id, Attributes: attributes },
+    scope: scopeOf(event),
+    time: Math.floor(at / 1000),
   });
   // `timeNano` is beyond the integers of a double.
   return `${json.slice(0, -1)},"timeNano":${BigInt(Math.floor(at)) * 1_000_000n}}\n`;

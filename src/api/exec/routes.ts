@@ -33,14 +33,31 @@ interface CreateBody extends CreateExecBody {
 
 const createBody = object<CreateBody>(
   {
-    ...{ Cmd: list(string), Env: list(string), User: string, WorkingDir: string, Privileged: boolean },
-    ...{ Tty: boolean, AttachStdin: boolean, AttachStdout: boolean, AttachStderr: boolean },
-    ...{ DetachKeys: string, ConsoleSize: list(unsigned) },
+    Cmd: list(string),
+    Env: list(string),
+    User: string,
+    WorkingDir: string,
+    Privileged: boolean,
+    Tty: boolean,
+    AttachStdin: boolean,
+    AttachStdout: boolean,
+    AttachStderr: boolean,
+    DetachKeys: string,
+    ConsoleSize: list(unsigned),
   },
   {
     zero: {
-      ...{ Cmd: [], Env: [], User: '', WorkingDir: '', Privileged: false, ConsoleSize: [] },
-      ...{ Tty: false, AttachStdin: false, AttachStdout: false, AttachStderr: false, DetachKeys: '' },
+      Cmd: [],
+      Env: [],
+      User: '',
+      WorkingDir: '',
+      Privileged: false,
+      ConsoleSize: [],
+      Tty: false,
+      AttachStdin: false,
+      AttachStdout: false,
+      AttachStderr: false,
+      DetachKeys: '',
     },
   },
 );

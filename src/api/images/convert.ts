@@ -72,8 +72,11 @@ export function imageDocuments(view: ClusterView, { images, details = [] }: Imag
   }
   const labels = new Map(details.map((one) => [one.digest, one.labels]));
   return [...byId].map(([Id, document]) => ({
-    ...{ Id, ParentId: '', ...document },
-    ...{ SharedSize: unknown, Labels: labels.get(Id) ?? {} },
+    Id,
+    ParentId: '',
+    ...document,
+    SharedSize: unknown,
+    Labels: labels.get(Id) ?? {},
   }));
 }
 
@@ -85,11 +88,19 @@ export function inspectedImage(image: ImageDocument, details: ImageDetails | und
   const setOf = (keys: readonly string[]) => Object.fromEntries(keys.map((key) => [key, {}]));
   return {
     ...listed,
-    ...{ Os: details.os, Architecture: details.architecture, Variant: details.variant },
+    Os: details.os,
+    Architecture: details.architecture,
+    Variant: details.variant,
     Config: {
-      ...{ User: details.user, Env: details.env, Entrypoint: details.entrypoint, Cmd: details.command },
-      ...{ WorkingDir: details.workingDir, StopSignal: details.stopSignal, Labels: details.labels },
-      ...{ ExposedPorts: setOf(details.exposedPorts), Volumes: setOf(details.volumes) },
+      User: details.user,
+      Env: details.env,
+      Entrypoint: details.entrypoint,
+      Cmd: details.command,
+      WorkingDir: details.workingDir,
+      StopSignal: details.stopSignal,
+      Labels: details.labels,
+      ExposedPorts: setOf(details.exposedPorts),
+      Volumes: setOf(details.volumes),
     },
     RootFS: { Type: 'layers', Layers: details.diffIds },
   };

@@ -48,7 +48,10 @@ export function convertReport({ refusal, managers, ledUntil, otherNodes, searchi
   return {
     Refusal: refusal,
     Managers: managers.map(({ nodeId, hostname, addr, isSelf, changedAt }) => ({
-      ...{ NodeID: nodeId, Hostname: hostname, Addr: addr, Self: isSelf },
+      NodeID: nodeId,
+      Hostname: hostname,
+      Addr: addr,
+      Self: isSelf,
       ...(changedAt === undefined ? {} : { ChangedAt: time(changedAt) }),
     })),
     ...(ledUntil === undefined ? {} : { LedUntil: time(ledUntil) }),

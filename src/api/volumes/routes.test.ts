@@ -119,7 +119,9 @@ describe('a volume that was created', () => {
 
   test('has one definition within a service', async () => {
     const Mounts = ['/a', '/b'].map((Target) => ({
-      ...{ Type: 'volume', Source: 'share', Target },
+      Type: 'volume',
+      Source: 'share',
+      Target,
       VolumeOptions: { DriverConfig: { Options: { ...nfs, device: `nas:${Target}` } } },
     }));
     const spec = web({ TaskTemplate: { ContainerSpec: { Image: 'nginx', Mounts } } });

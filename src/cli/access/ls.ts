@@ -21,7 +21,9 @@ export function define(command: Command, ctx: Context): void {
 
 function columns(now: number): Column<ApiAccess>[] {
   const column = (field: string, value: (access: ApiAccess) => string) => ({
-    ...{ field, value, shown: true },
+    field,
+    value,
+    shown: true,
     header: field.toUpperCase(),
   });
   return [

@@ -96,9 +96,12 @@ test('recover warns when the other nodes may have a leader, and does nothing whe
 test('restore sends the backup and the secret that opens it, and prints the ways in', async () => {
   const token = `SWMTKN-1-${'m'.repeat(50)}-${'m'.repeat(25)}`;
   const cluster = {
-    ...{ id: 'c', meta: { version: 1, createdAt: 0, updatedAt: 0 }, spec: defaultClusterSpec },
-    ...{ rootCa: { certPem: '', keyPem: '', joinTokens: { worker: 'w', manager: token } } },
-    ...{ removedNodes: {}, nextRaftId: 2 },
+    id: 'c',
+    meta: { version: 1, createdAt: 0, updatedAt: 0 },
+    spec: defaultClusterSpec,
+    rootCa: { certPem: '', keyPem: '', joinTokens: { worker: 'w', manager: token } },
+    removedNodes: {},
+    nextRaftId: 2,
   };
   const chunks: Uint8Array[] = [];
   for await (const chunk of sealBackup(cluster, nothing(), 0)) chunks.push(chunk);

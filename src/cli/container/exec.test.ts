@@ -29,7 +29,9 @@ afterEach(async () => {
 
 test('exec keeps output and errors apart, and ends with the code of the command', async () => {
   expect(await run(['exec', 'web', 'sh', '-c', 'echo out; echo err >&2; exit 3'])).toEqual({
-    ...{ stdout: 'out\n', stderr: 'err\n', code: 3 },
+    stdout: 'out\n',
+    stderr: 'err\n',
+    code: 3,
   });
   expect(await run(['exec', '-i', 'web.1', 'cat'], { stdin: 'from here' })).toMatchObject({
     stdout: 'from here',

@@ -52,9 +52,15 @@ export async function execute(ctx: Context, { container, args, options }: Call):
   checkTerminal(ctx, tty && input);
   const client = await ctx.client();
   const id = await client.containers.createExec(container, {
-    ...{ Cmd: args, Env: await environment(ctx, options), Tty: tty, Privileged: options.privileged === true },
-    ...{ User: options.user ?? '', WorkingDir: options.workdir ?? '' },
-    ...{ AttachStdin: input, AttachStdout: !detach, AttachStderr: !detach },
+    Cmd: args,
+    Env: await environment(ctx, options),
+    Tty: tty,
+    Privileged: options.privileged === true,
+    User: options.user ?? '',
+    WorkingDir: options.workdir ?? '',
+    AttachStdin: input,
+    AttachStdout: !detach,
+    AttachStderr: !detach,
   });
   if (detach) return client.containers.startExec(id);
   const size = tty ? ctx.terminal.size() : undefined;

@@ -55,7 +55,10 @@ function columns(
   { trunc, nodes }: { readonly trunc: boolean; readonly nodes: ReadonlyMap<string, string> },
 ): readonly Column<ApiContainer>[] {
   const column = (field: string, header: string, value: (one: ApiContainer) => unknown, shown = true) => ({
-    ...{ field, header, value, shown },
+    field,
+    header,
+    value,
+    shown,
   });
   const created = ({ Created }: ApiContainer) => new Date(Created * 1000).toISOString();
   const nodeOf = ({ Labels }: ApiContainer) => Labels['com.docker.swarm.node.id'] ?? '';

@@ -77,7 +77,10 @@ function sorted(all: readonly ApiStats[]): readonly ApiStats[] {
 
 function columnsOf(trunc: boolean): readonly Column<ApiStats>[] {
   const column = (field: string, header: string, value: (one: ApiStats) => string) => ({
-    ...{ field, header, value, shown: true },
+    field,
+    header,
+    value,
+    shown: true,
   });
   return [
     column('ID', 'CONTAINER ID', ({ id }) => (trunc ? shortId(id) : id)),

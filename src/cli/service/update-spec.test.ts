@@ -119,12 +119,26 @@ describe('service update', () => {
 
   test('what is added and removed by one command is gone or there, as Docker’s client has it', () => {
     const both = update({
-      ...{ constraintAdd: ['a==b'], constraintRm: ['a==b'], groupAdd: ['g'], groupRm: ['g'] },
-      ...{ dnsAdd: ['1.1.1.1'], dnsRm: ['1.1.1.1'], dnsSearchAdd: ['s'], dnsSearchRm: ['s'] },
-      ...{ dnsOptionAdd: ['o'], dnsOptionRm: ['o'], mountRm: ['/z', '/y'] },
+      constraintAdd: ['a==b'],
+      constraintRm: ['a==b'],
+      groupAdd: ['g'],
+      groupRm: ['g'],
+      dnsAdd: ['1.1.1.1'],
+      dnsRm: ['1.1.1.1'],
+      dnsSearchAdd: ['s'],
+      dnsSearchRm: ['s'],
+      dnsOptionAdd: ['o'],
+      dnsOptionRm: ['o'],
+      mountRm: ['/z', '/y'],
       mountAdd: [{ Type: 'volume', Source: 'y', Target: '/y' }],
-      ...{ placementPrefAdd: ['node.labels.x'], placementPrefRm: ['node.labels.x'] },
-      ...{ envAdd: ['A=7'], envRm: ['A'], labelAdd: ['a=9'], labelRm: ['a'], hostAdd: ['1.2.3.4 h'], hostRm: ['h'] },
+      placementPrefAdd: ['node.labels.x'],
+      placementPrefRm: ['node.labels.x'],
+      envAdd: ['A=7'],
+      envRm: ['A'],
+      labelAdd: ['a=9'],
+      labelRm: ['a'],
+      hostAdd: ['1.2.3.4 h'],
+      hostRm: ['h'],
     });
     const { Placement, ContainerSpec } = both.TaskTemplate;
     expect(Placement?.Constraints).toEqual(['node.role==worker']);

@@ -101,7 +101,9 @@ async function find(client: Client, stack: string): Promise<Removal[]> {
 async function findVolumes(client: Client, stack: string): Promise<Removal[]> {
   const { Volumes } = await client.volumes.list({ label: [`${stackLabel}=${stack}`] });
   return (Volumes ?? []).map(({ Name: name }) => ({
-    ...{ kind: 'volume', name, remove: () => client.volumes.remove(name, {}) },
+    kind: 'volume',
+    name,
+    remove: () => client.volumes.remove(name, {}),
   }));
 }
 

@@ -2,7 +2,11 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { FakeDaemon, fail } from '../testing/fake-daemon.ts';
 
 const event = (Type: string, Action: string, Attributes: object) => ({
-  ...{ Type, Action, Actor: { ID: `${Type}id`, Attributes }, scope: 'swarm', time: 1767225660 },
+  Type,
+  Action,
+  Actor: { ID: `${Type}id`, Attributes },
+  scope: 'swarm',
+  time: 1767225660,
   timeNano: 1767225660250000000,
 });
 const stream = (...events: object[]) => ({
@@ -53,7 +57,8 @@ describe('events', () => {
   test('reports a worker, and a reader that is too slow', async () => {
     daemon.on('GET', '/events', () => stream({ message: 'events came faster than they were read' }));
     expect(await daemon.run(['events'])).toMatchObject({
-      ...{ code: 1, stderr: 'Error: events came faster than they were read\n' },
+      code: 1,
+      stderr: 'Error: events came faster than they were read\n',
     });
     daemon.on('GET', '/events', () => fail(503, 'This node is not a swarm manager.'));
     const { code, stderr } = await daemon.run(['events']);

@@ -19,11 +19,9 @@ function cluster() {
   source.put('service', apiService('web', 1, 1));
   source.put('task', apiTask('web.1', 'n1'));
   const usage: Client['usage'] = async (query): Promise<ClusterUsage> => ({
-    ...{
-      tasks: { 'web.1': rates },
-      services: { web: { ...rates, throttled: 0.9 } },
-      nodes: { n1: { ...rates, disk: { freeBytes: 2e9, totalBytes: 40e9 } } },
-    },
+    tasks: { 'web.1': rates },
+    services: { web: { ...rates, throttled: 0.9 } },
+    nodes: { n1: { ...rates, disk: { freeBytes: 2e9, totalBytes: 40e9 } } },
     unreported: { n2: 'node n2 is down' },
     history:
       query?.service === 'web'

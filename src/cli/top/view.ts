@@ -31,8 +31,16 @@ const keyNames: Readonly<Record<string, string>> = {
 };
 /** By what follows `ESC [` or `ESC O`. */
 const sequenceNames: Readonly<Record<string, string>> = {
-  ...{ A: 'up', B: 'down', C: 'enter', D: 'escape', H: 'home', F: 'end' },
-  ...{ '1~': 'home', '4~': 'end', '5~': 'page-up', '6~': 'page-down' },
+  A: 'up',
+  B: 'down',
+  C: 'enter',
+  D: 'escape',
+  H: 'home',
+  F: 'end',
+  '1~': 'home',
+  '4~': 'end',
+  '5~': 'page-up',
+  '6~': 'page-down',
 };
 const keyPattern = new RegExp(`${esc}[[O]([0-9;]*[@-~])|.`, 'gsu');
 
@@ -44,8 +52,16 @@ export function keysOf(input: string): string[] {
 }
 
 const moves: Readonly<Record<string, number>> = {
-  ...{ j: 1, down: 1, k: -1, up: -1, 'page-down': 10, 'page-up': -10 },
-  ...{ g: -Infinity, home: -Infinity, G: Infinity, end: Infinity },
+  j: 1,
+  down: 1,
+  k: -1,
+  up: -1,
+  'page-down': 10,
+  'page-up': -10,
+  g: -Infinity,
+  home: -Infinity,
+  G: Infinity,
+  end: Infinity,
 };
 const nextSort = { name: 'cpus', cpus: 'memoryBytes', memoryBytes: 'name' } as const;
 

@@ -46,7 +46,10 @@ function rowsOf(volume: ApiVolume): readonly Row[] {
 
 function columns(now: number): Column<Row>[] {
   const column = (field: string, header: string, value: (row: Row) => unknown, shown = false): Column<Row> => ({
-    ...{ field, header, shown, value },
+    field,
+    header,
+    shown,
+    value,
   });
   return [
     column('Driver', 'DRIVER', ({ volume }) => volume.Driver ?? '', true),

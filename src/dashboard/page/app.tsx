@@ -75,7 +75,7 @@ export function App() {
           </p>
         )}
         {state.loaded ? (
-          <Screen key={`${section}/${id}`} {...{ state, section, id, tab }} />
+          <Screen key={`${section}/${id}`} state={state} section={section} id={id} tab={tab} />
         ) : (
           <p class="muted">Connecting…</p>
         )}
@@ -124,9 +124,9 @@ function Screen({ state, section, id, tab }: { state: ClusterState; section: str
     return id === '' ? <StacksScreen state={state} /> : <StackScreen state={state} name={decoded(id)} />;
   if (section === 'services' && id === '') return <ServicesScreen state={state} />;
   if (section === 'nodes' && id === '') return <NodesScreen state={state} />;
-  if (service !== undefined) return <ServiceScreen {...{ state, service, tab }} />;
-  if (task !== undefined) return <TaskScreen {...{ state, task, tab }} />;
-  if (node !== undefined) return <NodeScreen {...{ state, node, tab }} />;
+  if (service !== undefined) return <ServiceScreen state={state} service={service} tab={tab} />;
+  if (task !== undefined) return <TaskScreen state={state} task={task} tab={tab} />;
+  if (node !== undefined) return <NodeScreen state={state} node={node} tab={tab} />;
   return (
     <>
       <Header title="Not found" />

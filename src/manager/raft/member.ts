@@ -110,7 +110,12 @@ export class RaftMember implements Proposer, Consensus {
     this.#options = options;
     this.#members = new Members(options.bootstrap ? [self] : (options.members ?? []));
     this.#changes = new MembershipChanges({
-      ...{ self, store, clock, log, members: this.#members, signal: this.#stop.signal },
+      self,
+      store,
+      clock,
+      log,
+      members: this.#members,
+      signal: this.#stop.signal,
       node: () => this.#running(),
       isLeader: () => this.isLeader(),
     });

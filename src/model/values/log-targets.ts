@@ -134,8 +134,16 @@ function isSender(name: string): name is LogTarget['driver'] {
 }
 
 const anything: LogFacts = {
-  ...{ ID: '', FullID: '', Name: '', Command: '', ImageID: '', ImageFullID: '', ImageName: '', Hostname: '' },
-  ...{ DaemonName: '', ContainerLabels: {} },
+  ID: '',
+  FullID: '',
+  Name: '',
+  Command: '',
+  ImageID: '',
+  ImageFullID: '',
+  ImageName: '',
+  Hostname: '',
+  DaemonName: '',
+  ContainerLabels: {},
   Service: { ID: '', Name: '', Labels: {} },
   Node: { ID: '', Hostname: '', Platform: { Architecture: '', OS: '' } },
   Task: { ID: '', Name: '', Slot: '' },

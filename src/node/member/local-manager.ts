@@ -127,7 +127,10 @@ export class LocalManager {
     late.raft = raft;
     reportLosses(raft, options);
     const manager = new Manager({
-      ...{ nodeId, store, events, consensus: raft },
+      nodeId,
+      store,
+      events,
+      consensus: raft,
       blobs: options.blobs,
       internet: options.internet,
       dialer,

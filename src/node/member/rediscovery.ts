@@ -86,8 +86,15 @@ export class Rediscovery {
         const { recoveredAt = 0, managers } = this.#options.identity();
         return { recoveredAt, managers, lastTerm: 0, lastIndex: 0, changedAt: 0 };
       },
-      ...{ rootCa: refuse, issueCertificate: refuse, session: refuse, call: refuse, joinRaft: refuse },
-      ...{ leaveRaft: refuse, withdraw: refuse, logs: refuse, stream: refuse },
+      rootCa: refuse,
+      issueCertificate: refuse,
+      session: refuse,
+      call: refuse,
+      joinRaft: refuse,
+      leaveRaft: refuse,
+      withdraw: refuse,
+      logs: refuse,
+      stream: refuse,
     };
   }
 }

@@ -95,7 +95,13 @@ export async function restoredManager(
   const { nodeId, certPem, caPem } = signNode(cluster, { csrPem: createRequest(keyPem), node }, clock.now());
   const raft = { id: cluster.nextRaftId, dataKeys: [newDataKey(1, random)], members: [] };
   const identity: StoredIdentity = {
-    ...{ format: 1, caPem, certPem, keyPem, ...addresses, managers: [], raft },
+    format: 1,
+    caPem,
+    certPem,
+    keyPem,
+    ...addresses,
+    managers: [],
+    raft,
     unlock: { key: cluster.unlockKey ?? '', version: 0 },
     ...defined({ recoveredAt: cluster.recoveredAt }),
   };

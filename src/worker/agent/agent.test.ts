@@ -23,7 +23,13 @@ test('an agent that stops while a container does neither waits for it nor compla
   let isClosed = false;
   const errors: string[] = [];
   const agent = createAgent({
-    ...{ nodeId: 'n', addr: 'n', managers: [], clock, random, executor, membership: 'alone' },
+    nodeId: 'n',
+    addr: 'n',
+    managers: [],
+    clock,
+    random,
+    executor,
+    membership: 'alone',
     dialer: { dial: () => expect.fail('it is alone') },
     db: {
       load: async () => [entry],

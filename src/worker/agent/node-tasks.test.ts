@@ -18,7 +18,10 @@ async function started() {
   const writes: (readonly TaskDbChange[])[] = [];
   const resumed = async () => {
     const next = new NodeTasks({
-      ...{ executor, clock, random, log: silentLog },
+      executor,
+      clock,
+      random,
+      log: silentLog,
       db: { load: async () => stored, write: async (changes) => void writes.push(changes), close: async () => {} },
       reporter: { has: () => false, put: () => {}, forget: () => {} },
     });

@@ -17,8 +17,17 @@ test('an election at the start causes a warning only if it lasts', async () => {
     return left;
   };
   const session = new ManagerSession({
-    ...{ addr: 'n1', managers: [{ nodeId: 'm1', addr: 'm1' }], recoveredAt: 0, clock, random },
-    ...{ certificate: ignore, recovered: ignore, opened: ignore, closed: ignore, received: ignore, removed: ignore },
+    addr: 'n1',
+    managers: [{ nodeId: 'm1', addr: 'm1' }],
+    recoveredAt: 0,
+    clock,
+    random,
+    certificate: ignore,
+    recovered: ignore,
+    opened: ignore,
+    closed: ignore,
+    received: ignore,
+    removed: ignore,
     dialer: { dial: () => ({ openSession, close: ignore }) as unknown as Peer },
     describe: () => new MemoryExecutor({ clock, random }).describe(),
     log: { ...silentLog, warn: (message) => warnings.push(message) },

@@ -15,14 +15,12 @@ test('a task has not failed as long as what is left of it cannot be stopped', as
   let isBroken = true;
   const fail = () => Promise.reject(new ClusterError('internal', 'containerd is broken'));
   const manager = new TaskManager({
-    ...{
-      task,
-      status: { ...task.status, state: TaskState.ready },
-      lost: false,
-      isResumed: false,
-      clock,
-      random: seededRandom(1),
-    },
+    task,
+    status: { ...task.status, state: TaskState.ready },
+    lost: false,
+    isResumed: false,
+    clock,
+    random: seededRandom(1),
     controller: {
       prepare: () => Promise.resolve(),
       start: fail,
@@ -55,16 +53,29 @@ test('a task that waits for its storage lets other tasks prepare', async () => {
   const states: number[] = [];
   const done = async () => undefined;
   const manager = new TaskManager({
-    ...{ task, status: task.status, lost: false, isResumed: false, clock, random: seededRandom(1), preparing },
+    task,
+    status: task.status,
+    lost: false,
+    isResumed: false,
+    clock,
+    random: seededRandom(1),
+    preparing,
     controller: {
       prepare(_, onStalled) {
         onStalled?.();
         return storage.promise;
       },
-      ...{ start: done, wait: async () => ({ exitCode: 0, at: 0 }), shutdown: done, remove: done, status: done },
-      ...{ halt: done, ports: () => [] },
+      start: done,
+      wait: async () => ({ exitCode: 0, at: 0 }),
+      shutdown: done,
+      remove: done,
+      status: done,
+      halt: done,
+      ports: () => [],
     },
-    ...{ lastOutput: done, dependencies: done, removed: () => {} },
+    lastOutput: done,
+    dependencies: done,
+    removed: () => {},
     observed: (_, { state }) => states.push(state),
   });
   manager.start();

@@ -203,7 +203,9 @@ export async function openPipes(
   return {
     directory,
     paths: { stdin: input ? inPath : '', stdout: outPath, stderr: terminal ? '' : errPath },
-    ...{ stdin, stdout, stderr },
+    stdin,
+    stdout,
+    stderr,
     ended: Promise.all([closed(stdout), closed(stderr)]),
   };
 }

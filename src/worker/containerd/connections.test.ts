@@ -18,7 +18,8 @@ test('the helper exits a minute after its last connection, also if earlier ones 
   runInNewContext(program, {
     require: () => ({ createServer, connect: socket, rmSync: () => {} }),
     process: { argv: [], stdin: socket(), exit },
-    ...{ setTimeout, clearTimeout },
+    setTimeout,
+    clearTimeout,
   });
   const open = () => {
     const near = socket();

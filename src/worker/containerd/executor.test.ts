@@ -10,9 +10,18 @@ test('a node with many tasks is no leak to warn of', async () => {
   const note = ({ name }: Error) => void warnings.push(name);
   process.on('warning', note);
   const executor = createContainerdExecutor({
-    ...{ address: '/nowhere', namespace: 'unit', stateDir: '/nowhere', hostname: 'n', version: '0', engineLabels: {} },
-    ...{ mirrors: [], insecureRegistries: [], network: new FakeNetworkDriver() },
-    ...{ clock: realClock, random: realRandom, log: silentLog },
+    address: '/nowhere',
+    namespace: 'unit',
+    stateDir: '/nowhere',
+    hostname: 'n',
+    version: '0',
+    engineLabels: {},
+    mirrors: [],
+    insecureRegistries: [],
+    network: new FakeNetworkDriver(),
+    clock: realClock,
+    random: realRandom,
+    log: silentLog,
   });
   for (let at = 0; at < 50; at++)
     executor.controller(assignedTask(`t${at}`), { secret: () => undefined, config: () => undefined });

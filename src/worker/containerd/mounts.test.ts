@@ -12,8 +12,15 @@ const base64 = (text: string) => Buffer.from(text).toString('base64');
 async function written(content: string, templating: Pick<ConfigSpec, 'Templating'>): Promise<string> {
   const file = (Name: string) => ({ Name, UID: '0', GID: '0', Mode: 0o444 });
   const task = {
-    ...{ id: 't1', serviceId: 's1', serviceName: 'web', serviceLabels: {}, slot: 2, nodeId: 'n1' },
-    ...{ specVersion: 1, endpoint: {}, desired: TaskState.running },
+    id: 't1',
+    serviceId: 's1',
+    serviceName: 'web',
+    serviceLabels: {},
+    slot: 2,
+    nodeId: 'n1',
+    specVersion: 1,
+    endpoint: {},
+    desired: TaskState.running,
     spec: {
       ContainerSpec: {
         Image: 'x',

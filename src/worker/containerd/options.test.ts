@@ -34,14 +34,20 @@ const everything: TaskSpec = {
     ReadOnly: true,
     Mounts: [
       {
-        ...{ Type: 'bind', Source: '/new', Target: '/bind', ReadOnly: true, Consistency: 'cached' },
+        Type: 'bind',
+        Source: '/new',
+        Target: '/bind',
+        ReadOnly: true,
+        Consistency: 'cached',
         BindOptions: { Propagation: 'shared', NonRecursive: true, CreateMountpoint: true },
       },
       { Type: 'bind', Source: '/a', Target: '/a', ReadOnly: true, BindOptions: { ReadOnlyNonRecursive: true } },
       { Type: 'bind', Source: '/b', Target: '/b', ReadOnly: true, BindOptions: { ReadOnlyForceRecursive: true } },
       { Type: 'volume', Source: 'data', Target: '/volume', VolumeOptions: { NoCopy: true, Labels: { c: 'd' } } },
       {
-        ...{ Type: 'volume', Source: 'share', Target: '/share' },
+        Type: 'volume',
+        Source: 'share',
+        Target: '/share',
         VolumeOptions: {
           Subpath: 'a/b',
           DriverConfig: { Name: 'local', Options: { type: 'nfs', device: 'nas:/srv' } },
@@ -51,7 +57,12 @@ const everything: TaskSpec = {
     ],
     StopGracePeriod: 3e9,
     Healthcheck: {
-      ...{ Test: ['CMD', 'true'], Interval: 1e9, Timeout: 2e9, StartPeriod: 3e9, StartInterval: 4e9, Retries: 5 },
+      Test: ['CMD', 'true'],
+      Interval: 1e9,
+      Timeout: 2e9,
+      StartPeriod: 3e9,
+      StartInterval: 4e9,
+      Retries: 5,
     },
     Hosts: ['10.9.9.9 db'],
     DNSConfig: { Nameservers: ['9.9.9.9'], Search: ['example.org'], Options: ['ndots:2'] },
@@ -73,14 +84,17 @@ const everything: TaskSpec = {
   Resources: {
     Limits: { NanoCPUs: 1e9, MemoryBytes: 64e6, Pids: 100 },
     Reservations: {
-      ...{ NanoCPUs: 1e9, MemoryBytes: 32e6 },
+      NanoCPUs: 1e9,
+      MemoryBytes: 32e6,
       GenericResources: [{ DiscreteResourceSpec: { Kind: 'gpu', Value: 1 } }],
     },
   },
   RestartPolicy: { Condition: 'none', Delay: 1, MaxAttempts: 2, Window: 3 },
   Placement: {
-    ...{ Constraints: ['node.role == worker'], Preferences: [{ Spread: { SpreadDescriptor: 'node.labels.az' } }] },
-    ...{ MaxReplicas: 1, Platforms: [{ Architecture: 'amd64', OS: 'linux' }] },
+    Constraints: ['node.role == worker'],
+    Preferences: [{ Spread: { SpreadDescriptor: 'node.labels.az' } }],
+    MaxReplicas: 1,
+    Platforms: [{ Architecture: 'amd64', OS: 'linux' }],
   },
   Networks: [{ Target: 'none', Aliases: ['db'], DriverOpts: {} }],
   LogDriver: { Name: 'local', Options: { 'max-size': '1m' } },
@@ -142,12 +156,24 @@ async function carriedOut(spec: TaskSpec): Promise<string> {
   const process = { pid: 1, status: Status.RUNNING };
   const sandbox = { netnsPath: '/n', hostsPath: '/h', resolvConfPath: '/r', hostnamePath: '/m' };
   const image = {
-    ...{ os: 'linux', architecture: 'amd64', variant: '', entrypoint: ['/entry'], command: ['serve'], env: [] },
-    ...{ workingDir: '', user: '', stopSignal: '', volumes: [], shell: [], healthcheck: undefined, diffIds: [] },
+    os: 'linux',
+    architecture: 'amd64',
+    variant: '',
+    entrypoint: ['/entry'],
+    command: ['serve'],
+    env: [],
+    workingDir: '',
+    user: '',
+    stopSignal: '',
+    volumes: [],
+    shell: [],
+    healthcheck: undefined,
+    diffIds: [],
   };
   const context = {
     clock: {
-      ...{ now: () => 0, monotonic: () => 0 },
+      now: () => 0,
+      monotonic: () => 0,
       timer(delayMs: number, act: () => void) {
         calls.push(['timer', delayMs]);
         const timer = setImmediate(act);
@@ -168,7 +194,9 @@ async function carriedOut(spec: TaskSpec): Promise<string> {
     cgroupParent: '/tscluster',
     stopped: new AbortController().signal,
     runtime: port({
-      ...{ create: 1, process, wait: () => ended.promise },
+      create: 1,
+      process,
+      wait: () => ended.promise,
       kill: (_id: string, _signal: number, all: boolean) => all && ended.resolve({ exitStatus: 0, at: 0 }),
       deleteTask: Promise.resolve(),
     }),

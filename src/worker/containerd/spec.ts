@@ -192,7 +192,10 @@ function genericEnvironment(assigned: readonly GenericResource[]): readonly stri
 
 /** Only /dev/shm needs a bind mount: message queues follow the IPC namespace. */
 const hostMemory: OciMount = {
-  ...{ destination: '/dev/shm', type: 'bind', source: '/dev/shm', options: ['rbind', 'rprivate', 'rw'] },
+  destination: '/dev/shm',
+  type: 'bind',
+  source: '/dev/shm',
+  options: ['rbind', 'rprivate', 'rw'],
 };
 
 const defaultMounts: readonly OciMount[] = [

@@ -242,8 +242,13 @@ function logTests(subject: Subject): void {
 }
 
 const command: Omit<ExecOptions, 'args'> = {
-  ...{ env: [], user: '', directory: '', privileged: false },
-  ...{ terminal: false, input: false, output: true },
+  env: [],
+  user: '',
+  directory: '',
+  privileged: false,
+  terminal: false,
+  input: false,
+  output: true,
 };
 
 async function textOf(output: AsyncIterable<Uint8Array>): Promise<string> {

@@ -124,9 +124,7 @@ export class MemoryExecutor implements Executor {
     const { Image, Command = [], Args = [] } = task.spec.ContainerSpec;
     const command = [...Command, ...Args].join(' ') || Image;
     const startedAt = this.#clock.now();
-    return [
-      { ...{ pid, parentPid: 1, uid: 0, startedAt, cpuMs: 0, residentBytes: 0, virtualBytes: 0 }, state: 'S', command },
-    ];
+    return [{ pid, parentPid: 1, uid: 0, startedAt, cpuMs: 0, residentBytes: 0, virtualBytes: 0, state: 'S', command }];
   }
 
   /** In-memory containers report zero usage. */
@@ -136,8 +134,18 @@ export class MemoryExecutor implements Executor {
     const at = this.#clock.now();
     const hostCpus = NanoCPUs / 1e9;
     return {
-      ...{ at, cpuNs: 0, hostCpuNs: Math.round(at * hostCpus) * 1e6, hostCpus, processes: 1, memoryLimitBytes },
-      ...{ memoryBytes: 0, inactiveFileBytes: 0, readBytes: 0, writtenBytes: 0, receivedBytes: 0, sentBytes: 0 },
+      at,
+      cpuNs: 0,
+      hostCpuNs: Math.round(at * hostCpus) * 1e6,
+      hostCpus,
+      processes: 1,
+      memoryLimitBytes,
+      memoryBytes: 0,
+      inactiveFileBytes: 0,
+      readBytes: 0,
+      writtenBytes: 0,
+      receivedBytes: 0,
+      sentBytes: 0,
     };
   }
 

@@ -75,8 +75,13 @@ export class Probe {
     const address = canonicalAddress(self.underlay);
     const device = underlay.isLocal ? underlay.device : undefined;
     return {
-      ...{ underlay: address, ...defined({ device }), dataPathPort: self.dataPathPort, mtu: underlay.innerMtu },
-      ...{ isEncrypted: hasKeys, peerIds: peers.map(({ nodeId }) => nodeId), admit },
+      underlay: address,
+      ...defined({ device }),
+      dataPathPort: self.dataPathPort,
+      mtu: underlay.innerMtu,
+      isEncrypted: hasKeys,
+      peerIds: peers.map(({ nodeId }) => nodeId),
+      admit,
     };
   }
 

@@ -111,7 +111,8 @@ export class Outbound {
       ...defined({ Authorization: basicOf(url) }),
       ...request.headers,
       ...proxyHeaders(relay),
-      ...{ Host: url.host, 'User-Agent': 'tscluster' },
+      Host: url.host,
+      'User-Agent': 'tscluster',
     };
     const path = `${relay === undefined ? '' : url.origin}${url.pathname}${url.search}`;
     let cancel = () => {};

@@ -34,7 +34,9 @@ function node(options: Partial<RegistryOptions> = {}, env: Record<string, string
   const registry = new Registry({ clock, outbound, certsDir, ...defaults, ...options });
   const image = (host: string) => parseImageReference(`${host}/app:1`);
   return {
-    ...{ clock, registry, image },
+    clock,
+    registry,
+    image,
     /** The digest, or the error. */
     resolve: (host: string, auth?: RegistryAuth) =>
       registry.resolve(image(host), auth).then(

@@ -108,7 +108,10 @@ export class Volumes implements NodeVolumes {
     const mounts = `/run/${memoryFolderName(directory)}`;
     this.#mounts = new VolumeMounts({ directory: mounts, programs: this.#programs, clock });
     this.archives = new Archives({
-      ...{ directory, clock, records: this.#records, queues: this.#queues },
+      directory,
+      clock,
+      records: this.#records,
+      queues: this.#queues,
       refuseUsed: (name) => this.#refuseUsed(name, options.hasProcess),
       pauseUsers: async (name, failure, work) => options.pause?.(await this.#usersOf(name), failure, work) ?? work(),
       changed: () => this.#changed(true),

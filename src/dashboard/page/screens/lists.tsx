@@ -34,7 +34,7 @@ export function ListScreen({ kind, filter, revision, notes, action }: Props) {
   };
   const empty = data ? undefined : error ? 'The list could not be read.' : 'Loading…';
   return (
-    <List label={capitalized(kind)} {...{ rows, columns, filter, action, empty }}>
+    <List label={capitalized(kind)} rows={rows} columns={columns} filter={filter} action={action} empty={empty}>
       <Problem text={error} />
       <Notes notes={[...(notes ?? []), ...(data?.notes ?? [])]} />
     </List>
@@ -53,5 +53,13 @@ export function VolumesScreen({ state, filter }: { state: ClusterState; filter: 
     const field = { label: 'To node', value: choices[0], choices };
     return <Action kind="move" target={{ id: name, name }} field={field} onDone={() => setAsked(asked + 1)} />;
   };
-  return <ListScreen kind="volumes" revision={`${asked} ${notes?.length ?? 0}`} {...{ filter, notes, action }} />;
+  return (
+    <ListScreen
+      kind="volumes"
+      revision={`${asked} ${notes?.length ?? 0}`}
+      filter={filter}
+      notes={notes}
+      action={action}
+    />
+  );
 }

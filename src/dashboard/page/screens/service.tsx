@@ -53,7 +53,7 @@ export function ServiceScreen({ state, service, tab }: Props & { tab: string }) 
       />
       <Tabs base={linkTo('service', id)} others={['definition', 'revisions', 'logs', 'activity']} current={tab} />
       <Problem text={state.error === '' ? error : ''} />
-      {tab === '' && <Summary {...{ state, service, tasks, data }} />}
+      {tab === '' && <Summary state={state} service={service} tasks={tasks} data={data} />}
       {tab === 'definition' && data && <Definition definition={data.definition} />}
       {tab === 'revisions' && data && <Revisions service={service} revisions={data.revisions} />}
       {tab === 'logs' && <Logs state={state} selection={{ service: id }} />}

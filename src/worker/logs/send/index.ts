@@ -50,7 +50,12 @@ export class LogForwarding {
     const { Env: variables = [] } = task.spec.ContainerSpec;
     const sender = createSender(target, { facts: factsOf(task, node), variables, outbound: this.#outbound, random });
     const forwarder = new Forwarder({
-      ...{ log, sender, path, clock, random, driver: target.driver },
+      log,
+      sender,
+      path,
+      clock,
+      random,
+      driver: target.driver,
       warn: (text, facts) => this.#options.log.warn(text, { task: task.id, ...facts }),
       onProblem: (message) => this.#note(task, message),
     });

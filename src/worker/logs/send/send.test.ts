@@ -24,14 +24,25 @@ import type { LogSender } from './sender.ts';
 import { createSender, datagrams } from './senders.ts';
 
 const facts: LogFacts = {
-  ...{ ID: 'c0ffee', FullID: 'c0ffeec0ffee', Name: 'web.1.t1', Command: 'run', Hostname: 'n1', DaemonName: 'docker' },
-  ...{ ImageID: 'd1', ImageFullID: 'sha256:d1', ImageName: 'web:1', ContainerLabels: { tier: 'front' } },
+  ID: 'c0ffee',
+  FullID: 'c0ffeec0ffee',
+  Name: 'web.1.t1',
+  Command: 'run',
+  Hostname: 'n1',
+  DaemonName: 'docker',
+  ImageID: 'd1',
+  ImageFullID: 'sha256:d1',
+  ImageName: 'web:1',
+  ContainerLabels: { tier: 'front' },
   Service: { ID: 's1', Name: 'web', Labels: {} },
   Node: { ID: 'n1', Hostname: 'n1', Platform: { Architecture: 'x86_64', OS: 'linux' } },
   Task: { ID: 't1', Name: 'web.1.t1', Slot: '1' },
 };
 const line = (log: string, stream: StoredLine['stream'] = 'stdout'): StoredLine => ({
-  ...{ log, stream, time: '2026-03-04T05:06:07.123456789Z', end: 0 },
+  log,
+  stream,
+  time: '2026-03-04T05:06:07.123456789Z',
+  end: 0,
 });
 
 /** Sends the lines to 127.0.0.1:`port`. */
@@ -135,9 +146,19 @@ describe('what arrives at a log server', () => {
     ]);
     const [data = Buffer.alloc(0)] = await received;
     expect(JSON.parse(String(gunzipSync(data)))).toEqual({
-      ...{ version: '1.1', host: 'n1', short_message: 'one', timestamp: 1772600767.123, level: 6 },
-      ...{ _container_id: 'c0ffeec0ffee', _container_name: 'web.1.t1', _image_id: 'sha256:d1', _image_name: 'web:1' },
-      ...{ _command: 'run', _tag: 'c0ffee', _tier: 'front', _MODE: 'a=b' },
+      version: '1.1',
+      host: 'n1',
+      short_message: 'one',
+      timestamp: 1772600767.123,
+      level: 6,
+      _container_id: 'c0ffeec0ffee',
+      _container_name: 'web.1.t1',
+      _image_id: 'sha256:d1',
+      _image_name: 'web:1',
+      _command: 'run',
+      _tag: 'c0ffee',
+      _tier: 'front',
+      _MODE: 'a=b',
     });
   });
 
@@ -307,7 +328,13 @@ describe('a log on its way', () => {
   }
   const forward = (sender: LogSender) =>
     new Forwarder({
-      ...{ log, sender, path: join(directory, 'sent'), driver: 'loki', clock, random: realRandom, warn() {} },
+      log,
+      sender,
+      path: join(directory, 'sent'),
+      driver: 'loki',
+      clock,
+      random: realRandom,
+      warn() {},
       onProblem: (message) => problems.push(message),
     });
 

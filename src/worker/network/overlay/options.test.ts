@@ -41,8 +41,13 @@ const addresses = ['10.0.1.11/24'];
 const sandbox = { taskId: 't1', mode: 'own', netns: 'tsc-t1', attachments: [{ networkId: 'n1', addresses }] } as const;
 const placed = { ...sandbox, hostPorts: [], nameservers: [] };
 const self = {
-  ...{ nodeId: 'here', underlay: '192.168.0.1', gatewaySubnet: '172.28.1.0/24', ingressAddress: '10.255.0.1' },
-  ...{ dataPathPort: 4789, gatewayPools: ['172.28.0.0/14'], ingressPool: '10.255.0.0/16' },
+  nodeId: 'here',
+  underlay: '192.168.0.1',
+  gatewaySubnet: '172.28.1.0/24',
+  ingressAddress: '10.255.0.1',
+  dataPathPort: 4789,
+  gatewayPools: ['172.28.0.0/14'],
+  ingressPool: '10.255.0.0/16',
 };
 
 /** What the node makes of a network with these options. */

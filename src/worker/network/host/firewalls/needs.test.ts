@@ -6,8 +6,13 @@ import { blocksOf, messageFor, needsOf } from './needs.ts';
 import { parseNft } from './nft.ts';
 
 const node = (at: number, underlay = `10.0.0.${at}`) => ({
-  ...{ nodeId: `n${at}`, underlay, gatewaySubnet: `172.28.${at}.0/24`, ingressAddress: `10.255.0.${at}` },
-  ...{ dataPathPort: 4789, gatewayPools: ['172.28.0.0/14'], ingressPool: '10.255.0.0/16' },
+  nodeId: `n${at}`,
+  underlay,
+  gatewaySubnet: `172.28.${at}.0/24`,
+  ingressAddress: `10.255.0.${at}`,
+  dataPathPort: 4789,
+  gatewayPools: ['172.28.0.0/14'],
+  ingressPool: '10.255.0.0/16',
 });
 
 function needs(self = node(1), peers = [node(2), node(3)], networks = emptyNetworkState.networks) {
