@@ -28,7 +28,7 @@ module.exports = {
     only('tasks', ['model', 'lib'], 'pure: what a task is, for everyone who asks'),
     only('scheduler', ['tasks', 'model', 'lib'], 'pure: placements are a function of values'),
     only('stack', ['model', 'lib'], 'pure: YAML in, specs out'),
-    only('client', ['model', 'lib'], 'speaks HTTP only'),
+    only('client', ['legacy/errors.ts', 'model', 'lib'], 'speaks HTTP only'),
     only('live', ['client', 'tasks', 'model', 'lib'], 'follows the API for any view, and draws nothing'),
     only('dashboard', ['live', 'client', 'model', 'lib'], 'a client of the API: no daemon serves the page'),
     only('dashboard/page', ['dashboard/protocol.ts', 'live', 'model', 'lib'], 'runs in a browser'),

@@ -8,7 +8,7 @@
 import type { IncomingMessage } from 'node:http';
 import Fastify, { type FastifyInstance } from 'fastify';
 import type { Clock } from '../lib/clock.ts';
-import { type ClusterError, invalid } from '../lib/errors.ts';
+import { ClusterError, invalid } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import type { NodeBackend } from '../model/messages/control.ts';
 import { assertDecided, authorize } from './access/rights.ts';
@@ -126,9 +126,8 @@ export function createApi(options: ApiOptions): FastifyInstance {
     const missing = noSuchThing(request.method, request.url);
     if (missing !== undefined) return respond.json(reply, { message: missing }, 404);
     const message = notServed(request.url);
-    return message === undefined
-      ? respond.json(reply, { message: 'page not found' }, 404)
-      : respond.json(reply, { message }, 501);
+    if (message !== undefined) return respond.json(reply, { message }, 501);
+    throw new ClusterError('not_found', 'page not found', { details: { code: 'unknown_endpoint' } });
   });
   for (const register of nouns) register(app, context);
   return app;

@@ -3,7 +3,8 @@
  * type of strings, and docker then prints error bodies raw.
  */
 import type { FastifyReply } from 'fastify';
-import { ClusterError, messageOf } from '../lib/errors.ts';
+import { detailsHeader, encodeDetails } from '../lib/error-details.ts';
+import { ClusterError, detailsOf, messageOf } from '../lib/errors.ts';
 import type { Log } from '../lib/log.ts';
 import { httpStatus } from './errors.ts';
 
@@ -52,6 +53,8 @@ export class Responder {
   error(reply: FastifyReply, error: unknown, method: string, url: string): FastifyReply {
     const { status, message } = describe(error);
     if (status === 500) this.#log.error('request failed', { method, path: url.split('?', 1)[0], error: message });
+    const details = encodeDetails(detailsOf(error));
+    if (details !== undefined) void reply.header(detailsHeader, details);
     return this.json(reply, { message }, status);
   }
 }

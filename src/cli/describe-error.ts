@@ -1,4 +1,4 @@
-import { DaemonError } from '../client/errors.ts';
+import { ConnectionError, DaemonError } from '../client/errors.ts';
 import { messageOf } from '../lib/errors.ts';
 import { printableLines } from '../lib/text.ts';
 
@@ -6,7 +6,7 @@ import { printableLines } from '../lib/text.ts';
 export function describeError(error: unknown): string {
   const message = printableLines(messageOf(error));
   if (error instanceof DaemonError) return `Error response from daemon: ${sayCluster(message)}${adviceFor(error)}`;
-  return /^(Cannot connect to|permission denied while)/.test(message) ? message : `Error: ${message}`;
+  return error instanceof ConnectionError && !error.sent ? message : `Error: ${message}`;
 }
 
 /** Like `describeError`, for use after a prefix such as `failed to update config x: `. */
@@ -15,8 +15,8 @@ export function causeText(error: unknown): string {
 }
 
 /** A daemon answers so to a route of a later version. */
-function adviceFor({ message }: DaemonError): string {
-  return message === 'page not found' ? ': this command needs a newer tscluster on the managers' : '';
+function adviceFor({ details }: DaemonError): string {
+  return details.code === 'unknown_endpoint' ? ': this command needs a newer tscluster on the managers' : '';
 }
 
 /** The API keeps Docker's sentences, because clients match them. This client says "cluster". */

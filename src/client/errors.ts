@@ -1,11 +1,13 @@
+import { detailsInMessage } from '../legacy/errors.ts';
+import type { ErrorDetails } from '../lib/error-details.ts';
 import { ClusterError, type ErrorKind } from '../lib/errors.ts';
 
 /** The daemon answered with an error; the message is the daemon's own. */
 export class DaemonError extends ClusterError {
   readonly status: number;
 
-  constructor(status: number, message: string) {
-    super(kindOf(status, message), message);
+  constructor(status: number, message: string, details: ErrorDetails = detailsInMessage(message)) {
+    super(kindOf(status, details), message, { details });
     this.status = status;
   }
 }
@@ -34,7 +36,7 @@ const kinds: Readonly<Record<number, ErrorKind>> = {
   504: 'deadline',
 };
 
-function kindOf(status: number, message: string): ErrorKind {
-  if (message.includes('update out of sequence')) return 'conflict';
+function kindOf(status: number, { code }: ErrorDetails): ErrorKind {
+  if (code === 'out_of_sequence') return 'conflict';
   return kinds[status] ?? (status < 500 ? 'invalid' : 'internal');
 }

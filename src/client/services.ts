@@ -18,6 +18,8 @@ export interface ServiceUpdateOptions {
 
 export class ServicesClient {
   readonly #http: Transport;
+  /** What the daemon has said that it knows. It is asked again only for another kind. */
+  #kinds: readonly string[] = [];
 
   constructor(http: Transport) {
     this.#http = http;
@@ -70,11 +72,12 @@ export class ServicesClient {
   /** Errors: `failed_precondition` if the daemon is so old that it would ignore a label. */
   async checkLabels(spec: ServiceSpec): Promise<void> {
     for (const kind of kindsOfLabels(spec)) {
-      const known = await this.#http.json<string[]>('GET', '/tscluster/kinds').catch((error: unknown): string[] => {
+      if (this.#kinds.includes(kind)) continue;
+      this.#kinds = await this.#http.json<string[]>('GET', '/tscluster/kinds').catch((error: unknown): string[] => {
         if (isKind(error, 'not_found')) return [];
         throw error;
       });
-      if (!known.includes(kind))
+      if (!this.#kinds.includes(kind))
         throw new ClusterError(
           'failed_precondition',
           `this daemon does not know "${kind}": upgrade tscluster on all managers`,

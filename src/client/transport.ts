@@ -7,6 +7,7 @@ import http, { type Agent, type IncomingHttpHeaders, type IncomingMessage, type 
 import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
 import { defined } from '../lib/defined.ts';
+import { decodeDetails, detailsHeader } from '../lib/error-details.ts';
 import { messageOf } from '../lib/errors.ts';
 import { isPackaged } from '../lib/installation.ts';
 import { errorTrailer } from '../model/messages/api-types.ts';
@@ -20,6 +21,8 @@ export const apiVersion = '1.50';
 const bodyBytesMax = 256 * 1024 * 1024;
 /** How long a request may wait for data. Streams have no limit. */
 const idleLimitMs = 120_000;
+/** The daemon closes an unused connection after 72 s, and a request at that moment would fail. */
+const unusedLimitMs = 30_000;
 
 export type Method = 'GET' | 'POST' | 'PUT' | 'DELETE' | 'HEAD';
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -57,7 +60,13 @@ export class Transport {
     this.#http = tls === undefined ? http : process.getBuiltinModule('node:https');
     // By default, each address of a name gets 250 ms, which is too little for a distant manager.
     const patience = { autoSelectFamilyAttemptTimeout: 2_500 };
-    this.#agent = new this.#http.Agent({ keepAlive: true, maxSockets: 16, maxFreeSockets: 4, ...patience, ...tls });
+    this.#agent = new this.#http.Agent({
+      keepAlive: true,
+      maxSockets: 16,
+      timeout: unusedLimitMs,
+      ...patience,
+      ...tls,
+    });
   }
 
   /** The whole answer as text; throws DaemonError for any status of 400 and above. */
@@ -65,7 +74,7 @@ export class Transport {
     const response = await this.#open(method, path, call, idleLimitMs);
     const text = await readAll(response, this.address);
     const status = response.statusCode ?? 500;
-    if (status >= 400) throw daemonError(status, text, path);
+    if (status >= 400) throw daemonError(response, text, path);
     return { status, text, headers: response.headers };
   }
 
@@ -75,7 +84,7 @@ export class Transport {
   async *stream(method: Method, path: string, call: Call = {}): AsyncGenerator<Buffer> {
     const response = await this.#open(method, path, call, 0);
     const status = response.statusCode ?? 500;
-    if (status >= 400) throw daemonError(status, await readAll(response, this.address), path);
+    if (status >= 400) throw daemonError(response, await readAll(response, this.address), path);
     try {
       call.onOpen?.();
       for await (const chunk of response) yield chunk as Buffer;
@@ -100,7 +109,7 @@ export class Transport {
     const response = await this.#open('HEAD', `/v${apiVersion}${path}`, call, idleLimitMs);
     await readAll(response, this.address);
     const { statusCode = 500 } = response;
-    if (statusCode >= 400) throw daemonError(statusCode, '', path);
+    if (statusCode >= 400) throw daemonError(response, '', path);
     return response.headers;
   }
 
@@ -109,7 +118,7 @@ export class Transport {
     const call = { body, headers: { Connection: 'Upgrade', Upgrade: 'tcp' } };
     const response = await this.#open('POST', `/v${apiVersion}${path}`, call, 0);
     if (response.statusCode === 101) return response.socket;
-    throw daemonError(response.statusCode ?? 500, await readAll(response, this.address), path);
+    throw daemonError(response, await readAll(response, this.address), path);
   }
 
   close(): void {
@@ -142,9 +151,7 @@ export class Transport {
         if (call.signal?.aborted) reject(call.signal.reason);
         else reject(connected ? brokenConnection(this.address, error) : notRunning(this.address, error));
       });
-      if (idleMs > 0) {
-        request.setTimeout(idleMs, () => request.destroy(new Error(`no answer within ${idleMs / 1000} s`)));
-      }
+      request.setTimeout(idleMs, () => request.destroy(new Error(`no answer within ${idleMs / 1000} s`)));
       if (call.upload === undefined) request.end(body);
       else call.upload.pipe(request);
     });
@@ -194,11 +201,12 @@ async function readAll(response: IncomingMessage, address: Address): Promise<str
   return Buffer.concat(chunks).toString('utf8');
 }
 
-function daemonError(status: number, text: string, path: string): DaemonError {
+function daemonError({ statusCode: status = 500, headers }: IncomingMessage, text: string, path: string): DaemonError {
   const message = errorMessage(text);
   return new DaemonError(
     status,
     message === '' ? `request for ${path} was answered with status ${status} and no message` : message,
+    decodeDetails(headers[detailsHeader]),
   );
 }
 

@@ -1,4 +1,5 @@
 import type { Readable } from 'node:stream';
+import { detailsOf } from '../lib/errors.ts';
 import {
   type ApiVolume,
   type ApiVolumes,
@@ -80,7 +81,7 @@ export class VolumesClient {
     try {
       yield* this.#http.stream(method, `/v${apiVersion}/tscluster/volumes/${enc(name)}/archive`, call);
     } catch (error) {
-      if (!(error instanceof DaemonError && error.message === 'page not found')) throw error;
+      if (detailsOf(error).code !== 'unknown_endpoint') throw error;
       throw new DaemonError(501, 'this manager is too old to export or import volumes: upgrade it');
     }
   }

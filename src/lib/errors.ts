@@ -3,6 +3,8 @@
  * code (tables in `src/rpc/status.ts` and `src/api/errors.ts`); `retryable` decides whether the
  * same call may succeed later.
  */
+import type { ErrorDetails } from './error-details.ts';
+
 export const errorKinds = [
   'invalid', // the request is wrong and will stay wrong
   'not_found',
@@ -23,6 +25,7 @@ export type ErrorKind = (typeof errorKinds)[number];
 
 export interface ClusterErrorOptions {
   readonly cause?: unknown;
+  readonly details?: ErrorDetails | undefined;
   /** Default: true for `unavailable`, `deadline` and `exhausted`. */
   readonly retryable?: boolean;
 }
@@ -34,6 +37,7 @@ export class ClusterError extends Error {
   override readonly name = 'ClusterError';
   readonly kind: ErrorKind;
   readonly retryable: boolean;
+  readonly details: ErrorDetails;
 
   constructor(kind: ErrorKind, message: string, options: ClusterErrorOptions = {}) {
     super(
@@ -41,12 +45,18 @@ export class ClusterError extends Error {
       options.cause === undefined ? undefined : { cause: options.cause },
     );
     this.kind = kind;
+    this.details = options.details ?? {};
     this.retryable = options.retryable ?? (kind === 'unavailable' || kind === 'deadline' || kind === 'exhausted');
   }
 }
 
-export function invalid(message: string): ClusterError {
-  return new ClusterError('invalid', message);
+export function invalid(message: string, details?: ErrorDetails): ClusterError {
+  return new ClusterError('invalid', message, { details });
+}
+
+/** A write names a version that is no longer the object's. Docker's clients match these words. */
+export function outOfSequence(why = ''): ClusterError {
+  return new ClusterError('conflict', `update out of sequence${why}`, { details: { code: 'out_of_sequence' } });
 }
 
 /** `thing` ends in its verb: `image mounts are`. */
@@ -56,6 +66,11 @@ export function unsupported(thing: string, advice = ''): ClusterError {
 
 export function isKind(error: unknown, kind: ErrorKind): error is ClusterError {
   return error instanceof ClusterError && error.kind === kind;
+}
+
+/** The details of anything thrown. */
+export function detailsOf(error: unknown): ErrorDetails {
+  return error instanceof ClusterError ? error.details : {};
 }
 
 /** The message of anything thrown. */

@@ -27,17 +27,21 @@ const shownMax = 5;
 export function lookup<T extends keyof NamedTables>(view: ClusterView, table: T, reference: string): NamedTables[T] {
   const found = find(view, table, reference);
   if (found !== undefined) return found;
-  const hint = table === 'service' || table === 'task' ? stackHint(view, reference) : '';
-  throw new ClusterError('not_found', `${table} ${reference} not found${hint}`);
+  const meant = table === 'service' || table === 'task' ? namesInStacks(view, reference) : [];
+  const details = meant.length === 0 ? {} : { meant: meant.slice(0, shownMax) };
+  throw new ClusterError('not_found', `${table} ${reference} not found${hintOf(meant)}`, { details });
 }
 
 /** For `api` or `api.1`, as a stack file has it, names `app_api` or `app_api.1`. Empty if none. */
 export function stackHint(view: ClusterView, reference: string): string {
+  return hintOf(namesInStacks(view, reference));
+}
+
+function namesInStacks(view: ClusterView, reference: string): readonly string[] {
   const [key] = reference.split('.');
-  const meant = [...view.list('service')].flatMap(({ spec: { Name, Labels } }) =>
+  return [...view.list('service')].flatMap(({ spec: { Name, Labels } }) =>
     Name === `${Labels[stackLabel]}_${key}` ? `${Labels[stackLabel]}_${reference}` : [],
   );
-  return hintOf(meant);
 }
 
 /** The same for the volume `data`, which a stack has as `app_data`. */
@@ -49,7 +53,7 @@ export function stackVolumeHint(view: ClusterView, name: string): string {
   return hintOf([...new Set(meant)]);
 }
 
-function hintOf(meant: readonly string[]): string {
+export function hintOf(meant: readonly string[]): string {
   return meant.length === 0 ? '' : `: did you mean ${meant.slice(0, shownMax).join(' or ')}?`;
 }
 

@@ -179,20 +179,22 @@ export function routeUrl(route: Route): string {
 }
 
 /**
- * An address has one route, and a host one certificate, unless it is `changing`. `owner` has the
- * `others`. Errors: `invalid`.
+ * An address has one route, and a host one certificate, unless it is `changing`. The service
+ * `holder` has the `others`; by default it is the same one. Errors: `invalid`.
  */
 export function checkRoutesApart(
   routes: readonly Route[],
   others: readonly Route[],
-  owner: string,
+  holder?: string,
   changing?: ReadonlySet<string>,
 ): void {
+  const owner = holder === undefined ? 'this service' : `service ${holder}`;
   for (const route of routes) {
     for (const other of others) {
       if (other.host !== route.host || other === route) continue;
       const name = `route ${routeAddress(route)}`;
-      if (other.path === route.path) throw invalid(`${name} is already in use by ${owner}`);
+      if (other.path === route.path)
+        throw invalid(`${name} is already in use by ${owner}`, { code: 'route_in_use', ...defined({ holder }) });
       if (tlsOf(other) === tlsOf(route) || changing?.has(route.host)) continue;
       throw invalid(
         `${name} has "${tlsOf(route)}", and ${routeAddress(other)} of ${owner} has "${tlsOf(other)}": all routes of a host need the same`,
@@ -212,7 +214,7 @@ export const routeList: LabelValue<readonly Route[]> = {
     const extra = entries[routesMax];
     if (extra !== undefined) throw invalid(`route ${quote(extra)}: a cluster has at most ${routesMax} routes`);
     const routes = entries.map(parseRoute);
-    checkRoutesApart(routes, routes, 'this service');
+    checkRoutesApart(routes, routes);
     return routes;
   },
 };

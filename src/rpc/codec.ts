@@ -206,6 +206,7 @@ const inventory = shape({
   totalBytes: whole,
 });
 const reply = shape({
+  errorCode: optional(short),
   volumes: optional(list(volumeFacts, volumeFactsMax)),
   removed: optional(flag),
   error: optional(text),

@@ -2,6 +2,7 @@
  * ClusterError ⇄ gRPC status. The kind travels in metadata too, since several kinds share a code.
  */
 import { Metadata, type ServiceError, status } from '@grpc/grpc-js';
+import { decodeDetails, detailsHeader, encodeDetails } from '../lib/error-details.ts';
 import { ClusterError, type ErrorKind, errorKinds, toClusterError } from '../lib/errors.ts';
 
 const codes = {
@@ -38,9 +39,11 @@ export interface StatusObject {
 const kindKey = 'tscluster-kind';
 
 export function toStatus(error: unknown): StatusObject {
-  const { kind, message } = toClusterError(error);
+  const { kind, message, details } = toClusterError(error);
   const metadata = new Metadata();
   metadata.set(kindKey, kind);
+  const header = encodeDetails(details);
+  if (header !== undefined) metadata.set(detailsHeader, header);
   return { code: codes[kind], details: message.slice(0, detailBytesMax), metadata };
 }
 
@@ -49,7 +52,8 @@ export function fromServiceError(error: Error, peer: string): ClusterError {
   const { code, details = error.message, metadata } = error as Partial<ServiceError>;
   if (code === undefined) return toClusterError(error);
   const sent = errorKinds.find((kind) => kind === metadata?.get(kindKey)[0]);
-  if (sent !== undefined) return new ClusterError(sent, details, { cause: error });
+  if (sent !== undefined)
+    return new ClusterError(sent, details, { cause: error, details: decodeDetails(metadata?.get(detailsHeader)[0]) });
   const kind = kindOfCode.get(code) ?? 'internal';
   if (kind === 'deadline' && unresolved.test(details)) {
     return new ClusterError('unavailable', `${peer} cannot be reached: its name could not be resolved in time`, {

@@ -1,7 +1,7 @@
 /** The only part of this folder that touches files. */
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { decodeText } from '../lib/decode.ts';
-import { invalid, messageOf } from '../lib/errors.ts';
+import { detailsOf, invalid, messageOf } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
 import { codeOf, type FileKind, readUserFile } from '../lib/user-file.ts';
 import { Budget } from './budget.ts';
@@ -124,14 +124,14 @@ function withContexts(file: StackFile, parts: readonly ParsedSource[]): StackFil
 
 /** Adds the file and line to an error about an object that the managers refuse. */
 export function locatedRefusal(stack: string, { file, located }: LoadedStack, error: unknown): unknown {
-  const refusal = /^failed to (?:create|update) (service|network|secret|config) (.+?): (.*)$/s.exec(messageOf(error));
-  if (refusal === null) return error;
-  const [, kind, name, reason] = refusal;
-  const section = `${kind as 'service' | 'network' | 'secret' | 'config'}s` as const;
+  const { refused, holder } = detailsOf(error);
+  if (refused === undefined) return error;
+  const { kind, name, reason } = refused;
+  const section = (['services', 'networks', 'secrets', 'configs'] as const).find((one) => one === `${kind}s`);
+  if (section === undefined) return error;
   const key = Object.keys(file[section]).find(
     (each) => name === scopedName(stack, each, section === 'services' ? undefined : file[section][each]),
   );
-  const holder = /^route \S+ is already in use by service (\S+)$/.exec(reason ?? '')?.[1];
   const advice = holder?.startsWith(`${stack}_`) ? ': if that has left the file, --prune removes it' : '';
   return key === undefined ? error : located(new PathError([section, key], `: ${reason}${advice}`, error));
 }

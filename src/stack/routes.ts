@@ -69,7 +69,7 @@ export function checkStackRoutes(services: readonly { readonly key: string; read
       for (const claim of [`address ${routeAddress(route)}`, `host ${route.host}`]) {
         const other = earlier.get(claim);
         if (other === undefined) earlier.set(claim, { key, route });
-        else at(['services', key, 'x-routes'], () => checkRoutesApart([route], [other.route], `service ${other.key}`));
+        else at(['services', key, 'x-routes'], () => checkRoutesApart([route], [other.route], other.key));
       }
     }
   }

@@ -3,7 +3,7 @@
 import type { ApiService, Client } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
-import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
+import { ClusterError, detailsOf, isKind } from '../../lib/errors.ts';
 import { sameService } from '../../model/equal.ts';
 import { hasSchedule, isJobSpec } from '../../model/job.ts';
 import { type DeployStep, removedNamesMax, type SecretChange } from '../../model/service.ts';
@@ -45,7 +45,7 @@ export async function applyOperations(ctx: Context, deploy: Deploy): Promise<rea
       const { Warnings } = await during(ctx, one, () =>
         expected === undefined
           ? client.services.create(spec, auth, step)
-          : update(client, { spec, expected, auth, step }),
+          : update(client, { spec, expected, listed: targets.has(name) ? undefined : before, auth, step }),
       );
       for (const warning of Warnings ?? []) ctx.stderr.write(`${warning}\n`);
     } else announce(ctx, one);
@@ -107,6 +107,8 @@ interface Update {
   readonly spec: ServiceSpec;
   /** The spec that the plan was made for. */
   readonly expected: ServiceSpec;
+  /** The service as the plan read it, unless this deploy has written it since. */
+  readonly listed: ApiService | undefined;
   readonly auth: string | undefined;
   readonly step: DeployStep | undefined;
 }
@@ -114,9 +116,12 @@ interface Update {
 const attemptsMax = 5;
 
 /** It overwrites no change that the plan did not show, except for scaling. */
-async function update(client: Client, { spec, expected, auth, step }: Update): Promise<{ Warnings?: string[] | null }> {
+async function update(
+  client: Client,
+  { spec, expected, listed, auth, step }: Update,
+): Promise<{ Warnings?: string[] | null }> {
   for (let attempt = 1; ; attempt++) {
-    const { ID, Spec, Version } = await client.services.inspect(spec.Name);
+    const { ID, Spec, Version } = attempt === 1 && listed ? listed : await client.services.inspect(spec.Name);
     const wanted = keeping(spec, Spec);
     if (!isScaled(Spec, expected)) {
       if (sameService(Spec, wanted)) return {};
@@ -169,7 +174,7 @@ async function oncePortsAreFree<T>(ctx: Context, act: () => Promise<T>): Promise
     try {
       return await act();
     } catch (error) {
-      if (!/port '\d+' is already in use/.test(messageOf(error)) || attempt >= portTriesMax) throw error;
+      if (detailsOf(error).code !== 'port_in_use' || attempt >= portTriesMax) throw error;
     }
     await sleep(ctx.clock, portRetryMs);
   }

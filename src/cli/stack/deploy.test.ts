@@ -1,11 +1,13 @@
 /** Plans, deploys and rollbacks, by this client and the real API on a store in memory. */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { TestApi } from '../../api/testing/fake-node.ts';
 import { DaemonError } from '../../client/errors.ts';
 import { createClient } from '../../client/index.ts';
+import { Transport } from '../../client/transport.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { neededVersions } from '../../model/file-versions.ts';
 import { clusterRoutes, secretText } from '../../model/routing.ts';
@@ -137,6 +139,31 @@ test('a changed secret rolls its users, is never shown, and comes back with a ro
   expect((await diff({ ...file(''), secrets: { pw: { file: '/dev/null' } } })).stdout).toContain('the file is empty');
   await run('stack rollback -d app');
   expect(content()).toBe('hush-1');
+});
+
+test('a deploy of 20 changed services takes under 45 round trips before its wait', async () => {
+  const { run, images } = await cluster();
+  const keys = Array.from({ length: 20 }, (_, at) => `s${at}`);
+  const deploy = (image: string) => {
+    const once = { restart_policy: { condition: 'none' } };
+    const services = keys.map((key) => [key, { image, deploy: once, 'x-routes': [`${key}.test:80,tls=off`] }]);
+    return run('stack deploy -d -c - app', { services: Object.fromEntries(services) });
+  };
+  expect(await deploy('x:1')).toMatchObject({ code: 0 });
+  // A request comes one round trip after the latest that was answered when it left.
+  let roundTrips = 0;
+  const send = Reflect.get(Transport.prototype, 'send');
+  const spy = vi.spyOn(Transport.prototype, 'send').mockImplementation(function (this: Transport, ...request) {
+    const place = roundTrips + 1;
+    return send.apply(this, request).finally(() => {
+      roundTrips = Math.max(roundTrips, place);
+    });
+  });
+  onTestFinished(() => spy.mockRestore());
+  expect(await deploy('x:2')).toMatchObject({ code: 0 });
+  expect(images(...keys)).not.toContain('x:1');
+  expect(roundTrips).toBeGreaterThan(keys.length);
+  expect(roundTrips).toBeLessThan(45);
 });
 
 test('a verb that the daemon does not know asks for its upgrade', () => {

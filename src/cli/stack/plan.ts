@@ -2,7 +2,7 @@
 
 import type { Command } from 'commander';
 import { pinImage, withDefaultTag } from '../../client/image.ts';
-import type { ApiService, Client } from '../../client/index.ts';
+import type { ApiService, Client, Filters } from '../../client/index.ts';
 import { ClusterError, invalid, isKind } from '../../lib/errors.ts';
 import { withImage } from '../../model/image-pin.ts';
 import { hasSchedule, isJobSpec } from '../../model/job.ts';
@@ -85,9 +85,12 @@ export async function planDeploy(
     });
   await checkManager(client);
   for (const { spec } of plan.services) await client.services.checkLabels(spec);
-  const external = await externalNetworks(client, plan);
-  const services = await client.services.list({ label: [`${stackLabel}=${stack}`] });
-  const known = await readReferenced(client);
+  const ofStack = { label: [`${stackLabel}=${stack}`] };
+  const [external, services, known] = await Promise.all([
+    externalNetworks(client, plan),
+    client.services.list(ofStack),
+    readReferenced(client),
+  ]);
   // Only the leader can compare the content of a secret.
   const files = { secrets: plan.secrets.map(withData), configs: plan.configs.map(withData) };
   const { outdated = [] } = files.secrets.length + files.configs.length === 0 ? {} : await check(files);
@@ -109,18 +112,19 @@ export async function planDeploy(
     networks: [...external, ...known.networks],
     services,
     outdated,
-    ...(await ended(client, services)),
+    ...(await ended(client, services, ofStack)),
   };
   const operations = operationsOf({ ...plan, services: pinned }, present, options.prune === true);
   const checked = await check(requestOf(operations));
   const byHand = new Map<string, readonly FieldChange[]>();
   const repeated = new Set<string>();
-  for (const one of operations) {
-    if (one.kind !== 'service' || one.action !== 'changed' || one.existing?.TsCluster?.Deployed === undefined) continue;
+  const changed = operations.filter((one) => one.kind === 'service').filter(({ action }) => action === 'changed');
+  await inBatches(changed, async (one) => {
+    if (one.existing?.TsCluster?.Deployed === undefined) return;
     const history = await client.services.history(one.existing.ID);
     if (isRepeat(one.existing, history, one.spec)) repeated.add(one.name);
     byHand.set(one.name, madeByHand(one.existing, history, networkNames(known.networks)));
-  }
+  });
   return { operations, checked, logins, byHand, repeated };
 }
 
@@ -143,13 +147,21 @@ async function inBatches<T, R>(items: readonly T[], act: (item: T) => Promise<R>
   return results;
 }
 
-async function ended(client: Client, services: readonly ApiService[]): Promise<Pick<Present, 'failed' | 'succeeded'>> {
+async function ended(
+  client: Client,
+  services: readonly ApiService[],
+  ofStack: Filters,
+): Promise<Pick<Present, 'failed' | 'succeeded'>> {
   const suspects = services.filter(
     ({ Spec, Stopped }) => !Stopped && !hasSchedule(Spec.Labels) && (mayGiveUp(Spec) || isJobSpec(Spec)),
   );
-  const nodes = suspects.length === 0 ? [] : await client.nodes.list();
-  const found = await inBatches(suspects, async (service) => {
-    const tasks = await client.tasks.list({ service: [service.ID], '_up-to-date': ['true'] });
+  if (suspects.length === 0) return { failed: [], succeeded: [] };
+  const [nodes, all] = await Promise.all([
+    client.nodes.list(),
+    client.tasks.list({ ...ofStack, '_up-to-date': ['true'] }),
+  ]);
+  const found = suspects.map((service) => {
+    const tasks = all.filter(({ ServiceID }) => ServiceID === service.ID);
     const { isGivenUp, job, done, isWorking, converged } = progressOf(service, tasks, nodes);
     // Only a new run gives a job the login that its image needs.
     const cannotStart = job && done === 0 && !isWorking && tasks.some(({ Status }) => Status.State === 'rejected');

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 import { sleep } from '../../lib/clock.ts';
-import { messageOf } from '../../lib/errors.ts';
+import { detailsOf } from '../../lib/errors.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import { isTerminal } from '../../model/task-state.ts';
 import type { Context } from '../context.ts';
@@ -67,7 +67,7 @@ async function onceUnused(ctx: Context, remove: () => Promise<void>): Promise<vo
     try {
       return await remove();
     } catch (error) {
-      if (!/in use by task|node .*in use/.test(messageOf(error)) || attempt >= unusedTriesMax) throw error;
+      if (detailsOf(error).code !== 'in_use_by_task' || attempt >= unusedTriesMax) throw error;
     }
     await sleep(ctx.clock, unusedRetryMs);
   }

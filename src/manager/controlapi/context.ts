@@ -1,4 +1,4 @@
-import { ClusterError } from '../../lib/errors.ts';
+import { outOfSequence } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { ManagerMessage } from '../../model/messages/assignment.ts';
@@ -64,5 +64,5 @@ export type Handler<M extends ControlMethod> = (
  */
 export function checkVersion({ meta }: { readonly meta: Meta }, version: number): void {
   const since = meta.specIndex ?? meta.version;
-  if (version < since || version > meta.version) throw new ClusterError('conflict', 'update out of sequence');
+  if (version < since || version > meta.version) throw outOfSequence();
 }

@@ -108,6 +108,8 @@ function checkUnused(view: ClusterView, networkId: string): void {
   for (const task of view.tasksUsingNetwork(networkId)) {
     if (!isLive(task)) continue;
     if (view.get('service', task.serviceId) === undefined) continue;
-    throw new ClusterError('failed_precondition', `network ${networkId} is in use by task ${task.id}`);
+    throw new ClusterError('failed_precondition', `network ${networkId} is in use by task ${task.id}`, {
+      details: { code: 'in_use_by_task' },
+    });
   }
 }

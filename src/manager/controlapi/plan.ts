@@ -27,22 +27,22 @@ export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
   for (const name of plan.removedServices ?? []) {
     const { id } = lookup(tx, 'service', name);
     for (const task of tx.tasksOfService(id)) index.changeTask(task, undefined);
-    await during(`remove service ${name}`, () => removeService(dryRun, { id }));
+    await during(['remove', 'service', name], () => removeService(dryRun, { id }));
   }
   for (const spec of plan.networks ?? []) {
     if (tx.networkByName(spec.Name) !== undefined) continue;
-    await during(`create network ${spec.Name}`, () => createNetwork(dryRun, { spec }));
+    await during(['create', 'network', spec.Name], () => createNetwork(dryRun, { spec }));
   }
   const before = fileIds(tx, plan);
   await checkFiles(dryRun, tx, plan);
   const after = new Set(fileIds(tx, plan));
   const checked: { readonly service: Service; readonly warnings: CheckedService['warnings'] }[] = [];
   for (const planned of plan.services ?? []) {
-    const { id, warnings } = await during(stepName(planned), () => checkService(dryRun, tx, planned));
+    const { id, warnings } = await during(stepOf(planned), () => checkService(dryRun, tx, planned));
     checked.push({ service: lookup(tx, 'service', id), warnings });
   }
   for (const planned of plan.services ?? [])
-    await during(stepName(planned), async () => checkRoutesHandedOver(options.store.view, tx, planned.spec.Name));
+    await during(stepOf(planned), async () => checkRoutesHandedOver(options.store.view, tx, planned.spec.Name));
   // A follower finds its nodes only after those that it follows, and each of these follows fewer.
   const order = checked.map((one, at) => ({ ...one, at, follows: allFollowed(tx, one.service).size }));
   const services: CheckedService[] = [];
@@ -54,8 +54,10 @@ export const checkPlan: Handler<'plan.check'> = async (options, plan) => {
   return { outdated: before.filter((id) => !after.has(id)), services };
 };
 
-function stepName({ id, spec }: PlannedService): string {
-  return `${id === undefined ? 'create' : 'update'} service ${spec.Name}`;
+type Step = readonly [verb: string, kind: string, name: string];
+
+function stepOf({ id, spec }: PlannedService): Step {
+  return [id === undefined ? 'create' : 'update', 'service', spec.Name];
 }
 
 /** Other content moves a name to another id. */
@@ -73,14 +75,14 @@ async function checkFiles(options: ControlApiOptions, tx: Transaction, plan: Pla
   for (const spec of plan.secrets ?? []) {
     const known = tx.secretByName(spec.Name);
     const update = known && { id: known.id, version: known.meta.version, spec };
-    await during<unknown>(`${known ? 'update' : 'create'} secret ${spec.Name}`, () =>
+    await during<unknown>([known ? 'update' : 'create', 'secret', spec.Name], () =>
       update === undefined ? createSecret(options, { spec }) : updateSecret(options, update),
     );
   }
   for (const spec of plan.configs ?? []) {
     const known = tx.configByName(spec.Name);
     const update = known && { id: known.id, version: known.meta.version, spec };
-    await during<unknown>(`${known ? 'update' : 'create'} config ${spec.Name}`, () =>
+    await during<unknown>([known ? 'update' : 'create', 'config', spec.Name], () =>
       update === undefined ? createConfig(options, { spec }) : updateConfig(options, update),
     );
   }
@@ -153,11 +155,12 @@ function storeOf(store: Store, tx: Transaction): Store {
   };
 }
 
-async function during<T>(step: string, act: () => Promise<T>): Promise<T> {
+async function during<T>([verb, kind, name]: Step, act: () => Promise<T>): Promise<T> {
   try {
     return await act();
   } catch (error) {
-    const { kind, message } = toClusterError(error);
-    throw new ClusterError(kind, `failed to ${step}: ${message}`, { cause: error });
+    const cause = toClusterError(error);
+    const details = { ...cause.details, refused: { kind, name, reason: cause.message } };
+    throw new ClusterError(cause.kind, `failed to ${verb} ${kind} ${name}: ${cause.message}`, { cause, details });
   }
 }

@@ -49,7 +49,7 @@ export function checkRoutes(tx: Transaction, spec: ServiceSpec, serviceId = '', 
     const isSibling = stack !== undefined && other.Labels[stackLabel] === stack;
     if (isSibling && isStep) continue;
     // Docker's client changes the `tls` of a shared host in one service after the other.
-    checkRoutesApart(added, routesOf(other), `service ${other.Name}`, isSibling ? hosts : undefined);
+    checkRoutesApart(added, routesOf(other), other.Name, isSibling ? hosts : undefined);
   }
   for (const route of added) within(`route ${routeAddress(route)}`, () => checkSources(tx, route));
   checkProxies(tx, added);
@@ -70,7 +70,7 @@ export function checkRoutesHandedOver(before: ClusterView, after: ClusterView, n
   const routesIn = (view: ClusterView) => routesOf(view.serviceByName(name)?.spec ?? { Labels: {} });
   const added = newAmong(routesIn(after), routesIn(before));
   for (const { spec } of added.length === 0 ? [] : after.list('service'))
-    if (spec.Name !== name) checkRoutesApart(added, routesOf(spec), `service ${spec.Name}`);
+    if (spec.Name !== name) checkRoutesApart(added, routesOf(spec), spec.Name);
 }
 
 function newAmong(routes: readonly Route[], before: readonly Route[]): readonly Route[] {

@@ -4,7 +4,7 @@
  */
 
 import { defined } from '../../lib/defined.ts';
-import { ClusterError, invalid, unsupported } from '../../lib/errors.ts';
+import { ClusterError, invalid, outOfSequence, unsupported } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import { type FileKind, sameContent, versionsOf, withVersion } from '../../model/file-versions.ts';
 import { lookup } from '../../model/lookup.ts';
@@ -108,8 +108,7 @@ function update(
 
 function nextSpec(kind: FileKind, stored: Secret | Config, given: SecretSpec): ConfigSpec {
   const { Name } = stored.spec;
-  if (stored.replacedAt !== undefined)
-    throw new ClusterError('conflict', `update out of sequence: ${kind} ${Name} has a newer version`);
+  if (stored.replacedAt !== undefined) throw outOfSequence(`: ${kind} ${Name} has a newer version`);
   if (given.Name !== Name) throw invalid(`${kind} ${Name} cannot be renamed: create another one`);
   if (given.Driver?.Name) throw unsupported('secret drivers are');
   if (!given.Data && !sameContent(stored.spec, given))

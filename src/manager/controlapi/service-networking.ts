@@ -82,5 +82,5 @@ function checkExclusive(name: string, count: number, { EndpointSpec: endpoint }:
 /** `serviceId` is absent for a new service. */
 export function checkPortsFree(view: ClusterView, spec: ServiceSpec, serviceId?: string): void {
   const conflict = portConflict(view, spec, serviceId);
-  if (conflict !== undefined) throw invalid(conflict);
+  if (conflict !== undefined) throw invalid(conflict, { code: 'port_in_use' });
 }

@@ -4,6 +4,7 @@
  */
 
 import { defined } from '../../lib/defined.ts';
+import type { ErrorDetails } from '../../lib/error-details.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import type { Claim } from '../../model/claim.ts';
 import { lookup } from '../../model/lookup.ts';
@@ -173,7 +174,7 @@ export const removeVolume: Handler<'volume.remove'> = async (options, { name, no
   refuseMoving(view, name);
   if (moveId !== undefined) checkMark(copyOn(only, name)?.mark, moveId);
   const nodes = only === undefined ? [...view.list('node')] : [only];
-  const { removed, cleared, failures, silent } = await removeFiles(options, name, nodes);
+  const { removed, cleared, failures, isInUse, silent } = await removeFiles(options, name, nodes);
   const claims = await store.transact((tx) => {
     const givenUp = force ? silent : [];
     for (const { id } of givenUp) forgetCopy(tx, id, name);
@@ -184,7 +185,10 @@ export const removeVolume: Handler<'volume.remove'> = async (options, { name, no
   if (removed + claims + failures.length + silent.length === 0 && !isKnown && !force) {
     throw new ClusterError('not_found', `get ${name}: no such volume`);
   }
-  if (failures.length > 0) throw new ClusterError('conflict', `remove ${name}: ${failures.join('; ')}`);
+  if (failures.length > 0) {
+    const details: ErrorDetails = isInUse ? { code: 'in_use_by_task' } : {};
+    throw new ClusterError('conflict', `remove ${name}: ${failures.join('; ')}`, { details });
+  }
   if (silent.length > 0 && !force) {
     const hosts = silent.map(hostnameOf).join(', ');
     throw new ClusterError(
@@ -243,6 +247,7 @@ interface Outcome {
   /** Nodes that do not have the volume now. */
   readonly cleared: readonly Node[];
   readonly failures: readonly string[];
+  readonly isInUse: boolean;
   /** Nodes that are known to have the volume but did not answer. */
   readonly silent: readonly Node[];
 }
@@ -264,6 +269,7 @@ async function removeFiles(
     removed: replies.filter(({ reply }) => reply?.removed === true).length,
     cleared: replies.filter((one) => one.reply !== undefined && !refused(one)).map(({ node }) => node),
     failures: replies.filter(refused).map(({ node, reply }) => `node ${hostnameOf(node)}: ${reply?.error}`),
+    isInUse: replies.some(({ reply }) => reply?.errorCode === 'in_use_by_task'),
     silent: replies.filter(({ node, reply }) => reply === undefined && has(node)).map(({ node }) => node),
   };
 }

@@ -11,7 +11,7 @@
  */
 
 import { assert } from '../../lib/assert.ts';
-import { ClusterError } from '../../lib/errors.ts';
+import { outOfSequence } from '../../lib/errors.ts';
 import { Listeners } from '../../lib/listeners.ts';
 import { SerialQueue } from '../../lib/serial-queue.ts';
 import type { Origin } from '../../model/messages/event.ts';
@@ -79,7 +79,7 @@ export class MemoryStore implements Store {
       const { applied, result } = await this.#attempt(build, origin);
       if (applied) return result;
     }
-    throw new ClusterError('conflict', 'update out of sequence');
+    throw outOfSequence();
   }
 
   async #attempt<R>(

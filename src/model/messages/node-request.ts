@@ -22,6 +22,7 @@ export interface NodeReply {
   readonly inventory?: ImageInventory;
   /** Why it was not done. */
   readonly error?: string;
+  readonly errorCode?: string;
 }
 
 /** How long the leader waits for a reply. A node needs this time to measure its volumes. */

@@ -1,4 +1,5 @@
-import { messageOf } from '../../lib/errors.ts';
+import { defined } from '../../lib/defined.ts';
+import { detailsOf, messageOf } from '../../lib/errors.ts';
 import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
 import type { NodeVolumes } from '../executor/port.ts';
 import type { ImageCollector } from './image-collector.ts';
@@ -15,6 +16,6 @@ export async function replyTo(request: NodeRequest, { volumes, images }: Storage
     if (request.kind !== 'listImages' && request.kind !== 'removeImages') return await answerTo(volumes, request);
     return { inventory: (await images?.answer(request)) ?? { images: [], totalBytes: 0 } };
   } catch (error) {
-    return { error: messageOf(error) };
+    return { error: messageOf(error), ...defined({ errorCode: detailsOf(error).code }) };
   }
 }

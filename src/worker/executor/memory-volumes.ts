@@ -131,7 +131,10 @@ export class MemoryVolumes implements NodeVolumes {
 
   #refuseUsed(name: string): void {
     const users = [...this.#used].filter(([, names]) => names.includes(name)).map(([taskId]) => taskId);
-    if (users.length > 0) throw new ClusterError('conflict', `volume is in use - [${users.join(', ')}]`);
+    if (users.length > 0)
+      throw new ClusterError('conflict', `volume is in use - [${users.join(', ')}]`, {
+        details: { code: 'in_use_by_task' },
+      });
   }
 
   async remove(name: string, moveId?: string, keepsOld = false): Promise<boolean> {

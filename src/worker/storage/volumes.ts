@@ -222,7 +222,10 @@ export class Volumes implements NodeVolumes {
 
   async #refuseUsed(name: string, counts?: VolumesOptions['hasProcess']): Promise<void> {
     const users = await this.#usersOf(name, counts);
-    if (users.length > 0) throw new ClusterError('conflict', `volume is in use - [${users.join(', ')}]`);
+    if (users.length > 0)
+      throw new ClusterError('conflict', `volume is in use - [${users.join(', ')}]`, {
+        details: { code: 'in_use_by_task' },
+      });
   }
 
   async #dropIncoming(name: string, moveId: string): Promise<void> {
