@@ -100,7 +100,7 @@ module.exports = {
       name: 'lower-layers-stand-alone',
       comment: 'a folder does not import the one that composes it',
       severity: 'error',
-      from: { path: `^src/${from}`, pathNot: '\\.test\\.ts$|/testing/|/contract\\.ts$' },
+      from: { path: `^src/${from}`, pathNot: '\\.test\\.ts$|/testing/' },
       to: { path: `^src/${above}/` },
     })),
     {

@@ -1,12 +1,11 @@
 /**
  * Checks what arrives from other nodes before anything touches it: a worker's message may be
  * hostile and must at worst end its own stream. Only shapes are checked here; meaning is the
- * receiver's business.
+ * receiver's business. A message passes as it came, with the fields of newer versions.
  */
 
 import { channels, type Frame } from '../lib/byte-stream.ts';
-import { ClusterError, errorKinds } from '../lib/errors.ts';
-import { isRecord } from '../lib/record.ts';
+import { errorKinds, invalid } from '../lib/errors.ts';
 import { isDigest } from '../model/blob-store.ts';
 import type { LogPart } from '../model/log-read.ts';
 import { type AgentMessage, type ManagerMessage, networkProblemsMax } from '../model/messages/assignment.ts';
@@ -17,11 +16,26 @@ import { usageStepsMax } from '../model/messages/usage.ts';
 import { busyTasksMax, statusClasses } from '../model/proxy.ts';
 import { loggedRequestsMax } from '../model/route-log.ts';
 import { parseAddress } from '../model/values/ip.ts';
+import {
+  address,
+  dictionary,
+  flag,
+  list,
+  matching,
+  oneOf,
+  optional,
+  type Reader,
+  record,
+  satisfying,
+  text,
+  wholeNumber,
+  within,
+} from '../model/values/parse.ts';
 import { anonymousVolumesMax, earlierUsesMax, knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
 import type { Group, IssueRequest, LogsAsk, LogsMessage, RaftJoinRequest } from './port.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
-type Check = (value: unknown) => boolean;
+type Check = Reader<unknown>;
 
 const shortTextMax = 1024;
 const managersMax = 100;
@@ -31,44 +45,37 @@ const managersMax = 100;
  */
 const descriptionCharsMax = 64 * 1024;
 
-const text: Check = (value) => typeof value === 'string';
 /** For names, ids and versions. */
-const short: Check = (value) => typeof value === 'string' && value.length <= shortTextMax;
+const short = satisfying<string>('a short text', (value) => text(value).length <= shortTextMax);
 /**
  * Up to the year 9999: clients get times in the form of RFC 3339, and one that they cannot read
  * makes the whole response fail.
  */
-const timestamp: Check = (value) => typeof value === 'number' && value >= 0 && value < Date.UTC(10_000, 0);
-const timeText: Check = (value) =>
-  typeof value === 'string' && /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?Z$/.test(value);
-const number: Check = (value) => typeof value === 'number' && Number.isFinite(value);
+const timestamp = numberBelow(Date.UTC(10_000, 0));
+const timeText = matching(/^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{1,9})?Z$/, 'a time');
+const number = satisfying('a number', Number.isFinite);
 /** Docker's clients expect an integer there. Any other number makes the whole response fail. */
-const whole: Check = (value) => Number.isSafeInteger(value);
-const portNumber: Check = (value) => whole(value) && (value as number) >= 0 && (value as number) <= 65_535;
-const base64: Check = (value) => short(value) && Buffer.from(value as string, 'base64').toString('base64') === value;
-const count: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 1;
-const flag: Check = (value) => typeof value === 'boolean';
-const set: Check = (value) => value === true;
-const address: Check = (value) => typeof value === 'string' && parseAddress(value) !== undefined;
-/** `IP:port`, where others dial a manager. */
-const endpoint: Check = (value) => {
-  const [, host, port] = typeof value === 'string' ? (/^\[?([^\]]+)\]?:(\d{1,5})$/.exec(value) ?? []) : [];
-  return address(host) && Number(port) <= 65_535;
-};
+const whole = satisfying('a whole number', Number.isSafeInteger);
+const portNumber = wholeNumber(0, 65_535);
+const base64 = satisfying('base64', (value) => Buffer.from(short(value), 'base64').toString('base64') === value);
+const count = wholeNumber(1, Number.MAX_SAFE_INTEGER);
+const set = satisfying('true', (value) => value === true);
+const digest = satisfying('a digest', isDigest);
+const anyRecord = record({});
+/** Where others dial a manager. */
+const endpoint = satisfying('IP:port', (value) => {
+  const [, host = '', port] = /^\[?([^\]]+)\]?:(\d{1,5})$/.exec(text(value)) ?? [];
+  return parseAddress(host) !== undefined && Number(port) <= 65_535;
+});
 
-function optional(check: Check): Check {
-  return (value) => value === undefined || check(value);
+function numberBelow(limit: number): Reader<number> {
+  return satisfying(
+    `a number from 0 to below ${limit}`,
+    (value) => typeof value === 'number' && value >= 0 && value < limit,
+  );
 }
 
-function list(check: Check, countMax: number): Check {
-  return (value) => Array.isArray(value) && value.length <= countMax && value.every(check);
-}
-
-function shape(fields: Readonly<Record<string, Check>>): Check {
-  return (value) => isRecord(value) && Object.entries(fields).every(([name, check]) => check(value[name]));
-}
-
-const loggedRequest = shape({
+const loggedRequest = record({
   at: timestamp,
   durationMs: whole,
   status: whole,
@@ -88,61 +95,64 @@ function shown(fields: Readonly<Record<string, Check>>): Check {
   const folded = (name: string) => name.toLowerCase().toUpperCase(); // some letters have two lower-case forms
   const names = new Map(Object.keys(fields).map((name) => [folded(name), name]));
   const isOnly = (name: string) => (names.get(folded(name)) ?? name) === name;
-  return (value) => shape(fields)(value) && Object.keys(value as Fields).every(isOnly);
-}
-
-function dictionary(check: Check): Check {
-  return (value) => isRecord(value) && Object.values(value).every(check);
+  const read = record(fields);
+  return (value) => {
+    read(value);
+    if (!Object.keys(value as Fields).every(isOnly)) throw invalid('a key differs from a known one in case only');
+  };
 }
 
 /** Also limits the value's length as JSON. */
 function bounded(check: Check, charsMax: number): Check {
-  return (value) => check(value) && JSON.stringify(value).length <= charsMax;
+  return (value) => {
+    check(value);
+    if (JSON.stringify(value).length > charsMax) throw invalid(`it has more than ${charsMax} characters`);
+  };
 }
 
-const port = shape({
+const port = record({
   TargetPort: portNumber,
   PublishedPort: optional(portNumber),
   Protocol: optional(short),
   PublishMode: optional(short),
   HostIP: optional((value) => value === '' || address(value)),
 });
-const status = shape({
+const status = record({
   state: whole,
   timestamp,
   message: text,
   err: text,
   container: optional(
-    shape({
+    record({
       containerId: short,
       pid: whole,
       exitCode: whole,
       gateway: optional(address),
-      anonymousVolumes: optional(list(shape({ name: short, target: short }), anonymousVolumesMax)),
+      anonymousVolumes: optional(list(record({ name: short, target: short }), anonymousVolumesMax)),
       isChecked: optional(set),
     }),
   ),
   ports: optional(list(port, 1000)),
   halted: optional(set),
-  output: optional(shape({ log: text, healthCheck: optional(text) })),
+  output: optional(record({ log: text, healthCheck: optional(text) })),
 });
 const genericResource = shown({
   NamedResourceSpec: optional(shown({ Kind: short, Value: short })),
   DiscreteResourceSpec: optional(shown({ Kind: short, Value: whole })),
 });
 const description = bounded(
-  shape({
+  record({
     hostname: short,
-    platform: shape({ architecture: short, os: short }),
+    platform: record({ architecture: short, os: short }),
     resources: shown({
       NanoCPUs: optional(whole),
       MemoryBytes: optional(whole),
       GenericResources: optional(list(genericResource, 1000)),
     }),
-    engine: shape({
+    engine: record({
       version: short,
       labels: dictionary(text),
-      plugins: list(shape({ type: short, name: short }), 1000),
+      plugins: list(record({ type: short, name: short }), 1000),
     }),
     halting: optional(set),
     leases: optional(set),
@@ -154,26 +164,26 @@ const description = bounded(
     runtimes: optional(list(short, 1000)),
     dataPathAddr: optional(address),
     certificate: optional(
-      shape({ issuerName: base64, issuerKey: base64, trustRoot: text, validFrom: timestamp, expiresAt: timestamp }),
+      record({ issuerName: base64, issuerKey: base64, trustRoot: text, validFrom: timestamp, expiresAt: timestamp }),
     ),
   }),
   descriptionCharsMax,
 );
-const line = shape({ taskId: text, time: timeText, text, stream: (value) => value === 'stdout' || value === 'stderr' });
+const line = record({ taskId: text, time: timeText, text, stream: oneOf('stdout', 'stderr') });
 
-const networkProblem = shape({ serviceId: optional(short), networkId: optional(short), message: short });
+const networkProblem = record({ serviceId: optional(short), networkId: optional(short), message: short });
 
 const volumeUse = { usedBy: short, usedAt: timestamp };
-const mark = optional(shape({ state: short, moveId: short, replaces: optional(short), of: optional(short) }));
-const stamp = optional(shape({ lineage: short, generation: timestamp, supersededBy: optional(timestamp) }));
+const mark = optional(record({ state: short, moveId: short, replaces: optional(short), of: optional(short) }));
+const stamp = optional(record({ lineage: short, generation: timestamp, supersededBy: optional(timestamp) }));
 const knownVolume = {
   name: short,
   mark,
   stamp,
   ...volumeUse,
-  earlier: optional(list(shape(volumeUse), earlierUsesMax)),
+  earlier: optional(list(record(volumeUse), earlierUsesMax)),
 };
-const volumeFacts = shape({
+const volumeFacts = record({
   ...knownVolume,
   createdAt: timestamp,
   labels: dictionary(text),
@@ -182,9 +192,15 @@ const volumeFacts = shape({
   driver: optional(short),
   taskId: optional(short),
 });
-const image = shape({ name: short, digest: short, storedAt: timestamp, usedAt: optional(timestamp), sizeBytes: whole });
-const texts: Check = (value) => Array.isArray(value) && value.every(text);
-const imageDetails = shape({
+const image = record({
+  name: short,
+  digest: short,
+  storedAt: timestamp,
+  usedAt: optional(timestamp),
+  sizeBytes: whole,
+});
+const texts = list(text);
+const imageDetails = record({
   digest: short,
   os: text,
   architecture: text,
@@ -200,12 +216,12 @@ const imageDetails = shape({
   exposedPorts: texts,
   diffIds: texts,
 });
-const inventory = shape({
+const inventory = record({
   images: list(image, imagesMax),
   details: optional(bounded(list(imageDetails, imagesMax), imageDetailsCharsMax)),
   totalBytes: whole,
 });
-const reply = shape({
+const reply = record({
   errorCode: optional(short),
   volumes: optional(list(volumeFacts, volumeFactsMax)),
   removed: optional(flag),
@@ -214,47 +230,47 @@ const reply = shape({
 });
 
 const agentMessages: Readonly<Record<AgentMessage['kind'], Check>> = {
-  hello: shape({ description, addr: short }),
-  describe: shape({ description }),
-  beat: isRecord,
-  lease: shape({ askedAt: number, held: list(short, 10_000), wanted: list(short, 10_000) }),
-  leaving: isRecord,
-  status: shape({ reports: list(shape({ taskId: short, status }), 1000) }),
-  networkAck: shape({
+  hello: record({ description, addr: short }),
+  describe: record({ description }),
+  beat: anyRecord,
+  lease: record({ askedAt: number, held: list(short, 10_000), wanted: list(short, 10_000) }),
+  leaving: anyRecord,
+  status: record({ reports: list(record({ taskId: short, status }), 1000) }),
+  networkAck: record({
     version: count,
     problems: list(networkProblem, networkProblemsMax),
     busyTasks: optional(list(short, busyTasksMax)),
   }),
-  volumes: shape({ volumes: list(shape(knownVolume), knownVolumesMax) }),
-  unusedImages: shape({ names: list(short, imagesMax), copies: optional(list(short, imagesMax)) }),
-  reply: shape({ id: short, reply }),
-  log: shape({ subscription: text, lines: list(line, 100_000) }),
-  logEnd: shape({ subscription: text, error: text }),
+  volumes: record({ volumes: list(record(knownVolume), knownVolumesMax) }),
+  unusedImages: record({ names: list(short, imagesMax), copies: optional(list(short, imagesMax)) }),
+  reply: record({ id: short, reply }),
+  log: record({ subscription: text, lines: list(line, 100_000) }),
+  logEnd: record({ subscription: text, error: text }),
 };
 
-const query = shape({ stdout: flag, stderr: flag, follow: flag, tail: number, since: number, until: number });
-const logsRequest = shape({ selector: dictionary(text), query, window: count });
-const logsTaken = shape({ kind: (value) => value === 'taken', messages: count });
+const query = record({ stdout: flag, stderr: flag, follow: flag, tail: number, since: number, until: number });
+const logsRequest = record({ selector: dictionary(text), query, window: count });
+const logsTaken = record({ kind: oneOf('taken'), messages: count });
 
 export function decodeAgentMessage(document: object): AgentMessage {
   const kind = (document as Fields)['kind'];
   const isKnown = typeof kind === 'string' && Object.hasOwn(agentMessages, kind);
   // A newer agent may say what this manager does not understand yet. It passes, and is ignored.
   const check = isKnown ? agentMessages[kind as AgentMessage['kind']] : () => short(kind);
-  if (!check(document)) throw malformed(`agent message ${JSON.stringify(kind)?.slice(0, 40)}`);
-  return document as AgentMessage;
+  return checked(`agent message ${JSON.stringify(kind)?.slice(0, 40)}`, check, document);
 }
 
-const records: Check = (value) => Array.isArray(value) && value.every(isRecord);
+const anyMessage = record({ kind: text });
+const records = list(anyRecord);
 /** The agent compares the states of a task. */
-const tasks: Check = (value) => Array.isArray(value) && value.every(shape({ status: shape({ state: whole }) }));
+const tasks = list(record({ status: record({ state: whole }) }));
 /** Checks only the structure that agents need to reach the records. Unknown message kinds pass. */
 const managerMessages = new Map<unknown, Check>([
-  ['leased', shape({ askedAt: number, taskIds: texts })],
+  ['leased', record({ askedAt: number, taskIds: texts })],
   [
     'assignments',
-    shape({
-      set: shape({
+    record({
+      set: record({
         tasks,
         secrets: records,
         configs: records,
@@ -267,9 +283,9 @@ const managerMessages = new Map<unknown, Check>([
   ],
   [
     'network',
-    shape({
-      set: shape({
-        self: optional(isRecord),
+    record({
+      set: record({
+        self: optional(anyRecord),
         peers: records,
         networks: records,
         tasks: records,
@@ -291,33 +307,28 @@ const managerMessages = new Map<unknown, Check>([
  */
 export function decodeManagerMessage(document: object): ManagerMessage {
   const { kind } = document as Fields;
-  if (!text(kind) || managerMessages.get(kind)?.(document) === false) throw malformed('manager message');
-  return document as ManagerMessage;
+  return checked('manager message', managerMessages.get(kind) ?? anyMessage, document);
 }
 
 export function decodeLogsAsk(document: object): LogsAsk {
-  if (!('kind' in document ? logsTaken : logsRequest)(document)) throw malformed('log request');
-  return document as LogsAsk;
+  return checked('log request', 'kind' in document ? logsTaken : logsRequest, document);
 }
 
 export function decodeLogsMessage(document: object): LogsMessage {
-  if (!text((document as Fields)['kind'])) throw malformed('log message');
-  return document as LogsMessage;
+  return checked('log message', anyMessage, document);
 }
 
-const logPart = shape({ id: short, lines: list(line, 100_000), end: optional(text) });
+const logPart = record({ id: short, lines: list(line, 100_000), end: optional(text) });
 
 export function decodeLogPart(json: string): LogPart {
-  try {
-    const part: unknown = JSON.parse(json);
-    if (logPart(part)) return part as LogPart;
-  } catch {
-    // It is no JSON.
-  }
-  throw malformed('log lines');
+  return checked(
+    'log lines',
+    logPart,
+    within('malformed log lines', (): unknown => JSON.parse(json)),
+  );
 }
 
-const processInfo = shape({
+const processInfo = record({
   pid: whole,
   parentPid: whole,
   uid: whole,
@@ -328,9 +339,11 @@ const processInfo = shape({
   state: short,
   command: text,
 });
-/** CPU nanoseconds can exceed 2^53. From 1e21 on, JSON.stringify uses exponent notation. */
-const total: Check = (value) => Number.isInteger(value) && (value as number) >= 0 && (value as number) < 1e21;
-const usage = shape({
+/** From 1e21 on, JSON.stringify uses exponent notation. */
+const amount = numberBelow(1e21);
+/** CPU nanoseconds can exceed 2^53. */
+const total = satisfying('a whole number', (value) => Number.isInteger(amount(value)));
+const usage = record({
   at: timestamp,
   cpuNs: total,
   hostCpuNs: total,
@@ -343,123 +356,117 @@ const usage = shape({
   writtenBytes: total,
   receivedBytes: total,
   sentBytes: total,
-  throttling: optional(shape({ periods: total, throttledPeriods: total, throttledNs: total })),
+  throttling: optional(record({ periods: total, throttledPeriods: total, throttledNs: total })),
 });
-const amount: Check = (value) => typeof value === 'number' && value >= 0 && value < 1e21;
-const rates = shape({
+const rates = record({
   cpus: amount,
   memoryBytes: amount,
   receivedBytesPerS: amount,
   sentBytesPerS: amount,
   throttled: optional(amount),
-  disk: optional(shape({ freeBytes: amount, totalBytes: amount })),
+  disk: optional(record({ freeBytes: amount, totalBytes: amount })),
 });
 const history = list((value) => value === null || rates(value), usageStepsMax);
 const commands = list(short, 16);
-const networkFacts = shape({
+const networkFacts = record({
   underlay: address,
   device: optional(short),
   dataPathPort: portNumber,
   mtu: count,
   isEncrypted: flag,
   peerIds: list(short, groupNodesMax),
-  admit: shape({ names: commands, forwarding: commands, overlay: commands, encrypted: commands }),
+  admit: record({ names: commands, forwarding: commands, overlay: commands, encrypted: commands }),
 });
-const nodeFacts = shape({
+const nodeFacts = record({
   syncMs: optional(amount),
   diskError: optional(short),
   network: optional(networkFacts),
   networkError: optional(short),
 });
-const probeResult = shape({
+const probeResult = record({
   names: short,
-  echoes: list(shape({ path: short, nodeId: short, bytes: whole }), 3 * groupNodesMax),
-  heard: list(shape({ path: short, nodeId: short }), 3 * groupNodesMax),
-  ports: list(shape({ port: portNumber, isAnswered: flag }), probedPortsMax),
+  echoes: list(record({ path: short, nodeId: short, bytes: whole }), 3 * groupNodesMax),
+  heard: list(record({ path: short, nodeId: short }), 3 * groupNodesMax),
+  ports: list(record({ port: portNumber, isAnswered: flag }), probedPortsMax),
 });
-const healthResult = shape({ startedAt: timestamp, endedAt: timestamp, exitCode: whole, output: text });
+const healthResult = record({ startedAt: timestamp, endedAt: timestamp, exitCode: whole, output: text });
 const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
-  hello: shape({ id: short, refusal: optional(short) }),
-  reply: shape({ reply }),
-  started: shape({ pid: whole }),
-  exit: shape({ exitCode: whole }),
-  pathStat: shape({ stat: shape({ mode: whole, size: number, changedAt: number, linkTarget: text }) }),
-  health: shape({ log: optional(shape({ failingStreak: whole, results: list(healthResult, healthResultsMax) })) }),
-  processes: shape({ processes: list(processInfo, processesMax) }),
-  usage: shape({ usages: dictionary((value) => value === null || usage(value)) }),
-  rates: shape({ usage: shape({ host: rates, tasks: dictionary(rates), history }) }),
-  answers: shape({
-    answers: dictionary(shape(Object.fromEntries(statusClasses.map((name) => [name, whole])))),
+  hello: record({ id: short, refusal: optional(short) }),
+  reply: record({ reply }),
+  started: record({ pid: whole }),
+  exit: record({ exitCode: whole }),
+  pathStat: record({ stat: record({ mode: whole, size: number, changedAt: number, linkTarget: text }) }),
+  health: record({ log: optional(record({ failingStreak: whole, results: list(healthResult, healthResultsMax) })) }),
+  processes: record({ processes: list(processInfo, processesMax) }),
+  usage: record({ usages: dictionary((value) => value === null || usage(value)) }),
+  rates: record({ usage: record({ host: rates, tasks: dictionary(rates), history }) }),
+  answers: record({
+    answers: dictionary(record(Object.fromEntries(statusClasses.map((name) => [name, whole])))),
     accepting: optional(dictionary(whole)),
   }),
-  routeLog: shape({ log: shape({ requests: list(loggedRequest, loggedRequestsMax), cursor: short, hasGap: flag }) }),
-  facts: shape({ facts: nodeFacts }),
-  time: shape({ now: number }),
-  probed: shape({ result: probeResult }),
-  connected: isRecord,
-  readBlob: shape({ image: isDigest, digest: isDigest, offset: total }),
-  blob: shape({ size: total }),
-  listCopies: isRecord,
-  claimed: shape({ volume: optional(volumeFacts) }),
-  moved: shape({ digest: short }),
-};
-const isNodeMessage: Check = (value) => {
-  const kind = isRecord(value) ? (value as Fields)['kind'] : undefined;
-  return typeof kind === 'string' && Object.hasOwn(nodeMessages, kind) && nodeMessages[kind as FromNode['kind']](value);
+  routeLog: record({ log: record({ requests: list(loggedRequest, loggedRequestsMax), cursor: short, hasGap: flag }) }),
+  facts: record({ facts: nodeFacts }),
+  time: record({ now: number }),
+  probed: record({ result: probeResult }),
+  connected: anyRecord,
+  readBlob: record({ image: digest, digest, offset: total }),
+  blob: record({ size: total }),
+  listCopies: anyRecord,
+  claimed: record({ volume: optional(volumeFacts) }),
+  moved: record({ digest: short }),
 };
 
-/** Frame checks for either direction. `message` checks the payload of message frames. */
-function frameCheck(message: Check): Readonly<Record<Frame<object>['kind'], Check>> {
-  return {
-    chunk: shape({ channel: (value) => Object.values<unknown>(channels).includes(value), bytes: Buffer.isBuffer }),
-    read: shape({ count }),
-    message: shape({ message }),
-    error: shape({ error: shape({ kind: (value) => errorKinds.some((kind) => kind === value), message: text }) }),
-  };
+/** Chooses the check by the field `kind`. */
+function byKind<K extends string>(checks: Readonly<Record<K, Check>>): Check {
+  const head = record<{ kind: K }>({ kind: satisfying('a known kind', (kind) => Object.hasOwn(checks, text(kind))) });
+  return (value) => checks[head(value).kind](value);
 }
 
-const framesOfNode = frameCheck(isNodeMessage);
-const framesOfManager = frameCheck(shape({ kind: text }));
+/** Frame checks for either direction. `message` checks the payload of message frames. */
+function frameCheck(message: Check): Check {
+  const channel = satisfying('a channel', (value) => Object.values<unknown>(channels).includes(value));
+  return byKind<Frame<object>['kind']>({
+    chunk: record({ channel, bytes: satisfying('bytes', Buffer.isBuffer) }),
+    read: record({ count }),
+    message: record({ message }),
+    error: record({ error: record({ kind: oneOf(...errorKinds), message: text }) }),
+  });
+}
+
+const frameOfNode = frameCheck(byKind(nodeMessages));
+const frameOfManager = frameCheck(anyMessage);
 
 export function decodeNodeFrame(document: object): Frame<FromNode> {
-  return decodeFrame(document, framesOfNode) as Frame<FromNode>;
+  return checked('frame of a stream', frameOfNode, document);
 }
 
 export function decodeManagerFrame(document: object): Frame<ToNode> {
-  return decodeFrame(document, framesOfManager) as Frame<ToNode>;
-}
-
-function decodeFrame(document: object, checks: typeof framesOfNode): object {
-  const { kind } = document as Frame<object>;
-  if (!Object.hasOwn(checks, kind) || !checks[kind](document)) throw malformed('frame of a stream');
-  return document;
+  return checked('frame of a stream', frameOfManager, document);
 }
 
 export function decodeIssueRequest(document: object): IssueRequest {
-  const proof = optional(shape({ certPem: text, signature: short }));
-  if (!shape({ csrPem: text, token: text, availability: text, proof })(document))
-    throw malformed('request for a certificate');
-  return document as IssueRequest;
+  const proof = optional(record({ certPem: text, signature: short }));
+  const request = record({ csrPem: text, token: text, availability: text, proof });
+  return checked('request for a certificate', request, document);
 }
 
 export function decodeJoin(document: object): RaftJoinRequest {
-  if (!shape({ addr: endpoint, raftId: optional(number), reads: optional(list(short, 1000)) })(document))
-    throw malformed('request to join');
-  return document as RaftJoinRequest;
+  const request = record({ addr: endpoint, raftId: optional(number), reads: optional(list(short, 1000)) });
+  return checked('request to join', request, document);
 }
 
 export function decodeGroup(document: object): Group {
-  const managers = list(shape({ nodeId: short, addr: endpoint }), managersMax);
-  if (!shape({ recoveredAt: timestamp, managers })(document)) throw malformed('group of managers');
-  return document as Group;
+  const managers = list(record({ nodeId: short, addr: endpoint }), managersMax);
+  return checked('group of managers', record({ recoveredAt: timestamp, managers }), document);
 }
 
 /** A document whose named fields are strings. */
 export function requireTexts<K extends string>(document: object, names: readonly K[]): Readonly<Record<K, string>> {
-  for (const name of names) if (!text((document as Fields)[name])) throw malformed(`field ${name}`);
+  for (const name of names) checked(`field ${name}`, text, (document as Fields)[name]);
   return document as Readonly<Record<K, string>>;
 }
 
-function malformed(what: string): ClusterError {
-  return new ClusterError('invalid', `malformed ${what}`);
+function checked<T>(what: string, check: Check, document: unknown): T {
+  within(`malformed ${what}`, () => check(document));
+  return document as T;
 }

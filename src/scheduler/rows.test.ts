@@ -1,4 +1,4 @@
-/** Behaviours of Swarm's scheduler, row by row (test/fixtures/rows.md). */
+/** Behaviours of Swarm's scheduler. */
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { messageOf } from '../../src/lib/errors.ts';
 import { silentLog } from '../../src/lib/log.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
-import { networkContract } from '../../src/worker/network/contract.ts';
 import { createNetworkDriver } from '../../src/worker/network/driver.ts';
+import { networkContract } from '../../src/worker/network/testing/contract.ts';
 import { execute } from '../e2e/hosts.ts';
 
 await execute('ip', ['link', 'set', 'lo', 'up']);

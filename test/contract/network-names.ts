@@ -10,8 +10,8 @@ import { decode, encode } from 'dns-packet';
 import { silentLog } from '../../src/lib/log.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
 import { emptyNetworkState } from '../../src/model/network.ts';
-import { request } from '../../src/worker/network/contract.ts';
 import { createNetworkDriver } from '../../src/worker/network/driver.ts';
+import { request } from '../../src/worker/network/testing/contract.ts';
 import { execute } from '../e2e/hosts.ts';
 
 const stateDir = process.argv[2] ?? '';

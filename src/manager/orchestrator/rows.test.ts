@@ -1,6 +1,5 @@
 /**
- * Behaviours of Swarm's orchestrators and reaper, row by row, where no other test has them
- * (test/fixtures/rows.md).
+ * Behaviours of Swarm's orchestrators and reaper, where no other test has them.
  */
 import { describe, expect, test } from 'vitest';
 import { stepsPerTurn } from '../../lib/pace.ts';

@@ -2,9 +2,11 @@
  * Placement constraints: `key == value`, `key != value`, as Swarm reads them (docs.docker.com,
  * service create --constraint).
  */
+
 import { invalid } from '../../lib/errors.ts';
 import type { Node } from '../objects.ts';
 import type { Placement } from '../spec.ts';
+import { contains, parseBlock } from './ip.ts';
 import { canonicalArchitecture } from './platform.ts';
 
 export interface Constraint {
@@ -167,41 +169,7 @@ export function spreadValue(descriptor: string, node: NodeFacts): string | undef
   return label(descriptor.toLowerCase(), descriptor)?.(node);
 }
 
-function addressMatches(constraint: Constraint, addr: string): boolean {
-  const [wanted = '', bitsText] = constraint.value.split('/');
-  const network = parseAddress(wanted);
-  if (network === undefined) return false;
-  const bits = bitsText === undefined ? network.width : Number(bitsText);
-  if (!Number.isInteger(bits) || bits < 0 || bits > network.width || bitsText === '') return false;
-  const own = parseAddress(addr);
-  if (own === undefined) return constraint.operator === '!=';
-  const shift = BigInt(network.width - bits);
-  const inside = own.width === network.width && own.value >> shift === network.value >> shift;
-  return inside === (constraint.operator === '==');
-}
-
-interface Address {
-  readonly value: bigint;
-  readonly width: 32 | 128;
-}
-
-function parseAddress(text: string): Address | undefined {
-  return text.includes(':') ? parseV6(text) : parseV4(text);
-}
-
-function parseV4(text: string): Address | undefined {
-  const parts = text.split('.');
-  if (parts.length !== 4 || !parts.every((part) => /^\d{1,3}$/.test(part) && Number(part) <= 255)) return undefined;
-  return { value: parts.reduce((sum, part) => (sum << 8n) | BigInt(part), 0n), width: 32 };
-}
-
-function parseV6(text: string): Address | undefined {
-  const halves = text.split('::');
-  if (halves.length > 2) return undefined;
-  const [head = [], tail = []] = halves.map((half) => (half === '' ? [] : half.split(':')));
-  const missing = 8 - head.length - tail.length;
-  if (halves.length === 2 ? missing < 1 : missing !== 0) return undefined;
-  const groups = [...head, ...Array<string>(missing).fill('0'), ...tail];
-  if (!groups.every((group) => /^[0-9a-fA-F]{1,4}$/.test(group))) return undefined;
-  return { value: groups.reduce((sum, group) => (sum << 16n) | BigInt(`0x${group}`), 0n), width: 128 };
+function addressMatches({ value, operator }: Constraint, addr: string): boolean {
+  const block = parseBlock(value.includes('/') ? value : `${value}/${value.includes(':') ? 128 : 32}`);
+  return block !== undefined && contains(block, addr) === (operator === '==');
 }

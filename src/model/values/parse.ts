@@ -30,9 +30,10 @@ export function optional<T>(read: Reader<T>): Reader<T> {
   return (value) => (value === undefined ? (undefined as T) : read(value));
 }
 
-export function list<T>(read: Reader<T>): Reader<readonly T[]> {
+export function list<T>(read: Reader<T>, countMax = Number.POSITIVE_INFINITY): Reader<readonly T[]> {
   return (value) => {
     if (!Array.isArray(value)) throw not('a list', value);
+    if (value.length > countMax) throw invalid(`the list has more than ${countMax} entries`);
     return value.map(read);
   };
 }
@@ -61,19 +62,21 @@ export function wholeNumber(min: number, max: number): Reader<number> {
   };
 }
 
-function matching(pattern: RegExp, what: string): Reader<string> {
+/** `what` names the values that pass: `a digest`. */
+export function satisfying<T>(what: string, passes: (value: unknown) => boolean): Reader<T> {
   return (value) => {
-    if (typeof value !== 'string' || !pattern.test(value)) throw not(what, value);
-    return value;
+    if (!passes(value)) throw not(what, value);
+    return value as T;
   };
+}
+
+export function matching(pattern: RegExp, what: string): Reader<string> {
+  return satisfying(what, (value) => typeof value === 'string' && pattern.test(value));
 }
 
 /** Free text. It is never part of a command. */
 export const text: Reader<string> = matching(/^/, 'a text');
-export const flag: Reader<boolean> = (value) => {
-  if (typeof value !== 'boolean') throw not('true or false', value);
-  return value;
-};
+export const flag = satisfying<boolean>('true or false', (value) => typeof value === 'boolean');
 export const port = wholeNumber(1, 65_535);
 /** The id of an object. It is part of paths and of interface names. */
 export const id = matching(/^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/, 'an id');

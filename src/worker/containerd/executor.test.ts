@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { silentLog } from '../../lib/log.ts';
 import { realClock, realRandom } from '../../lib/real.ts';
-import { FakeNetworkDriver } from '../network/fake.ts';
+import { FakeNetworkDriver } from '../network/testing/fake.ts';
 import { assignedTask } from '../testing/tasks.ts';
 import { createContainerdExecutor } from './executor.ts';
 

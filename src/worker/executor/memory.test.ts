@@ -4,8 +4,8 @@ import { seededRandom } from '../../lib/random.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { defaultClusterNetwork, emptyNetworkState, type NetworkState } from '../../model/network.ts';
 import { assignedTask } from '../testing/tasks.ts';
-import { executorContract } from './contract.ts';
 import { MemoryExecutor } from './memory.ts';
+import { executorContract } from './testing/contract.ts';
 
 const networkState: NetworkState = {
   ...emptyNetworkState,

@@ -2,7 +2,7 @@
  * Contract between the agent and whatever runs containers. The task manager drives one Controller
  * per task through `prepare → start → wait → shutdown → remove`; every step is safe to repeat, also
  * after the agent was killed in the middle. `containerd/` implements it, `executor/memory.ts` does
- * so in memory, `executor/contract.ts` is the suite both pass.
+ * so in memory, `executor/testing/contract.ts` is the suite both pass.
  */
 
 import type { BlobStore } from '../../model/blob-store.ts';

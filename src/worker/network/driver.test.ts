@@ -8,11 +8,11 @@ import { seededRandom } from '../../lib/random.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { emptyNetworkState, type NetworkState } from '../../model/network.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
-import { request } from './contract.ts';
 import { composeDriver } from './driver.ts';
 import type { DriverPart, SandboxRecord } from './parts.ts';
 import { decodeState, encodeState } from './records.ts';
 import { nextAddress } from './sandboxes.ts';
+import { request } from './testing/contract.ts';
 
 /** Notes what it was asked for; a sync ends when the test says so. */
 class ScriptedPart implements DriverPart {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { request } from './contract.ts';
 import { resolvConf, taskFiles } from './task-files.ts';
+import { request } from './testing/contract.ts';
 
 const host = {
   hosts: '127.0.0.1 localhost\n10.0.0.7 box',

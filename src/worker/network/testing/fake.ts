@@ -3,17 +3,17 @@
  * another daemon on it. It passes the same contract as the real driver.
  */
 
-import { defined } from '../../lib/defined.ts';
-import { ClusterError } from '../../lib/errors.ts';
-import { Listeners } from '../../lib/listeners.ts';
-import { emptyNetworkState, type NetworkState } from '../../model/network.ts';
-import type { NetworkProblem } from '../../model/objects.ts';
-import type { PortConfig } from '../../model/spec.ts';
-import type { HostPort } from '../../model/values/ports.ts';
-import { KnownState } from './known-state.ts';
-import type { NetworkDriver, Sandbox, SandboxRequest } from './network-driver.ts';
-import { readRequest } from './readers.ts';
-import { nextAddress } from './sandboxes.ts';
+import { defined } from '../../../lib/defined.ts';
+import { ClusterError } from '../../../lib/errors.ts';
+import { Listeners } from '../../../lib/listeners.ts';
+import { emptyNetworkState, type NetworkState } from '../../../model/network.ts';
+import type { NetworkProblem } from '../../../model/objects.ts';
+import type { PortConfig } from '../../../model/spec.ts';
+import type { HostPort } from '../../../model/values/ports.ts';
+import { KnownState } from '../known-state.ts';
+import type { NetworkDriver, Sandbox, SandboxRequest } from '../network-driver.ts';
+import { readRequest } from '../readers.ts';
+import { nextAddress } from '../sandboxes.ts';
 
 interface Kept {
   readonly sandboxes: Map<string, Sandbox>;

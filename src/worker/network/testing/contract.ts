@@ -3,10 +3,10 @@
  * it in a process that starts in a network namespace of its own, so this is a list of checks and
  * not a test file.
  */
-import { assert } from '../../lib/assert.ts';
-import { isKind, messageOf } from '../../lib/errors.ts';
-import { emptyNetworkState, type NetworkState } from '../../model/network.ts';
-import type { NetworkDriver, SandboxRequest } from './network-driver.ts';
+import { assert } from '../../../lib/assert.ts';
+import { isKind, messageOf } from '../../../lib/errors.ts';
+import { emptyNetworkState, type NetworkState } from '../../../model/network.ts';
+import type { NetworkDriver, SandboxRequest } from '../network-driver.ts';
 
 export interface ContractHost {
   readonly driver: NetworkDriver;

@@ -3,11 +3,11 @@
  * print on that executor.
  */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { AssignedTask, LogLine, LogQuery } from '../../model/messages/assignment.ts';
-import { emptyNetworkState, type NetworkState } from '../../model/network.ts';
-import { contains, parseBlock } from '../../model/values/ip.ts';
-import type { NetworkStateDriver } from '../network/network-driver.ts';
-import type { Controller, Dependencies, ExecOptions, Executor } from './port.ts';
+import type { AssignedTask, LogLine, LogQuery } from '../../../model/messages/assignment.ts';
+import { emptyNetworkState, type NetworkState } from '../../../model/network.ts';
+import { contains, parseBlock } from '../../../model/values/ip.ts';
+import type { NetworkStateDriver } from '../../network/network-driver.ts';
+import type { Controller, Dependencies, ExecOptions, Executor } from '../port.ts';
 
 interface AttachedTasks {
   readonly tasks: readonly [AssignedTask, AssignedTask];
