@@ -217,7 +217,7 @@ function ports(): readonly string[] {
 
 /** The schema accepts these keys, but the conversion or the managers restrict them. */
 const restrictions: Readonly<Record<string, string>> = {
-  'services.*.build': 'with [`--build`](../own-images.md), which refuses other keys below it',
+  'services.*.build': 'with [`--build`](../own-images.md)',
   'services.*.credential_spec': 'refused',
   'services.*.depends_on': 'with conditions; a plain list is ignored',
   'services.*.device_cgroup_rules': 'on nodes with `--allow device`',

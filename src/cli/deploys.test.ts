@@ -209,7 +209,6 @@ describe('a message says what to do', () => {
     ['service explain app_api', '  app_api.1 has lost its files'],
     ['service logs --since yesterday app_api', 'yesterday: use an age (42m'],
     ['node drain n1', 'Did you mean: tscluster node update --availability drain NODE'],
-    ['stack logs app', 'Did you mean: tscluster service logs STACK_SERVICE'],
     ['login', 'Logins are those of "docker login": add --with-registry-auth'],
   ])('%s', async (line, text) => {
     const { stdout, stderr } = await (await crashed()).run(...line.split(' '));

@@ -16,7 +16,6 @@ const substitutes: Readonly<Record<string, string>> = {
   'node activate': 'node update --availability active NODE',
   'node drain': 'node update --availability drain NODE',
   'node pause': 'node update --availability pause NODE',
-  'stack logs': 'service logs STACK_SERVICE',
 };
 
 const login = 'Logins are those of "docker login": add --with-registry-auth to send one with a service or a stack.';

@@ -312,6 +312,7 @@ export const nouns: readonly Noun[] = [
         examples: ['tscluster stack diff -c compose.yaml shop'],
         load: () => import('./stack/diff.ts'),
       },
+      { name: 'logs', summary: 'Fetch the logs of all services in the stack', load: () => import('./stack/logs.ts') },
       { name: 'ls', aliases: list, summary: 'List stacks', load: () => import('./stack/ls.ts') },
       { name: 'ps', summary: 'List the tasks in the stack', load: () => import('./stack/ps.ts') },
       { name: 'restart', summary: 'Restart the services of stacks', load: verb('restart', 'stack') },

@@ -49,6 +49,8 @@ export class Transport {
   readonly address: Address;
   readonly #http: Pick<typeof http, 'Agent' | 'request'>;
   readonly #agent: Agent;
+  /** A stream may never end, so no request may have to wait for its connection. */
+  readonly #streamAgent: Agent;
   readonly #user: string | undefined;
   readonly #closed = new AbortController();
 
@@ -60,13 +62,9 @@ export class Transport {
     this.#http = tls === undefined ? http : process.getBuiltinModule('node:https');
     // By default, each address of a name gets 250 ms, which is too little for a distant manager.
     const patience = { autoSelectFamilyAttemptTimeout: 2_500 };
-    this.#agent = new this.#http.Agent({
-      keepAlive: true,
-      maxSockets: 16,
-      timeout: unusedLimitMs,
-      ...patience,
-      ...tls,
-    });
+    const options = { keepAlive: true, timeout: unusedLimitMs, ...patience, ...tls };
+    this.#agent = new this.#http.Agent({ ...options, maxSockets: 16 });
+    this.#streamAgent = new this.#http.Agent(options);
   }
 
   /** The whole answer as text; throws DaemonError for any status of 400 and above. */
@@ -123,6 +121,7 @@ export class Transport {
 
   close(): void {
     this.#agent.destroy();
+    this.#streamAgent.destroy();
     this.#closed.abort();
   }
 
@@ -133,7 +132,8 @@ export class Transport {
       local.kind === 'unix' ? { socketPath: local.path, host: 'localhost' } : { host: local.host, port: local.port };
     return new Promise((resolve, reject) => {
       const body = call.body === undefined ? undefined : `${JSON.stringify(call.body)}\n`;
-      const request = this.#http.request({ ...target, ...this.#requestOptions(method, path, call, body) });
+      const agent = idleMs === 0 ? this.#streamAgent : this.#agent;
+      const request = this.#http.request({ agent, ...target, ...this.#requestOptions(method, path, call, body) });
       let connected = false;
       request.once('socket', (socket) => {
         connected = !socket.connecting;
@@ -165,7 +165,6 @@ export class Transport {
         : { 'Content-Type': 'application/json', 'Content-Length': Buffer.byteLength(body) };
     const headers = { 'User-Agent': 'tscluster', [userHeader]: this.#user, ...entity, ...call.headers };
     return {
-      agent: this.#agent,
       method,
       path: `${base}${path}${queryString(call.query)}`,
       headers: Object.fromEntries(Object.entries(headers).filter(([, value]) => value !== undefined)),

@@ -28,6 +28,10 @@ secrets: { one: { file: one.txt }, two: { environment: SET } }`;
     services: ['web'],
     context: join(dir, 'site'),
     dockerfile: 'Site',
+    dockerfileText: undefined,
+    contexts: {},
+    options: [],
+    tags: [],
     target: 'prod',
     args: { A: 'b=c', SET: 'yes' },
     platforms: ['linux/arm/v7'],
@@ -39,6 +43,27 @@ secrets: { one: { file: one.txt }, two: { environment: SET } }`;
   };
   expect(await builds(text)).toStrictEqual([expected]);
   expect(await builds(renderStack((await load(text)).file, { interpolated: true }))).toStrictEqual([expected]);
+});
+
+test('the other keys of the specification become flags of the builder', async () => {
+  const [build] = await builds(`services:
+    base: { image: "debian:13" }
+    web:
+      build:
+        { additional_contexts: [docs=part, base=service:base, git=https://git.example/a.git], cache_from: [a, type=gha],
+          cache_to: [type=inline], entitlements: [network.host], extra_hosts: ["db=::1"], isolation: default,
+          labels: [a=b, c], network: host, no_cache: true, no_cache_filter: deps, privileged: true, provenance: mode=max,
+          pull: false, sbom: true, shm_size: 1k, tags: [b], ulimits: { nproc: 5, nofile: { soft: 1, hard: 2 } } }`);
+  expect(build.contexts).toEqual({
+    docs: join(dir, 'part'),
+    base: 'docker-image://debian:13',
+    git: 'https://git.example/a.git',
+  });
+  expect(build.options.map((option) => option.join('=')).join(' ')).toBe(
+    'add-host=db:::1 allow=network.host allow=security.insecure cache-from=a cache-from=type=gha cache-to=type=inline ' +
+      'isolation=default label=a=b label=c= network=host no-cache=true no-cache-filter=deps provenance=mode=max ' +
+      'sbom=true shm-size=1024 ulimit=nproc=5 ulimit=nofile=1:2',
+  );
 });
 
 test('a context is relative to its own file, survives an override, and may be a URL', async () => {
@@ -62,7 +87,11 @@ test('the name of a stack never becomes the host of a registry', async () => {
 });
 
 test.each([
-  ['{ cache_from: [x] }', 'build.cache_from: Additional property cache_from is not allowed'],
+  ['{ cache: [x] }', 'build.cache: Additional property cache is not allowed'],
+  ['{ dockerfile: a, dockerfile_inline: b }', 'build.dockerfile_inline and dockerfile conflict'],
+  ['{ additional_contexts: [x=service:none] }', 'build.additional_contexts: there is no service "none"'],
+  ['{ additional_contexts: [x] }', 'build.additional_contexts: "x" needs a path'],
+  ['{ tags: [UPPER] }', 'build.tags: invalid reference'],
   ['[a]', 'build must be a path or a mapping'],
   ['{ args: [{ A: b }] }', 'build.args.0 must be a string'],
   ['{ platforms: [arm64] }', 'build.platforms: "arm64" is no platform'],

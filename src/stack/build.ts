@@ -1,4 +1,5 @@
 /** The `build` key. Only `--build` checks it, so that a file may have keys for other tools. */
+
 import { invalid } from '../lib/errors.ts';
 import { asList, isRecord } from '../lib/record.ts';
 import { sameSpec } from '../model/equal.ts';
@@ -8,23 +9,37 @@ import type { Environment, Pairs, ServiceEntry, StackFile } from './document.ts'
 import type { LookUp } from './interpolate.ts';
 import { at, PathError } from './location.ts';
 import { buildShape } from './schema.ts';
+import { parseBytes } from './values.ts';
 
-export interface Build {
+export interface Build extends Recipe {
   /** The name of the image, with a tag. */
   readonly image: string;
   /** The keys of the services that run it. */
   readonly services: readonly string[];
+  /** More names for it on the user's machine. */
+  readonly tags: readonly string[];
+  /** None: those of the nodes. */
+  readonly platforms: readonly string[];
+}
+
+/** What decides the content of an image. */
+interface Recipe {
   /** An absolute path, or a URL. */
   readonly context: string;
   /** Relative to the context. */
   readonly dockerfile: string | undefined;
+  readonly dockerfileText: string | undefined;
   readonly target: string | undefined;
   readonly args: Pairs;
-  /** None: those of the nodes. */
-  readonly platforms: readonly string[];
+  /** By the name that the Dockerfile uses: a path or a URL, such as `docker-image://NAME`. */
+  readonly contexts: Pairs;
+  readonly options: readonly BuildOption[];
   readonly secrets: readonly BuildSecret[];
   readonly ssh: readonly string[];
 }
+
+/** A flag of `docker buildx build`. */
+export type BuildOption = readonly [flag: string, value: string];
 
 type BuildSecret = { readonly id: string } & ({ readonly file: string } | { readonly value: string });
 
@@ -36,6 +51,24 @@ interface BuildEntry {
   readonly platforms?: readonly string[];
   readonly secrets?: readonly (string | { readonly source: string; readonly target?: string })[];
   readonly ssh?: Environment;
+  readonly additional_contexts?: Environment;
+  readonly cache_from?: readonly string[];
+  readonly cache_to?: readonly string[];
+  readonly dockerfile_inline?: string;
+  readonly entitlements?: readonly string[];
+  readonly extra_hosts?: Pairs | string[];
+  readonly isolation?: string;
+  readonly labels?: Environment;
+  readonly network?: string;
+  readonly no_cache?: boolean;
+  readonly no_cache_filter?: string | readonly string[];
+  readonly privileged?: boolean;
+  readonly provenance?: string | boolean;
+  readonly pull?: boolean;
+  readonly sbom?: string | boolean;
+  readonly shm_size?: string;
+  readonly tags?: readonly string[];
+  readonly ulimits?: Readonly<Record<string, number | { readonly soft: number; readonly hard: number }>>;
 }
 
 /** `image`, or else `STACK/SERVICE` in the letters that a name may have. Empty: it has neither. */
@@ -49,14 +82,15 @@ export function imageOf(stack: string, key: string, { image = '', build }: Servi
   return `${words(stack)}/${words(key)}`;
 }
 
-/** One for each image, in the order of the file. Errors: PathError. */
+/** One for each image, in the order of `depends_on`. Errors: PathError. */
 export function buildsOf(stack: string, file: StackFile, variables: LookUp): readonly Build[] {
   const nameOf = (key: string) => {
     const name = imageOf(stack, key, file.services[key] ?? {});
     return /:[^/]*$/.test(name) ? name : `${name}:latest`;
   };
   const builds = new Map<string, Build>();
-  for (const [key, entry] of Object.entries(file.services)) {
+  for (const key of dependenciesFirst(file)) {
+    const entry = file.services[key] ?? {};
     if (entry['build'] === undefined) continue;
     const image = nameOf(key);
     at(['services', key, 'image'], () => {
@@ -65,7 +99,7 @@ export function buildsOf(stack: string, file: StackFile, variables: LookUp): rea
     });
     const services = Object.keys(file.services).filter((other) => nameOf(other) === image);
     const path = ['services', key, 'build'];
-    const build = { image, services, ...at(path, () => settings(entry['build'], file, variables)) };
+    const build = { image, services, ...at(path, () => settings(entry['build'], { stack, file, variables })) };
     if (!sameSpec(builds.get(image) ?? build, build))
       throw new PathError(path, `: another service builds ${image} differently: give each its own image`);
     builds.set(image, build);
@@ -73,9 +107,30 @@ export function buildsOf(stack: string, file: StackFile, variables: LookUp): rea
   return [...builds.values()];
 }
 
-function settings(given: unknown, file: StackFile, variables: LookUp): Omit<Build, 'image' | 'services'> {
+function dependenciesFirst({ services }: StackFile): readonly string[] {
+  const seen = new Set<string>();
+  const visit = (key: string): readonly string[] => {
+    if (seen.has(key)) return [];
+    seen.add(key);
+    const needed = services[key]?.depends_on ?? [];
+    return [...(isRecord(needed) ? Object.keys(needed) : needed).flatMap(visit), key];
+  };
+  return Object.keys(services).flatMap(visit);
+}
+
+interface Project {
+  readonly stack: string;
+  readonly file: StackFile;
+  readonly variables: LookUp;
+}
+
+function settings(given: unknown, project: Project): Omit<Build, 'image' | 'services'> {
+  const { file, variables } = project;
   const entry = checkValue(given, buildShape) as BuildEntry;
-  const { context, dockerfile, target, platforms = [] } = entry;
+  const { context, dockerfile, dockerfile_inline: dockerfileText, target, platforms = [], tags = [] } = entry;
+  if (dockerfile !== undefined && dockerfileText !== undefined)
+    throw new PathError(['dockerfile_inline'], ' and dockerfile conflict: remove one');
+  for (const tag of tags) at(['tags'], () => parseImageReference(tag));
   const wrong = platforms.find((platform) => !/^linux(\/[\w.]+){1,2}$/.test(platform));
   if (wrong !== undefined) throw new PathError(['platforms'], `: "${wrong}" is no platform like linux/arm64`);
   // An argument that is set nowhere keeps the default of the Dockerfile.
@@ -95,9 +150,53 @@ function settings(given: unknown, file: StackFile, variables: LookUp): Omit<Buil
     target,
     platforms,
     secrets,
+    dockerfileText,
+    tags,
+    contexts: at(['additional_contexts'], () => contextsOf(entry, project)),
+    options: optionsOf(entry),
     args: Object.fromEntries(args.filter(([, value]) => value !== undefined)),
     ssh: Object.entries(entry.ssh ?? {}).map(([id, path]) => (path === null ? id : `${id}=${path}`)),
   };
+}
+
+function contextsOf({ additional_contexts: given = {} }: BuildEntry, { stack, file }: Project): Pairs {
+  const contexts = Object.entries(given).map(([name, source]) => {
+    if (!source) throw invalid(`"${name}" needs a path, a URL or service:NAME`);
+    const key = /^service:(.*)$/.exec(source)?.[1];
+    if (key === undefined) return [name, source];
+    const image = imageOf(stack, key, file.services[key] ?? {});
+    if (image === '') throw invalid(`there is no service "${key}" with an image`);
+    return [name, `docker-image://${image}`];
+  });
+  return Object.fromEntries(contexts);
+}
+
+function optionsOf(entry: BuildEntry): readonly BuildOption[] {
+  const { extra_hosts: hosts = [], labels = {}, ulimits = {}, shm_size: shmSize } = entry;
+  const values = {
+    'add-host': Array.isArray(hosts)
+      ? hosts.map((line) => line.replace('=', ':'))
+      : Object.entries(hosts).map((pair) => pair.join(':')),
+    allow: [...(entry.entitlements ?? []), ...(entry.privileged === true ? ['security.insecure'] : [])],
+    'cache-from': entry.cache_from,
+    'cache-to': entry.cache_to,
+    isolation: entry.isolation,
+    label: Object.entries(labels).map((pair) => pair.join('=')),
+    network: entry.network,
+    'no-cache': entry.no_cache,
+    'no-cache-filter': entry.no_cache_filter,
+    provenance: entry.provenance,
+    pull: entry.pull,
+    sbom: entry.sbom,
+    'shm-size': shmSize && parseBytes(shmSize),
+    ulimit: Object.entries(ulimits).map(([name, limit]) =>
+      typeof limit === 'object' ? `${name}=${limit.soft}:${limit.hard}` : `${name}=${limit}`,
+    ),
+  };
+  // `false` is the default of each, and to buildah `--pull=false` would mean "never".
+  return Object.entries(values)
+    .flatMap(([flag, value]) => [value ?? []].flat().map((one): BuildOption => [flag, String(one)]))
+    .filter(([, value]) => value !== 'false');
 }
 
 /**

@@ -137,15 +137,18 @@ function withoutNothing(value: Data): Data {
 function build(value: unknown, paths: PathResolver): unknown {
   const entry = typeof value === 'string' ? { context: value } : value;
   if (!isRecord(entry)) return value;
-  const { context, args } = entry;
-  const isPath = (text: string) => !/^(\w+:\/\/|git@)/.test(text);
+  const { context, args, labels, additional_contexts: named } = entry;
+  const isPath = (text: string) => !/^(\w+:\/\/|git@|service:)/.test(text);
   const isList = (list: unknown) => Array.isArray(list) && !list.some(isRecord);
   const ssh = isList(entry['ssh']) ? environment(entry['ssh']) : entry['ssh'];
-  const withPath = ([id, key]: [string, unknown]) => [id, typeof key === 'string' ? paths(key) : key];
+  const contexts = isList(named) ? environment(named) : named;
+  const withPath = ([id, key]: [string, unknown]) => [id, typeof key === 'string' && isPath(key) ? paths(key) : key];
   return {
     ...entry,
     ...(typeof context === 'string' && isPath(context) && { context: paths(context) }),
     ...(isList(args) && { args: environment(args) }),
+    ...(isList(labels) && { labels: pairs(labels) }),
+    ...(isRecord(contexts) && { additional_contexts: Object.fromEntries(Object.entries(contexts).map(withPath)) }),
     ...(isRecord(ssh) && { ssh: Object.fromEntries(Object.entries(ssh).map(withPath)) }),
   };
 }

@@ -186,6 +186,10 @@ const networkUse = object({
   priority: ignored,
 });
 
+const ulimits = map(
+  either('a number or soft and hard', integer, object({ hard: integer, soft: integer }, ['soft', 'hard'])),
+);
+
 export const buildShape = either(
   'a path or a mapping',
   text,
@@ -197,6 +201,24 @@ export const buildShape = either(
     platforms: texts,
     secrets: list(either('a name or a mapping', text, object({ source: text, target: text }, ['source']))),
     ssh: pairs,
+    additional_contexts: pairs,
+    cache_from: texts,
+    cache_to: texts,
+    dockerfile_inline: text,
+    entitlements: texts,
+    extra_hosts: pairs,
+    isolation: text,
+    labels: pairs,
+    network: text,
+    no_cache: boolean,
+    no_cache_filter: textOrTexts,
+    privileged: boolean,
+    provenance: scalar,
+    pull: boolean,
+    sbom: scalar,
+    shm_size: size,
+    tags: texts,
+    ulimits,
   }),
 );
 
@@ -302,9 +324,7 @@ const service = object({
   sysctls: pairs,
   tmpfs: textOrTexts,
   tty: boolean,
-  ulimits: map(
-    either('a number or soft and hard', integer, object({ hard: integer, soft: integer }, ['soft', 'hard'])),
-  ),
+  ulimits,
   user: text,
   userns_mode: ignored,
   uts: ignored,

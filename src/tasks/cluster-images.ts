@@ -11,6 +11,8 @@ import { hostnameOf } from './name.ts';
 const dayMs = 24 * 3600_000;
 const namedMs = 7 * dayMs;
 const newestKept = 10;
+/** The time from a push to the index or the deploy that refers to it. */
+export const pushGraceMs = 3600_000;
 
 export function pinnedDigest(reference: string): string | undefined {
   const [, digest] = reference.split('@');
@@ -80,6 +82,19 @@ export function expiredImages(view: ClusterView, now: number): readonly Image[] 
   if (old.length === 0) return [];
   const users = usersByDigest(view);
   return old.filter(({ id }) => !users.has(id));
+}
+
+/** No name, index, task or revision refers to these. */
+export function danglingImages(view: ClusterView, now: number): readonly Image[] {
+  const all = [...view.list('image')];
+  const inIndex = new Set(all.flatMap(({ id, platforms }) => platforms.map(({ digest }) => digest !== id && digest)));
+  const unnamed = all.filter(({ id, names, pushedAt, renamedAt = Number.NEGATIVE_INFINITY }) => {
+    const isReplaced = renamedAt >= pushedAt;
+    return names.length === 0 && !inIndex.has(id) && (isReplaced || now - pushedAt >= pushGraceMs);
+  });
+  if (unnamed.length === 0) return [];
+  const users = usersByDigest(view);
+  return unnamed.filter(({ id }) => !users.has(id));
 }
 
 export function isOnAll({ holders }: Image, managers: readonly Node[]): boolean {

@@ -151,7 +151,9 @@ describe('pulling', () => {
       const reference = `${registry.address}/app:many`;
       expect(await executor.pullImage(reference, undefined, never())).toMatchObject({ digest });
       expect(registry.requests.join()).not.toContain(other.layers[0]?.digest);
+      registry.requests.length = 0;
       const resolved = await executor.resolveImage(reference);
+      expect(registry.requests).toEqual([expect.stringMatching(/^HEAD /)]);
       expect(resolved).toMatchObject({ mediaType: ociIndex, digest, size: index.length });
       expect(resolved.platforms.map((platform) => platform.architecture)).toEqual(['s390x', architecture]);
     }));

@@ -97,6 +97,31 @@ test('an index of two platforms runs, and a secret reaches only the build', asyn
   expect(await manager.ok(['secret', 'ls', '-q'])).toBe('');
 });
 
+test('an image that is built on another one of the stack has its newest files', async () => {
+  laptop.write({
+    'chain/base/Dockerfile': 'FROM docker.io/library/busybox\nCOPY word /',
+    'chain/extra/note': '!',
+    'chain/compose.yaml': `services:
+      app:
+        build:
+          dockerfile_inline: "FROM parent\\nCOPY --from=extra note /\\nRUN grep -q db.test /etc/hosts"
+          additional_contexts: { parent: "service:base", extra: extra }
+          extra_hosts: [db.test=192.0.2.1]
+          cache_from: [type=gha]
+          labels: [a=b]
+          shm_size: 8m
+        command: sleep 1000
+        stop_signal: SIGKILL
+        deploy: { update_config: { monitor: 100ms } }
+      base: { build: base, scale: 0 }`,
+  });
+  for (const word of ['one', 'two']) {
+    laptop.write({ 'chain/base/word': word });
+    await laptop.ok('cd chain && tscluster stack deploy --build --builder buildah chain');
+    expect(await manager.ok(['exec', 'chain_app.1', 'cat', '/word', '/note'])).toBe(`${word}!`);
+  }
+});
+
 describe('an image runs that came by', () => {
   const [push, load] = [`${api}/own/NAME:1`, `${remote} image load`];
   const build = (builder: string) => `${builder} build -t own/NAME:1 NAME`;

@@ -151,6 +151,15 @@ describe('image', () => {
     expect(await ok('image ls')).not.toContain('tool');
   });
 
+  test('prune removes a build that has lost its name', async () => {
+    for (const layer of ['first', 'second']) {
+      prepare([layer]);
+      await ok(`image load -i ${own}.tar --name pruned`);
+    }
+    expect((await ok('image prune -f')).match(/^managers: pruned@sha256:/gm)).toHaveLength(1);
+    expect((await ok('image ls')).match(/pruned/g)).toHaveLength(1);
+  });
+
   test("a pushed name wins over a registry's, and the output says so", async () => {
     await ok(`image load -i ${own}.tar --name nginx`);
     expect(await ok('service create -d --name shadow nginx')).toContain('nginx:latest that was pushed to this cluster');
@@ -218,8 +227,23 @@ describe('/v2/', () => {
     expect(await put(good.padEnd(9_000_000))).toMatchObject(refusal(413, 'MANIFEST_INVALID'));
     for (const path of ['/v2/a/B/manifests/1', '/v2/a/manifests/-1', '/v2/a%0A/blobs/uploads/x'])
       expect(await put(good, path)).toMatchObject(refusal(400, 'NAME_INVALID'));
-    expect(await ask('GET', `${base}/tags/list`)).toMatchObject(refusal(404, 'UNSUPPORTED'));
+    expect(await ask('GET', `${base}/referrers/${digestOf(good)}`)).toMatchObject(refusal(404, 'UNSUPPORTED'));
     expect(await ask('GET', tag)).toMatchObject({ body: good, 'content-type': manifestTypes[1] });
+  });
+
+  test('tags are listed in order, and in pages', async () => {
+    write('a.tar', tarOf(savedFiles(['listed:b', 'listed:c', 'listed:a', 'listed/more:d'], [dir], own)));
+    await ok('image load -i a.tar');
+    const list = (query = '') => ask('GET', `/v2/listed/tags/list${query}`);
+    const page = (...tags: string[]) => ({ status: 200, body: JSON.stringify({ name: 'listed', tags }) });
+    expect(await list()).toMatchObject(page('a', 'b', 'c'));
+    expect(await list('?n=2')).toMatchObject({
+      ...page('a', 'b'),
+      link: '</v2/listed/tags/list?n=2&last=b>; rel="next"',
+    });
+    expect(await list('?n=2&last=b')).toMatchObject(page('c'));
+    expect(await list('?n=-1')).toMatchObject({ status: 400 });
+    expect(await ask('GET', '/v2/none/tags/list')).toMatchObject(refusal(404, 'NAME_UNKNOWN'));
   });
 
   test('the 17th upload gets 429', async () => {

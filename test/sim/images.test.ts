@@ -79,6 +79,36 @@ describe('without random faults', () => {
     await world.reach('empty disks', () => world.managers.every(({ blobs }) => blobs.stored.size === 0));
   });
 
+  test('prune removes the builds that nothing refers to, and spares a push whose deploy may follow', async () => {
+    const [unused, coming] = [imageOf('unused'), imageOf('coming')];
+    await world.push(one);
+    await world.deploy(pinned(one));
+    await world.push(indexOf(unused));
+    await world.push(two);
+    await world.push(coming, coming.digest);
+    const prune = (filter = {}) => world.finish(world.backend.images.prune(filter, 'me'));
+    for (const filter of [{ until: 0 }, { digests: [] }]) expect((await prune(filter)).names).toEqual([]);
+    const { names, freedBytes } = await prune();
+    expect(names).toEqual([`shop/web@${indexOf(unused).digest}`]);
+    expect(Math.round(freedBytes / 10_000)).toBe(10);
+    expect((await rows()).map(({ digest }) => digest)).toEqual([one.digest, two.digest, coming.digest]);
+    await world.reach('free disks', () => world.managers.every(({ blobs }) => !blobs.stored.has(layerOf(unused))));
+    const late = world.backend.call('image.remove', { name: pinned(two), pushedAt: 1 });
+    await expect(world.finish(late)).rejects.toThrow('pushed again');
+  });
+
+  test("a follower's short disk removes the dangling builds that are an hour old", async () => {
+    await world.push(one);
+    await skip(3600_000);
+    await world.push(two);
+    await world.push(large);
+    await world.pass(65_000);
+    expect(await rows()).toHaveLength(3);
+    world.followers[0].blobs.freeBytes = 12e9;
+    await world.pass(65_000);
+    expect((await rows()).map(({ digest }) => digest)).toEqual([two.digest, large.digest]);
+  });
+
   test('a bad push moves no name', async () => {
     await world.push(one);
     const wrongSize = { ...one, body: Buffer.from(String(one.body).replace('100000', '99999')) };
@@ -88,6 +118,8 @@ describe('without random faults', () => {
       [wrongSize, '1', 'MANIFEST_BLOB_UNKNOWN'],
       [{ ...two, body: Buffer.from('[]') }, '1', 'MANIFEST_INVALID'],
       [imageOf('odd', { os: 'linux\n' }), '1', 'MANIFEST_INVALID'],
+      [imageOf('chart', { os: '' }), '1', 'MANIFEST_INVALID'],
+      [indexOf(imageOf('signature', { os: '' })), '1', 'MANIFEST_INVALID'],
       [two, one.digest, 'DIGEST_INVALID'],
       [two, '-1', 'NAME_INVALID'],
     ])

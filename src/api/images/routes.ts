@@ -5,7 +5,7 @@ import { ClusterError, invalid } from '../../lib/errors.ts';
 import type { PrunedImages } from '../../model/messages/api-types.ts';
 import type { ImageDetails, ImageList } from '../../model/messages/image.ts';
 import { object, string } from '../../model/rules/types.ts';
-import { controlOf, isReadOnly } from '../access/rights.ts';
+import { callerOf, controlOf, isReadOnly } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { type Filters, parseFilters, untilFilter } from '../filters.ts';
@@ -60,16 +60,21 @@ export function imageRoutes(app: FastifyInstance, context: ApiContext): void {
 
   app.post('/images/prune', async (request, reply) => {
     const filters = parseFilters(param(request, 'filters'), pruneKeys);
-    const { images, totalBytes, warnings } = await controlOf(context, request).call('image.prune', {
-      // Docker's client sends `--all` as `dangling=false`.
-      all: filters.flag('dangling') === false,
+    const filter = {
       ...(filters.has('until') && { until: untilFilter(filters, clock.now()) }),
       ...((filters.has('label') || filters.has('label!')) && { digests: labelled(await list(), filters) }),
-    });
-    const ImagesDeleted = images.map(({ name, hostname }) => ({ Deleted: name, Node: hostname }));
+    };
+    // Docker's client sends `--all` as `dangling=false`.
+    const all = filters.flag('dangling') === false;
+    const { images, totalBytes, warnings } = await controlOf(context, request).call('image.prune', { all, ...filter });
+    const builds = await manager(context).images.prune(filter, callerOf(context, request));
+    const ImagesDeleted = [
+      ...images.map(({ name, hostname }) => ({ Deleted: name, Node: hostname })),
+      ...builds.names.map((name) => ({ Deleted: name, Node: 'managers' })),
+    ];
     return respond.json(reply, {
       ImagesDeleted,
-      SpaceReclaimed: totalBytes,
+      SpaceReclaimed: totalBytes + builds.freedBytes,
       Warnings: warnings,
     } satisfies PrunedImages);
   });

@@ -41,10 +41,11 @@ const handlers: Readonly<Record<string, (asked: Asked) => Promise<Answer>>> = {
   'HEAD manifests': getManifest,
   'GET manifests': getManifest,
   'PUT manifests': putManifest,
+  'GET tags': listTags,
 };
 
 /** Names contain slashes, and may contain these words: only the end of a path says what it is. */
-const pathPattern = /^(.{1,300})\/(blobs\/uploads|blobs|manifests)\/([^/]*)$/s;
+const pathPattern = /^(.{1,300})\/(blobs\/uploads|blobs|manifests|tags(?=\/list$))\/([^/]*)$/s;
 const json = { 'content-type': 'application/json' };
 
 export function registryRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -152,6 +153,19 @@ async function getManifest({ images, repository, reference }: Asked): Promise<An
   if (found === undefined) return refusal(404, 'MANIFEST_UNKNOWN', `this manager has no ${reference} of ${repository}`);
   const { mediaType, digest, body } = found;
   return { status: 200, headers: contentHeaders(mediaType, digest, body.length), body: Buffer.from(body) };
+}
+
+async function listTags({ images, request, repository }: Asked): Promise<Answer> {
+  const count = param(request, 'n');
+  if (!/^\d{0,9}$/.test(count)) return refusal(400, 'PAGINATION_NUMBER_INVALID', 'n must be a number of tags');
+  const all = images.tags(repository);
+  if (all.length === 0) return refusal(404, 'NAME_UNKNOWN', `the managers have no tag of ${repository}`);
+  const rest = all.filter((tag) => tag > param(request, 'last'));
+  const tags = count === '' ? rest : rest.slice(0, Number(count));
+  const hasMore = tags.length > 0 && tags.length < rest.length;
+  const link = `</v2/${repository}/tags/list?n=${count}&last=${tags.at(-1)}>; rel="next"`;
+  const body = Buffer.from(JSON.stringify({ name: repository, tags }));
+  return { status: 200, headers: hasMore ? { ...json, link } : json, body };
 }
 
 async function putManifest({ images, request, repository, reference, by }: Asked): Promise<Answer> {

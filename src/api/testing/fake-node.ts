@@ -67,7 +67,10 @@ export class FakeNode implements NodeBackend {
   readonly restores: Parameters<NodeBackend['restore']>[0][] = [];
   recovery: RecoveryReport = { refusal: '', managers: [], otherNodes: 0, searchingNodes: 0 };
   readonly ending = new AbortController();
-  images: Partial<ManagerBackend['images']> = { list: async () => [] };
+  images: Partial<ManagerBackend['images']> = {
+    list: async () => [],
+    prune: async () => ({ names: [], freedBytes: 0 }),
+  };
   openStream: ManagerBackend['openStream'] = () =>
     Promise.reject(new ClusterError('deadline', 'node host-1 does not answer'));
   readonly events: EventLog;

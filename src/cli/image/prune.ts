@@ -27,7 +27,9 @@ export function define(command: Command, ctx: Context): void {
 async function prune(ctx: Context, { all = false, filter, force = false }: Options): Promise<void> {
   if (!force) {
     const which = all ? 'pulled and imported' : 'pulled';
-    throw new CliError(`This removes the ${which} images that no service needs, on every node. To do it, add --force.`);
+    throw new CliError(
+      `This removes the ${which} images that no service needs, on every node, and unused builds without a name. To do it, add --force.`,
+    );
   }
   const pruned = await (await ctx.client()).images.prune({ ...filter, dangling: [String(!all)] });
   for (const warning of pruned.Warnings) ctx.stderr.write(`WARNING: ${warning}\n`);

@@ -1,8 +1,10 @@
 import type { Command } from 'commander';
 import { type Client, type LogFrame, lineFrames } from '../../client/index.ts';
 import { BoundedCache } from '../../lib/bounded-cache.ts';
+import type { Cancel } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
+import { SerialQueue } from '../../lib/serial-queue.ts';
 import { writeTo } from '../../lib/write-to.ts';
 import { displayName } from '../../tasks/name.ts';
 import type { Context } from '../context.ts';
@@ -13,7 +15,7 @@ import { shortId } from '../output/text.ts';
 import { readTask } from '../read-task.ts';
 import { nameHint } from './name-hint.ts';
 
-interface Options {
+export interface Options {
   readonly details?: boolean;
   readonly follow?: boolean;
   readonly raw?: boolean;
@@ -27,9 +29,14 @@ interface Options {
 }
 
 export function define(command: Command, ctx: Context): void {
-  command
+  addLogOptions(command)
     .usage('[OPTIONS] SERVICE|TASK')
     .argument('<name>')
+    .action((name: string, options: Options) => showLogs(ctx, name, options));
+}
+
+export function addLogOptions(command: Command): Command {
+  return command
     .option('--details', 'Show extra details provided to logs')
     .option('-f, --follow', 'Follow log output')
     .option('--no-resolve', 'Do not map IDs to names in output')
@@ -38,16 +45,21 @@ export function define(command: Command, ctx: Context): void {
     .option('--raw', 'Do not neatly format logs')
     .option('--since <time>', 'Show logs since timestamp (2013-01-02T13:23:37Z) or relative (42m for 42 minutes)')
     .option('-n, --tail <lines>', 'Number of lines to show from the end of the logs, or "all"')
-    .option('-t, --timestamps', 'Show timestamps')
-    .action((name: string, options: Options) => showLogs(ctx, name, options));
+    .option('-t, --timestamps', 'Show timestamps');
 }
 
-export async function showLogs(ctx: Context, name: string, options: Options): Promise<void> {
+export function showLogs(ctx: Context, name: string, options: Options): Promise<void> {
+  return withLogPrinter(ctx, options, async (print) => print(await findTarget(await ctx.client(), name)));
+}
+
+/** `work` may print several logs at a time. Ctrl-C ends them all. */
+export async function withLogPrinter(
+  ctx: Context,
+  options: Options,
+  work: (print: (target: Target) => Promise<void>) => Promise<void>,
+): Promise<void> {
   checkTail(options.tail);
   const client = await ctx.client();
-  const target = await findTarget(client, name);
-  const abort = new AbortController();
-  const cancelInterrupt = ctx.onInterrupt(() => abort.abort());
   const query = {
     follow: options.follow === true,
     timestamps: options.timestamps === true,
@@ -57,32 +69,36 @@ export async function showLogs(ctx: Context, name: string, options: Options): Pr
       ? {}
       : { since: secondsOf(options.since, { flag: 'since', now: ctx.clock.now() }) }),
   };
-  try {
-    const call = [target.kind, target.id, query, abort.signal] as const;
-    if (target.tty && options.raw === true) {
-      for await (const chunk of client.rawLogs(...call)) await writeTo(ctx.stdout, chunk);
-      return;
-    }
-    const names = new TaskNames(client, options);
-    /** By stream: the task whose line has not ended. */
-    const open = new Map<LogFrame['stream'], string>();
-    for await (const frame of target.tty ? lineFrames(client.rawLogs(...call)) : client.logs(...call)) {
-      const out = frame.stream === 'stdout' ? ctx.stdout : ctx.stderr;
-      if (options.raw === true) {
-        await writeTo(out, frame.payload);
-        continue;
+  const names = new TaskNames(client, options);
+  /** By stream: the task whose line has not ended. */
+  const open = new Map<LogFrame['stream'], string>();
+  const printFrame = async (frame: LogFrame) => {
+    const out = frame.stream === 'stdout' ? ctx.stdout : ctx.stderr;
+    if (options.raw === true) return writeTo(out, frame.payload);
+    const { task, head, message } = await readFrame(frame, names, options);
+    const before = open.get(frame.stream);
+    if (message.endsWith('\n')) open.delete(frame.stream);
+    else open.set(frame.stream, task);
+    return writeTo(out, before === task ? message : `${before === undefined ? '' : '\n'}${head}${message}`);
+  };
+  const turns = new SerialQueue();
+  const abort = new AbortController();
+  let cancelInterrupt: Cancel | undefined;
+  const print = async ({ kind, id, tty }: Target) => {
+    cancelInterrupt ??= ctx.onInterrupt(() => abort.abort());
+    const call = [kind, id, query, AbortSignal.any([abort.signal])] as const;
+    try {
+      if (tty && options.raw === true) {
+        for await (const chunk of client.rawLogs(...call)) await turns.run(() => writeTo(ctx.stdout, chunk));
+        return;
       }
-      const { task, head, message } = await readFrame(frame, names, options);
-      const before = open.get(frame.stream);
-      await writeTo(out, before === task ? message : `${before === undefined ? '' : '\n'}${head}${message}`);
-      if (message.endsWith('\n')) open.delete(frame.stream);
-      else open.set(frame.stream, task);
+      for await (const frame of tty ? lineFrames(client.rawLogs(...call)) : client.logs(...call))
+        await turns.run(() => printFrame(frame));
+    } catch (error) {
+      if (!abort.signal.aborted) throw error;
     }
-  } catch (error) {
-    if (!abort.signal.aborted) throw error;
-  } finally {
-    cancelInterrupt();
-  }
+  };
+  await work(print).finally(() => cancelInterrupt?.());
 }
 
 export function checkTail(tail = 'all'): void {

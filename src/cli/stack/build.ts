@@ -12,7 +12,8 @@ import { canonicalArchitecture } from '../../model/values/platform.ts';
 import { type Build, planBuilds } from '../../stack/index.ts';
 import type { Context, Output } from '../context.ts';
 import { manifestName, sendImage } from '../image/send.ts';
-import { type Builder, buildImage, findBuilder } from './builder.ts';
+import { orderBuilds } from './build-order.ts';
+import { type Builder, buildImage, findBuilder, flagOf } from './builder.ts';
 import { type PlanOptions, planDeploy, type StackSource } from './plan.ts';
 
 export interface BuildOptions extends PlanOptions {
@@ -38,15 +39,18 @@ export async function buildStack(ctx: Context, source: StackSource, options: Bui
   const progress = options.quiet === true ? undefined : ctx.stderr;
   const archives: FileHandle[] = [];
   try {
-    const images = new Map<Build, LocalImage>();
-    for (const build of builds) {
-      const parts: LocalImage[] = [];
-      for (const platform of platformsOf(build, source, nodes)) {
-        progress?.write(`Building ${build.image} for ${platform} with ${builder.name}\n`);
-        parts.push(await buildFor(builder, build, { platform, archives, progress }));
-      }
-      images.set(build, joinPlatforms(parts));
+    const platforms = new Map(builds.map((build) => [build, platformsOf(build, source, nodes)]));
+    const made = new Map<string, LocalImage>();
+    for (const { build, platform, makes } of await orderBuilds(platforms)) {
+      progress?.write(`Building ${makes.map(({ image }) => image).join(', ')} for ${platform} with ${builder.name}\n`);
+      for (const option of build.options.filter((one) => flagOf(builder, one) === undefined))
+        ctx.stderr.write(`WARNING: building without --${option[0]}: as written, it needs Docker with buildx\n`);
+      const part = await buildFor(builder, build, { platform, archives, progress });
+      for (const { image } of makes) made.set(`${image} ${platform}`, part);
     }
+    const images = new Map<Build, LocalImage>();
+    for (const [build, wanted] of platforms)
+      images.set(build, joinPlatforms(wanted.flatMap((platform) => made.get(`${build.image} ${platform}`) ?? [])));
     for (const [build, image] of options.dryRun === true ? [] : images) {
       // A name in the cluster would hide the registry's image from every later deploy.
       const hasHost = build.image.startsWith(`${parseImageReference(build.image).registry}/`);

@@ -1,11 +1,12 @@
 /** Docker, podman or buildah on the user's machine, as far as they build and save one image. */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import type { FileHandle } from 'node:fs/promises';
-import { isAbsolute, resolve } from 'node:path';
+import { type FileHandle, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { isAbsolute, join, resolve } from 'node:path';
 import { ClusterError } from '../../lib/errors.ts';
 import { codeOf } from '../../lib/user-file.ts';
-import type { Build } from '../../stack/build.ts';
+import type { Build, BuildOption } from '../../stack/build.ts';
 import type { Output, World } from '../context.ts';
 
 export const builderNames = ['docker', 'podman', 'buildah'] as const;
@@ -13,6 +14,8 @@ export const builderNames = ['docker', 'podman', 'buildah'] as const;
 export interface Builder {
   readonly name: (typeof builderNames)[number];
   readonly env: World['env'];
+  /** Whose flags it takes. podman has those of buildah. */
+  readonly dialect: 'buildx' | 'classic' | 'buildah';
   readonly flags: readonly string[];
 }
 
@@ -25,7 +28,9 @@ const outputCharsMax = 32_000;
 export async function findBuilder(env: World['env'], only?: Builder['name']): Promise<Builder> {
   const reasons: string[] = [];
   for (const name of only === undefined ? builderNames : [only]) {
-    const found = await (name === 'docker' ? findDocker(env) : findBuildah({ name, env, flags: buildahFlags }));
+    const found = await (name === 'docker'
+      ? findDocker(env)
+      : findBuildah({ name, env, dialect: 'buildah', flags: buildahFlags }));
     if (typeof found !== 'string') return found;
     reasons.push(`\n  ${name}: ${found.trim().split('\n').at(-1)}`);
   }
@@ -49,19 +54,52 @@ async function findDocker(given: World['env']): Promise<Builder | string> {
     if (!server.ok || /"Name":"tscluster/.test(server.output)) continue;
     // `docker` may be buildx, the old builder or podman. Provenance changes with each build.
     const ofBuildx = ['--load', '--provenance=false'].filter((flag) => help.output.includes(flag.replace(/=.*/, '')));
-    return { name: 'docker', env, flags: help.output.includes('--layers') ? buildahFlags : ofBuildx };
+    if (help.output.includes('--layers')) return { name: 'docker', env, dialect: 'buildah', flags: buildahFlags };
+    return { name: 'docker', env, dialect: ofBuildx.length > 0 ? 'buildx' : 'classic', flags: ofBuildx };
   }
   return reason || 'it talks to a cluster, not to a Docker Engine';
+}
+
+/** Undefined: the builder lacks it, and the image runs the same without. */
+export function flagOf({ dialect }: Pick<Builder, 'dialect'>, [flag, value]: BuildOption): string | undefined {
+  if (dialect === 'buildx') return `--${flag}=${value}`;
+  if (flag === 'provenance' || flag === 'sbom') return undefined;
+  if (flag === 'no-cache-filter') return '--no-cache';
+  if (flag === 'pull' && dialect === 'buildah') return '--pull-always';
+  if (flag !== 'cache-from' && flag !== 'cache-to') return `--${flag}=${value}`;
+  const image = value.includes('=') ? /(?:^|,)ref=([^,]+)/.exec(value)?.[1] : value;
+  if (image === undefined) return undefined;
+  // buildah keeps a cache under tags of its own.
+  if (dialect === 'buildah') return `--${flag}=${image.replace(/[:@][^/]*$/, '')}`;
+  return flag === 'cache-from' ? `--${flag}=${image}` : undefined;
+}
+
+interface Job {
+  readonly platform: string;
+  readonly archive: FileHandle;
+  readonly progress: Output | undefined;
 }
 
 /**
  * Writes the image to `archive`. A builder does not push: in a virtual machine it may not reach the
  * cluster. Returns why it failed, if it did. Without `progress` that has the builder's last output.
  */
-export async function buildImage(
+export async function buildImage(builder: Builder, build: Build, job: Job): Promise<string | undefined> {
+  if (build.dockerfileText === undefined) return buildAndSave(builder, build, job);
+  const folder = await mkdtemp(join(tmpdir(), 'tscluster-build-'));
+  try {
+    const dockerfile = join(folder, 'Dockerfile');
+    await writeFile(dockerfile, build.dockerfileText);
+    return await buildAndSave(builder, { ...build, dockerfile }, job);
+  } finally {
+    await rm(folder, { recursive: true });
+  }
+}
+
+async function buildAndSave(
   builder: Builder,
   build: Build,
-  { platform, archive, progress }: { platform: string; archive: FileHandle; progress: Output | undefined },
+  { platform, archive, progress }: Job,
 ): Promise<string | undefined> {
   const { image, context, dockerfile, target, args, secrets, ssh } = build;
   // Another checkout may build the same name meanwhile. This tag also keeps each platform's cache.
@@ -69,7 +107,11 @@ export async function buildImage(
   const tag = `localhost/tscluster-build:${hash.digest('hex').slice(0, 16)}`;
   const variable = (at: number) => `TSCLUSTER_BUILD_SECRET_${at}`;
   const flags = [
-    ...[...builder.flags, `--platform=${platform}`, `--tag=${tag}`, `--tag=${image}`],
+    ...builder.flags,
+    `--platform=${platform}`,
+    ...[...new Set([tag, image, ...build.tags])].map((name) => `--tag=${name}`),
+    ...build.options.flatMap((option) => flagOf(builder, option) ?? []),
+    ...Object.entries(build.contexts).map(([name, source]) => `--build-context=${name}=${source}`),
     ...(dockerfile ? [`--file=${isAbsolute(context) ? resolve(context, dockerfile) : dockerfile}`] : []),
     ...(target ? [`--target=${target}`] : []),
     ...Object.entries(args).map(([name, value]) => `--build-arg=${name}=${value}`),

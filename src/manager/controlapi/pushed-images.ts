@@ -55,9 +55,11 @@ export const reportCopies: Handler<'image.report'> = async ({ store }, { nodeId,
 };
 
 /** As in Docker, an image with other names only loses this one. */
-export const removeImage: Handler<'image.remove'> = ({ store }, { name }) =>
+export const removeImage: Handler<'image.remove'> = ({ store }, { name, pushedAt }) =>
   store.transact((tx) => {
     const image = pushedImage(tx, name) ?? byDigest(tx, name);
+    if (pushedAt !== undefined && pushedAt !== image.pushedAt)
+      throw new ClusterError('conflict', `image ${name} was pushed again`);
     const tag = name.includes('@') ? '' : shortName(name);
     if (image.names.length > 1 && image.names.includes(tag)) {
       const unpinned = [...usersByReference(tx)].filter(([one]) => !one.includes('@') && shortName(one) === tag);

@@ -11,6 +11,8 @@ export interface Contents {
   readonly summary: ImageSummary;
   /** Sizes by digest. */
   readonly parts: ReadonlyMap<string, number>;
+  /** It describes a build, and belongs into an index. */
+  readonly isAttestation: boolean;
 }
 
 /** Platforms go into the store, so their words are bounded. */
@@ -33,6 +35,7 @@ export async function contentsOf(blobs: BlobStore, id: string, isInIndex = false
   const manifest = manifestOf(body);
   const parts = new Map([[id, body.length]]);
   const platforms = [];
+  let isAttestation = false;
   if (manifest.kind === 'image') {
     for (const { digest, size } of [manifest.config, ...manifest.layers]) {
       if ((await blobs.size(digest)) !== size) throw missing(`${digest} with ${size} bytes`);
@@ -42,6 +45,7 @@ export async function contentsOf(blobs: BlobStore, id: string, isInIndex = false
     const { os, architecture, variant } = parsed(() => parseImageConfig(config));
     if (![os, architecture, variant].every((word) => platformWord.test(word)))
       throw new PushError('MANIFEST_INVALID', 'the config of the image names no valid platform');
+    isAttestation = os === 'unknown' || manifest.layers[0]?.mediaType === 'application/vnd.in-toto+json';
     if (os !== '' && os !== 'unknown') platforms.push({ os, architecture, variant, digest: id });
   } else {
     if (isInIndex) throw new PushError('MANIFEST_INVALID', 'an index in an index is not supported');
@@ -52,12 +56,15 @@ export async function contentsOf(blobs: BlobStore, id: string, isInIndex = false
       for (const part of child.parts) parts.set(...part);
       platforms.push(...child.summary.platforms);
     }
-    if (platforms.length === 0) throw missing('every platform of this index');
+    if (platforms.length === 0)
+      throw manifest.entries.every(({ digest }) => parts.has(digest))
+        ? notAnImage()
+        : missing('every platform of this index');
   }
   const totalBytes = [...parts.values()].reduce((sum, size) => sum + size, 0);
   const mediaType = declaredType(body, manifest);
   if (!/^[\w.+/-]{1,255}$/.test(mediaType)) throw new PushError('MANIFEST_INVALID', 'the media type is not valid');
-  return { parts, summary: { id, mediaType, size: body.length, totalBytes, platforms } };
+  return { parts, isAttestation, summary: { id, mediaType, size: body.length, totalBytes, platforms } };
 }
 
 /** For `catch`: the errors of the disk pass. */
@@ -72,6 +79,13 @@ function parsed<T>(parse: () => T): T {
   } catch (error) {
     throw new PushError('MANIFEST_INVALID', messageOf(error).replace("the registry's", 'the'));
   }
+}
+
+export function notAnImage(): PushError {
+  return new PushError(
+    'MANIFEST_INVALID',
+    'this names no platform, and the managers keep only images that can run: push signatures, charts and build caches to another registry',
+  );
 }
 
 function missing(what: string): PushError {

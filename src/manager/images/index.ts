@@ -6,6 +6,7 @@ import { Signal } from '../../lib/signal.ts';
 import { isDigest } from '../../model/blob-store.ts';
 import { covers, type ImageCopy } from '../../model/image.ts';
 import { assertWritable } from '../../model/kinds.ts';
+import type { PrunedBuilds, PruneFilter } from '../../model/messages/cluster-images.ts';
 import {
   type ClusterImageRow,
   type ClusterImages,
@@ -18,11 +19,12 @@ import type { ImageRequest, NodeStream } from '../../model/messages/node-stream.
 import { familiarName, familiarRepository, parseImageReference } from '../../model/values/image-reference.ts';
 import { digestOf, isOnAll, pulledImages, pushedImage } from '../../tasks/cluster-images.ts';
 import { hostnameOf } from '../../tasks/name.ts';
-import { contentsOf, manifestOf, readDocument, unlessIncomplete } from './contents.ts';
+import { contentsOf, manifestOf, notAnImage, readDocument, unlessIncomplete } from './contents.ts';
 import { type ImagesOptions, managersOf } from './context.ts';
 import { Copies } from './copies.ts';
 import { DamageWatch } from './damage.ts';
 import { listImages } from './list.ts';
+import { pruneBuilds, pruneIfShort } from './prune.ts';
 import { BlobServer } from './server.ts';
 import { Uploads } from './uploads.ts';
 
@@ -43,9 +45,10 @@ export class ManagerImages implements ClusterImages {
     this.#options = options;
     this.#uploads = new Uploads(options);
     this.#server = new BlobServer(options);
-    this.#copies = new Copies(options, (owners) => {
+    this.#copies = new Copies(options, async (owners) => {
       void damage.scrubIfDue(this.#stopped.signal);
-      return this.#uploads.expire(owners);
+      await this.#uploads.expire(owners);
+      await pruneIfShort(options);
     });
   }
 
@@ -100,6 +103,18 @@ export class ManagerImages implements ClusterImages {
     return listImages(this.#options, this.#copies.list());
   }
 
+  tags(repository: string): readonly string[] {
+    this.#options.assertFresh();
+    const prefix = `${familiarRepository(referenceOf({ repository, reference: 'latest' }))}:`;
+    const names = [...this.#options.store.view.list('image')].flatMap((image) => image.names);
+    const tags = names.filter((name) => name.startsWith(prefix)).map((name) => name.slice(prefix.length));
+    return tags.filter((tag) => !tag.includes('/')).sort();
+  }
+
+  prune(filter: PruneFilter, by: string): Promise<PrunedBuilds> {
+    return pruneBuilds(this.#options, filter, by);
+  }
+
   async blobSize(digest: string): Promise<number | undefined> {
     const { blobs } = this.#options;
     if ((await blobs.size(checked(digest))) === undefined) return undefined;
@@ -143,8 +158,12 @@ export class ManagerImages implements ClusterImages {
       throw new PushError('DIGEST_INVALID', `the manifest has the digest ${digest}, not ${reference.digest}`);
     manifestOf(body);
     await this.#uploads.put(digest, body);
-    const { summary, parts } = await contentsOf(blobs, digest);
-    if (summary.platforms.length === 0) return { digest };
+    const { summary, parts, isAttestation } = await contentsOf(blobs, digest);
+    if (summary.platforms.length === 0) {
+      // An index may follow, and keep it. Some clients push an index's attestations under its tag.
+      if (reference.tag === undefined || isAttestation) return { digest };
+      throw notAnImage();
+    }
     await this.#copies.receive(digest, async () => {
       await blobs.pin(digest, [...parts.keys()]);
       // A blob that the client has not asked for had no pin so far.

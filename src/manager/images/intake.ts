@@ -11,7 +11,7 @@ export async function assertRoom(blobs: BlobStore, percent: number, comingBytes 
   if (freePercent({ freeBytes: freeBytes - comingBytes, totalBytes }) >= percent) return;
   throw new PushError(
     'DISK_FULL',
-    `the image would leave less than ${percent}% of this manager's disk free: free some space (see "tscluster image ls")`,
+    `the image would leave less than ${percent}% of this manager's disk free: free some space (see "tscluster image ls" and "tscluster image prune")`,
   );
 }
 

@@ -50,6 +50,10 @@ export interface PushedManifest {
  * quorum, and `failed_precondition` while a manager is too old to store images.
  */
 export interface ClusterImages {
+  /** Sorted. */
+  tags(repository: string): readonly string[];
+  /** Removes the pushed images that no name, task or revision refers to. */
+  prune(filter: PruneFilter, by: string): Promise<PrunedBuilds>;
   list(): Promise<readonly ClusterImageRow[]>;
   /** Undefined: this manager lacks the blob. Otherwise the blob stays for at least an hour. */
   blobSize(digest: string): Promise<number | undefined>;
@@ -97,3 +101,16 @@ export interface ClusterImageRow {
 
 /** The answer to `DELETE /images/NAME`, as in Docker. */
 export type RemovedImage = readonly ({ readonly Untagged: string } | { readonly Deleted: string })[];
+
+export interface PruneFilter {
+  /** Only what was pushed by then. */
+  readonly until?: number;
+  readonly digests?: readonly string[];
+}
+
+export interface PrunedBuilds {
+  /** `REPOSITORY@DIGEST`. */
+  readonly names: readonly string[];
+  /** On one manager, without the layers that other pushed images keep. */
+  readonly freedBytes: number;
+}

@@ -121,7 +121,14 @@ export interface ControlMethods {
     response: Record<string, never>;
   };
   /** A pushed image, by a name or the start of its digest. */
-  'image.remove': { request: { name: string }; response: { removed: RemovedImage } };
+  'image.remove': {
+    request: {
+      name: string;
+      /** Refuses an image that was pushed again since. */
+      pushedAt?: number;
+    };
+    response: { removed: RemovedImage };
+  };
   'image.list': { request: Record<string, never>; response: ImageList };
   /**
    * `all`: imported images too. `until`: only those last used before, ms since the epoch.

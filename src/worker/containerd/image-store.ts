@@ -9,7 +9,7 @@ import { BoundedCache } from '../../lib/bounded-cache.ts';
 import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
-import { SerialQueue } from '../../lib/serial-queue.ts';
+import { SerialQueue, SerialQueues } from '../../lib/serial-queue.ts';
 import type { BlobStore } from '../../model/blob-store.ts';
 import type { ImageCopy } from '../../model/image.ts';
 import {
@@ -29,6 +29,7 @@ import {
   type Manifest,
   parseImageConfig,
   parseManifest,
+  sha256,
 } from '../registry/manifest.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { Containerd } from './client.ts';
@@ -86,6 +87,9 @@ export class ImageStore {
   readonly #removals = new SerialQueue();
   /** Parsed blobs by digest: they cannot change. */
   readonly #parsed = new BoundedCache<string, UnpackedImage>(cachedMax);
+  readonly #resolved = new BoundedCache<string, ResolvedImage>(cachedMax);
+  /** By digest: a deploy asks for the images of its services at the same time. */
+  readonly #resolving = new SerialQueues<string>();
 
   constructor(options: ImageStoreOptions) {
     this.#options = options;
@@ -119,14 +123,25 @@ export class ImageStore {
     }
   }
 
+  /** Public registries count a GET of a manifest as a pull, but not the HEAD for its digest. */
   async resolve(image: string, auth?: RegistryAuth, signal?: AbortSignal): Promise<ResolvedImage> {
     const reference = parseImageReference(image);
     const { registry } = this.#options;
     const target = await registry.resolve(reference, auth, signal);
-    const fetched = await registry.manifest(reference, target.digest, auth, signal);
-    const manifest = parseManifest(fetched.body, fetched.mediaType);
-    const descriptor = { mediaType: fetched.mediaType, digest: fetched.digest, size: fetched.size };
-    return { ...descriptor, platforms: await this.#platforms(reference, manifest, auth, signal) };
+    const { digest } = target;
+    return this.#resolving.run(digest, async () => {
+      const known = this.#resolved.get(digest);
+      if (known !== undefined) return known;
+      const stored = await this.#content.read(digest).catch(() => undefined);
+      const { body, mediaType } =
+        stored !== undefined && sha256(stored) === digest
+          ? { ...target, body: stored }
+          : await registry.manifest(reference, digest, auth, signal);
+      const platforms = await this.#platforms(reference, parseManifest(body, mediaType), auth, signal);
+      const resolved = { mediaType, digest, size: body.length, platforms };
+      this.#resolved.set(digest, resolved);
+      return resolved;
+    });
   }
 
   /** Deletes the image with this canonical name. A later `ensure` waits, and pulls it again. */
