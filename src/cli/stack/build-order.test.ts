@@ -5,7 +5,7 @@ import { orderBuilds } from './build-order.ts';
 import { flagOf } from './builder.ts';
 
 async function runsOf(services: object) {
-  const readStdin = async () => JSON.stringify({ services }).replaceAll('$', () => '$$');
+  const readStdin = async () => Buffer.from(JSON.stringify({ services }).replaceAll('$', () => '$$'));
   const builds = planBuilds('s', await loadStack({ files: ['-'], cwd: tmpdir(), environment: {}, readStdin }));
   return orderBuilds(new Map(builds.map((one) => [one, one.platforms.length > 0 ? one.platforms : ['linux/amd64']])));
 }
