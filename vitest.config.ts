@@ -31,7 +31,7 @@ const more = {
     'test/sim/{seeds-*,moves,mutants,restores,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
   ],
   contract: [
-    'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy*,volume-archives,volume-move,volume-plugins}.test.ts',
+    'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy*,volume-archives,volume-move,volume-passes,volume-plugins}.test.ts',
   ],
   e2e: ['test/e2e/!(cluster).test.ts'],
 };

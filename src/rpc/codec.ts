@@ -412,7 +412,8 @@ const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   readBlob: record({ image: digest, digest, offset: total }),
   blob: record({ size: total }),
   listCopies: anyRecord,
-  claimed: record({ volume: optional(volumeFacts) }),
+  claimed: record({ volume: optional(volumeFacts), lastPass: optional(short) }),
+  working: anyRecord,
   moved: record({ digest: short }),
 };
 

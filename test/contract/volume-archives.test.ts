@@ -1,12 +1,15 @@
 /** The real tar on a node's volumes. Needs root. */
+
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { gzipSync } from 'node:zlib';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { realClock } from '../../src/lib/real.ts';
+import { stallLimitMs } from '../../src/lib/stall.ts';
+import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import { Volumes } from '../../src/worker/storage/volumes.ts';
 
 let directory: string;
@@ -132,11 +135,54 @@ test('a task waits for an import, and does not start if that fails', async () =>
 });
 
 test('a file that changes fails an export unless it is live, and what was sent cannot be imported', async () => {
+  await source.release('t');
   sh(original, 'head -c 4M /dev/urandom > big');
   const [parts, onFirst] = [[], () => sh(original, 'echo more >> big')];
   await expect(exported({ parts, onFirst })).rejects.toThrow('changed');
   await expectRefused(Buffer.concat(parts), 'cut off');
   await imported(await exported({ isLive: true, onFirst }));
+});
+
+test('the archive shows the moment of the pause, which ends before the first byte is sent', async () => {
+  const steps: string[] = [];
+  const pause = async (_ids, _failure, work) => {
+    sh(original, 'echo two > file; touch -d @1000 file');
+    await work();
+    steps.push('resumed');
+    sh(original, 'echo three > file');
+  };
+  source = new Volumes({ directory: join(directory, 'a'), clock: realClock, pause });
+  await use(source);
+  sh(original, 'echo one > file; touch -d @1000 file; head -c 1M /dev/zero > zeros');
+  const archive = await exported({ onFirst: () => steps.push('sending') });
+  await imported(archive);
+  expect([steps, sh(copy, 'cat file')]).toEqual([['resumed', 'sending'], 'two\n']);
+  expect(archive.includes('GNU.sparse')).toBe(false);
+  expect(sh('a', 'ls -A .imports; ls -d data/*/')).toBe('data/_data/\n');
+});
+
+test('an export whose disk hangs fails, and its tasks go on', async () => {
+  const clock = new VirtualClock();
+  let state = 'running';
+  const pause = async (_ids, _failure, work) => {
+    sh('.', 'mountpoint -q b; fsfreeze --freeze b');
+    state = 'paused';
+    await work().finally(() => (state = 'resumed'));
+  };
+  source = new Volumes({ directory: join(directory, 'b'), clock, pause });
+  await use(source);
+  const parts = [];
+  const outcome = exported({ parts }).catch(String);
+  await expect.poll(() => state).toBe('paused');
+  try {
+    await clock.advance(stallLimitMs);
+    expect(await outcome).toContain('no progress for 10 minutes');
+    await expect.poll(() => state).toBe('resumed');
+  } finally {
+    sh('.', 'fsfreeze --unfreeze b');
+  }
+  await vi.waitFor(() => source.archives.refuseBusy('data'), 100_000);
+  expect([parts, sh('b', 'ls -A .imports')]).toEqual([[], '']);
 });
 
 test('an old copy can be exported, and a partial one cannot', async () => {

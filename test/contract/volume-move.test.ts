@@ -48,6 +48,7 @@ async function pass(isFinal: boolean, onBytes = (_bytes: Uint8Array, _cut: () =>
       name: 'data',
       sends: volumes === source,
       isFinal,
+      changes: 'sinceLastPass',
       input,
       write,
       signal: ended.signal,
@@ -78,14 +79,6 @@ test('owners, modes, times, links, holes and attributes survive, and so do the l
   await expectEqualCopies();
   expect(sh(copy, 'cat same')).toBe('two\n');
   expect(Number(sh(copy, 'du -k sparse | cut -f1'))).toBeLessThan(100);
-});
-
-test('the digests differ where rsync keeps a hard link that the source has broken', async () => {
-  sh(original, 'echo x > one; ln one two');
-  await pass(false);
-  sh(original, 'rm two; cp -p one two');
-  const [sent, received] = await pass(true);
-  expect(sent === received).toBe(sh(copy, 'stat -c %h one') === '1\n');
 });
 
 test('folders that turn into links lead neither end out of the volume', async () => {

@@ -51,7 +51,15 @@ beforeAll(async () => {
 });
 afterAll(() => hosts?.down());
 
-test('the task rests during an export, and stays healthy; with --live it goes on', async () => {
+test('the task goes on while its snapshot is read', async () => {
+  const response = await beginExport();
+  await expectWrites();
+  expect((await buffer(response)).length).toBeGreaterThan(8e6);
+});
+
+test('without a snapshot the task rests, and stays healthy; with --live it goes on', async () => {
+  // From here on the volume gets no snapshot.
+  await must('truncate', ['-s', '2G', pathOn(2, 'data/_data/.holes')]);
   const [{ id }] = await tasks();
   const response = await beginExport();
   const before = rows();

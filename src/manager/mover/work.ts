@@ -3,9 +3,10 @@ import { channels } from '../../lib/byte-stream.ts';
 import { type Clock, deadline, sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, isKind, messageOf, toClusterError } from '../../lib/errors.ts';
+import { unlessStalled } from '../../lib/stall.ts';
 import { claimsKind } from '../../model/claim.ts';
 import { kindsReadBy } from '../../model/kinds.ts';
-import type { FromNode, MoveStep, NodeStream, TaskTrial } from '../../model/messages/node-stream.ts';
+import type { FromNode, MoveStep, NodeStream, Pass, TaskTrial } from '../../model/messages/node-stream.ts';
 import type { Move, MoveProgress } from '../../model/move.ts';
 import type { Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -117,14 +118,25 @@ export class Work {
 
   async #copy(name: string): Promise<void> {
     const { from, to } = this.move;
-    const { stream: source, volume } = await this.#claim(from, name, 'send');
-    const { stream: target } = await this.#claim(to, name, 'receive');
+    const { stream: source, volume, lastPass } = await this.#claim(from, name, 'send');
+    const { stream: target, lastPass: targetsPass } = await this.#claim(to, name, 'receive');
     this.#sizes.set(name, volume?.sizeBytes ?? 0);
     await this.#confirm();
-    for (const stream of [source, target]) stream.send({ kind: 'proceed', ...defined({ volume }) });
-    void relay(source, target, (count) => (this.#sentBytes += count));
-    void relay(target, source, () => {});
-    const [sent, received] = await Promise.all([this.#next(from, source, 'moved'), this.#next(to, target, 'moved')]);
+    const { clock } = this.#options;
+    const pass = nextPass(lastPass, targetsPass, clock.now());
+    for (const stream of [source, target]) stream.send({ kind: 'proceed', ...defined({ volume, pass }) });
+    const exchange = (onProgress: () => void) => {
+      void relay(source, target, (count) => {
+        this.#sentBytes += count;
+        onProgress();
+      });
+      void relay(target, source, onProgress);
+      return Promise.all([this.#next(from, source, 'moved', onProgress), this.#next(to, target, 'moved', onProgress)]);
+    };
+    // An older node is silent while it compares files. Its rsync has a limit of its own.
+    const [sent, received] = await (pass
+      ? unlessStalled(clock, `the copy of "${name}"`, exchange)
+      : exchange(() => {}));
     this.#hangUp();
     if (sent.digest !== received.digest)
       throw new ClusterError('failed_precondition', `the copy of "${name}" differs from the original`);
@@ -146,8 +158,8 @@ export class Work {
     const stream = await this.#open(nodeId);
     stream.send({ kind: 'moveVolume', name, action, moveId: this.move.id, isFinal: this.move.phase !== 'copying' });
     const late = () => new ClusterError('deadline', `node ${hostOf(view, nodeId)} does not answer`);
-    const { volume } = await deadline(clock, claimLimitMs, this.#next(nodeId, stream, 'claimed'), late);
-    return { stream, volume };
+    const { volume, lastPass } = await deadline(clock, claimLimitMs, this.#next(nodeId, stream, 'claimed'), late);
+    return { stream, volume, lastPass };
   }
 
   /** A later claim ends this one, so a step that is current now never follows a later step. */
@@ -157,16 +169,27 @@ export class Work {
     this.#cancelled.signal.throwIfAborted();
   }
 
-  async #next<K extends FromNode['kind']>(nodeId: string, stream: NodeStream, kind: K) {
+  async #next<K extends FromNode['kind']>(nodeId: string, stream: NodeStream, kind: K, onProgress?: () => void) {
     try {
-      const { value: message } = await stream.messages().next();
-      if (message?.kind !== kind) throw new ClusterError('unavailable', 'its stream has ended');
-      return message as Extract<FromNode, { kind: K }>;
+      for await (const message of stream.messages()) {
+        if (message.kind === kind) return message as Extract<FromNode, { kind: K }>;
+        if (message.kind !== 'working') break;
+        onProgress?.();
+      }
+      throw new ClusterError('unavailable', 'its stream has ended');
     } catch (cause) {
       const text = `node ${hostOf(this.#options.view, nodeId)}: ${messageOf(cause)}`;
       throw new ClusterError(toClusterError(cause).kind, text, { cause });
     }
   }
+}
+
+/** From the last pass of each node. Undefined: one of them is too old. */
+function nextPass(ofSource: string | undefined, ofTarget: string | undefined, now: number): Pass | undefined {
+  if (ofSource === undefined || ofTarget === undefined) return undefined;
+  // Above both, whatever an earlier leader's clock said.
+  const id = String(Math.max(now, Number(ofSource) + 1, Number(ofTarget) + 1));
+  return { id, changes: ofSource !== '' && ofSource === ofTarget ? 'sinceLastPass' : 'all' };
 }
 
 async function relay(from: NodeStream, to: NodeStream, count: (bytes: number) => void): Promise<void> {

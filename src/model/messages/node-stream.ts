@@ -73,6 +73,13 @@ export interface MoveStep {
   readonly isFinal: boolean;
 }
 
+/** A pass in which the source names the changed files, and both nodes report progress. */
+export interface Pass {
+  readonly id: string;
+  /** `sinceLastPass`: both have completed the same pass, and have begun no other since. */
+  readonly changes: 'all' | 'sinceLastPass';
+}
+
 /** Asks whether the node could run the task, before its volumes move there. `exit` says yes. */
 export interface TaskTrial {
   readonly kind: 'tryTask';
@@ -175,7 +182,7 @@ export type ToNode =
   | MoveStep
   | TaskTrial
   /** After `claimed`. `volume`: what the source said of it. */
-  | { readonly kind: 'proceed'; readonly volume?: VolumeFacts }
+  | { readonly kind: 'proceed'; readonly volume?: VolumeFacts; readonly pass?: Pass }
   /** Answered with bytes: each `LogPart` is a line of JSON. Another one adds its reads. */
   | { readonly kind: 'readLogs'; readonly reads: readonly LogRead[] }
   /** Answered with `reply`. */
@@ -214,7 +221,10 @@ export type FromNode =
   | { readonly kind: 'started'; readonly pid: number }
   | { readonly kind: 'exit'; readonly exitCode: number }
   | { readonly kind: 'pathStat'; readonly stat: PathStat }
-  | { readonly kind: 'claimed'; readonly volume?: VolumeFacts }
+  /** `lastPass`: the id of its last whole pass, or empty. Absent: it knows no `Pass`. */
+  | { readonly kind: 'claimed'; readonly volume?: VolumeFacts; readonly lastPass?: string }
+  /** During a `Pass`: its programs still work. */
+  | { readonly kind: 'working' }
   | { readonly kind: 'moved'; readonly digest: string }
   /** Without `log`: the node runs no health check in this container. */
   | { readonly kind: 'health'; readonly log?: HealthLog }

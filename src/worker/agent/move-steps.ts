@@ -3,7 +3,7 @@ import { channels } from '../../lib/byte-stream.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, toClusterError } from '../../lib/errors.ts';
 import { SerialQueues } from '../../lib/serial-queue.ts';
-import type { ManagerStream, MoveStep, TaskTrial } from '../../model/messages/node-stream.ts';
+import type { ManagerStream, MoveStep, Pass, TaskTrial } from '../../model/messages/node-stream.ts';
 import { isPlainVolume, type VolumeFacts } from '../../model/volume.ts';
 import { displayName } from '../../tasks/name.ts';
 import type { Dependencies, Executor, NodeVolumes, Transfer, VolumeMoves } from '../executor/port.ts';
@@ -11,6 +11,11 @@ import type { Dependencies, Executor, NodeVolumes, Transfer, VolumeMoves } from 
 export class MoveSteps {
   /** The newest stream for each volume. */
   readonly #claims = new Map<string, { readonly stream: ManagerStream; readonly moveId: string }>();
+  /**
+   * By volume. Only in memory, because a power cut may keep a write and lose its ctime: after a
+   * restart all files are compared.
+   */
+  readonly #lastPasses = new Map<string, { readonly id: string; readonly moveId: string }>();
   readonly #queues = new SerialQueues<string>();
 
   /** Ends the earlier step for this volume first, which may be that of a deposed leader. */
@@ -24,13 +29,18 @@ export class MoveSteps {
       await this.#queues.run(name, async () => {
         const own = await moves.facts(name, action === 'send' && !isFinal);
         if (action === 'send') checkSource(own, step);
-        stream.send({ kind: 'claimed', ...defined({ volume: own }) });
+        const last = this.#lastPasses.get(name);
+        const lastPass = own !== undefined && last?.moveId === step.moveId ? last.id : '';
+        stream.send({ kind: 'claimed', lastPass, ...defined({ volume: own }) });
         const { value: answer } = await stream.messages().next();
         if (answer?.kind !== 'proceed' || stream.ended.aborted) return;
+        const { pass } = answer;
+        this.#lastPasses.delete(name);
         if (action === 'unmark') await unmark(moves, own, step);
         else if (action === 'receive') await makeRoom({ volumes, moves }, own, answer.volume, step);
         else if (isFinal) await moves.mark(name, { state: 'old', moveId: step.moveId });
-        const digest = action === 'unmark' ? '' : await moves.transfer(transferOf(stream, step));
+        const digest = action === 'unmark' ? '' : await moves.transfer(transferOf(stream, step, pass));
+        if (pass !== undefined && !isFinal) this.#lastPasses.set(name, { id: pass.id, moveId: step.moveId });
         stream.send({ kind: 'moved', digest });
       });
     } finally {
@@ -40,6 +50,7 @@ export class MoveSteps {
 
   /** Call before a move's copy is removed, or its last files would arrive without their mark. */
   async end(name: string, moveId: string | undefined): Promise<void> {
+    this.#lastPasses.delete(name);
     const claim = this.#claims.get(name);
     if (claim === undefined || claim.moveId !== moveId) return;
     claim.stream.close(new ClusterError('unavailable', 'its copy is being removed'));
@@ -93,7 +104,7 @@ async function makeRoom(
   await moves.create({ ...original, name }, { state: 'partial', moveId, ...defined({ replaces }) });
 }
 
-function transferOf(stream: ManagerStream, { name, action, isFinal }: MoveStep): Transfer {
+function transferOf(stream: ManagerStream, { name, action, isFinal }: MoveStep, pass: Pass | undefined): Transfer {
   async function* input(): AsyncGenerator<Uint8Array> {
     for await (const { bytes } of stream.chunks()) {
       if (bytes.length === 0) return;
@@ -101,7 +112,17 @@ function transferOf(stream: ManagerStream, { name, action, isFinal }: MoveStep):
     }
   }
   const write = (bytes: Uint8Array) => stream.write(channels.output, bytes);
-  return { name, sends: action === 'send', isFinal, input: input(), write, signal: stream.ended };
+  const onProgress = pass && (() => stream.send({ kind: 'working' }));
+  return {
+    name,
+    sends: action === 'send',
+    isFinal,
+    changes: pass?.changes,
+    onProgress,
+    input: input(),
+    write,
+    signal: stream.ended,
+  };
 }
 
 function refused(message: string): ClusterError {

@@ -5,7 +5,7 @@ import { ClusterError } from '../../lib/errors.ts';
 import type { ArchiveRequest, ManagerStream } from '../../model/messages/node-stream.ts';
 import type { Executor } from '../executor/port.ts';
 
-/** How long a client may pass no bytes. Paused tasks serve nobody meanwhile. */
+/** How long a client may pass no bytes. Without a snapshot, tasks are paused meanwhile. */
 const stallMinutes = { paused: 1, other: 10 };
 
 export async function serveArchive(

@@ -19,6 +19,7 @@ import type {
   CopyRequest,
   ExecRequest,
   HealthLog,
+  Pass,
   PathStat,
   ProcessInfo,
   TerminalSize,
@@ -193,6 +194,9 @@ export interface Transfer {
   readonly name: string;
   readonly sends: boolean;
   readonly isFinal: boolean;
+  /** The same at both ends. Absent: a final pass compares all files. */
+  readonly changes?: Pass['changes'] | undefined;
+  readonly onProgress?: (() => void) | undefined;
   /** From the other end. */
   readonly input: AsyncIterable<Uint8Array>;
   /** Empty bytes end the other end's input. */

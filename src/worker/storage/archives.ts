@@ -4,14 +4,17 @@ import { join } from 'node:path';
 import { abortable } from '../../lib/abortable.ts';
 import { makeFolder, syncFolder } from '../../lib/atomic-file.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
-import { ClusterError } from '../../lib/errors.ts';
+import { ClusterError, isKind } from '../../lib/errors.ts';
 import type { SerialQueues } from '../../lib/serial-queue.ts';
+import { unlessStalled } from '../../lib/stall.ts';
 import { checkVolumeName } from '../../model/values/volume-options.ts';
 import { checkUnmarked, importUser, type VolumeFacts } from '../../model/volume.ts';
 import type { VolumeArchives, VolumeExport, VolumeImport } from '../executor/port.ts';
 import { namesIn, removeTree } from '../system/files.ts';
 import { checkRoom, refuseInnerMounts } from './confined.ts';
 import { mountsIn, mountTable } from './mount-table.ts';
+import { takeSnapshot } from './snapshot.ts';
+import type { Packing } from './tar.ts';
 import { pack, unpack } from './tar.ts';
 import { isPlain, type VolumeRecords } from './volume-records.ts';
 
@@ -22,6 +25,7 @@ export interface ArchivesOptions {
   /** By volume. A task that asks for one waits here. */
   readonly queues: SerialQueues<string>;
   readonly refuseUsed: (name: string) => Promise<void>;
+  readonly isUsed: (name: string) => Promise<boolean>;
   readonly pauseUsers: (name: string, failure: AbortController, work: () => Promise<void>) => Promise<void>;
   readonly changed: () => void;
 }
@@ -33,7 +37,7 @@ export class Archives implements VolumeArchives {
   readonly #options: ArchivesOptions;
   readonly #busy = new Set<string>();
   readonly #imports = new Map<string, { readonly facts: VolumeFacts; readonly done: Promise<void> }>();
-  /** Archives are unpacked here, so a volume gets all files or none. */
+  /** Archives are unpacked here, so a volume gets all files or none. Snapshots lie here too. */
   readonly #drafts: string;
   readonly #swept: Promise<void>;
 
@@ -44,19 +48,46 @@ export class Archives implements VolumeArchives {
   }
 
   export(request: VolumeExport): Promise<void> {
-    const { directory, queues, pauseUsers, clock } = this.#options;
-    const { name, isLive, write } = request;
     const failure = new AbortController();
-    const signal = AbortSignal.any([request.signal, failure.signal]);
-    const work = async () => {
-      const end = await pack(join(directory, name), { ...request, signal }, clock);
-      await this.#checkSource(name); // an anonymous volume goes with its task
+    return unlessStalled(this.#options.clock, 'the export', (onProgress, stalled) => {
+      const signal = AbortSignal.any([request.signal, failure.signal, stalled]);
+      return this.#alone(request.name, () => this.#export({ ...request, onProgress, signal }, failure));
+    });
+  }
+
+  async #export(request: Packing, failure: AbortController): Promise<void> {
+    const { directory, queues, isUsed, pauseUsers, clock } = this.#options;
+    const { name, isLive, write, onProgress, signal } = request;
+    const sendFrom = async (root: string) => {
+      const end = await pack(join(root, name), request, clock);
+      if (root === directory) await this.#checkSource(name); // an anonymous volume goes with its task
+      signal.throwIfAborted();
       await write(end);
     };
-    return this.#alone(name, async () => {
+    // The tasks do not wait for a program that hangs on its disk.
+    const whilePaused = (work: () => Promise<void>) =>
+      queues.run(name, () => pauseUsers(name, failure, () => abortable(work(), signal)));
+    const sendSnapshot = async (into: string) => {
+      if (!(await succeeds(takeSnapshot({ directory, names: [name], into, whilePaused, onProgress, signal, clock }))))
+        return false;
       await this.#checkSource(name);
-      await (isLive ? work() : queues.run(name, () => pauseUsers(name, failure, work)));
-    });
+      await sendFrom(into);
+      return true;
+    };
+    await this.#checkSource(name);
+    if (isLive) return sendFrom(directory);
+    if ((await isUsed(name)) && (await succeeds(checkRoom(directory, 0))) && (await this.#inDraft(sendSnapshot)))
+      return;
+    signal.throwIfAborted();
+    // Without a snapshot, the pause lasts until the client has read all.
+    await whilePaused(() => sendFrom(directory));
+  }
+
+  async #inDraft<T>(work: (draft: string) => Promise<T>): Promise<T> {
+    await this.#swept;
+    await makeFolder(this.#drafts, 0o700);
+    const draft = await mkdtemp(`${this.#drafts}/`);
+    return work(draft).finally(() => removeTree(draft));
   }
 
   import(request: VolumeImport): Promise<void> {
@@ -141,10 +172,7 @@ export class Archives implements VolumeArchives {
 
   async #fill(request: VolumeImport, { name, labels, createdAt, usedBy }: VolumeFacts): Promise<void> {
     const { directory, records, clock } = this.#options;
-    await this.#swept;
-    await makeFolder(this.#drafts, 0o700);
-    const draft = await mkdtemp(`${this.#drafts}/`);
-    try {
+    await this.#inDraft(async (draft) => {
       await makeFolder(join(draft, '_data'));
       await unpack(draft, request, clock);
       await checkRoom(directory, 0);
@@ -155,9 +183,18 @@ export class Archives implements VolumeArchives {
       // With a new time of creation, `prune` does not take an old copy for one of these files.
       await records.write({ name, labels, ...(await records.read(name)), createdAt });
       await syncFolder(directory);
-    } finally {
-      await removeTree(draft);
-    }
+    });
+  }
+}
+
+/** False for `failed_precondition`. */
+async function succeeds(work: Promise<void>): Promise<boolean> {
+  try {
+    await work;
+    return true;
+  } catch (error) {
+    if (isKind(error, 'failed_precondition')) return false;
+    throw error;
   }
 }
 

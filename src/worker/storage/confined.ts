@@ -8,7 +8,7 @@ import { abortable } from '../../lib/abortable.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { removeTree } from '../system/files.ts';
-import { start } from '../system/run.ts';
+import { type Running, start } from '../system/run.ts';
 import { mountsIn, mountTable } from './mount-table.ts';
 
 /**
@@ -41,6 +41,8 @@ export interface Confined {
   /** Gets empty bytes at the end. */
   readonly write?: (bytes: Uint8Array) => Promise<void>;
   readonly onLine: (line: string) => void;
+  /** Called now and then while the program works, also if it passes no bytes. */
+  readonly onProgress?: (() => void) | undefined;
   /** It is killed before the disk is full. */
   readonly fills?: boolean;
   /** After a failure, its output still flows for this long. */
@@ -69,6 +71,7 @@ export async function runConfined(options: Confined): Promise<void> {
     const running = start('unshare', ['--mount', 'perl', '-e', confined, folder, name, 'sh', '-c', script], onLine);
     signal.addEventListener('abort', running.kill);
     if (options.fills === true) watchRoom(folder, clock, signal).catch(fail);
+    watchProgress(running, { ...options, signal }).catch(fail);
     await running.ended.catch(async (cause: unknown) => {
       signal.throwIfAborted();
       await sleep(clock, options.lingerMs ?? 0, signal);
@@ -80,6 +83,18 @@ export async function runConfined(options: Confined): Promise<void> {
     ended.abort();
     server.close();
     await handle.close();
+  }
+}
+
+const progressCheckMs = 30_000;
+
+async function watchProgress({ activity }: Running, { onProgress, clock, signal }: Confined): Promise<void> {
+  if (onProgress === undefined) return;
+  for (let before: string | undefined; ; ) {
+    await sleep(clock, progressCheckMs, signal);
+    const now = await activity();
+    if (now !== before) onProgress();
+    before = now;
   }
 }
 

@@ -13,8 +13,16 @@ const tar = "cd _data && TAR_OPTIONS= tar --file - --numeric-owner --xattrs --xa
 const endBytesMax = 21 * blockBytes;
 const complaintsMax = 3;
 
+export interface Packing extends VolumeExport {
+  readonly onProgress: () => void;
+}
+
 /** tar also ends an archive that lacks files. So the end is returned, for the caller to send. */
-export async function pack(folder: string, { isLive, write, signal }: VolumeExport, clock: Clock): Promise<Buffer> {
+export async function pack(
+  folder: string,
+  { isLive, write, onProgress, signal }: Packing,
+  clock: Clock,
+): Promise<Buffer> {
   const quiet = ['ignored', ...(isLive ? ['changed', 'removed', 'shrank'] : [])].map(
     (one) => `--warning=no-file-${one}`,
   );
@@ -28,10 +36,12 @@ export async function pack(folder: string, { isLive, write, signal }: VolumeExpo
   };
   const complaints: string[] = [];
   const onLine = (line: string) => void (complaints.length < complaintsMax && complaints.push(line));
-  await runConfined({ folder, name: 'tar', script, onLine, write: writeAllButEnd, signal, clock }).finally(() => {
-    signal.throwIfAborted();
-    if (complaints.length > 0) throw new ClusterError('failed_precondition', complaints.join('; '));
-  });
+  await runConfined({ folder, name: 'tar', script, onLine, write: writeAllButEnd, onProgress, signal, clock }).finally(
+    () => {
+      signal.throwIfAborted();
+      if (complaints.length > 0) throw new ClusterError('failed_precondition', complaints.join('; '));
+    },
+  );
   return end;
 }
 

@@ -27,7 +27,7 @@ import { acceptIncoming, incomingOf } from './incoming.ts';
 import { isRemote, mountsIn, mountTable } from './mount-table.ts';
 import { PluginVolumes } from './plugin-volumes.ts';
 import { Plugins } from './plugins.ts';
-import { rsync } from './rsync.ts';
+import { moving, rsync } from './rsync.ts';
 import { VolumeMounts } from './volume-mounts.ts';
 import {
   checkPlain,
@@ -113,6 +113,7 @@ export class Volumes implements NodeVolumes {
       records: this.#records,
       queues: this.#queues,
       refuseUsed: (name) => this.#refuseUsed(name, options.hasProcess),
+      isUsed: async (name) => (await this.#usersOf(name, options.hasProcess)).length > 0,
       pauseUsers: async (name, failure, work) => options.pause?.(await this.#usersOf(name), failure, work) ?? work(),
       changed: () => this.#changed(true),
     });
@@ -269,7 +270,7 @@ export class Volumes implements NodeVolumes {
     const folder = (await this.#records.mark(transfer.name))?.replaces ? incomingOf(own) : own;
     if (!transfer.sends) await makeFolder(join(folder, '_data'));
     await refuseInnerMounts(folder);
-    return rsync(folder, transfer, this.#options.clock);
+    return rsync(folder, transfer, moving, this.#options.clock);
   }
 
   /** Runs one `du` with a timeout, keeping the sizes printed until then. */

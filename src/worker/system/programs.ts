@@ -128,6 +128,8 @@ export const programs: readonly Program[] = [
   { name: 'podman', package: 'podman', use: 'peer', without: 'its builds are not tried' },
   { name: 'restic', package: 'restic', use: 'peer', without: 'the nightly backup is not tried' },
   { name: 'pg_ctlcluster', package: 'postgresql', use: 'peer', without: 'no real database is moved' },
+  { name: 'mkfs.xfs', package: 'xfsprogs', use: 'peer', without: 'no volume moves on XFS' },
+  { name: 'mkfs.btrfs', package: 'btrfs-progs', use: 'peer', without: 'no volume moves on btrfs' },
   { name: 'keepalived', package: 'keepalived', use: 'peer', without: 'no floating address is tried' },
   { name: 'wrk', package: 'wrk', use: 'peer', without: 'routes are not measured' },
   { name: 'rclone', package: 'rclone', use: 'peer', without: 'no real volume plugin is tried' },

@@ -6,6 +6,7 @@ import type { Clock } from '../../lib/clock.ts';
 import { ClusterError, toClusterError } from '../../lib/errors.ts';
 import { realClock } from '../../lib/real.ts';
 import { Semaphore } from '../../lib/semaphore.ts';
+import { activityOf } from './activity.ts';
 import { findProgram, notInstalled } from './programs.ts';
 import { type Result, Shell } from './shell.ts';
 
@@ -28,6 +29,8 @@ export interface RunOptions {
 }
 
 export interface Running {
+  /** See `activityOf`. */
+  readonly activity: () => Promise<string>;
   /** Rejects when the program fails. */
   readonly ended: Promise<void>;
   /** Sends the program an empty line, which asks it to exit. */
@@ -92,7 +95,8 @@ export function start(program: string, args: readonly string[], onLine: (line: s
     if (state !== 'ended') shell?.kill(new ClusterError('cancelled', 'its program was killed'));
     state = 'ended';
   };
-  return { ended: follow(), end, kill };
+  const activity = async () => (shell === undefined ? '' : activityOf(shell.group));
+  return { ended: follow(), activity, end, kill };
 }
 
 async function finish(words: readonly string[], options: RunOptions): Promise<string> {

@@ -97,6 +97,11 @@ export class Shell {
     void started.exited.then(() => this.#close(new ClusterError('unavailable', 'the shell that ran it has ended')));
   }
 
+  /** The process group of the shell and its programs. */
+  get group(): number {
+    return this.#process.pid;
+  }
+
   get isAlive(): boolean {
     return this.#isAlive;
   }
