@@ -152,14 +152,24 @@ for (const type of ['ext4', 'xfs', 'btrfs', 'tmpfs']) {
     test('split hard links and swapped folders arrive, though sizes and times are equal', async () => {
       const odd = String.raw`"$(printf -- './-a b\n\377')"`;
       sh(original, 'mkdir x y');
-      for (const file of ['one', 'same', 'x/f', odd]) rewrite(file, 'one');
+      for (const file of ['one', 'x/f', odd]) rewrite(file, 'one');
       rewrite('y/f', 'two');
-      sh(original, 'ln one two; ln same twin');
+      sh(original, 'ln one two');
       await complete('copying');
-      sh(original, 'rm two twin; cp -p same twin; mv x z; mv y x; mv z y');
+      sh(original, 'rm two; mv x z; mv y x; mv z y');
       for (const file of ['two', odd]) rewrite(file, 'two');
       await complete('verifying');
       expectEqual();
+    });
+
+    test(`a hard link that is split into equal files ${isKnown ? 'arrives so' : 'fails the move'}`, async () => {
+      sh(original, 'echo x >one; ln one two');
+      await complete('copying');
+      sh(original, 'rm two; cp -p one two');
+      const work = workOf('verifying');
+      await work.run();
+      const expected = isKnown ? [{}, '1\n'] : [{ error: expect.stringContaining('differs') }, '2\n'];
+      expect([work.outcome, sh(copy, 'stat -c %h one')]).toEqual(expected);
     });
 
     const cuts = isKnown ? ['copying', 'verifying'].flatMap((phase) => ['a', 'b'].map((node) => [node, phase])) : [];
