@@ -132,7 +132,7 @@ module.exports = {
       from: {
         path: '^src/',
         pathNot:
-          '^src/(worker/system/shell|cli/daemon/start|cli/daemon/systemd|cli/world|client/ssh|cli/container/cp|cli/stack/builder|cli/service/credential-helper)\\.ts$|\\.test\\.ts$',
+          '^src/(worker/system/shell|cli/daemon/start|cli/daemon/systemd|cli/world|client/ssh|cli/container/cp|cli/stack/builder|cli/stack/git|cli/service/credential-helper)\\.ts$|\\.test\\.ts$',
       },
       to: { dependencyTypes: ['core'], path: '^(node:)?child_process$' },
     },
@@ -143,7 +143,7 @@ module.exports = {
       from: {
         path: '^(packages/raft-ts/src/core|src/(lib|model|tasks|scheduler|stack|manager/(store|orchestrator|allocator|placement|mover|dispatcher|controlapi)))/',
         pathNot:
-          '^src/(lib/real|lib/atomic-file|lib/installation|lib/user-file|stack/read)\\.ts$|\\.test\\.ts$|/testing/',
+          '^src/(lib/real|lib/atomic-file|lib/installation|lib/user-file|stack/read|stack/mounts/sources)\\.ts$|\\.test\\.ts$|/testing/',
       },
       to: { dependencyTypes: ['core'], pathNot: '^(node:)?(buffer|net)$' },
     },

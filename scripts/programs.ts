@@ -11,6 +11,7 @@ import { basename, delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { findProgram, isNeeded, programs } from '../src/worker/system/programs.ts';
 import { missingRight } from '../test/support/ability.ts';
+import { installCompose } from '../test/support/compose.ts';
 import { buildDebian13 } from '../test/support/debian13.ts';
 import { installDockerClient } from '../test/support/docker-client.ts';
 import { installTraefik } from '../test/support/traefik.ts';
@@ -67,6 +68,8 @@ if (missing.length > 0 && missingRight() === undefined)
 
 const noTraefik = withPeers ? installTraefik(say) : undefined;
 if (noTraefik !== undefined) say(`Traefik could not be installed, so it is left out: ${noTraefik}`);
+const noCompose = withPeers ? installCompose(say) : undefined;
+if (noCompose !== undefined) say(`Docker Compose could not be had, so nothing is compared with it: ${noCompose}`);
 const noDebian13 = withPeers && missingRight() === undefined ? buildDebian13(say) : undefined;
 if (noDebian13 !== undefined) say(`Debian 13 could not be built, so the tests that need it are skipped: ${noDebian13}`);
 const noDocker = withPeers ? installDockerClient(say) : undefined;

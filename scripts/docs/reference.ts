@@ -230,6 +230,9 @@ const restrictions: Readonly<Record<string, string>> = {
   'services.*.ports[].protocol': '`tcp` and `udp`',
   'services.*.privileged': 'on nodes with `--allow privileged`',
   'services.*.restart': 'yes, but `no` only in files that have `depends_on` conditions',
+  'services.*.container_name': 'as a DNS name',
+  'services.*.links': 'their aliases, as DNS names',
+  'services.*.volumes[].x-mount': '[`files`, `volume` or `bind`](../from-compose.md#relative-mounts)',
   'networks.*.driver': '`overlay`, `macvlan`, `ipvlan`; `bridge` becomes `overlay`',
   'networks.*.ipam.driver': 'only `default`',
   'networks.*.ipam.options': 'refused',
@@ -244,7 +247,7 @@ function stackFiles(): readonly string[] {
       `the schema has no key ${key}`,
     );
   return [
-    'These are all keys that `tscluster stack deploy` knows. `*` stands for a name that you choose, and `[]`\nfor an item of a list. An ignored key causes a warning. Keys that begin with `x-` are free to use.',
+    'These are all keys that `tscluster stack deploy` knows. `*` stands for a name that you choose, and `[]`\nfor an item of a list. An ignored key causes a warning, unless it is as harmless as `expose`.\nKeys that begin with `x-` are free to use.',
     table(['Key', 'Value', 'Support'], rows),
     '## Service labels',
     "Settings that Docker lacks are labels of the service. Docker's own client sets them with `--label`\nor `deploy.labels`. Commas separate the items of a list.",

@@ -7,6 +7,7 @@
 import type { ApiEvent, ApiInfo, ApiVersion } from '../model/messages/api-types.ts';
 import type { PlanRequest, PlanResult } from '../model/messages/control.ts';
 import type { DoctorReport } from '../model/messages/doctor.ts';
+import type { NodePaths } from '../model/messages/paths.ts';
 import type { ClusterUsage } from '../model/messages/usage.ts';
 import { AccessClient } from './access.ts';
 import { type Address, type Endpoint, parseAddress } from './address.ts';
@@ -120,6 +121,11 @@ export class Client {
   /** Checks a whole stack. Throws the first error that deploying it would cause. Writes nothing. */
   checkPlan(plan: PlanRequest): Promise<PlanResult> {
     return this.#http.json('POST', '/tscluster/plan/check', { body: plan });
+  }
+
+  /** Which of these absolute paths each node has. */
+  findPaths(paths: readonly string[]): Promise<readonly NodePaths[]> {
+    return this.#http.json('POST', '/tscluster/plan/paths', { body: { Paths: paths } });
   }
 
   /** Events of nodes, services and tasks. It misses none that happens after `onOpen`. */

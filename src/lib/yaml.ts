@@ -49,7 +49,7 @@ const pasted: readonly (readonly [RegExp, string])[] = [
     /^(?:[ -]*|[ \w.-]+:)[\u00a0\u2000-\u200b\u202f\u3000\ufeff]/m,
     'has a no-break or other special space: use plain spaces',
   ],
-  [/^ *x-schedule: +(@|\*[ /])/m, 'has a schedule that YAML misreads: put it in quotes'],
+  [/[{,] *x-schedule: +(@|\*[ /])/, 'has a schedule that YAML misreads: put it in quotes'],
 ];
 
 /** For errors. A pasted mark confuses the parser, which then complains of something else. */

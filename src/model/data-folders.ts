@@ -29,11 +29,18 @@ export function dataFolderOf({
 }: TaskSpec): { readonly target: string; readonly database: string } | undefined {
   for (const { Source, Target: target, ReadOnly } of ContainerSpec.Mounts ?? []) {
     if (!Source || ReadOnly === true) continue;
-    const path = `${target}/`.replace(/\/(\.?\/)+/g, '/');
-    for (const [database, folders] of Object.entries(dataFolders))
-      if (folders.some((folder) => path.startsWith(`${folder}/`))) return { target, database };
+    const database = databaseAt(target);
+    if (database !== undefined) return { target, database };
   }
   return undefined;
+}
+
+/** The database that usually writes at this path of a container. */
+export function databaseAt(target: string): string | undefined {
+  const path = `${target}/`.replace(/\/(\.?\/)+/g, '/');
+  return Object.entries(dataFolders).find(([, folders]) =>
+    folders.some((folder) => path.startsWith(`${folder}/`)),
+  )?.[0];
 }
 
 /** The settings by which tasks of this spec replace others: a database always stops first. */

@@ -3,15 +3,20 @@
  * deploy undo autoscaling, and give each node a folder of a one-node volume. Client, API and store
  * each check them, since any of them may be older.
  */
+
+import { hasPackedFiles, packedKind } from './packed-files.ts';
 import { ownLabels } from './service-labels.ts';
 import type { ServiceSpec } from './spec.ts';
 import { asksOneNode } from './volume.ts';
 
 const serviceLabelKinds = ['schedule', 'autoscale'] as const;
 const oneNodeKind = 'one-node volumes';
-export const labelKinds = [...serviceLabelKinds, oneNodeKind] as const;
+export const labelKinds = [...serviceLabelKinds, oneNodeKind, packedKind] as const;
 
 export function kindsOfLabels({ Labels, TaskTemplate }: Partial<ServiceSpec> = {}): readonly string[] {
-  const ofService = serviceLabelKinds.filter((kind) => Labels?.[ownLabels[kind].name]);
-  return TaskTemplate?.ContainerSpec?.Mounts?.some(asksOneNode) ? [...ofService, oneNodeKind] : ofService;
+  return [
+    ...serviceLabelKinds.filter((kind) => Labels?.[ownLabels[kind].name]),
+    ...(TaskTemplate?.ContainerSpec?.Mounts?.some(asksOneNode) ? [oneNodeKind] : []),
+    ...(hasPackedFiles(TaskTemplate) ? [packedKind] : []),
+  ];
 }

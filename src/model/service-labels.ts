@@ -15,6 +15,9 @@ import { type ScaleRange, scaleRange } from './values/scale-range.ts';
 /** The stack that an object belongs to. */
 export const stackLabel = 'com.docker.stack.namespace';
 
+/** On a container: it runs the image's command without its entrypoint, which no spec can say. */
+export const noEntrypointLabel = 'tscluster.no-entrypoint';
+
 interface Row<T> {
   readonly value: LabelValue<T>;
   readonly default: NoInfer<T>;

@@ -6,6 +6,7 @@ import { defined } from '../lib/defined.ts';
 import { isRecord } from '../lib/record.ts';
 import { jobSizeOf, replicasOf } from './defaults.ts';
 import { sameService } from './equal.ts';
+import { isPacked } from './packed-files.ts';
 import { serviceRules } from './rules/service.ts';
 import { ownLabels } from './service-labels.ts';
 import type { FileTarget, Labels, PortConfig, ServiceSpec } from './spec.ts';
@@ -77,7 +78,18 @@ const secretValue = new RegExp(
   'gi',
 );
 
-const userOfUrl = /(:\/\/(?:[^\s/:@]*:|(?=[^\s/:@]+@)))[^\s@]{1,500}@/g;
+const userOfUrl = /(:\/\/(?:[^\s/:@]*:|(?=[^\s/:@]+@)))[^\s"]{1,500}@/g;
+
+/** Values with a syntax of their own, in which nobody can tell where a password ends. */
+const freeField =
+  /^(environment|labels|deploy\.labels|logging\.options|command|entrypoint|healthcheck\.test)\b|\.options\./;
+const mentions = [
+  /passw|passphrase|(\b|_|require)pass\b|pwd|token|secret(?!s\/)|bearer|authorization|credential|(api|access|private)[ _-]?key/i,
+  /@(tcp|unix)\(/,
+  /(mysql|mariadb|mongo|sqlcmd).{0,500}[\s"]-p/is,
+  /(redis|valkey)-cli.{0,500}[\s"]-a/s,
+  /curl.{0,500}[\s"](-u|--user\b)/s,
+];
 
 /** As a generated key does: a long word with both letters and digits. */
 function looksRandom(text: string): boolean {
@@ -87,6 +99,7 @@ function looksRandom(text: string): boolean {
 /** A diff ends up in the logs of CI jobs. */
 function shown({ field, text }: Setting): string {
   if (secretField.test(field) || (field.startsWith('environment.') && looksRandom(text))) return '(hidden)';
+  if (freeField.test(field) && mentions.some((pattern) => pattern.test(text))) return '(hidden)';
   return text.replace(userOfUrl, '$1(hidden)@').replace(secretValue, '$1(hidden)') || '""';
 }
 
@@ -139,7 +152,9 @@ function sizeOf(spec: ServiceSpec): object {
 function fileSettings(field: string, id: string, file: FileTarget | undefined): Setting[] {
   const version = { field, text: id === '' ? 'a new version' : `version ${id.slice(0, 12)}` };
   if (file === undefined) return [version];
-  const text = `${file.Name} (${file.UID}:${file.GID}, mode 0${(file.Mode ?? 0).toString(8)})`;
+  const text = isPacked(file)
+    ? file.Name
+    : `${file.Name} (${file.UID}:${file.GID}, mode 0${(file.Mode ?? 0).toString(8)})`;
   return [version, { field: `${field}.target`, text, isItem: true }];
 }
 

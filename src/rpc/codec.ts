@@ -12,6 +12,7 @@ import { type AgentMessage, type ManagerMessage, networkProblemsMax } from '../m
 import { groupNodesMax, probedPortsMax } from '../model/messages/doctor.ts';
 import { imageDetailsCharsMax, imagesMax } from '../model/messages/image.ts';
 import { type FromNode, healthResultsMax, processesMax, type ToNode } from '../model/messages/node-stream.ts';
+import { pathsMax } from '../model/messages/paths.ts';
 import { usageStepsMax } from '../model/messages/usage.ts';
 import { busyTasksMax, statusClasses } from '../model/proxy.ts';
 import { loggedRequestsMax } from '../model/route-log.ts';
@@ -407,6 +408,7 @@ const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   routeLog: record({ log: record({ requests: list(loggedRequest, loggedRequestsMax), cursor: short, hasGap: flag }) }),
   facts: record({ facts: nodeFacts }),
   time: record({ now: number }),
+  paths: record({ found: list(flag, pathsMax) }),
   probed: record({ result: probeResult }),
   connected: anyRecord,
   readBlob: record({ image: digest, digest, offset: total }),

@@ -5,6 +5,7 @@
 
 import { kindsReadBy } from '../model/kinds.ts';
 import type { Node, Task } from '../model/objects.ts';
+import { hasPackedFiles, packedKind } from '../model/packed-files.ts';
 import { type HostAccess, hostAccess, hostLabelNames, missingGrants } from '../model/rules/host.ts';
 import { matcherOf } from '../model/values/constraint.ts';
 import { encryptionPlugin } from '../model/values/network-options.ts';
@@ -27,6 +28,7 @@ export type FilterName =
   | 'neighbours'
   | 'platform'
   | 'pushedImage'
+  | 'packedFiles'
   | 'hostPort'
   | 'maxReplicas';
 
@@ -53,6 +55,7 @@ export function filtersFor(task: Task): readonly Filter[] {
     ...(returns ? [] : neighboursFilter(task)),
     ...platformFilter(task),
     ...pushedImageFilter(task),
+    ...packedFilesFilter(task),
     ...portFilter(task),
     ...maxFilter(task),
   ];
@@ -194,6 +197,12 @@ function platformFilter(task: Task): readonly Filter[] {
 function pushedImageFilter({ hasPushedImage }: Task): readonly Filter[] {
   return hasPushedImage === true
     ? [{ name: 'pushedImage', passes: ({ node }) => kindsReadBy(node).includes('image') }]
+    : [];
+}
+
+function packedFilesFilter({ spec }: Task): readonly Filter[] {
+  return hasPackedFiles(spec)
+    ? [{ name: 'packedFiles', passes: ({ node }) => kindsReadBy(node).includes(packedKind) }]
     : [];
 }
 

@@ -86,6 +86,8 @@ export function refusalWords(filter: FilterName, info: NodeInfo, task: Task, vie
       return runtimeWords(info.node, task);
     case 'device':
       return deviceWords(info.node, task);
+    case 'packedFiles':
+      return { reason: 'its version cannot mount files that travel', remedy: 'upgrade tscluster on it' };
     case 'pushedImage':
       return { reason: 'its version cannot fetch pushed images', remedy: 'upgrade tscluster on it' };
     case 'exclusive':

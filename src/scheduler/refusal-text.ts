@@ -32,6 +32,8 @@ export function reason(name: FilterName, count: number): string {
       return `missing runtime on ${nodes}`;
     case 'device':
       return `missing device on ${nodes}`;
+    case 'packedFiles':
+      return `version too old for files that travel on ${nodes}`;
     case 'pushedImage':
       return `version too old for pushed images on ${nodes}`;
     case 'exclusive':

@@ -1,10 +1,13 @@
 /** The networks of a service, with its aliases. */
+
 import { defined } from '../lib/defined.ts';
 import { isPseudoNetwork } from '../model/network.ts';
 import type { NetworkAttachmentConfig } from '../model/spec.ts';
+import { isAlias } from '../model/values/names.ts';
 import type { NetworkUse, PortEntry, ServiceEntry, StackFile } from './document.ts';
+import type { Finding, Path } from './location.ts';
 import { PathError } from './location.ts';
-import { type ConvertInput, scopedName } from './names.ts';
+import { type ConvertInput, dnsName } from './names.ts';
 
 type Uses = Readonly<Record<string, NetworkUse | null>>;
 
@@ -55,8 +58,11 @@ export function attachments(
   if (own !== undefined) return [{ Target: own }];
   return Object.entries(networkUses(entry, file))
     .map(([name, use]) => {
-      const target = scopedName(stack, name, file.networks[name]);
-      const aliases = isPseudoNetwork(target) ? (use?.aliases ?? []) : [...(use?.aliases ?? []), key];
+      const target = dnsName(stack, name, file.networks[name]);
+      const written = use?.aliases ?? [];
+      const aliases = isPseudoNetwork(target)
+        ? written
+        : [...written, key, ...(otherNames(file).given.get(`${name} ${key}`) ?? [])];
       return {
         Target: target,
         ...(aliases.length === 0 ? {} : { Aliases: aliases }),
@@ -64,4 +70,59 @@ export function attachments(
       };
     })
     .sort((a, b) => (a.Target < b.Target ? -1 : 1));
+}
+
+interface OtherNames {
+  /** By `NETWORK SERVICE`. */
+  readonly given: ReadonlyMap<string, readonly string[]>;
+  readonly findings: readonly Finding[];
+}
+
+/** Every service asks, so the file is searched only once. */
+const searched = new WeakMap<StackFile, OtherNames>();
+
+/** The aliases that `container_name` and `links` give. None may stand for two services. */
+export function otherNames(file: StackFile): OtherNames {
+  const known = searched.get(file);
+  if (known !== undefined) return known;
+  const names = [...namesIn(file)];
+  const owners = new Map<string, Set<string>>();
+  const idOf = ({ network, name }: Name) => `${network} ${name.toLowerCase()}`;
+  for (const one of names) owners.set(idOf(one), (owners.get(idOf(one)) ?? new Set<string>()).add(one.service));
+  const taken = new Set(names.filter(({ path }) => path === undefined).map(idOf));
+  const given = new Map<string, string[]>();
+  const findings: Finding[] = [];
+  for (const one of names) {
+    const { network, service, name, path } = one;
+    if (path === undefined) continue;
+    if (owners.get(idOf(one))?.size !== 1 || !isAlias(name)) {
+      const why = isAlias(name) ? 'also stands for another service' : 'is no DNS name';
+      findings.push({ path, text: `"${name}" ${why}, so it does not lead to ${service}: use the name ${service}` });
+    } else if (!taken.has(idOf(one))) {
+      taken.add(idOf(one));
+      given.set(`${network} ${service}`, [...(given.get(`${network} ${service}`) ?? []), name]);
+    }
+  }
+  searched.set(file, { given, findings });
+  return { given, findings };
+}
+
+interface Name {
+  readonly network: string;
+  readonly service: string;
+  readonly name: string;
+  /** Absent for the service's key and its `aliases`, which always hold. */
+  readonly path?: Path;
+}
+
+function* namesIn(file: StackFile): Iterable<Name> {
+  for (const [service, entry] of Object.entries(file.services)) {
+    for (const [network, use] of Object.entries(networkUses(entry, file))) {
+      for (const name of [service, ...(use?.aliases ?? [])]) yield { network, service, name };
+      if (entry.container_name)
+        yield { network, service, name: entry.container_name, path: ['services', service, 'container_name'] };
+      for (const [other = '', name] of (entry.links ?? []).map((link) => link.split(':')))
+        if (name) yield { network, service: other, name, path: ['services', service, 'links'] };
+    }
+  }
 }

@@ -6,32 +6,35 @@ import { messageOf } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
 import { suggestion } from '../lib/suggestion.ts';
 import type { Data } from './document.ts';
-import { at, type Path, PathError } from './location.ts';
-import { extensions, fileShape, protections, type Shape } from './schema.ts';
+import type { IgnoredKey } from './ignored.ts';
+import { ownKeys } from './ignored.ts';
+import type { Refuse } from './location.ts';
+import { at, atOnce, attempt, type Path, PathError } from './location.ts';
+import { fileShape, protections, type Shape } from './schema.ts';
 
-/** Throws at the first invalid value. Unknown `x-…` keys are not validated. */
-export function checkFile(data: Data, { raw }: { readonly raw: boolean }): CheckedFile {
-  const ignored = new Set<string>();
-  const checked = conform(data, fileShape, { path: [], words: [], ignored, raw });
-  return { data: checked as Data, ignored: [...ignored].map((words) => words.replace(/^services\./, '')) };
+/** Leaves out the keys that it refuses. Unknown `x-…` keys are not validated. */
+export function checkFile(data: Data, { raw, refuse }: Pick<Position, 'raw' | 'refuse'>): CheckedFile {
+  const ignored: IgnoredKey[] = [];
+  return { data: conform(data, fileShape, { path: [], words: [], ignored, raw, refuse }) as Data, ignored };
 }
 
 /** The paths of its errors begin at the value. */
 export function checkValue(value: unknown, shape: Shape): unknown {
-  return conform(value, shape, { path: [], words: [], ignored: new Set(), raw: false });
+  return conform(value, shape, { path: [], words: [], ignored: [], raw: false, refuse: atOnce });
 }
 
 interface CheckedFile {
   readonly data: Data;
   /** Keys that are accepted but have no effect. */
-  readonly ignored: readonly string[];
+  readonly ignored: readonly IgnoredKey[];
 }
 
 interface Position {
   readonly path: Path;
   /** The path without the names that the user chose. */
   readonly words: readonly string[];
-  readonly ignored: Set<string>;
+  readonly ignored: IgnoredKey[];
+  readonly refuse: Refuse;
   /** The data is not interpolated, so a string with a variable is valid for any type. */
   readonly raw: boolean;
 }
@@ -102,38 +105,51 @@ function conformMap(value: unknown, shape: Extract<Shape, { kind: 'map' }>, posi
 
 /** A misspelt or misplaced `x-exclusive` must not pass in silence. */
 function isFree(key: string, { path }: Position): boolean {
-  const ours = ['x-one-node', ...(path[0] === 'services' ? Object.keys(extensions) : [])];
+  const ours = Object.keys(ownKeys);
   return key.startsWith('x-') && (path.length === 0 || suggestion(key, ours) === undefined);
 }
 
 /** Leaves keys without a value out, e.g. `labels:` with nothing below it. */
 function conformObject(value: unknown, shape: Extract<Shape, { kind: 'object' }>, position: Position): unknown {
   if (!isRecord(value)) throw wrong(position, 'a mapping', value);
-  const entries: [string, unknown][] = [];
-  for (const [key, item] of Object.entries(value)) {
-    const known = Object.hasOwn(shape.keys, key) ? shape.keys[key] : undefined;
-    if (item === null && known !== undefined && protections.includes(key))
-      throw new PathError([...position.path, key], ' has no value: give one, or remove the key');
-    if (item === null || (known === undefined && isFree(key, position))) continue;
-    const inner = { ...below(position, key), words: [...position.words, key] };
-    if (known === undefined && key.startsWith('x-')) {
-      position.ignored.add(inner.words.join('.'));
-      continue;
-    }
-    if (known === undefined && !shape.open) {
-      const meant = suggestion(key, Object.keys(shape.keys));
-      const advice = meant === undefined ? '' : `: did you mean ${meant}?`;
-      throw new PathError(inner.path, `: Additional property ${key} is not allowed${advice}`);
-    }
-    if (known === undefined || (known.kind === 'anything' && known.later === undefined))
-      position.ignored.add(inner.words.join('.'));
-    entries.push([key, known === undefined ? item : conform(item, known, inner)]);
-  }
+  // Only the outer keys are left out singly: a route must not be read without its `auth`.
+  const refuse = position.path.length <= 2 || position.words.includes('deploy') ? position.refuse : atOnce;
+  const entries = Object.entries(value).flatMap((entry) => {
+    const item = attempt(refuse, () => conformKey(entry, shape, position));
+    return item === undefined ? [] : [[entry[0], item] as const];
+  });
   const missing = shape.required.find((key) => !entries.some(([name]) => name === key));
   if (missing !== undefined) throw new PathError(position.path, ` ${missing} is required`);
   const checked = Object.fromEntries(entries);
   if (!position.raw) at(position.path, () => shape.check?.(checked));
   return checked;
+}
+
+/** Undefined: the key is left out. */
+function conformKey(
+  [key, item]: [string, unknown],
+  shape: Extract<Shape, { kind: 'object' }>,
+  position: Position,
+): unknown {
+  const known = Object.hasOwn(shape.keys, key) ? shape.keys[key] : undefined;
+  const inner = { ...below(position, key), words: [...position.words, key] };
+  const ignore = () =>
+    void position.ignored.push({ path: inner.path, name: inner.words.join('.').replace(/^services\./, '') });
+  if (item === null && known !== undefined && protections.includes(key))
+    throw new PathError(inner.path, ' has no value: give one, or remove the key');
+  if (item === null) return undefined;
+  if (known !== undefined) {
+    if (known.kind === 'anything' && known.later === undefined) ignore();
+    return conform(item, known, inner);
+  }
+  if (key.startsWith('x-')) return isFree(key, position) ? undefined : ignore();
+  if (!shape.open) {
+    const meant = suggestion(key, Object.keys(shape.keys));
+    const advice = meant === undefined ? '' : `: did you mean ${meant}?`;
+    throw new PathError(inner.path, `: Additional property ${key} is not allowed${advice}`);
+  }
+  ignore();
+  return item;
 }
 
 /**

@@ -5,7 +5,7 @@ import { checkAutoscale } from '../model/autoscale.ts';
 import { securityOption } from '../model/rules/host-values.ts';
 import { serviceRules } from '../model/rules/service.ts';
 import { checkSchedule } from '../model/schedule.ts';
-import { ownLabels } from '../model/service-labels.ts';
+import { noEntrypointLabel, ownLabels } from '../model/service-labels.ts';
 import type {
   ConfigReference,
   ContainerSpec,
@@ -33,7 +33,7 @@ import { imageOf } from './build.ts';
 import { convertMount, convertTmpfs } from './convert-mount.ts';
 import type { Deploy, FileEntry, FileUse, ServiceEntry, StackFile, UpdateEntry } from './document.ts';
 import { at } from './location.ts';
-import { type ConvertInput, imageLabel, scopedName, stackLabels } from './names.ts';
+import { type ConvertInput, dnsName, imageLabel, scopedName, stackLabels } from './names.ts';
 import { checkHostIp } from './ports.ts';
 import { routeLabels } from './routes.ts';
 import { hasConditions, runsOnce, startOrder } from './start-order.ts';
@@ -48,7 +48,7 @@ export function convertService(key: string, input: ConvertInput): ServiceSpec {
   const update = updateConfig(deploy.update_config);
   const rollback = updateConfig(deploy.rollback_config);
   const spec = {
-    Name: `${input.stack}_${key}`,
+    Name: dnsName(input.stack, key),
     Labels: {
       ...startOrder(key, input),
       ...keyLabels({ ...entry, devices: [...(entry.devices ?? []), ...sharedGpus(entry)] }),
@@ -170,7 +170,9 @@ function taskSpec(key: string, entry: ServiceEntry, input: ConvertInput): TaskSp
 /** The short name of a service of this file must not also match a service outside the stack. */
 function scopedConstraint(text: string, { stack, file }: ConvertInput): string {
   const [one] = serviceConstraints({ Constraints: [text] });
-  return one && Object.hasOwn(file.services, one.value) ? `${one.key}${one.operator}${stack}_${one.value}` : text;
+  return one && Object.hasOwn(file.services, one.value)
+    ? `${one.key}${one.operator}${dnsName(stack, one.value)}`
+    : text;
 }
 
 /** `linux/arm64/v8`. */
@@ -186,11 +188,15 @@ function containerSpec(entry: ServiceEntry, input: ConvertInput): ContainerSpec 
   const capabilities = effectiveCapabilities(entry.cap_add ?? [], entry.cap_drop ?? []);
   const secrets = (entry.secrets ?? []).map((use) => secretReference(use, input));
   const configs = (entry.configs ?? []).map((use) => configReference(use, input));
+  const [hasNoEntrypoint, hasCommand] = [entry.entrypoint?.length === 0, Boolean(entry.command?.length)];
   return {
     Image: entry.image ?? '',
-    Labels: stackLabels(input.stack, entry.labels),
+    Labels: stackLabels(input.stack, {
+      ...entry.labels,
+      ...(hasNoEntrypoint && !hasCommand && { [noEntrypointLabel]: 'true' }),
+    }),
     ...nonEmpty({
-      Command: entry.entrypoint,
+      Command: hasNoEntrypoint && hasCommand ? [''] : entry.entrypoint,
       Args: entry.command,
       Hostname: entry.hostname,
       Env: environment(entry),

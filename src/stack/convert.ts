@@ -8,17 +8,28 @@ import { invalid } from '../lib/errors.ts';
 import type { NetworkSpec, ServiceSpec } from '../model/spec.ts';
 import { networkUses } from './attachments.ts';
 import { convertService } from './convert-service.ts';
-import type { FileEntry, NetworkEntry, Pairs, StackFile } from './document.ts';
-import { at, PathError } from './location.ts';
-import { type ConvertInput, scopedName, stackLabels } from './names.ts';
+import type { FileEntry, MountKind, NetworkEntry, Pairs, StackFile } from './document.ts';
+import type { Refuse } from './location.ts';
+import { at, atOnce, attempt, PathError } from './location.ts';
+import { type ConvertInput, dnsName, scopedName, stackLabels } from './names.ts';
 import { checkStackRoutes } from './routes.ts';
 import { isBridgeNetwork } from './warnings.ts';
+
+export interface PlannedMount {
+  readonly Source: string;
+  readonly Target: string;
+  readonly Kind: MountKind;
+  /** For people: what it is now, and why. */
+  readonly Note: string;
+}
 
 /** Services refer to other objects by name, because only the cluster knows ids. */
 export interface ServicePlan {
   readonly spec: ServiceSpec;
   /** The service's name in the file. */
   readonly key: string;
+  /** What its relative mounts have become. */
+  readonly mounts?: readonly PlannedMount[];
 }
 
 export interface FilePlan {
@@ -50,34 +61,55 @@ export interface StackPlan {
   readonly configs: readonly FilePlan[];
 }
 
-export function convertStack(input: ConvertInput): StackPlan {
+export function convertStack(input: ConvertInput, refuse = atOnce): StackPlan {
   const { file, stack } = input;
   if (stack.trim() === '') throw invalid('invalid stack name: must not be empty');
-  const used = usedNetworks(file);
+  const used = usedNetworks(file, refuse);
   const external = used
     .filter((key) => file.networks[key]?.external === true)
-    .map((key) => file.networks[key]?.name ?? key);
+    .map((key) => dnsName(stack, key, file.networks[key]));
   const own = used.filter((key) => file.networks[key]?.external !== true);
   const services = Object.keys(file.services)
     .sort()
-    .map((key) => ({ key, spec: at(['services', key], () => convertService(key, input)) }));
-  checkStackRoutes(services);
+    .flatMap(
+      (key) => attempt(refuse, () => ({ key, spec: at(['services', key], () => convertService(key, input)) })) ?? [],
+    );
+  attempt(refuse, () => checkStackRoutes(services));
+  attempt(refuse, () => checkDots('services', Object.keys(file.services)));
+  attempt(refuse, () =>
+    checkDots(
+      'networks',
+      own.filter((key) => file.networks[key]?.name === undefined),
+    ),
+  );
   return {
     services,
     networks: own.map((key) => networkPlan(stack, key, file.networks[key] ?? {})),
     externalNetworks: external,
-    secrets: filePlans(input, 'secrets'),
-    configs: filePlans(input, 'configs'),
+    secrets: filePlans(input, 'secrets', refuse),
+    configs: filePlans(input, 'configs', refuse),
   };
 }
 
+function checkDots(section: string, keys: readonly string[]): void {
+  const byName = new Map<string, string>();
+  for (const key of keys) {
+    const other = byName.get(dnsName('', key));
+    if (other !== undefined)
+      throw new PathError([section, key], `: a dot becomes a dash, so ${other} has the same name: rename one`);
+    byName.set(dnsName('', key), key);
+  }
+}
+
 /** The networks that services are on: those they name, or `default`. */
-function usedNetworks(file: StackFile): string[] {
+function usedNetworks(file: StackFile, refuse: Refuse): string[] {
   const used = new Set<string>();
   for (const [name, service] of Object.entries(file.services)) {
     for (const key of Object.keys(networkUses(service, file))) {
       if (file.networks[key] === undefined && key !== 'default') {
-        throw new PathError(['services', name, 'networks'], `: undefined network "${key}": declare it under networks`);
+        refuse(
+          new PathError(['services', name, 'networks'], `: undefined network "${key}": declare it under networks`),
+        );
       }
       used.add(key);
     }
@@ -87,7 +119,7 @@ function usedNetworks(file: StackFile): string[] {
 
 function networkPlan(stack: string, key: string, entry: NetworkEntry): NetworkPlan {
   return {
-    Name: scopedName(stack, key, entry),
+    Name: dnsName(stack, key, entry),
     ...(isBridgeNetwork(entry)
       ? { Driver: 'overlay', Options: {} }
       : { Driver: entry.driver ?? 'overlay', Options: entry.driver_opts ?? {} }),
@@ -110,12 +142,12 @@ function ipam(entry: NonNullable<NetworkEntry['ipam']>): NonNullable<NetworkPlan
   };
 }
 
-function filePlans(input: ConvertInput, section: 'secrets' | 'configs'): FilePlan[] {
+function filePlans(input: ConvertInput, section: 'secrets' | 'configs', refuse: Refuse): FilePlan[] {
   return Object.entries(input.file[section])
     .filter(([, entry]) => entry.external !== true)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, entry]) => {
-      const data = at([section, key], () => dataOf(entry, input));
+      const data = attempt(refuse, () => at([section, key], () => dataOf(entry, input)));
       return {
         Name: scopedName(input.stack, key, entry),
         Labels: stackLabels(input.stack, entry.labels),

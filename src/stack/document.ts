@@ -24,6 +24,10 @@ export interface ServiceEntry {
   readonly environment?: Environment;
   readonly env_file?: readonly EnvFile[];
   readonly labels?: Pairs;
+  readonly label_file?: readonly string[];
+  readonly container_name?: string;
+  /** `SERVICE[:ALIAS]`. */
+  readonly links?: readonly string[];
   readonly command?: readonly string[];
   readonly entrypoint?: readonly string[];
   readonly ports?: readonly PortEntry[];
@@ -86,7 +90,12 @@ export interface PortEntry {
   readonly source?: PortConfig['Source'];
 }
 
+/** What the source of a bind mount can become. */
+export const mountKinds = ['files', 'volume', 'bind'] as const;
+export type MountKind = (typeof mountKinds)[number];
+
 export interface VolumeUse {
+  readonly 'x-mount'?: MountKind;
   readonly type: string;
   readonly source?: string;
   readonly target: string;

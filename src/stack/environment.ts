@@ -1,9 +1,10 @@
 /** Where a stack's variables come from: the shell, `.env` and `env_file`. */
 import { invalid, messageOf } from '../lib/errors.ts';
 import type { Budget } from './budget.ts';
-import type { EnvFile, Environment, ServiceEntry } from './document.ts';
+import type { EnvFile, Environment, Pairs, ServiceEntry } from './document.ts';
 import { type Assignment, parseDotenv, parseRaw } from './env-lines.ts';
 import { type LookUp, lookUpIn, type Variables } from './interpolate.ts';
+import { attempt } from './location.ts';
 
 /** Undefined for an optional file that is missing. */
 type ReadText = (path: string, isRequired: boolean) => Promise<string | undefined>;
@@ -69,6 +70,17 @@ export class Environments {
     return Object.fromEntries([...values, ...own]);
   }
 
+  /** The service's `label_file`s in their order, then its `labels`. */
+  async labelsOf({ label_file: paths = [], labels }: ServiceEntry, project: LookUp): Promise<Pairs> {
+    const values = new Map<string, string>();
+    for (const path of paths) {
+      const text = (await this.#read(path, true)) ?? '';
+      for (const { name, value } of this.#parse(text, path, (name) => values.get(name) ?? project(name)))
+        if (value !== null) values.set(name, value);
+    }
+    return { ...Object.fromEntries(values), ...labels };
+  }
+
   async #addFile(file: EnvFile, { values, outer, project }: Service): Promise<void> {
     const { path, required = true, format } = typeof file === 'string' ? { path: file } : file;
     const text = (await this.#read(path, required)) ?? '';
@@ -78,7 +90,7 @@ export class Environments {
       for (const { name, value } of raw()) if (value !== null) values.set(name, value);
       return;
     }
-    const asWritten = attempt(raw);
+    const asWritten = attempt(() => {}, raw);
     const advice = `To keep the values as they are written, use env_file: [{ path: ${path}, format: raw }]`;
     const read: Assignment[] = [];
     try {
@@ -122,14 +134,6 @@ interface Service {
   /** The project's variables, then the service's `environment`. */
   readonly outer: LookUp;
   readonly project: LookUp;
-}
-
-function attempt<T>(act: () => T): T | undefined {
-  try {
-    return act();
-  } catch {
-    return undefined;
-  }
 }
 
 /** The variables that two readings of a file leave with different values. */

@@ -48,3 +48,27 @@ export function locatedError(error: PathError, { name, line, unset }: Place): Cl
   const hint = names.length === 0 ? '' : ` (not set in the shell or in .env: ${names.join(', ')})`;
   return new ClusterError('invalid', `${name}:${line}: ${error.message}${hint}`, { cause: error });
 }
+
+/** Hears of an obstacle. If it returns, the work goes on without the part that is wrong. */
+export type Refuse = (error: ClusterError) => undefined;
+
+export const atOnce: Refuse = (error) => {
+  throw error;
+};
+
+/** Undefined if `act` was refused. */
+export function attempt<T>(refuse: Refuse, act: () => T): T | undefined {
+  try {
+    return act();
+  } catch (error) {
+    if (!(error instanceof ClusterError)) throw error;
+    refuse(error);
+    return undefined;
+  }
+}
+
+/** Something to say about a value of the file. */
+export interface Finding {
+  readonly path: Path;
+  readonly text: string;
+}

@@ -1,6 +1,6 @@
 /** The input of conversion, and the names and labels of a stack's objects. */
 import { stackLabel } from '../model/service-labels.ts';
-import type { Pairs, StackFile } from './document.ts';
+import type { NetworkEntry, Pairs, StackFile } from './document.ts';
 
 export const imageLabel = 'com.docker.stack.image';
 
@@ -20,6 +20,12 @@ export function scopedName(
   entry: { readonly name?: string; readonly external?: boolean } | undefined,
 ): string {
   return entry?.name ?? (entry?.external === true ? key : `${stack}_${key}`);
+}
+
+/** Of a service or a network. Compose allows dots in them, and the cluster does not. */
+export function dnsName(stack: string, key: string, entry?: NetworkEntry): string {
+  const dashed = (name: string) => name.replaceAll('.', '-');
+  return entry?.name === undefined ? scopedName(stack, dashed(key), entry) : dashed(entry.name);
 }
 
 export function stackLabels(stack: string, labels: Pairs | undefined): Pairs {

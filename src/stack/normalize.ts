@@ -1,4 +1,5 @@
 /** Expands short syntax to long syntax. The data has passed `check.ts`. */
+
 import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import { asList, isRecord } from '../lib/record.ts';
@@ -18,7 +19,8 @@ import type {
   StackFile,
   VolumeUse,
 } from './document.ts';
-import { at, PathError } from './location.ts';
+import type { Path, Refuse } from './location.ts';
+import { at, attempt, PathError } from './location.ts';
 import { mergeValue } from './merge.ts';
 import { type FullPort, parseShortPort } from './ports.ts';
 import { parseBytes, splitWords } from './values.ts';
@@ -26,19 +28,21 @@ import { parseBytes, splitWords } from './values.ts';
 /** Makes paths of the file absolute; `~` is the user's home. */
 export type PathResolver = (path: string) => string;
 
-export function normalize(data: Data, paths: PathResolver, budget: Budget): StackFile {
+export function normalize(data: Data, paths: PathResolver, budget: Budget, refuse: Refuse): StackFile {
   const section = <T>(key: string, read: (value: Data, name: string) => T): Record<string, T> => {
     const entries = isRecord(data[key]) ? Object.entries(data[key]) : [];
-    return Object.fromEntries(
-      entries.map(([name, value]) => [name, at([key, name], () => read(isRecord(value) ? value : {}, name))]),
-    );
+    return Object.fromEntries(entries.map(([name, value]) => [name, read(isRecord(value) ? value : {}, name)]));
   };
+  const named = (key: string, read = (value: Data) => value) =>
+    section(key, (value, name) => at([key, name], () => read(topLevel(value, name))));
   return {
-    services: section('services', (value) => normalizeService(value, paths, budget)),
-    networks: section('networks', (value, name) => withIpam(topLevel(value, name))),
-    volumes: section('volumes', topLevel),
-    secrets: section('secrets', (value, name) => withFile(topLevel(value, name), paths)),
-    configs: section('configs', (value, name) => withFile(topLevel(value, name), paths)),
+    services: section('services', (value, name) =>
+      normalizeService(value, { path: ['services', name], paths, budget, refuse }),
+    ),
+    networks: named('networks', withIpam),
+    volumes: named('volumes'),
+    secrets: named('secrets', (value) => withFile(value, paths)),
+    configs: named('configs', (value) => withFile(value, paths)),
   };
 }
 
@@ -80,6 +84,7 @@ const readers: Readonly<Record<string, Reader>> = {
   environment,
   env_file: (value, paths) => (typeof value === 'string' ? [value] : asList(value)).map((item) => envFile(item, paths)),
   labels: pairs,
+  label_file: (value, paths) => strings(value).map(paths),
   sysctls: pairs,
   dns: strings,
   dns_search: strings,
@@ -109,11 +114,18 @@ const readers: Readonly<Record<string, Reader>> = {
     isRecord(value) && value['labels'] !== undefined ? { ...value, labels: pairs(value['labels']) } : value,
 };
 
-function normalizeService(value: Data, paths: PathResolver, budget: Budget): ServiceEntry {
-  const entries = Object.entries(value).map(([key, part]) => [
-    key,
-    at([key], () => readers[key]?.(part, paths, budget) ?? part),
-  ]);
+interface Reading {
+  readonly path: Path;
+  readonly paths: PathResolver;
+  readonly budget: Budget;
+  readonly refuse: Refuse;
+}
+
+function normalizeService(value: Data, { path, paths, budget, refuse }: Reading): ServiceEntry {
+  const entries = Object.entries(value).flatMap(([key, part]) => {
+    const read = attempt(refuse, () => at([...path, key], () => readers[key]?.(part, paths, budget) ?? part));
+    return read === undefined ? [] : [[key, read]];
+  });
   return withDeploy(Object.fromEntries(entries) as Data);
 }
 
@@ -260,6 +272,7 @@ function volumeUse(value: unknown, paths: PathResolver): VolumeUse {
   if (!isRecord(value)) return shortVolume(String(value), paths);
   const { type, source, target = '', tmpfs, ...rest } = value;
   if (type === 'bind' && (source ?? '') === '') throw invalid('a bind mount needs a source');
+  if (type !== 'bind' && 'x-mount' in rest) throw invalid('x-mount is for a path: write "type: bind" beside it');
   const size = isRecord(tmpfs) && tmpfs['size'] !== undefined ? { size: parseBytes(String(tmpfs['size'])) } : {};
   return {
     ...rest,

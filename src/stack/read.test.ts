@@ -94,7 +94,12 @@ volumes: { data: }`);
     const { warnings } = await plan(
       'services: { a: { image: busybox, x-mine: 1, x-exlusive: true, deploy: { x-exclusive: true } } }',
     );
-    expect(warnings).toEqual(['Ignoring unsupported options: deploy.x-exclusive, x-exlusive']);
+    expect(warnings).toEqual([
+      'Ignoring unsupported options: deploy.x-exclusive, x-exlusive',
+      ...['x-exlusive', 'x-exclusive'].map(
+        (key) => `stack.yml:1: services.a: ${key} has no effect here: write "x-exclusive:" directly under the service`,
+      ),
+    ]);
   });
 
   test('a Windows path is a path, which no node has', async () => {
@@ -124,7 +129,7 @@ volumes: { data: { driver_opts: { type: nfs, o: "addr=192.0.2.10,rw,nfsvers=4", 
       'services: { a: { image: busybox, network_mode: host, ports: ["8088:80"] } }',
     );
     expect([a?.EndpointSpec, task?.Networks, networks]).toEqual([{}, [{ Target: 'host' }], []]);
-    expect(warnings).toEqual(['services.a: ports are not published by a service on the network "host"']);
+    expect(warnings).toEqual(['stack.yml:1: services.a: ports are not published by a service on the network "host"']);
   });
 
   test('ports of a service on the external network host: as with network_mode', async () => {
@@ -135,7 +140,7 @@ volumes: { data: { driver_opts: { type: nfs, o: "addr=192.0.2.10,rw,nfsvers=4", 
     );
     expect(a?.EndpointSpec?.Ports).toMatchObject([{ TargetPort: 90, PublishMode: 'host' }]);
     expect(task?.Networks).toEqual([{ Target: 'host' }]);
-    expect(warnings).toEqual(['services.a: ports are not published by a service on the network "host"']);
+    expect(warnings).toEqual(['stack.yml:1: services.a: ports are not published by a service on the network "host"']);
   });
 
   test.each(['bridge', 'default'])(
@@ -146,7 +151,7 @@ volumes: { data: { driver_opts: { type: nfs, o: "addr=192.0.2.10,rw,nfsvers=4", 
       );
       expect(task?.Networks).toEqual([{ Target: 'st_default', Aliases: ['a'] }]);
       expect(warnings).toEqual([
-        `services.a: network_mode "${mode}" has no meaning in a cluster: the service is on the stack's default network`,
+        `stack.yml:1: services.a: network_mode "${mode}" has no meaning in a cluster: the service is on the stack's default network`,
       ]);
     },
   );
@@ -226,8 +231,8 @@ describe('what people write beyond that', () => {
       'tscluster.pid': 'host',
     });
     expect(warnings).toEqual([
-      'services.a: security_opt has no effect here: label:disable',
-      'services.a: it runs only on nodes whose daemon has --allow device,privileged,pid',
+      'stack.yml:8: services.a: security_opt has no effect here: label:disable',
+      'stack.yml:6: services.a: it runs only on nodes whose daemon has --allow device,privileged,pid',
     ]);
     await expect(plan('services: { a: { image: x, devices: [/etc/passwd] } }')).rejects.toThrow(
       'invalid device specification: "/etc/passwd": use /dev/NAME[:PATH][:rwm]',
@@ -238,8 +243,8 @@ describe('what people write beyond that', () => {
     const { a, warnings } = await plan('services: { a: { image: x, extra_hosts: [nas, "db:10.0.0.1", ""] } }');
     expect(a?.TaskTemplate?.ContainerSpec?.Hosts).toEqual(['10.0.0.1 db']);
     expect(warnings).toEqual([
-      'services.a: extra_hosts entry "nas" is ignored: use host:ip',
-      'services.a: extra_hosts entry "" is ignored: use host:ip',
+      'stack.yml:1: services.a: extra_hosts entry "nas" is ignored: use host:ip',
+      'stack.yml:1: services.a: extra_hosts entry "" is ignored: use host:ip',
     ]);
   });
 
@@ -250,7 +255,11 @@ describe('what people write beyond that', () => {
       3,
       [],
     ],
-    ['gpus: [{ device_ids: ["0", "3"] }]', 2, ['services.a: device_ids: any GPUs of that number are given']],
+    [
+      'gpus: [{ device_ids: ["0", "3"] }]',
+      2,
+      ['stack.yml:4: services.a: device_ids: any GPUs of that number are given'],
+    ],
   ])('GPUs are counted: %s', async (line, Value, expected) => {
     const { task, warnings } = await plan(`services:\n  a:\n    image: busybox\n    ${line}`);
     expect(task?.Resources?.Reservations?.GenericResources).toEqual([{ DiscreteResourceSpec: { Kind: 'GPU', Value } }]);
@@ -300,7 +309,7 @@ volumes:`);
     const { networks, warnings } = await plan(text);
     expect(networks).toMatchObject([{ Name: 'st_n', Driver: 'overlay', Options: {} }]);
     expect(warnings).toEqual([
-      'networks.n: a bridge network exists on one host only, so an overlay network is created',
+      'stack.yml:2: networks.n: a bridge network exists on one host only, so an overlay network is created, without these driver_opts',
     ]);
   });
 

@@ -1,25 +1,39 @@
 /** The only part of this folder that touches files. */
-import { dirname, isAbsolute, join, resolve } from 'node:path';
+
+import { delimiter, dirname, isAbsolute, join, resolve } from 'node:path';
 import { decodeText } from '../lib/decode.ts';
-import { detailsOf, invalid, messageOf } from '../lib/errors.ts';
+import { nonEmpty } from '../lib/defined.ts';
+import { ClusterError, detailsOf, invalid, messageOf, toClusterError } from '../lib/errors.ts';
 import { isRecord } from '../lib/record.ts';
 import { codeOf, type FileKind, readUserFile } from '../lib/user-file.ts';
 import { Budget } from './budget.ts';
 import { type Build, buildsOf, withoutBuildSecrets } from './build.ts';
 import { convertStack, type StackPlan } from './convert.ts';
-import type { ServiceEntry, StackFile } from './document.ts';
+import type { ServiceEntry, StackFile, VolumeUse } from './document.ts';
 import { Environments } from './environment.ts';
+import { ignoredFindings, matters } from './ignored.ts';
 import type { LookUp, Variables } from './interpolate.ts';
-import { locatedError, type Path, PathError } from './location.ts';
+import type { Finding, Refuse } from './location.ts';
+import { atOnce, locatedError, type Path, PathError } from './location.ts';
 import { mergeFiles, mergeService, without } from './merge.ts';
-import { scopedName } from './names.ts';
-import { type ParsedSource, parseSource } from './parse.ts';
+import { dnsName, scopedName } from './names.ts';
+import type { Origin } from './parse.ts';
+import { declaredName, type ParsedSource, parseSource } from './parse.ts';
 import { atRoute } from './routes.ts';
 import { ignoredDependsOn, stackWarnings } from './warnings.ts';
 
 export interface ReadRequest {
   /** Paths, or `-` for standard input. */
   readonly files: readonly string[];
+  /** The user has not named `files`, so `COMPOSE_FILE` replaces them. */
+  readonly areDefault?: boolean;
+  /** The name that the user has given. */
+  readonly stack?: string | undefined;
+  /** As the releases did: ignores `COMPOSE_FILE` of `.env`, sets no `COMPOSE_PROJECT_NAME`. */
+  readonly asReleased?: boolean;
+  /** Gets the stack files that were read, by name, for a second reading. */
+  readonly texts?: Map<string, string>;
+  readonly refuse?: Refuse;
   readonly cwd: string;
   readonly environment: Variables;
   readStdin(kind: FileKind): Promise<Uint8Array>;
@@ -34,51 +48,115 @@ export interface LoadedStack {
   readonly environment: Variables;
   /** Of the shell and of `.env`. */
   readonly variables: LookUp;
+  /** The folder of the first file. */
+  readonly directory: string;
+  readonly files: readonly string[];
+  /** The variables without which `asReleased` would read the same. */
+  readonly newlyRead: readonly string[];
+  readonly origins: ReadonlyMap<VolumeUse, Origin>;
+  /** The user's, or else `COMPOSE_PROJECT_NAME`, or else `name`. */
+  name(): string | undefined;
   /** Adds the file and the line to an error. */
   located(error: unknown): unknown;
+  /** Does that, and passes it to the request's `refuse`. */
+  readonly refuse: Refuse;
 }
 
 export async function loadStack(request: ReadRequest): Promise<LoadedStack> {
-  const [first] = request.files;
-  if (first === undefined) throw invalid('Please specify a Compose file (with --compose-file)');
-  const directory = first === '-' ? request.cwd : dirname(resolve(request.cwd, first));
   const reader = new Reader(request);
   const { environments } = reader;
-  const named = (environments.shell('COMPOSE_ENV_FILES') ?? '').split(',').filter((name) => name !== '');
-  const paths = named.map((name) => resolve(request.cwd, name));
-  const environment = await (paths.length > 0
-    ? environments.withFiles(environments.shell, paths)
-    : environments.withDotenv(environments.shell, join(directory, '.env')));
-  const parts = await reader.project({ files: request.files, directory, environment, trail: [] });
+  const { project, name, newlyRead } = await findProject(request, reader);
+  const { environment, directory, files } = project;
+  const parts = await reader.project(project);
+  const all = [...reader.bases, ...parts];
   const located = (error: unknown) => locate(parts, error);
+  const refuse: Refuse = (error) => {
+    // Such as a missing image, whose key was misspelt.
+    const follows =
+      error instanceof PathError &&
+      error.path.length === 2 &&
+      all.some(({ incomplete }) => incomplete.has(error.path[1] ?? ''));
+    if (!follows) (request.refuse ?? atOnce)(toClusterError(located(error)));
+  };
   const merged = withContexts(mergeFiles(parts), parts);
-  try {
-    const file = request.skipInterpolation === true ? merged : await settled(merged, environments, environment);
-    const names = [...Object.values(file.secrets), ...Object.values(file.configs)].flatMap(
-      (one) => one.environment ?? [],
-    );
-    const contents = Object.fromEntries(names.map((name) => [name, environment(name)]));
-    const ignored = [...new Set(parts.flatMap((part) => part.ignored)), ...ignoredDependsOn(file)].sort();
-    return {
-      file,
-      warnings: [
-        ...(ignored.length > 0 ? [`Ignoring unsupported options: ${ignored.join(', ')}`] : []),
-        ...environments.warnings,
-        ...new Set([...parts, ...reader.bases].flatMap((part) => part.warnings)),
-        ...stackWarnings(file),
-      ],
-      environment: contents,
-      variables: environment,
-      located,
-    };
-  } catch (error) {
-    throw located(error);
-  }
+  const file = request.skipInterpolation === true ? merged : await settled(merged, environments, environment, refuse);
+  const names = [...Object.values(file.secrets), ...Object.values(file.configs)].flatMap(
+    (one) => one.environment ?? [],
+  );
+  const contents = Object.fromEntries(names.map((name) => [name, environment(name)]));
+  const keys = all.flatMap((part) => part.ignored).filter(matters);
+  const ignored = [...new Set(keys.map((key) => key.name)), ...ignoredDependsOn(file)].sort();
+  const warnings = new Set([
+    ...(ignored.length > 0 ? [`Ignoring unsupported options: ${ignored.join(', ')}`] : []),
+    ...environments.warnings,
+    ...all.flatMap((part) => part.warnings),
+    ...all.flatMap((part) => part.ignored.flatMap(ignoredFindings).map((one) => warningOf([part], one))),
+    ...stackWarnings(file).map((one) => warningOf(parts, one)),
+  ]);
+  return {
+    file,
+    warnings: [...warnings],
+    environment: contents,
+    variables: environment,
+    directory,
+    files,
+    newlyRead: [...newlyRead],
+    origins: new Map(all.flatMap((part) => [...part.origins])),
+    name,
+    located,
+    refuse,
+  };
+}
+
+/** The files, the variables and the name, which all depend on each other. */
+async function findProject(request: ReadRequest, reader: Reader) {
+  const { cwd, asReleased, areDefault } = request;
+  const { environments } = reader;
+  const { shell } = environments;
+  const named = (shell('COMPOSE_ENV_FILES') ?? '').split(',').filter((name) => name !== '');
+  const variablesIn = (directory: string, outer: LookUp) =>
+    named.length > 0
+      ? environments.withFiles(
+          outer,
+          named.map((name) => resolve(cwd, name)),
+        )
+      : environments.withDotenv(outer, join(directory, '.env'));
+  const here = areDefault && !asReleased && !shell('COMPOSE_FILE') ? await variablesIn(cwd, shell) : shell;
+  const list = areDefault ? here('COMPOSE_FILE') : undefined;
+  const newlyRead = new Set(list && here !== shell ? ['COMPOSE_FILE'] : []);
+  const files = list ? list.split(here('COMPOSE_PATH_SEPARATOR') || delimiter) : request.files;
+  const [first] = files;
+  if (first === undefined) throw invalid('Please specify a Compose file (with --compose-file)');
+  const directory = first === '-' ? cwd : dirname(resolve(cwd, first));
+  const given = here !== shell && directory === cwd ? here : await variablesIn(directory, here);
+  const texts: string[] = [];
+  for (const file of files) texts.push(await reader.text(file));
+  let declared: readonly (string | undefined)[] | undefined;
+  const name = () => {
+    const chosen = request.stack ?? (given(projectVariable) || undefined);
+    if (chosen !== undefined) return chosen;
+    declared ??= texts.map((text) => declaredName(text, given));
+    return declared.findLast(Boolean);
+  };
+  const environment: LookUp = (variable) => {
+    const value = given(variable);
+    if (value !== undefined || variable !== projectVariable || asReleased) return value;
+    newlyRead.add(variable);
+    return name();
+  };
+  return { project: { files, directory, environment, trail: [] }, name, newlyRead };
+}
+
+const projectVariable = 'COMPOSE_PROJECT_NAME';
+
+function warningOf(parts: readonly ParsedSource[], { path, text }: Finding): string {
+  const best = placeOf(parts, path);
+  return `${best?.name}:${best?.line}: ${path.slice(0, 2).join('.')}: ${text}`;
 }
 
 /** Loads the files that the stack refers to, and converts the stack to API requests. */
 export async function planStack(stack: string, loaded: LoadedStack, builds = false): Promise<StackPlan> {
-  const { environment, located } = loaded;
+  const { environment, refuse } = loaded;
   const file = withoutBuildSecrets(loaded.file, builds);
   const contents = new Map<string, Uint8Array>();
   const budget = new Budget();
@@ -87,19 +165,13 @@ export async function planStack(stack: string, loaded: LoadedStack, builds = fal
     ['configs', 'a config'],
   ] as const) {
     for (const [key, { file: path, external, environment: name = '' }] of Object.entries(file[section])) {
-      const fail = (error: unknown) => {
-        throw located(namedAt([section, key, 'file'], error));
-      };
+      const fail = (error: unknown) => refuse(namedAt([section, key, 'file'], error));
       const bytes = path === undefined || external === true ? undefined : await readUserFile(path, kind).catch(fail);
       budget.spend((bytes ?? environment[name])?.length ?? 0);
       if (path !== undefined && bytes !== undefined) contents.set(path, bytes);
     }
   }
-  try {
-    return convertStack({ stack, file, contents, environment });
-  } catch (error) {
-    throw located(error);
-  }
+  return convertStack({ stack, file, contents, environment }, refuse);
 }
 
 /** What `--build` builds. */
@@ -130,7 +202,13 @@ export function locatedRefusal(stack: string, { file, located }: LoadedStack, er
   const section = (['services', 'networks', 'secrets', 'configs'] as const).find((one) => one === `${kind}s`);
   if (section === undefined) return error;
   const key = Object.keys(file[section]).find(
-    (each) => name === scopedName(stack, each, section === 'services' ? undefined : file[section][each]),
+    (each) =>
+      name ===
+      (['services', 'networks'].includes(section) ? dnsName : scopedName)(
+        stack,
+        each,
+        section === 'services' ? undefined : file[section][each],
+      ),
   );
   const advice = holder?.startsWith(`${stack}_`) ? ': if that has left the file, --prune removes it' : '';
   return key === undefined ? error : located(new PathError([section, key], `: ${reason}${advice}`, error));
@@ -155,10 +233,12 @@ class Reader {
   readonly #request: ReadRequest;
   readonly #budget = new Budget();
   readonly #envTexts = new Map<string, string>();
+  readonly #texts: Map<string, string>;
   #files = 0;
 
   constructor(request: ReadRequest) {
     this.#request = request;
+    this.#texts = request.texts ?? new Map();
     this.environments = new Environments(request.environment, (...file) => this.#envText(...file), this.#budget);
   }
 
@@ -199,19 +279,26 @@ class Reader {
     }
   }
 
+  /** Standard input and pipes can be read only once. */
+  async text(name: string): Promise<string> {
+    const { cwd, readStdin } = this.#request;
+    const read = () =>
+      name === '-' ? readStdin('a stack file') : readUserFile(resolve(cwd, name), 'a stack file', name);
+    const text = this.#texts.get(name) ?? decodeText(await read(), shownName(name));
+    this.#texts.set(name, text);
+    return text;
+  }
+
   async #parse(name: string, { directory, environment }: Project): Promise<ParsedSource> {
-    const { cwd, readStdin, skipInterpolation } = this.#request;
-    const shown = name === '-' ? 'standard input' : name;
+    const { refuse, skipInterpolation } = this.#request;
+    const shown = shownName(name);
     if (++this.#files > filesMax) throw invalid(`${shown}: a stack may consist of at most ${filesMax} stack files`);
-    const bytes = await (name === '-'
-      ? readStdin('a stack file')
-      : readUserFile(resolve(cwd, name), 'a stack file', name));
     const home = this.#request.environment['HOME'] ?? '/root';
     const paths = (path: string) => {
       if (path === '~' || path.startsWith('~/')) return resolve(home, path.slice(2));
       return isAbsolute(path) || /^[A-Za-z]:[\\/]/.test(path) ? path : resolve(directory, path);
     };
-    const source = { name: shown, text: decodeText(bytes, shown), budget: this.#budget };
+    const source = { name: shown, text: await this.text(name), budget: this.#budget, refuse };
     return parseSource(source, skipInterpolation === true ? undefined : environment, paths);
   }
 
@@ -247,6 +334,10 @@ class Reader {
   }
 }
 
+function shownName(file: string): string {
+  return file === '-' ? 'standard input' : file;
+}
+
 interface Extension {
   readonly project: Project;
   /** The files that the project's services extend, each read once. */
@@ -256,35 +347,44 @@ interface Extension {
 }
 
 /** Drops services of inactive profiles and resolves environment variables. */
-async function settled(file: StackFile, environments: Environments, variables: LookUp): Promise<StackFile> {
+async function settled(
+  file: StackFile,
+  environments: Environments,
+  variables: LookUp,
+  refuse: Refuse,
+): Promise<StackFile> {
   const active = new Set((variables('COMPOSE_PROFILES') ?? '').split(','));
   const services: Record<string, ServiceEntry> = {};
   for (const [name, service] of Object.entries(file.services)) {
-    const { profiles = [], env_file: _, ...entry } = service;
+    const { profiles = [], env_file: _, label_file: __, ...entry } = service;
     if (profiles.length > 0 && !active.has('*') && !profiles.some((profile) => active.has(profile))) continue;
-    const environment = await environments.ofService(service, variables).catch((error: unknown) => {
-      throw namedAt(['services', name, 'env_file'], error);
-    });
-    services[name] = Object.keys(environment).length === 0 ? entry : { ...entry, environment };
+    const fail = (key: string) => (error: unknown) => refuse(namedAt(['services', name, key], error));
+    const environment = await environments.ofService(service, variables).catch(fail('env_file'));
+    const labels = await environments.labelsOf(service, variables).catch(fail('label_file'));
+    services[name] = { ...entry, ...nonEmpty({ environment, labels }) };
   }
   return { ...file, services };
 }
 
 /** For a file that cannot be opened, points to where the stack names it. */
-function namedAt(path: Path, error: unknown): unknown {
-  return codeOf(error) === '' ? error : new PathError(path, `: ${messageOf(error)}`, error);
+function namedAt(path: Path, error: unknown): ClusterError {
+  return codeOf(error) === '' ? toClusterError(error) : new PathError(path, `: ${messageOf(error)}`, error);
 }
 
-/** Finds the last file that contains the longest part of the error's path. */
 function locate(parts: readonly ParsedSource[], error: unknown): unknown {
   if (!(error instanceof PathError)) return error;
   for (const part of parts.toReversed()) {
     const exact = atRoute(part.file, error);
     if (exact !== undefined) return locatedError(exact, { ...part, ...part.locate(exact.path) });
   }
-  const [best] = parts
-    .toReversed()
-    .map((part) => ({ name: part.name, unset: part.unset, ...part.locate(error.path) }))
-    .toSorted((a, b) => b.depth - a.depth);
+  const best = placeOf(parts, error.path);
   return best === undefined ? error : locatedError(error, best);
+}
+
+/** Finds the last file that contains the longest part of the path. */
+function placeOf(parts: readonly ParsedSource[], path: Path) {
+  return parts
+    .toReversed()
+    .map((part) => ({ name: part.name, unset: part.unset, ...part.locate(path) }))
+    .toSorted((a, b) => b.depth - a.depth)[0];
 }

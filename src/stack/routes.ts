@@ -3,10 +3,11 @@ import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
 import { asList, isRecord } from '../lib/record.ts';
 import { checkRoutesApart, formatRoute, parseRoute, type Route, routeAddress, routeOfFields } from '../model/routes.ts';
-import { routesOf } from '../model/routing.ts';
+import { proxyPortOf, routesOf } from '../model/routing.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { Labels, ServiceSpec } from '../model/spec.ts';
 import type { StackFile } from './document.ts';
+import type { Refuse } from './location.ts';
 import { at, PathError } from './location.ts';
 import { type ConvertInput, scopedName } from './names.ts';
 
@@ -72,5 +73,23 @@ export function checkStackRoutes(services: readonly { readonly key: string; read
         else at(['services', key, 'x-routes'], () => checkRoutesApart([route], [other.route], other.key));
       }
     }
+  }
+}
+
+/** `others`: the services outside the stack. */
+export function checkProxyPorts(
+  services: readonly { readonly key: string; readonly spec: ServiceSpec }[],
+  others: readonly ServiceSpec[],
+  refuse: Refuse,
+): void {
+  const routed = [...services.map(({ spec }) => spec), ...others].find((spec) => routesOf(spec).length > 0);
+  const [route] = routed === undefined ? [] : routesOf(routed);
+  if (routed === undefined || route === undefined) return;
+  for (const { key, spec } of services) {
+    const port = proxyPortOf(spec);
+    if (port === undefined) continue;
+    const target = spec.EndpointSpec?.Ports?.find(({ PublishedPort }) => PublishedPort === port)?.TargetPort;
+    const reason = `: tcp/${port} cannot be published, since route ${routeAddress(route)} of service ${routed.Name} needs the ports 80 and 443: write x-routes: ["HOST:${target}"] in its place, or ports: ["${8000 + port}:${target}"]`;
+    refuse(new PathError(['services', key, 'ports'], reason));
   }
 }

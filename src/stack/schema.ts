@@ -1,7 +1,9 @@
 /** The schema of stack files, for `check.ts`. Key names are Compose's. */
 
+import { invalid } from '../lib/errors.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import { parseDuration } from '../model/values/duration.ts';
+import { mountKinds } from './document.ts';
 import { routeOfEntry } from './routes.ts';
 import { parseBytes, parseCpus } from './values.ts';
 
@@ -85,7 +87,16 @@ const route = either(
  * Our own keys that must not be empty: without them a route would be open, or a job run all the
  * time.
  */
-export const protections = ['auth', 'strip_auth', 'allow', 'certificate', 'x-schedule', 'x-exclusive', 'x-one-node'];
+export const protections = [
+  'auth',
+  'strip_auth',
+  'allow',
+  'certificate',
+  'x-schedule',
+  'x-exclusive',
+  'x-one-node',
+  'x-mount',
+];
 
 const labelShapes = { routes: list(route), duration, switch: boolean, list: texts, text };
 export const extensions = Object.fromEntries(
@@ -155,6 +166,10 @@ const port = either(
   ),
 );
 
+function checkMountKind(kind: string): void {
+  if (!mountKinds.some((known) => known === kind)) throw invalid(`"${kind}" is none of ${mountKinds.join(', ')}`);
+}
+
 const volume = either(
   'a string or a mapping',
   text,
@@ -169,6 +184,7 @@ const volume = either(
       volume: open({ nocopy: boolean, subpath: text }),
       tmpfs: open({ size, mode: integer }),
       image: ignored,
+      'x-mount': { kind: 'text', check: checkMountKind },
     },
     ['type'],
   ),
@@ -234,7 +250,7 @@ const service = object({
   cgroupns_mode: ignored,
   command: textOrTexts,
   configs: list(fileUse),
-  container_name: ignored,
+  container_name: text,
   cpu_count: ignored,
   cpu_percent: ignored,
   cpu_period: ignored,
@@ -289,8 +305,9 @@ const service = object({
   init: boolean,
   ipc: text,
   isolation: text,
+  label_file: textOrTexts,
   labels: pairs,
-  links: ignored,
+  links: texts,
   logging: object({ driver: text, options: map(scalar) }),
   mac_address: ignored,
   mem_limit: size,

@@ -2,6 +2,7 @@ import { ownLabels } from '../model/service-labels.ts';
 import type { Pairs, ServiceEntry, StackFile } from './document.ts';
 import { PathError } from './location.ts';
 import type { ConvertInput } from './names.ts';
+import { dnsName } from './names.ts';
 
 /** Converts `depends_on` with conditions to the label that delays a service's first start. */
 export function startOrder(key: string, { stack, file }: ConvertInput): Pairs {
@@ -9,7 +10,7 @@ export function startOrder(key: string, { stack, file }: ConvertInput): Pairs {
   const scheduled = scheduledDependencies(key, file);
   const text = conditionsOf(file, key)
     .filter(([name]) => !scheduled.includes(name))
-    .map(([name, { condition }]) => `${stack}_${name}=${condition}`);
+    .map(([name, { condition }]) => `${dnsName(stack, name)}=${condition}`);
   return text.length === 0 ? {} : { [ownLabels.dependsOn.name]: text.sort().join(',') };
 }
 

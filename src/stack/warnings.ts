@@ -1,27 +1,27 @@
 /** Warnings about settings that a cluster ignores or treats differently. */
 
+import { socketWarnings } from '../model/api-socket.ts';
 import { allGpus } from '../model/rules/host.ts';
 import { securityOption } from '../model/rules/host-values.ts';
 import { ownLabels } from '../model/service-labels.ts';
-import { hostNetwork, publishedPorts } from './attachments.ts';
+import { hostNetwork, otherNames, publishedPorts } from './attachments.ts';
+import { databaseWarnings } from './databases.ts';
 import type { GpuUse, NetworkEntry, ServiceEntry, StackFile } from './document.ts';
+import type { Finding } from './location.ts';
 import { hasConditions, scheduledDependencies } from './start-order.ts';
 
-export function stackWarnings(file: StackFile): string[] {
-  const networks = Object.entries(file.networks).filter(([, entry]) => isBridgeNetwork(entry));
+export function stackWarnings(file: StackFile): readonly Finding[] {
+  const bridges = Object.entries(file.networks).filter(([, entry]) => isBridgeNetwork(entry) && entry.driver_opts);
   return [
-    ...networks.map(
-      ([name]) => `networks.${name}: a bridge network exists on one host only, so an overlay network is created`,
-    ),
+    ...bridges.map(([name]) => ({
+      path: ['networks', name],
+      text: 'a bridge network exists on one host only, so an overlay network is created, without these driver_opts',
+    })),
+    ...otherNames(file).findings,
     ...Object.entries(file.services).flatMap(([name, entry]) =>
-      [
-        ...serviceWarnings(entry, file),
-        ...(hasConditions(file) ? [] : restartWarnings(entry)),
-        ...scheduledDependencies(name, file).map(
-          (job) =>
-            `it does not wait for ${job}, which runs only on its schedule. To run that work first, depend on a copy of the job without a schedule`,
-        ),
-      ].map((text) => `services.${name}: ${text}`),
+      Object.entries(serviceWarnings(name, entry, file)).flatMap(([key, texts]) =>
+        texts.map((text) => ({ path: ['services', name, ...(key in entry ? [key] : [])], text })),
+      ),
     ),
   ];
 }
@@ -37,27 +37,63 @@ export function ignoredDependsOn({ services }: StackFile): string[] {
   return isList ? ['depends_on (without conditions)'] : [];
 }
 
-function serviceWarnings(entry: ServiceEntry, file: StackFile): string[] {
+/** By the key that they are about. */
+function serviceWarnings(name: string, entry: ServiceEntry, file: StackFile): Record<string, readonly string[]> {
   const { network_mode: mode = '', networks, ports = [], security_opt: options = [] } = entry;
   const host = hostNetwork(entry, file);
   const ignored = options.filter((option) => !isSecurityOption(option));
+  const instead = networks === undefined ? "the stack's default network" : 'its networks';
+  return {
+    network_mode:
+      mode === '' || host !== undefined
+        ? []
+        : [`network_mode "${mode}" has no meaning in a cluster: the service is on ${instead}`],
+    ports:
+      host !== undefined && publishedPorts(entry, file).length < ports.length
+        ? [`ports are not published by a service on the network "${host}"`]
+        : [],
+    security_opt: ignored.length > 0 ? [`security_opt has no effect here: ${ignored.join(', ')}`] : [],
+    extra_hosts: extraHostWarnings(entry),
+    gpus: gpuWarnings(entry),
+    devices: hostWarnings(entry),
+    runtime: runtimeWarnings(entry),
+    deploy: cronjobWarnings(entry),
+    labels: misplacedLabelWarnings(entry),
+    restart: hasConditions(file) ? [] : restartWarnings(entry),
+    command: commandWarnings(entry),
+    volumes: [
+      ...databaseWarnings(name, entry),
+      ...socketWarnings(
+        entry.volumes?.map(({ type, source = '', target }) => ({ Type: type, Source: source, Target: target })),
+      ),
+    ],
+    'x-schedule': scheduleWarnings(entry),
+    depends_on: scheduledDependencies(name, file).map(
+      (job) =>
+        `it does not wait for ${job}, which runs only on its schedule. To run that work first, depend on a copy of the job without a schedule`,
+    ),
+  };
+}
+
+/** Compose's specification says otherwise, but Docker's engine takes an empty command for none. */
+function commandWarnings({ command, entrypoint }: ServiceEntry): string[] {
+  if (command?.length !== 0 || entrypoint?.length) return [];
   return [
-    ...(mode === '' || host !== undefined
-      ? []
-      : [
-          `network_mode "${mode}" has no meaning in a cluster: the service is on ${networks === undefined ? "the stack's default network" : 'its networks'}`,
-        ]),
-    ...(host !== undefined && publishedPorts(entry, file).length < ports.length
-      ? [`ports are not published by a service on the network "${host}"`]
-      : []),
-    ...(ignored.length > 0 ? [`security_opt has no effect here: ${ignored.join(', ')}`] : []),
-    ...extraHostWarnings(entry),
-    ...gpuWarnings(entry),
-    ...hostWarnings(entry),
-    ...runtimeWarnings(entry),
-    ...cronjobWarnings(entry),
-    ...misplacedLabelWarnings(entry),
+    'an empty command leaves that of the image, as with docker compose. To run without it, write "entrypoint: [PROGRAM]"',
   ];
+}
+
+/** In cron, a day or weekday that begins with a star makes both fields apply. */
+function scheduleWarnings(entry: ServiceEntry): string[] {
+  const schedule = String(entry['x-schedule'] ?? entry.deploy?.labels?.[ownLabels.schedule.name] ?? '');
+  const [minute, hour, day = '*', month, weekday = '*'] = schedule.trim().split(/\s+/);
+  if ([day, weekday].includes('*') || ![day, weekday].some((field) => field.startsWith('*'))) return [];
+  const both = [minute, hour, day, month, `+${weekday}`].join(' ');
+  return weekday.startsWith('+')
+    ? []
+    : [
+        `"${schedule}" runs when the day or the weekday fits, and in cron only when both do. For cron's times, write x-schedule: "${both}"`,
+      ];
 }
 
 function misplacedLabelWarnings({ labels = {} }: ServiceEntry): string[] {

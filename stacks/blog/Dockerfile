@@ -11,13 +11,11 @@ CMD ["sh", "/usr/bin/start-db"]
 
 FROM base AS php
 RUN apt-get install -y --no-install-recommends php8.4-fpm php8.4-mysql && install -d -o www-data /srv/pages
-COPY php-fpm.conf /etc/php/8.4/fpm/
 COPY posts.php /srv/
 STOPSIGNAL SIGQUIT
 CMD ["php-fpm8.4", "--nodaemonize", "--force-stderr"]
 
 FROM base AS nginx
 RUN apt-get install -y --no-install-recommends nginx
-COPY nginx.conf /etc/nginx/
 STOPSIGNAL SIGQUIT
 CMD ["nginx"]

@@ -1,5 +1,7 @@
 # A web app with PostgreSQL, Redis, a worker, a migration and uploads. It has no login. In this folder:
-#   DB_PASSWORD=... tscluster stack deploy --build orders
+#   DB_PASSWORD=... tscluster stack deploy --build
+name: orders
+
 x-app: &app
   build: { context: ., target: app }
   environment: { RELEASE: "${RELEASE:-1}" }
@@ -47,7 +49,7 @@ services:
     build: { context: ., target: db }
     healthcheck: { <<: *check, test: "pg_isready -h 127.0.0.1" }
     secrets: [db_password]
-    volumes: ["db:/var/lib/postgresql"]
+    volumes: ["./data:/var/lib/postgresql"]
     stop_grace_period: 1m
 
   redis:
@@ -55,7 +57,6 @@ services:
     volumes: ["queue:/var/lib/redis"]
 
 volumes:
-  db:
   queue:
   uploads:
 

@@ -80,7 +80,7 @@ test('a drain moves the volume of a stopped database, so that its host can go', 
   await site.manager.ok(['service', 'stop', db]);
   try {
     await drain(host);
-    const oldCopy = new RegExp(`orders_db +${host.name} .*old copy`);
+    const oldCopy = new RegExp(`orders\\.data\\.\\w+ +${host.name} .*old copy`);
     await expect.poll(() => site.manager.ok(['volume', 'ls'])).toMatch(oldCopy);
   } finally {
     await site.manager.ok(['service', 'start', db]);

@@ -1,5 +1,5 @@
 /** Three managers that run the apps, and what their operator and their clients can do. */
-import { cpSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs';
 import { request as http, type IncomingMessage } from 'node:http';
 import { request as https } from 'node:https';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stringify } from 'yaml';
 import { beCalm, formCluster, nodeTable, running } from '../e2e/cluster.ts';
-import { type Host, Hosts, type HostsOptions, type Result, until } from '../e2e/hosts.ts';
+import { execute, type Host, Hosts, type HostsOptions, projectDir, type Result, until } from '../e2e/hosts.ts';
 import { pushImages } from './images.ts';
 import { type Edit, folderOf, readStack, type StackFile, type StackName } from './stacks.ts';
 
@@ -72,7 +72,21 @@ export class Site {
     const path = join(folder, 'compose.yaml');
     cpSync(folderOf(stack), folder, { recursive: true });
     writeFileSync(path, stringify(file, { version: '1.1' }));
-    const result = await this.manager.cli(['stack', 'deploy', '--detach=false', ...flags, '-c', path, stack]);
+    // As on a laptop, only the client has the folder at this path.
+    const hidden = `${folder}-client`;
+    mkdirSync(hidden, { recursive: true });
+    const script = `mount --bind ${folder} ${hidden} && cd ${hidden} && exec "$@"`;
+    const cli = [
+      process.execPath,
+      join(projectDir, 'bin/tscluster'),
+      'stack',
+      'deploy',
+      '--detach=false',
+      ...flags,
+      stack,
+    ];
+    const env = { ...process.env, TSCLUSTER_HOST: `unix://${this.manager.socket}` };
+    const result = await execute('unshare', ['--mount', 'sh', '-c', script, 'sh', ...cli], { env });
     this.#previous.set(stack, before);
     if (result.code === 0) this.#files.set(stack, file);
     return result;

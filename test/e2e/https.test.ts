@@ -185,10 +185,10 @@ test('a bad route is refused with its value and line, and every site serves on',
   await manager.ok(['secret', 'create', 'odd', '-'], good.chainPem + root.keyPem);
   await manager.ok(['secret', 'create', 'old', '-'], old.chainPem + old.keyPem);
   const secrets = 'secrets: { pem: { external: true }, odd: { external: true }, old: { external: true } }';
-  for (const [route, reason, more = ''] of [
+  for (const [route, reason, more = '', line = 5] of [
     ['shop.test:81', 'route shop.test is already in use by service shop_web'],
     ['shop.test/x:80,tls=off', 'shop.test of service shop_web has "tls: auto"'],
-    ['new.test:80', 'route new.test of service bad_web needs the ports 80 and 443', 'ports: ["443:443"]'],
+    ['new.test:80', 'route new.test of service bad_web needs the ports 80 and 443', 'ports: ["443:443"]', 6],
     ['a;b.test:80', '"a;b.test" is not a host name'],
     ['new.test/..:80', '"/.." is not a path'],
     ['new.test:0', '"0" is not a number'],
@@ -203,7 +203,7 @@ test('a bad route is refused with its value and line, and every site serves on',
     const { code, stderr } = await manager.cli(['stack', 'deploy', '-c', file('bad.yml', text), 'bad']);
     expect([code, stderr, stderr]).toEqual([
       1,
-      expect.stringContaining('bad.yml:5: '),
+      expect.stringContaining(`bad.yml:${line}: `),
       expect.stringContaining(reason),
     ]);
   }

@@ -1,9 +1,18 @@
 /** A manager that stops at an entry would leave a cluster of one manager without a quorum. */
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { beCalm, formCluster, nodeTable } from './cluster.ts';
-import { Hosts, until } from './hosts.ts';
+import { type Host, Hosts, until } from './hosts.ts';
 import { buildPrevious, hasPreviousCommit, releases } from './previous-version.ts';
+
+function planMount(host: Host, mount: string, more = '') {
+  const file = join(host.dir, 'compose.yaml');
+  writeFileSync(file, `services: { a: { image: busybox, volumes: [${mount}], ${more} } }`);
+  return host.cli(['stack', 'deploy', '--dry-run', '--resolve-image', 'never', '-c', file, 'app']);
+}
+
+const travelling = '{ type: bind, source: compose.yaml, target: /a, x-mount: files }';
 
 test.skipIf(!releases.every(hasPreviousCommit))('a release becomes a manager only if it reads all tables', async () => {
   const hosts = await Hosts.up({ prefix: 'tsom', network: '10.219.0', count: 3 });
@@ -27,21 +36,33 @@ test.skipIf(!releases.every(hasPreviousCommit))('a release becomes a manager onl
     await until('the worker is ready', async () => (await nodes()).find((row) => row === `${host.name} Ready `));
   }
 
+  expect((await planMount(leader, './absent:/a')).stderr).toContain('first upgrade tscluster on n2 and n3');
+  const onWorkers = 'deploy: { placement: { constraints: [node.role==worker] } }';
+  expect((await planMount(leader, travelling, onWorkers)).stdout).toContain('too old for files that travel on 2 nodes');
+
   expect((await leader.cli(['node', 'promote', 'n2'])).stderr).toContain('its version does not read "volume"');
   await leader.ok(['node', 'promote', 'n3']);
   await expect.poll(nodes, { interval: 500 }).toEqual(['n1 Ready Leader', 'n2 Ready ', 'n3 Ready Reachable']);
 });
 
-test.skipIf(!releases.every(hasPreviousCommit))('a leader of a release never gets a scheduled job', async () => {
-  const hosts = await Hosts.up({ prefix: 'crb', network: '10.202.81', count: 2 });
-  onTestFinished(() => hosts.down());
-  const old = hosts.host(1);
-  const program = await buildPrevious(join(hosts.dir, releases[1]), releases[1]);
-  await old.startEngine(process.execPath, [program, 'daemon', ...old.daemonFlags]);
-  await formCluster(hosts, 2);
-  for (const host of hosts.hosts) {
-    const { stderr } = await host.cli(['service', 'create', '--no-resolve-image', '--schedule', '@daily', 'busybox']);
-    expect(stderr).toMatch(/"schedule".*upgrade tscluster on/);
-  }
-  expect(await old.ok(['service', 'ls', '-q'])).toBe('');
-});
+test.skipIf(!releases.every(hasPreviousCommit))(
+  'a leader of a release never gets a scheduled job, or files that travel',
+  async () => {
+    const hosts = await Hosts.up({ prefix: 'crb', network: '10.202.81', count: 2 });
+    onTestFinished(() => hosts.down());
+    const old = hosts.host(1);
+    const program = await buildPrevious(join(hosts.dir, releases[1]), releases[1]);
+    await old.startEngine(process.execPath, [program, 'daemon', ...old.daemonFlags]);
+    await formCluster(hosts, 2);
+    for (const host of hosts.hosts) {
+      const { stderr } = await host.cli(['service', 'create', '--no-resolve-image', '--schedule', '@daily', 'busybox']);
+      expect(stderr).toMatch(/"schedule".*upgrade tscluster on/);
+      expect(await planMount(host, './absent:/a')).toMatchObject({
+        code: 0,
+        stdout: expect.stringContaining('bind of'),
+      });
+      expect((await planMount(host, travelling)).stderr).toMatch(/"mounts that travel".*upgrade tscluster on/);
+    }
+    expect(await old.ok(['service', 'ls', '-q'])).toBe('');
+  },
+);

@@ -97,6 +97,7 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'GET /tscluster/members': 'read',
   'POST /tscluster/nodes/:id/dry-run': 'read',
   'POST /tscluster/nodes/:id/readmit': 'full',
+  'POST /tscluster/plan/paths': 'full', // shows which files the hosts have
   'POST /tscluster/plan/check': 'full', // shows whether guessed data is that of a secret
   'GET /tscluster/recovery': 'full', // asks all managers
   'POST /tscluster/restore': 'full',

@@ -9,9 +9,9 @@ import { routeHost } from '../../model/routes.ts';
 import { proxyNodes } from '../../model/routing.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hostnameOf, taskName } from '../../tasks/name.ts';
+import { askNodes } from '../ask-nodes.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { param } from '../query.ts';
-import { askProxies } from '../route-answers.ts';
 
 export async function readRouteLog(context: ApiContext, request: FastifyRequest): Promise<ApiRouteLog> {
   const view = freshView(context);
@@ -24,7 +24,7 @@ export async function readRouteLog(context: ApiContext, request: FastifyRequest)
     query: defined({ ...filter, after: cursors.get(id) ?? undefined }),
   });
   const proxies = proxyNodes(view);
-  const { replies, unreported } = await askProxies(context, proxies, question, 'routeLog');
+  const { replies, unreported } = await askNodes(context, proxies, question, 'routeLog');
   for (const [{ id }, { log }] of replies) cursors.set(id, log.cursor);
   const requests = [...replies].flatMap(([node, { log }]) => log.requests.map((one) => converted(view, node, one)));
   return {

@@ -7,7 +7,8 @@ import { applyOperations } from './apply.ts';
 import { type BuildOptions, buildStack } from './build.ts';
 import { builderNames } from './builder.ts';
 import { printPreview } from './diff.ts';
-import { addPlanOptions, planDeploy, readStack } from './plan.ts';
+import { addPlanOptions, planDeploy } from './plan.ts';
+import { readStack } from './read.ts';
 import { summaryOf, summaryText } from './summary.ts';
 
 interface Options extends BuildOptions, WaitOptions {
@@ -27,11 +28,11 @@ export function define(command: Command, ctx: Context): void {
     )
     .option('--dry-run', 'Show what would change, and change nothing')
     .option('-q, --quiet', 'Suppress progress output')
-    .action((stack: string, options: Options) => deploy(ctx, stack, options));
+    .action((stack: string | undefined, options: Options) => deploy(ctx, stack, options));
   addTimeoutOption(command);
 }
 
-async function deploy(ctx: Context, stack: string, given: Options): Promise<void> {
+async function deploy(ctx: Context, stack: string | undefined, given: Options): Promise<void> {
   const options = given.build === true ? { detach: false, ...given } : given;
   if (options.builder !== undefined && options.build !== true) throw new CliError('Error: --builder needs --build');
   if (options.timeout !== undefined && options.detach !== false) {
@@ -53,7 +54,7 @@ async function deploy(ctx: Context, stack: string, given: Options): Promise<void
   await announceRoutes(ctx, specs, { ...options, output: ctx.stdout }, options.detach === false ? wait : undefined);
   if (options.detach === undefined && options.quiet !== true && targets.some((one) => !one.isUnchanged)) {
     ctx.stderr.write(
-      `The services are being started in the background: watch them with \`tscluster stack ps ${stack}\`, or wait with --detach=false.\n`,
+      `The services are being started in the background: watch them with \`tscluster stack ps ${source.stack}\`, or wait with --detach=false.\n`,
     );
   }
 }

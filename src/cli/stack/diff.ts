@@ -2,7 +2,8 @@ import type { Command } from 'commander';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
-import { addPlanOptions, type PlanOptions, planDeploy, readStack } from './plan.ts';
+import { addPlanOptions, type PlanOptions, planDeploy } from './plan.ts';
+import { readStack } from './read.ts';
 import { type Entry, summaryOf, summaryText } from './summary.ts';
 
 interface Options extends PlanOptions {
@@ -20,14 +21,14 @@ export function define(command: Command, ctx: Context): void {
       if (error.exitCode === 0) throw error;
       throw new CliError(`${error.message}\nSee 'tscluster stack diff --help'.`, errorCode);
     })
-    .action((stack: string, options: Options) =>
+    .action((stack: string | undefined, options: Options) =>
       diff(ctx, stack, options).catch((error: unknown) => {
         throw new CliError(error instanceof CliError ? error.message : describeError(error), errorCode);
       }),
     );
 }
 
-async function diff(ctx: Context, stack: string, options: Options): Promise<void> {
+async function diff(ctx: Context, stack: string | undefined, options: Options): Promise<void> {
   const { format } = options;
   if (format !== undefined && format !== 'json') throw new CliError(`Error: unknown format "${format}": use json`);
   const entries = summaryOf(await planDeploy(ctx, await readStack(ctx, stack, options), options));

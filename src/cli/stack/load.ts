@@ -1,8 +1,10 @@
 import { existsSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import type { Command } from 'commander';
 import { printable } from '../../lib/text.ts';
 import { type LoadedStack, loadStack } from '../../stack/index.ts';
+import { withObstacles } from '../../stack/obstacles.ts';
+import type { ReadRequest } from '../../stack/read.ts';
 import type { Context } from '../context.ts';
 import { collect } from '../options.ts';
 
@@ -18,28 +20,39 @@ export function addFileOption(command: Command): void {
   );
 }
 
-/** Compose's names in its order, but without its override file, which is for development. */
-function defaultFiles({ cwd, env, stderr }: Context): readonly string[] {
-  if (env['COMPOSE_FILE']) return env['COMPOSE_FILE'].split(delimiter);
-  const names = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
-  const isThere = (name: string) => existsSync(join(cwd, name));
-  const override = names.map((name) => name.replace('.', '.override.')).find(isThere);
-  if (override !== undefined) stderr.write(`Ignoring ${override}: to use it, name both files with --compose-file\n`);
-  return names.filter(isThere).slice(0, 1);
-}
+/** Compose's names, in its order. */
+const defaultNames = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml'];
 
-/** Reads, merges and checks the files. Warnings go to stderr. */
-export async function load(
-  ctx: Context,
-  options: FileOptions & { readonly skipInterpolation?: boolean },
-): Promise<LoadedStack> {
-  const loaded = await loadStack({
-    files: options.composeFile ?? defaultFiles(ctx),
+export function readRequest(ctx: Context, { composeFile }: FileOptions): ReadRequest {
+  return {
+    files: composeFile ?? defaultNames.filter((name) => existsSync(join(ctx.cwd, name))).slice(0, 1),
+    areDefault: composeFile === undefined,
     cwd: ctx.cwd,
     environment: ctx.env,
     readStdin: (kind) => ctx.readStdin(kind),
-    skipInterpolation: options.skipInterpolation === true,
+    texts: new Map(),
+  };
+}
+
+/** Compose's override file is for development, so it is read only where it is named. */
+export function printWarnings(ctx: Context, request: ReadRequest, { files, warnings }: LoadedStack): void {
+  const override = defaultNames
+    .map((name) => name.replace('.', '.override.'))
+    .find((name) => existsSync(join(ctx.cwd, name)));
+  if (request.areDefault && files === request.files && override !== undefined)
+    ctx.stderr.write(`Ignoring ${override}: to use it, name both files with --compose-file\n`);
+  for (const warning of warnings) ctx.stderr.write(`${printable(warning)}\n`);
+}
+
+/** Reads, merges and checks the files. Warnings go to stderr. */
+export function load(
+  ctx: Context,
+  options: FileOptions & { readonly skipInterpolation?: boolean },
+): Promise<LoadedStack> {
+  return withObstacles(async (refuse) => {
+    const request = { ...readRequest(ctx, options), refuse, skipInterpolation: options.skipInterpolation === true };
+    const loaded = await loadStack(request);
+    printWarnings(ctx, request, loaded);
+    return loaded;
   });
-  for (const warning of loaded.warnings) ctx.stderr.write(`${printable(warning)}\n`);
-  return loaded;
 }

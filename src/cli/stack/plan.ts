@@ -10,7 +10,8 @@ import type { PlanRequest, PlanResult } from '../../model/messages/control.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { FieldChange } from '../../model/spec-diff.ts';
-import { imageLabel, type LoadedStack, locatedRefusal, planStack, type StackPlan } from '../../stack/index.ts';
+import type { PlannedMount } from '../../stack/convert.ts';
+import { imageLabel, type LoadedStack, locatedRefusal, type StackPlan } from '../../stack/index.ts';
 import { isRepeat, madeByHand } from '../../stack/last-deploy.ts';
 import { PathError } from '../../stack/location.ts';
 import {
@@ -26,7 +27,7 @@ import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { mayGiveUp, progressOf } from '../service/converge.ts';
 import { registryAuth } from '../service/registry-auth.ts';
-import { addFileOption, type FileOptions, load } from './load.ts';
+import { addFileOption, type FileOptions } from './load.ts';
 
 export interface PlanOptions extends FileOptions {
   readonly build?: boolean;
@@ -36,7 +37,7 @@ export interface PlanOptions extends FileOptions {
 }
 
 export function addPlanOptions(command: Command): void {
-  command.usage('[OPTIONS] STACK').argument('<stack>');
+  command.usage('[OPTIONS] [STACK]').argument('[stack]');
   addFileOption(command);
   command
     .option('--prune', 'Prune services that are no longer referenced')
@@ -57,20 +58,8 @@ export interface Deploy {
   readonly logins?: ReadonlyMap<string, string | undefined>;
   /** The services that get the spec again from which they were rolled back. */
   readonly repeated?: ReadonlySet<string>;
+  readonly mounts?: ReadonlyMap<string, readonly PlannedMount[] | undefined>;
   readonly byHand?: ReadonlyMap<string, readonly FieldChange[]>;
-}
-
-export async function readStack(ctx: Context, stack: string, options: PlanOptions): Promise<StackSource> {
-  if (!['always', 'changed', 'never', undefined].includes(options.resolveImage)) {
-    throw new CliError(`Error: Invalid option ${options.resolveImage} for flag --resolve-image`);
-  }
-  if (stack.trim() === '' || /['"]/.test(stack))
-    throw new CliError(`Error: invalid stack name: ${JSON.stringify(stack)}`);
-  const loaded = await load(ctx, options);
-  const unbuilt = Object.entries(loaded.file.services).flatMap(([key, { build }]) => (build === undefined ? [] : key));
-  if (options.build !== true && unbuilt.length > 0)
-    ctx.stderr.write(`Not building ${unbuilt.join(', ')}: only "stack deploy --build" builds\n`);
-  return { stack, loaded, plan: await planStack(stack, loaded, options.build) };
 }
 
 export async function planDeploy(
@@ -125,7 +114,8 @@ export async function planDeploy(
     if (isRepeat(one.existing, history, one.spec)) repeated.add(one.name);
     byHand.set(one.name, madeByHand(one.existing, history, networkNames(known.networks)));
   });
-  return { operations, checked, logins, byHand, repeated };
+  const mounts = new Map(plan.services.map((one) => [one.spec.Name, one.mounts]));
+  return { operations, checked, mounts, logins, byHand, repeated };
 }
 
 export async function readReferenced(client: Client): Promise<Referenced> {

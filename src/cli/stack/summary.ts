@@ -1,8 +1,10 @@
 /** The operations of a deploy, for people and as JSON. Neither has a secret's content. Pure. */
+
 import { defined } from '../../lib/defined.ts';
 import { printable } from '../../lib/text.ts';
 import type { Forecast } from '../../model/messages/explain.ts';
 import { changeText, type FieldChange } from '../../model/spec-diff.ts';
+import type { PlannedMount } from '../../stack/convert.ts';
 import type { Operation } from '../../stack/operations.ts';
 import type { Deploy } from './plan.ts';
 
@@ -12,11 +14,12 @@ export interface Entry {
   readonly Action: Operation['action'];
   readonly Changes: readonly (FieldChange & { readonly ByHand: boolean })[];
   readonly Note?: string;
+  readonly Mounts?: readonly PlannedMount[];
   readonly Tasks?: Forecast;
   readonly Warnings: readonly string[];
 }
 
-export function summaryOf({ operations, checked, byHand }: Deploy): readonly Entry[] {
+export function summaryOf({ operations, checked, byHand, mounts }: Deploy): readonly Entry[] {
   const shown = operations.filter((one) => !(one.kind === 'service' && one.isInterim));
   return shown.map(({ kind, name, action, changes, note }) => {
     const result = kind === 'service' ? checked.services?.findLast((one) => one.name === name) : undefined;
@@ -32,7 +35,11 @@ export function summaryOf({ operations, checked, byHand }: Deploy): readonly Ent
         ...change,
         ByHand: edits.some(({ Field, New }) => Field === change.Field && New === change.Old),
       })),
-      ...defined({ Note: note ?? rolls, Tasks: result?.forecast }),
+      ...defined({
+        Note: note ?? rolls,
+        Tasks: result?.forecast,
+        Mounts: kind === 'service' ? mounts?.get(name) : undefined,
+      }),
       Warnings: result?.warnings ?? [],
     };
   });
@@ -41,9 +48,10 @@ export function summaryOf({ operations, checked, byHand }: Deploy): readonly Ent
 const signs = { new: '+', changed: '~', removed: '-', unchanged: ' ' } as const;
 
 export function summaryText(entries: readonly Entry[]): string {
-  const lines = entries.flatMap(({ Kind, Name, Action, Changes, Note, Tasks }) => [
+  const lines = entries.flatMap(({ Kind, Name, Action, Changes, Note, Tasks, Mounts = [] }) => [
     `${signs[Action]} ${Kind} ${Name}: ${Action}${Note === undefined ? '' : ` (${Note})`}`,
     ...Changes.map((change) => `    ${changeText(change)}${change.ByHand ? ' (undoes a change made by hand)' : ''}`),
+    ...Mounts.map((mount) => `    ${mount.Source} at ${mount.Target}: ${mount.Note}`),
     ...(Tasks === undefined ? [] : taskLines(Tasks)),
   ]);
   const counts = Object.keys(signs).map(

@@ -11,6 +11,7 @@ import { lookup } from '../../model/lookup.ts';
 import type { ControlRequest, FileUpdated } from '../../model/messages/control.ts';
 import type { Config, Secret, Service } from '../../model/objects.ts';
 import { isOneOff } from '../../model/one-off.ts';
+import { packedBytesMax, packedLabel } from '../../model/packed-files.ts';
 import type { ConfigSpec, SecretSpec } from '../../model/spec.ts';
 import { respecced } from '../../model/update.ts';
 import { checkFileName } from '../../model/values/names.ts';
@@ -29,7 +30,7 @@ const bytesLimits = { secret: 512_000, config: 1_024_000 };
 export const createSecret: Handler<'secret.create'> = async ({ store, random }, { spec, id = newId(random) }) => {
   checkFileName(spec.Name);
   if (spec.Driver !== undefined) throw unsupported('secret drivers are');
-  checkData('secret', spec.Data);
+  checkData('secret', spec);
   const templating = checkTemplating('secret', spec);
   await store.transact((tx) => {
     if (tx.secretByName(spec.Name) !== undefined) throw nameTaken('secret', spec.Name);
@@ -40,7 +41,7 @@ export const createSecret: Handler<'secret.create'> = async ({ store, random }, 
 
 export const createConfig: Handler<'config.create'> = async ({ store, random }, { spec, id = newId(random) }) => {
   checkFileName(spec.Name);
-  checkData('config', spec.Data);
+  checkData('config', spec);
   const templating = checkTemplating('config', spec);
   await store.transact((tx) => {
     if (tx.configByName(spec.Name) !== undefined) throw nameTaken('config', spec.Name);
@@ -114,7 +115,7 @@ function nextSpec(kind: FileKind, stored: Secret | Config, given: SecretSpec): C
   if (!given.Data && !sameContent(stored.spec, given))
     throw invalid('without data, only updates to Labels are allowed');
   const Data = given.Data || stored.spec.Data;
-  checkData(kind, Data);
+  checkData(kind, { ...given, Data });
   return { Name, Labels: given.Labels ?? {}, Data, ...checkTemplating(kind, { ...given, Data }) };
 }
 
@@ -143,8 +144,8 @@ function checkTemplating(kind: string, { Templating: driver, Data: data }: Secre
   return { Templating: driver };
 }
 
-function checkData(kind: FileKind, data: string): void {
-  const limit = bytesLimits[kind];
+function checkData(kind: FileKind, { Data: data, Labels }: ConfigSpec): void {
+  const limit = kind === 'secret' && Labels?.[packedLabel] ? packedBytesMax + 1 : bytesLimits[kind];
   const bytes = Buffer.from(data ?? '', 'base64').length;
   if (bytes === 0 || bytes >= limit) {
     throw invalid(`${kind} data must be larger than 0 and less than ${limit} bytes`);

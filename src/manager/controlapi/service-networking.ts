@@ -6,12 +6,12 @@ import { hasIngressPorts, isPseudoNetwork } from '../../model/network.ts';
 import { portConflict } from '../../model/port-conflict.ts';
 import type { NetworkAttachmentConfig, ServiceSpec } from '../../model/spec.ts';
 import { overlaps } from '../../model/values/ip.ts';
+import { isAlias } from '../../model/values/names.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { subnetsOf } from './network.ts';
 
 const networksMax = 32;
 const aliasesMax = 100;
-const aliasLabel = /^[A-Za-z0-9_](?:[A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?$/;
 
 /** Clients send a network's id or, like `docker stack deploy`, its name. The store keeps ids. */
 export function resolveNetworks(view: ClusterView, spec: ServiceSpec): readonly NetworkAttachmentConfig[] | undefined {
@@ -61,7 +61,7 @@ function resolve(view: ClusterView, wanted: NetworkAttachmentConfig): NetworkAtt
 function checkAliases(aliases: readonly string[]): void {
   if (aliases.length > aliasesMax) throw invalid(`too many network aliases: ${aliases.length}, at most ${aliasesMax}`);
   for (const alias of aliases) {
-    if (alias.length > 253 || !alias.split('.').every((label) => aliasLabel.test(label))) {
+    if (!isAlias(alias)) {
       throw invalid(`invalid network alias "${alias}": it must be a DNS name`);
     }
   }

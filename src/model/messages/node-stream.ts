@@ -197,6 +197,8 @@ export type ToNode =
   | { readonly kind: 'queryRates'; readonly query: UsageQuery }
   /** Answered with `answers`. */
   | { readonly kind: 'queryAnswers' }
+  /** Answered with `paths`. */
+  | { readonly kind: 'queryPaths'; readonly paths: readonly string[] }
   /** Answered with `routeLog`. */
   | { readonly kind: 'queryRouteLog'; readonly query: RouteLogQuery }
   /** Forwards bytes to a container port, even one bound to the container's loopback. */
@@ -235,6 +237,8 @@ export type FromNode =
   /** `accepting`: by route, the tasks that accept connections. */
   | { readonly kind: 'answers'; readonly answers: RouteAnswers; readonly accepting?: Readonly<Record<string, number>> }
   | { readonly kind: 'routeLog'; readonly log: RouteLog }
+  /** For each path of the question, whether the host has it. */
+  | { readonly kind: 'paths'; readonly found: readonly boolean[] }
   | { readonly kind: 'facts'; readonly facts: NodeFacts }
   /** Ms since the epoch. */
   | { readonly kind: 'time'; readonly now: number }

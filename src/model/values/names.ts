@@ -3,6 +3,12 @@ import { invalid } from '../../lib/errors.ts';
 
 const dnsName = /^[a-zA-Z0-9](?:[-_]*[A-Za-z0-9])*$/;
 const fileName = /^[a-zA-Z0-9](?:[a-zA-Z0-9-_.]*[a-zA-Z0-9])?$/;
+const aliasLabel = /^[A-Za-z0-9_](?:[A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?$/;
+
+/** Another name of a service on a network. */
+export function isAlias(name: string): boolean {
+  return name.length <= 253 && name.split('.').every((label) => aliasLabel.test(label));
+}
 
 /** Services and networks. */
 export function checkName(name: string): void {

@@ -124,6 +124,7 @@ export class ManagerStreams {
     queryRates: (stream, { query }) => this.#rates(stream, query),
     queryAnswers: (stream) => this.#answers(stream),
     queryRouteLog: (stream, { query }) => this.#routeLog(stream, query),
+    queryPaths: (stream, { paths }) => this.#paths(stream, paths),
     examine: (stream, { nodeIds }) => this.#examine(stream, nodeIds),
     request: async (stream, { request }) =>
       stream.send({ kind: 'reply', reply: (await this.#options.reply?.(request)) ?? {} }),
@@ -266,6 +267,15 @@ export class ManagerStreams {
     const { routeProxy } = this.#options;
     if (routeProxy === undefined) throw new ClusterError('unimplemented', 'it runs no HAProxy, and keeps no log');
     stream.send({ kind: 'routeLog', log: await routeProxy.log(query) });
+  }
+
+  async #paths(stream: ManagerStream, paths: readonly string[]): Promise<void> {
+    const found: boolean[] = [];
+    for (const path of paths) {
+      stream.ended.throwIfAborted();
+      found.push((await this.#options.executor.volumes?.hasBindSource?.(path, false)) === true);
+    }
+    stream.send({ kind: 'paths', found });
   }
 
   async #top(stream: ManagerStream, taskId: string): Promise<void> {

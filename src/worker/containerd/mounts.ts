@@ -2,9 +2,11 @@
  * A task's mounts as OCI mounts: volumes made and filled, bind sources checked, secrets and configs
  * written.
  */
+
 import { posix } from 'node:path';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
+import { isPacked } from '../../model/packed-files.ts';
 import { mountError } from '../../model/rules/mount.ts';
 import { stackLabel } from '../../model/service-labels.ts';
 import type { ConfigSpec, FileTarget, Mount, SecretSpec } from '../../model/spec.ts';
@@ -15,7 +17,9 @@ import { displayName } from '../../tasks/name.ts';
 import type { Dependencies } from '../executor/port.ts';
 import type { Sandbox } from '../network/network-driver.ts';
 import type { ImageConfig } from '../registry/manifest.ts';
-import type { TaskFile, TaskFiles } from '../storage/task-files.ts';
+import { addMountPoint, type Owner } from '../storage/packed-files.ts';
+import type { FileMount, TaskFile, TaskFiles } from '../storage/task-files.ts';
+import { targetOf } from '../storage/task-files.ts';
 import type { Volumes } from '../storage/volumes.ts';
 import type { ApiRelay } from './api-relay.ts';
 import type { OciMount } from './spec.ts';
@@ -33,6 +37,8 @@ export interface MountContext {
   /** Whether this node supports recursive read-only mounts. */
   canProtectSubmounts(): Promise<boolean>;
   withImage(work: (root: string) => Promise<void>): Promise<void>;
+  /** The container's user. */
+  user(): Promise<Owner>;
   onAnonymous?(volume: AnonymousVolume): void;
 }
 
@@ -44,14 +50,16 @@ export async function taskMounts(context: MountContext): Promise<readonly OciMou
     .map((mount) => expandMount(mount, (text) => expandTemplate(text, context.templates, 'mounts')))
     .map((mount) => ({ ...mount, Target: cleanTarget(mount.Target) }));
   for (const [at, mount] of wanted.entries()) mounts.push(await mountOf(context, mount, at));
-  const covered = new Set(mounts.map((mount) => mount.destination));
+  const given = filesOf(context);
+  const packed = given.filter(({ file }) => isPacked(file)).map(targetOf);
+  const covered = new Set([...mounts.map((mount) => mount.destination), ...packed]);
   for (const [at, path] of image.volumes.entries()) {
     const target = cleanTarget(`/${path}`); // an image may name a relative one
     if (covered.has(target)) continue;
     covered.add(target);
     mounts.push(await volumeMount(context, { Type: 'volume', Source: '', Target: target }, wanted.length + at));
   }
-  const files = await context.taskFiles.write(task.id, filesOf(context));
+  const files = await context.taskFiles.write(task.id, given, packed.length > 0 ? await context.user() : undefined);
   for (const file of files) mounts.push(readOnlyFile(file.source, file.destination));
   const readOnly = container.ReadOnly === true ? 'ro' : 'rw';
   const etc = {
@@ -63,7 +71,17 @@ export async function taskMounts(context: MountContext): Promise<readonly OciMou
     if (source === '' || mounts.some((mount) => mount.destination === destination)) continue;
     mounts.push({ destination, type: 'bind', source, options: ['rbind', 'rprivate', readOnly] });
   }
+  for (const outer of files.filter(({ destination }) => packed.includes(destination)))
+    await addMountPoints(context, outer, mounts);
   return mounts;
+}
+
+async function addMountPoints({ volumes }: MountContext, outer: FileMount, mounts: readonly OciMount[]): Promise<void> {
+  for (const { destination, type, source } of mounts) {
+    if (!destination.startsWith(`${outer.destination}/`)) continue;
+    const isFolder = type !== 'bind' || (await volumes.hasBindSource(`${source}/.`, false));
+    await addMountPoint(outer.source, posix.relative(outer.destination, destination), isFolder);
+  }
 }
 
 function mountOf(context: MountContext, mount: Mount, at: number): Promise<OciMount> | OciMount {

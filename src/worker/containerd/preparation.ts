@@ -176,6 +176,7 @@ export class Preparation {
       sandbox,
       signal,
       canProtectSubmounts: () => this.#context.canProtectSubmounts(),
+      user: async () => this.#user(image, await this.#context.snapshotter()),
       withImage: (work) => this.#withImage(image, work),
       // The managers refuse a status with a text of more than 1,024 characters.
       onAnonymous: ({ name, target }) => this.#anonymous.push({ name, target: target.slice(0, 1024) }),

@@ -7,6 +7,7 @@ import { defined, nonEmpty } from '../../lib/defined.ts';
 import { invalid } from '../../lib/errors.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import type { HostAccess } from '../../model/rules/host.ts';
+import { noEntrypointLabel } from '../../model/service-labels.ts';
 import type { ContainerSpec, GenericResource, Ulimit } from '../../model/spec.ts';
 import { withoutNull } from '../../model/values/parse.ts';
 import { expandTemplate, type TemplateContext } from '../../model/values/template.ts';
@@ -147,7 +148,7 @@ export function wantsAppArmor(container: ContainerSpec, access: HostAccess | und
 /** Docker's rules: a new entrypoint drops the image's command, and `[""]` is no entrypoint. */
 export function argumentsOf(container: ContainerSpec, image: ImageConfig): readonly string[] {
   const { Command: own = [], Args: args = [] } = container;
-  const entrypoint = own.length > 0 ? own : image.entrypoint;
+  const entrypoint = own.length > 0 || container.Labels?.[noEntrypointLabel] === 'true' ? own : image.entrypoint;
   const command = own.length > 0 || args.length > 0 ? args : image.command;
   const given = entrypoint.length === 1 && entrypoint[0] === '' ? command : [...entrypoint, ...command];
   if (given.length === 0) throw invalid('no command specified');

@@ -148,6 +148,8 @@ export interface NodeVolumes {
    * Writes the stamp durably, if the volume is here, has no mark, and has an earlier one or none.
    */
   stamp(name: string, stamp: Stamp): Promise<void>;
+  /** Whether the host has a path. Absent: there is no real host. */
+  hasBindSource?(path: string, create: boolean): Promise<boolean>;
   /** Absent: they cannot move. */
   readonly moves?: VolumeMoves;
   /** Absent: they have no files. */

@@ -6,6 +6,7 @@
 import { mkdir, stat } from 'node:fs/promises';
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
+import { codeOf } from '../../lib/user-file.ts';
 import { isMissing } from '../system/files.ts';
 import { runUnqueued } from '../system/run.ts';
 import { isRemote, mountTable } from './mount-table.ts';
@@ -29,6 +30,7 @@ export class FilePrograms {
     return stat(path).then(
       () => true,
       async (error: unknown) => {
+        if (!create && codeOf(error) === 'ENOTDIR') return false;
         if (!isMissing(error)) throw error;
         if (create) await mkdir(path, { recursive: true });
         return create;

@@ -8,10 +8,12 @@
 import { chmod, chown, mkdir, readdir, rmdir, writeFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { ClusterError } from '../../lib/errors.ts';
+import { isPacked } from '../../model/packed-files.ts';
 import type { FileTarget } from '../../model/spec.ts';
 import { isMissing, removeTree } from '../system/files.ts';
 import { isMemory, memoryFolderName, privateDirectory, sharedMemory } from '../system/memory-folder.ts';
 import { run } from '../system/run.ts';
+import { type Owner, unpackFiles } from './packed-files.ts';
 
 export interface TaskFile {
   readonly kind: 'secret' | 'config';
@@ -36,15 +38,21 @@ export class TaskFiles {
     this.#stateDir = stateDir;
   }
 
-  /** Writes the files and returns their mounts. Safe to repeat. */
-  async write(taskId: string, files: readonly TaskFile[]): Promise<readonly FileMount[]> {
+  /** Writes the files and returns their mounts. Safe to repeat. `owner` gets packed files. */
+  async write(
+    taskId: string,
+    files: readonly TaskFile[],
+    owner: Owner = { uid: 0, gid: 0 },
+  ): Promise<readonly FileMount[]> {
     if (files.length === 0) return [];
     const directory = join(await privateDirectory(await this.#rootDirectory()), taskId);
     await mkdir(directory, { recursive: true, mode: 0o700 });
     const mounts: FileMount[] = [];
     for (const [at, entry] of files.entries()) {
       const source = join(directory, `${at}`);
-      await writeOne(source, entry);
+      await removeTree(source);
+      if (isPacked(entry.file)) await unpackFiles(Buffer.from(entry.data, 'base64'), source, owner);
+      else await writeOne(source, entry);
       mounts.push({ source, destination: targetOf(entry) });
     }
     return mounts;
@@ -90,7 +98,6 @@ export function targetOf(entry: Pick<TaskFile, 'kind' | 'name' | 'file'>): strin
 async function writeOne(path: string, entry: TaskFile): Promise<void> {
   const uid = idOf(entry.file?.UID, entry);
   const gid = idOf(entry.file?.GID, entry);
-  await removeTree(path);
   await writeFile(path, Buffer.from(entry.data, 'base64'), { mode: 0o600, flag: 'wx' });
   await chown(path, uid, gid);
   await chmod(path, (entry.file?.Mode ?? defaultMode) & 0o7777);

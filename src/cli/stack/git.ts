@@ -1,0 +1,36 @@
+/** What git knows of a project's folders. */
+import { execFile } from 'node:child_process';
+import { existsSync, statSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { invalid, messageOf } from '../../lib/errors.ts';
+import { codeOf } from '../../lib/user-file.ts';
+import type { World } from '../context.ts';
+
+/** The top of the checkout that holds `folder`. In a submodule or a worktree, `.git` is a file. */
+export function checkoutOf(folder: string): string | undefined {
+  const git = join(folder, '.git');
+  if (statSync(git, { throwIfNoEntry: false })?.isFile() || existsSync(join(git, 'objects'))) return folder;
+  return dirname(folder) === folder ? undefined : checkoutOf(dirname(folder));
+}
+
+const selections = { tracked: ['--cached'], ignored: ['--others', '--ignored', '--exclude-standard', '--directory'] };
+
+/** Absolute paths. Errors: `invalid`, because without git, ignored keys would travel. */
+export async function gitFiles(
+  folder: string,
+  which: keyof typeof selections,
+  env: World['env'],
+): Promise<readonly string[]> {
+  if (checkoutOf(folder) === undefined) return [];
+  // In a hook these are set, and relative to another folder.
+  const { GIT_DIR: _, GIT_WORK_TREE: __, GIT_INDEX_FILE: ___, ...rest } = env;
+  const options = { cwd: folder, env: rest, timeout: 60_000, maxBuffer: 2 ** 26 };
+  const { stdout } = await promisify(execFile)('git', ['ls-files', '-z', ...selections[which]], options).catch(
+    (error: unknown) => {
+      const why = codeOf(error) === 'ENOENT' ? 'install git' : messageOf(error).trim();
+      throw invalid(`is in a checkout, and git must say which of its files are ignored: ${why}`);
+    },
+  );
+  return stdout.split('\0').flatMap((name) => (name === '' ? [] : resolve(folder, name)));
+}

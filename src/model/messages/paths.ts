@@ -1,0 +1,14 @@
+/** `POST /tscluster/plan/paths`: which nodes have the sources of a stack's bind mounts. */
+
+export interface PathsRequest {
+  readonly Paths: readonly string[];
+}
+
+export interface NodePaths {
+  readonly Hostname: string;
+  /** `outdated`: its release does not know the question. */
+  readonly State: 'answered' | 'silent' | 'outdated';
+  readonly Paths: readonly string[];
+}
+
+export const pathsMax = 10_000;

@@ -1,0 +1,50 @@
+/** What to say of keys that are accepted, but have no effect. Pure. */
+import { suggestion } from '../lib/suggestion.ts';
+import type { Finding, Path } from './location.ts';
+import { extensions } from './schema.ts';
+
+export interface IgnoredKey {
+  readonly path: Path;
+  /** The path without the names that the user chose: `networks.ipv4_address`. */
+  readonly name: string;
+}
+
+/** Our own keys, and where each belongs. */
+export const ownKeys: Readonly<Record<string, string>> = {
+  ...Object.fromEntries(Object.keys(extensions).map((key) => [key, 'directly under the service'])),
+  'x-one-node': 'on a volume under the top-level volumes',
+  'x-mount': 'on a mount in the long syntax',
+};
+
+/** The application runs the same without them. */
+const harmless = ['annotations', 'attach', 'develop', 'expose', 'ports.app_protocol', 'pull_policy'];
+
+const fixedAddress = "nothing answers at this address: use the service's name instead";
+const cpuLimit = 'the service has no such limit: write "cpus: NUMBER"';
+const consequences = new Map([
+  ['networks.ipv4_address', fixedAddress],
+  ['networks.ipv6_address', fixedAddress],
+  ['cpu_count', cpuLimit],
+  ['cpu_percent', cpuLimit],
+  ['cpu_quota', cpuLimit],
+  ['cpuset', cpuLimit],
+  ['external_links', 'these names do not resolve: give the other service "aliases: [NAME]" on a network that both use'],
+  [
+    'post_start',
+    'its command does not run: make it a part of "command", or a job with "deploy: { mode: replicated-job }"',
+  ],
+  ['pre_stop', 'its command does not run: let the program do that work when it gets its "stop_signal"'],
+]);
+
+export function matters({ name }: IgnoredKey): boolean {
+  return !harmless.includes(name);
+}
+
+export function ignoredFindings({ path, name }: IgnoredKey): readonly Finding[] {
+  const key = path.at(-1) ?? '';
+  const meant = key.startsWith('x-') ? suggestion(key, Object.keys(ownKeys)) : undefined;
+  if (meant === undefined)
+    return [consequences.get(name) ?? []].flat().map((text) => ({ path, text: `${key} has no effect, and ${text}` }));
+  const result = meant === 'x-schedule' ? ', so the job runs all the time' : '';
+  return [{ path, text: `${key} has no effect here${result}: write "${meant}:" ${ownKeys[meant]}` }];
+}

@@ -1,0 +1,143 @@
+/** What a bound path becomes: the table of `docs/from-compose.md`, row by row. Pure. */
+
+import { invalid } from '../../lib/errors.ts';
+import { listed } from '../../lib/listed.ts';
+import { databaseAt } from '../../model/data-folders.ts';
+import type { NodePaths } from '../../model/messages/paths.ts';
+import type { Mount, ServiceSpec } from '../../model/spec.ts';
+import type { MountKind } from '../document.ts';
+import { mountKinds } from '../document.ts';
+import type { MountSource, SourceUse } from './sources.ts';
+import { contains, isWritten } from './sources.ts';
+
+export interface ClusterFacts {
+  /** Those of the stack, by name. */
+  readonly services: ReadonlyMap<string, ServiceSpec>;
+  /** Those of them that have left the file. */
+  readonly strays: readonly ServiceSpec[];
+  readonly volumes: ReadonlySet<string>;
+  readonly nodes: readonly NodePaths[];
+}
+
+/** What is at the path on this machine. `tracked`: a folder with files that git tracks. */
+export type Content = 'missing' | 'empty folder' | 'tracked' | 'folder' | 'text' | 'other file';
+
+export interface Choice {
+  readonly kind: MountKind;
+  readonly why: string;
+  /** A bind keeps this path of the nodes, which another checkout has deployed. */
+  readonly boundAt?: string;
+}
+
+/** The rows that need no look at the files. Errors: `invalid`. */
+export function chooseByCluster(source: MountSource, cluster: ClusterFacts, project: string): Choice | undefined {
+  const [asked, other] = new Set(source.uses.flatMap(({ use }) => use['x-mount'] ?? []));
+  if (other !== undefined) throw invalid(`has both "x-mount: ${asked}" and "x-mount: ${other}": keep one`);
+  if (asked !== undefined) return { kind: asked, why: 'as x-mount says' };
+  if (cluster.volumes.has(source.name)) return { kind: 'volume', why: 'which exists' };
+  const holders = holdersOf(source.path, cluster);
+  if (holders.length > 0) return { kind: 'bind', why: `since the path is on ${listed(holders)}` };
+  const boundAt = boundPath(source, cluster);
+  if (boundAt !== undefined) return { kind: 'bind', why: 'as before', boundAt };
+  if (source.uses.some(({ use }) => use.bind !== undefined)) return { kind: 'bind', why: 'since it has bind options' };
+  if (!source.isRelative || !contains(project, source.path))
+    return { kind: 'bind', why: 'since it is outside the project' };
+  // Such a node may have the path, and can take neither files nor a one-node volume.
+  if (nodesThatAre('outdated', cluster).length > 0 && !travels(source, cluster))
+    return { kind: 'bind', why: 'until all nodes are upgraded' };
+  return undefined;
+}
+
+/** Names that are hardly ever those of folders. Compose would make one, and the service fail. */
+const fileName = /\.(conf|cnf|cfg|ini|env|json|toml|xml|ya?ml|sql|sqlite3?|sh|py|php|txt|html|pem|crt|key)$/i;
+
+/** The other rows. Errors: `invalid`, with the lines to choose from. */
+export function chooseByContent(source: MountSource, content: Content, cluster: ClusterFacts): Choice {
+  const refusal = (why: string, kinds: readonly MountKind[]) => invalid(`${why}${linesToChoose(source, kinds)}`);
+  if (content === 'missing' && (!isWritten(source) || fileName.test(source.path)))
+    throw refusal('does not exist, so the service would find nothing there. Create it, or write one of:', [
+      'volume',
+      'bind',
+    ]);
+  if (!isWritten(source)) return { kind: 'files', why: 'since it is mounted :ro' };
+  if (content === 'text') return { kind: 'files', why: 'since it is a text file' };
+  const holdsDatabase = source.uses.some(({ use }) => databaseAt(use.target) !== undefined);
+  if (content === 'tracked' && !holdsDatabase) return { kind: 'files', why: 'since git tracks its files' };
+  if (content === 'other file')
+    throw refusal(
+      'is a file without text, and the service may write to it. To keep what it writes, mount a folder instead. Or write one of:',
+      ['files', 'bind'],
+    );
+  if (content !== 'missing' && content !== 'empty folder')
+    throw refusal('has files that may be data, and the service may write to them. Write one of:', mountKinds);
+  // The volume would hide the files for good, although only this checkout may lack them.
+  if (travels(source, cluster))
+    throw refusal('has travelled with earlier deploys, and has no files here. Restore them, or write:', ['volume']);
+  const silent = nodesThatAre('silent', cluster);
+  if (silent.length > 0)
+    throw refusal(
+      `may have its data on ${listed(silent)}, which cannot be asked, so no new volume is made. Deploy when all nodes answer, or write one of:`,
+      ['volume', 'bind'],
+    );
+  return { kind: 'volume', why: 'new, on one node' };
+}
+
+/** Each begins with a line break. */
+export function linesToChoose(source: MountSource, kinds: readonly MountKind[]): string {
+  const results = {
+    files: 'it travels, read-only',
+    volume: `a volume without these files: "tscluster volume import ${source.name}" fills it`,
+    bind: `${source.path} of each node`,
+  };
+  return kinds.map((kind) => `\n    - ${mountLine(source.uses[0], kind)}  # ${results[kind]}`).join('');
+}
+
+export function mountLine({ origin, use }: SourceUse, kind: MountKind): string {
+  const text = (path: string) => (/^[\w./~-]+$/.test(path) ? path : JSON.stringify(path));
+  const access = use.read_only === true ? ' read_only: true,' : '';
+  return `{ type: bind, source: ${text(origin.source)}, target: ${text(use.target)},${access} x-mount: ${kind} }`;
+}
+
+export function holdersOf(path: string, { nodes }: ClusterFacts): readonly string[] {
+  return nodes
+    .filter(({ Paths }) => Paths.includes(path))
+    .map(({ Hostname }) => Hostname)
+    .sort();
+}
+
+export function nodesThatAre(state: NodePaths['State'], { nodes }: ClusterFacts): readonly string[] {
+  return nodes
+    .filter(({ State }) => State === state)
+    .map(({ Hostname }) => Hostname)
+    .sort();
+}
+
+export function mountsOfSpec({ TaskTemplate }: ServiceSpec): readonly Mount[] {
+  return TaskTemplate.ContainerSpec.Mounts ?? [];
+}
+
+/**
+ * A stack that was deployed from a folder on a node has its data there. A deploy from a laptop,
+ * with another absolute path, must not replace that by an empty volume.
+ */
+function boundPath(
+  { path, relative, isRelative, uses }: MountSource,
+  { services, strays }: ClusterFacts,
+): string | undefined {
+  const binds = [...services.values()].flatMap(mountsOfSpec).filter(({ Type }) => Type === 'bind');
+  if (binds.some(({ Source }) => Source === path)) return path;
+  const end = `/${relative}`.replace(/^(\/\.\.?(?=\/|$))+/, '');
+  const isSame = ({ Source = '', Target }: Mount) =>
+    Source.endsWith(end) && uses.some(({ use }) => use.target === Target);
+  // A new service may be one that was renamed.
+  const earlier = uses.flatMap(({ service }) => services.get(service) ?? strays);
+  const candidates = earlier.flatMap(mountsOfSpec).filter(({ Type }) => Type === 'bind');
+  const hasOptions = uses.some(({ use }) => use.bind !== undefined);
+  return isRelative && !hasOptions ? candidates.find(isSame)?.Source : undefined;
+}
+
+function travels({ name }: MountSource, { services }: ClusterFacts): boolean {
+  return [...services.values()].some(({ TaskTemplate }) =>
+    TaskTemplate.ContainerSpec.Secrets?.some(({ SecretName }) => SecretName === name),
+  );
+}

@@ -1,0 +1,81 @@
+/** The paths that a stack binds, each with all its mounts. Pure. */
+import { createHash } from 'node:crypto';
+import { isAbsolute, posix, relative, resolve, sep } from 'node:path';
+import type { ServiceEntry, VolumeUse } from '../document.ts';
+import { dnsName } from '../names.ts';
+import type { Origin } from '../parse.ts';
+import type { LoadedStack } from '../read.ts';
+
+export interface SourceUse {
+  /** The key of the service, and its name in the cluster. */
+  readonly key: string;
+  readonly service: string;
+  readonly entry: ServiceEntry;
+  readonly use: VolumeUse;
+  readonly origin: Origin;
+}
+
+export interface MountSource {
+  /** Absolute, on this machine. */
+  readonly path: string;
+  /** From the folder of the stack file, so it is the same in every checkout. */
+  readonly relative: string;
+  /** A mount has it as a relative path. */
+  readonly isRelative: boolean;
+  /** Of the volume or the secret that it may become. */
+  readonly name: string;
+  readonly uses: readonly [SourceUse, ...SourceUse[]];
+}
+
+export function sourcesOf(stack: string, { file, origins, directory }: LoadedStack): readonly MountSource[] {
+  const byPath = new Map<string, [SourceUse, ...SourceUse[]]>();
+  for (const [key, entry] of Object.entries(file.services)) {
+    for (const use of entry.volumes ?? []) {
+      const { type, source = '' } = use;
+      const origin = origins.get(use);
+      // Only a node can expand a template.
+      if (type !== 'bind' || origin === undefined || !isAbsolute(source) || /\{\{|\0/.test(source)) continue;
+      const one = { key, service: dnsName(stack, key), entry, use, origin };
+      const others = byPath.get(resolve(source));
+      if (others === undefined) byPath.set(resolve(source), [one]);
+      else others.push(one);
+    }
+  }
+  return [...byPath].map(([path, uses]) => {
+    const isRelative = uses.some(({ origin }) => !isAbsolute(origin.source) && !/^~(\/|$)/.test(origin.source));
+    const inner = relative(directory, path).split(sep).join('/') || '.';
+    const name = nameOf(
+      stack,
+      isRelative || contains(directory, path) ? inner : posix.normalize(uses[0].origin.source),
+    );
+    return { path, relative: inner, isRelative, name, uses };
+  });
+}
+
+/**
+ * `blog.data.3a6eb079`. It has no underscore, unlike every `STACK_KEY`. Data is found by this name,
+ * so the rule must never change.
+ */
+function nameOf(stack: string, path: string): string {
+  const hash = createHash('sha256').update(`${stack}\0${path}`).digest('hex').slice(0, 8);
+  const words = (text: string) =>
+    text
+      .match(/[a-zA-Z0-9]+/g)
+      ?.join('-')
+      .slice(0, 27) ?? 'folder';
+  return `${words(stack)}.${words(path)}.${hash}`;
+}
+
+/** Also true for the folder itself. */
+export function contains(folder: string, path: string): boolean {
+  const inner = relative(folder, path);
+  return inner.split(sep)[0] !== '..' && !isAbsolute(inner);
+}
+
+export function isWritten({ uses }: MountSource): boolean {
+  return uses.some(({ use }) => use.read_only !== true);
+}
+
+export function cleanTarget(target: string): string {
+  return posix.resolve('/', target);
+}

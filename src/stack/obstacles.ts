@@ -1,0 +1,24 @@
+import { invalid, messageOf } from '../lib/errors.ts';
+import type { Refuse } from './location.ts';
+
+export const obstaclesMax = 100;
+
+/** Lets `work` go on after an obstacle, and then throws all in one error. */
+export async function withObstacles<T>(work: (refuse: Refuse) => Promise<T>): Promise<T> {
+  const found = new Map<string, unknown>();
+  const refuse: Refuse = (error) => {
+    if (found.size >= obstaclesMax) throw error;
+    found.set(error.message, error);
+  };
+  const result = await work(refuse).catch((error: unknown) => {
+    throw joined([...found.set(messageOf(error), error).values()]);
+  });
+  if (found.size > 0) throw joined([...found.values()]);
+  return result;
+}
+
+function joined(errors: readonly unknown[]): unknown {
+  if (errors.length === 1) return errors[0];
+  const count = errors.length > obstaclesMax ? `more than ${obstaclesMax}` : errors.length;
+  return invalid([`the stack has ${count} obstacles:`, ...errors.slice(0, obstaclesMax).map(messageOf)].join('\n'));
+}
