@@ -6,8 +6,9 @@
 import { between } from '../../src/lib/random.ts';
 import { realClock, realRandom } from '../../src/lib/real.ts';
 import type { AgentMessage, AssignedTask, ManagerMessage, TaskReport } from '../../src/model/messages/assignment.ts';
-import type { NodeDescription } from '../../src/model/objects.ts';
 import { isTerminal, TaskState } from '../../src/model/task-state.ts';
+import type { KnownVolume } from '../../src/model/volume.ts';
+import { descriptionOf } from './description.ts';
 import { Link, type Order, Outbox, type Parcel } from './link.ts';
 
 const outbox = new Outbox((parcels) => void process.send?.(parcels));
@@ -23,7 +24,11 @@ const reconnectMs = [100, 1_000] as const;
 
 class StubAgent {
   readonly #nodeId: string;
-  readonly #tasks = new Map<string, { desired: number; state: number; busy: boolean }>();
+  readonly #tasks = new Map<
+    string,
+    { desired: number; state: number; busy: boolean; claims: AssignedTask['claims'] }
+  >();
+  readonly #volumes = new Map<string, KnownVolume>();
   readonly #reports = new Map<string, TaskReport>();
   #link: Link<AgentMessage, ManagerMessage> | undefined;
   #isSilent = false;
@@ -57,11 +62,30 @@ class StubAgent {
     if (this.#isSilent) return;
     if (message.kind === 'welcome') {
       this.#beatAfter(message.heartbeatMs, this.#link);
+      this.#reportVolumes();
       for (const [id, task] of this.#tasks) this.#report(id, task.state as TaskState);
     } else if (message.kind === 'assignments') {
       for (const task of message.set.tasks) this.#assign(task);
       for (const id of message.set.removedTasks) this.#tasks.delete(id);
+      for (const { volume, stamp } of message.set.stamps ?? []) this.#keep(volume, { stamp });
+    } else if (message.kind === 'network') {
+      this.#link?.send({ kind: 'networkAck', version: message.set.resultsIn, problems: [] });
     }
+  }
+
+  #keep(name: string, more: Partial<KnownVolume> = {}): void {
+    this.#volumes.set(name, {
+      name,
+      usedBy: `${name}.1`,
+      usedAt: realClock.now(),
+      ...this.#volumes.get(name),
+      ...more,
+    });
+    this.#reportVolumes();
+  }
+
+  #reportVolumes(): void {
+    if (!this.#isSilent) this.#link?.send({ kind: 'volumes', volumes: [...this.#volumes.values()] });
   }
 
   #beatAfter(heartbeatMs: number, link: Link<AgentMessage, ManagerMessage> | undefined): void {
@@ -72,8 +96,9 @@ class StubAgent {
     });
   }
 
-  #assign({ id, desired, status }: AssignedTask): void {
-    const task = this.#tasks.get(id) ?? { desired, state: status.state, busy: false };
+  #assign({ id, desired, status, claims }: AssignedTask): void {
+    const task = this.#tasks.get(id) ?? { desired, state: status.state, busy: false, claims };
+    task.claims = claims;
     task.desired = desired;
     this.#tasks.set(id, task);
     this.#step(id);
@@ -84,7 +109,10 @@ class StubAgent {
     const task = this.#tasks.get(id);
     if (task === undefined || task.busy || isTerminal(task.state as TaskState)) return;
     if (task.desired >= TaskState.shutdown) return this.#go(id, TaskState.shutdown, between(realRandom, ...stopMs));
-    if (task.state < TaskState.ready) {
+    const step = task.state < TaskState.ready ? 'prepare' : 'start';
+    if (task.claims?.some(({ holds }) => holds === step)) return;
+    if (step === 'prepare') {
+      for (const { volume } of task.claims ?? []) this.#keep(volume);
       this.#report(id, TaskState.preparing);
       return this.#go(id, TaskState.ready, between(realRandom, ...prepareMs));
     }
@@ -118,15 +146,6 @@ class StubAgent {
     this.#reports.clear();
     if (!this.#isSilent && reports.length > 0) this.#link?.send({ kind: 'status', reports });
   }
-}
-
-function descriptionOf(nodeId: string): NodeDescription {
-  return {
-    hostname: nodeId,
-    platform: { architecture: 'x86_64', os: 'linux' },
-    resources: { NanoCPUs: 64e9, MemoryBytes: 256 * 2 ** 30 },
-    engine: { version: '1', labels: {}, plugins: [{ type: 'Volume', name: 'local' }] },
-  };
 }
 
 process.on('disconnect', () => process.exit());

@@ -3,12 +3,15 @@
  * each in its own process, join on request; once the first one is lost, the agents' streams are
  * routed to whichever of them is elected.
  */
+
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { newNode } from '../../src/manager/ca/ca.ts';
 import type { Manager } from '../../src/manager/manager.ts';
 import type { Store } from '../../src/manager/store/port.ts';
 import { defaultClusterSpec } from '../../src/model/defaults.ts';
+import { routeSettings } from '../../src/model/route-settings.ts';
+import { descriptionOf } from './description.ts';
 import type { Order, Parcel } from './link.ts';
 import { freeAddress, Member, type MemberInfo } from './member.ts';
 import type { PeerNews, PeerOrder } from './peer.ts';
@@ -168,7 +171,8 @@ async function bootstrap(store: Store, nodes: number): Promise<void> {
   await store.transact((tx) =>
     tx.create('cluster', {
       id: 'scale',
-      spec: defaultClusterSpec,
+      // The managers have no agents, so a worker is the proxy.
+      spec: { ...defaultClusterSpec, Labels: { [routeSettings.nodes.name]: 'node.hostname==node1' } },
       rootCa: { certPem: '', keyPem: '', joinTokens: { worker: 'w', manager: 'm' } },
       removedNodes: {},
       nextRaftId: 2,
@@ -178,5 +182,7 @@ async function bootstrap(store: Store, nodes: number): Promise<void> {
   await store.batch(numbers, (tx, at) => tx.create('node', newNode(`node${at}`, 'worker', 'active', tx.now)));
   // Members without a node object would be removed from Raft. No agent registers for these nodes.
   const names = ['manager1', ...peerNames];
-  await store.batch(names, (tx, name) => tx.create('node', newNode(name, 'manager', 'drain', tx.now)));
+  await store.batch(names, (tx, name) =>
+    tx.create('node', { ...newNode(name, 'manager', 'drain', tx.now), description: descriptionOf(name) }),
+  );
 }

@@ -1,7 +1,8 @@
 /**
  * `npm run scale -- --nodes N --tasks M [--services S] [--idle SECONDS]`: a real manager with its
- * log on disk, and N agents that run nothing. Shows what it costs to bring M tasks up, to be at
- * rest, to lose a node, to update a service, to take in two more managers, and to lose the leader
+ * log on disk, and N agents that run nothing. Shows what it costs to bring M tasks up, then S more
+ * services with a volume and a route each, to be at rest,
+ * to lose a node, to update a service, to take in two more managers, and to lose the leader
  * of the three. Prints a table and a JSON line per phase; exits with 1 when the event loop was held
  * for more than 100 ms. What is measured is the leader's process; after the last phase, the new
  * leader's.
@@ -9,9 +10,12 @@
  * `--registration-ms MS` makes the new leader slow: each registration keeps it busy for that long.
  * `--no-loop-limit` is for a machine that has other work, which holds the event loop too.
  */
+
 import { parseArgs } from 'node:util';
 import { sleep } from '../../src/lib/clock.ts';
 import { realClock } from '../../src/lib/real.ts';
+import { routesMax } from '../../src/model/routes.ts';
+import { ownLabels } from '../../src/model/service-labels.ts';
 import type { ServiceSpec } from '../../src/model/spec.ts';
 import { type Peer, ScaleCluster } from './cluster.ts';
 import { type Cost, Meter } from './measure.ts';
@@ -30,6 +34,7 @@ const nodes = count('nodes', values.nodes);
 const tasks = count('tasks', values.tasks);
 const services = count('services', values.services ?? String(Math.max(1, Math.round(tasks / 100))));
 const replicas = Math.max(1, Math.round(tasks / services));
+const sites = Math.min(services, routesMax);
 const slowness = values['registration-ms'];
 const registrationMs = slowness === undefined ? 0 : count('registration-ms', slowness);
 const limitMs = 30 * 60_000;
@@ -48,12 +53,18 @@ async function run(): Promise<void> {
     await createServices();
     await until(() => census.running.size === services * replicas);
   });
+  await phase(`${sites} volumes and routes`, async () => {
+    for (let at = 0; at < sites; at++) await cluster.control.call('service.create', { spec: siteSpec(`site${at}`) });
+    await until(() => census.running.size === services * replicas + sites);
+  });
+  const claims = [...view.list('node')].flatMap((node) => node.claims ?? []).filter(({ state }) => state === 'bound');
+  if (claims.length !== sites) throw new Error(`${claims.length} of ${sites} volumes have a claim`);
   await phase(`at rest for ${values.idle} s`, () => sleep(realClock, Number(values.idle) * 1000));
   await phase('a node dies', async () => {
     const [lost] = view.list('node');
     cluster.silence(0);
     await until(() => view.get('node', lost?.id ?? '')?.status.state === 'down');
-    await until(() => census.running.size === services * replicas);
+    await until(() => census.running.size === services * replicas + sites);
   });
   await phase(`update of a service of ${replicas}`, async () => {
     await update('service0', 'nginx:2');
@@ -122,6 +133,19 @@ function spec(Name: string): ServiceSpec {
     TaskTemplate: { ContainerSpec: { Image: 'nginx:1' } },
     Mode: { Replicated: { Replicas: replicas } },
     UpdateConfig: { Parallelism: 10, Monitor: 1e9 },
+  };
+}
+
+/** Not on the node that dies, for which its task would wait. */
+function siteSpec(Name: string): ServiceSpec {
+  return {
+    Name,
+    Labels: { [ownLabels.routes.name]: `${Name}.test:80,tls=off` },
+    TaskTemplate: {
+      ContainerSpec: { Image: 'nginx:1', Mounts: [{ Type: 'volume', Source: Name, Target: '/data' }] },
+      Placement: { Constraints: ['node.hostname!=node0'] },
+    },
+    Mode: { Replicated: { Replicas: 1 } },
   };
 }
 

@@ -8,12 +8,13 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { execute } from '../../test/e2e/hosts.ts';
 import { slowDiskObstacle } from '../slow-disk.ts';
+import { useNewestDocker } from './newest-docker.ts';
 import { packagedCommand } from './packaged.ts';
 import { compare, figure, jsonLine, table } from './report.ts';
 import { clearHosts, type Orchestrator, Subject, swarmObstacle } from './subject.ts';
-import { type Test, tests } from './tests.ts';
+import { groups, type Test, tests } from './tests.ts';
 
-const usage = 'npm run bench -- [--only tscluster|swarm] [--package] [--rounds N] [--tests TEST,…]';
+const usage = 'npm run bench -- [GROUP…] [--only tscluster|swarm] [--package] [--rounds N] [--tests TEST,…]';
 
 interface Options {
   readonly only: string | undefined;
@@ -35,7 +36,8 @@ function say(text: string): void {
 }
 
 function options(): Options {
-  const { values } = parseArgs({
+  const { values, positionals } = parseArgs({
+    allowPositionals: true,
     options: {
       only: { type: 'string' },
       package: { type: 'boolean' },
@@ -43,14 +45,16 @@ function options(): Options {
       tests: { type: 'string' },
     },
   });
-  const rounds = Number(values.rounds ?? '1');
+  const rounds = Number(values.rounds ?? '3');
   if (!Number.isInteger(rounds) || rounds < 1 || rounds > 20)
     throw new Error(`--rounds wants 1 to 20, not "${values.rounds}"`);
   if (values.only !== undefined && values.only !== 'tscluster' && values.only !== 'swarm')
     throw new Error(`--only wants tscluster or swarm, not "${values.only}"`);
-  const words = values.tests?.split(',');
+  const unknown = positionals.find((name) => !Object.hasOwn(groups, name));
+  if (unknown !== undefined) throw new Error(`"${unknown}" is no group: use ${Object.keys(groups).join(', ')}`);
+  const words = [...positionals.flatMap((name) => groups[name] ?? []), ...(values.tests?.split(',') ?? [])];
   const chosen = Object.entries(tests).filter(
-    ([name]) => words === undefined || words.includes(name) || words.includes(name.split(' ')[0] ?? ''),
+    ([name]) => words.length === 0 || words.includes(name) || words.includes(name.split(' ')[0] ?? ''),
   );
   if (chosen.length === 0) throw new Error(`--tests wants some of: ${Object.keys(tests).join(', ')}`);
   return { only: values.only, isPackaged: values.package === true, rounds, tests: chosen };
@@ -145,6 +149,8 @@ async function main(): Promise<number> {
   const command = chosen.isPackaged ? await packagedCommand() : undefined;
   const ours: Measured = { name: 'tscluster', command, figures: new Map(), failures: [] };
   const peer: Measured = { name: 'Docker Swarm', figures: new Map(), failures: [] };
+  const noNewest = chosen.only === 'tscluster' ? undefined : useNewestDocker();
+  if (noNewest !== undefined) say(`THE PEER IS THIS MACHINE'S DOCKER, NOT THE NEWEST: ${noNewest}`);
   const obstacle = chosen.only === 'tscluster' ? 'not asked for' : swarmObstacle();
   if (obstacle !== undefined) say(`DOCKER SWARM IS NOT MEASURED: ${obstacle}`);
   for (let at = 0; at < chosen.rounds; at++) {

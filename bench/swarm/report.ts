@@ -15,6 +15,9 @@ export interface Row {
   readonly case: Case;
   readonly value?: number;
   readonly peerValue?: number;
+  /** The figure of each round. */
+  readonly rounds: readonly number[];
+  readonly peerRounds: readonly number[];
   readonly ratio?: number;
   /** What the machine allows at best. */
   readonly limit?: number;
@@ -30,12 +33,14 @@ export function median(values: readonly number[]): number | undefined {
 
 export function compare(ours: Figures, peer: Figures): readonly Row[] {
   return Object.entries(cases).flatMap(([name, one]) => {
-    const value = median(ours.get(name) ?? []);
-    const peerValue = median(peer.get(one.peerCase ?? name) ?? []);
+    const rounds = ours.get(name) ?? [];
+    const peerRounds = peer.get(one.peerCase ?? name) ?? [];
+    const value = median(rounds);
+    const peerValue = median(peerRounds);
     const limit = median(ours.get(`${name} limit`) ?? []);
     if (value === undefined && !peer.has(name)) return [];
     const ratio = value === undefined || peerValue === undefined ? undefined : value / peerValue;
-    const row = { name, case: one, ...defined({ value, peerValue, ratio, limit }) };
+    const row = { name, case: one, rounds, peerRounds, ...defined({ value, peerValue, ratio, limit }) };
     return [{ ...row, verdict: verdict(one, value, ratio) }];
   });
 }
@@ -56,8 +61,8 @@ export function table(rows: readonly Row[], names: { readonly ours: string; read
   const head = ['work', names.peer, names.ours, 'limit', 'ratio', 'must', 'verdict'];
   const body = rows.map((row) => [
     row.case.work,
-    amount(row.peerValue, row.case),
-    amount(row.value, row.case),
+    amount(row.peerValue, row.case) + range(row.peerRounds),
+    amount(row.value, row.case) + range(row.rounds),
     row.limit === undefined ? '' : amount(row.limit, row.case),
     row.ratio === undefined ? '' : figure(row.ratio),
     bound(row.case),
@@ -88,6 +93,10 @@ export function jsonLine(row: Row, peerName: string): string {
 function amount(value: number | undefined, one: Case): string {
   if (value === undefined) return '-';
   return one.unit === '1/s' ? `${figure(value)}/s` : `${figure(value)} ${one.unit}`;
+}
+
+function range(rounds: readonly number[]): string {
+  return rounds.length < 2 ? '' : ` (${figure(Math.min(...rounds))} to ${figure(Math.max(...rounds))})`;
 }
 
 function bound({ must, better, unit }: Case): string {

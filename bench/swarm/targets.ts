@@ -57,6 +57,9 @@ export const cases: Readonly<Record<string, Case>> = {
   'move ratio': { work: 'the move, of rsync alone', unit: '%', better: 'less', must: fixed(150) },
   'move down': { work: 'its task is down', unit: 'ms', better: 'less' },
   'move down ratio': { work: 'its task is down, of the move', unit: '%', better: 'less', must: fixed(20) },
+  'down busy': { work: 'a task is down for a move of 20 MB that it writes', unit: 'ms', better: 'less' },
+  'down resting': { work: '… with 10 GB more at rest', unit: 'ms', better: 'less' },
+  'down ratio': { work: '… of the 20 MB alone', unit: '%', better: 'less', must: fixed(200) },
   'rebalance lost': {
     work: 'lost while 4 of 6 replicas are rebalanced',
     unit: 'requests',
@@ -143,11 +146,6 @@ export const cases: Readonly<Record<string, Case>> = {
     should: fixed(90),
   },
   'memory 10': { work: '… with 10 tasks in the cluster', unit: 'MB', better: 'less' },
-  'memory after': {
-    work: '… a minute after all the load',
-    unit: 'MB',
-    better: 'less',
-    must: fixed(150),
-    should: peer(1),
-  },
+  'memory after': { work: '… three minutes after the load', unit: 'MB', better: 'less', must: peer(1) },
+  'memory peak': { work: 'most memory of a daemon under the load', unit: 'MB', better: 'less', must: peer(1.5) },
 };

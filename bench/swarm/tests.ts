@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { ApiConfig, ApiNode, ApiService, ApiTask } from '../../src/client/index.ts';
 import { execute, type Host, until } from '../../test/e2e/hosts.ts';
 import { call, get } from '../../test/e2e/truth.ts';
-import { hostMemoryMb, sum, totalMs } from '../processes.ts';
+import { hostMemoryMb, peakMb, sum, totalMs } from '../processes.ts';
 import { deploy } from './deploy.ts';
 import { containerdAlone, syncRate } from './limits.ts';
 import { buildAndDeploy, largeImage } from './own-images.ts';
@@ -15,7 +15,7 @@ import { rebalance } from './rebalance.ts';
 import { median } from './report.ts';
 import { routeRate, routeUpdates } from './routes.ts';
 import { addressOf, type Ground } from './subject.ts';
-import { volumeMove } from './volume-move.ts';
+import { moveDowntime, volumeMove } from './volume-move.ts';
 
 /** Case of the targets → figure. */
 type Figures = Readonly<Record<string, number>>;
@@ -33,6 +33,7 @@ export const tests: Readonly<Record<string, Test>> = {
   exec,
   rebalance,
   move: volumeMove,
+  downtime: moveDowntime,
   'route rate': routeRate,
   'route updates': (ground) => routeUpdates(ground, 50),
   failover: (ground) => failover(ground, 6),
@@ -44,6 +45,16 @@ export const tests: Readonly<Record<string, Test>> = {
   'create limits': createLimits,
   'image memory': largeImage,
   'image deploy': buildAndDeploy,
+};
+
+/** Rows that belong together, by the names of their tests or the first words of those. */
+export const groups: Readonly<Record<string, readonly string[]>> = {
+  tasks: ['create', 'crun', 'update', 'exec'],
+  deploys: ['deploy', 'image'],
+  failures: ['failover', 'leader', 'rebalance'],
+  routes: ['route'],
+  moves: ['move', 'downtime'],
+  load: ['memory', 'writes', 'reads', 'rest'],
 };
 
 /** Of a new cluster. The pauses let it collect what the start threw away. */
@@ -114,10 +125,11 @@ async function createLimits(ground: Ground): Promise<Figures> {
   return figures;
 }
 
-/** The minute after the load. */
+/** Three minutes after the load: V8 gives its heap back after about 100 s. */
 async function rest(ground: Ground): Promise<Figures> {
-  await pause(60_000 - restMs);
-  return { ...(await sharesOfCore(ground, 'rest')), 'memory after': memoryMb(ground) };
+  await pause(180_000 - restMs);
+  const peak = Math.max(...ground.hosts.hosts.map(({ pid }) => peakMb(pid)));
+  return { ...(await sharesOfCore(ground, 'rest')), 'memory after': memoryMb(ground), 'memory peak': peak };
 }
 
 const restMs = 20_000;

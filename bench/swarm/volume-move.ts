@@ -1,26 +1,55 @@
-/** A volume of 1 GB moves between two hosts that do not lead, beside rsync alone between them. */
+/** A volume moves between two hosts that do not lead. */
 import { spawn } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import { settleMs } from '../../src/worker/storage/changed-files.ts';
 import { running } from '../../test/e2e/cluster.ts';
 import { type Host, must, until } from '../../test/e2e/hosts.ts';
 import type { Ground } from './subject.ts';
 
-const fill = 'cd "$1" && for n in $(seq 100); do head -c 10000000 /dev/urandom > $n; done && sync -f .';
+/** Files of 10 MB at rest, and one of 20 MB for the task to write. */
+const fill = `cd "$1"; for n in $(seq $2); do head -c 10MB /dev/urandom > $n; done
+head -c 20MB /dev/urandom > busy; sync -f .`;
 /** The longest gap between these lines is the time that the task was down. */
-const ticks = 'while :; do read -r up _ < /proc/uptime; echo $up >> /data/ticks; sleep 0.02; done';
+const ticks =
+  'while :; do read -r up _ < /proc/uptime; echo $up >> /data/ticks; echo $up 1<> /data/busy; sleep 0.02; done';
 
 const dataOf = ({ dir }: Host) => `${dir}/data/worker/volumes/big/_data`;
 const inside = ({ namespace }: Host) => `--net=/run/netns/${namespace}`;
 
-export async function volumeMove({ orchestrator, leader, hosts, image }: Ground): Promise<Record<string, number>> {
+/** 1 GB, beside rsync alone between the same hosts. */
+export async function volumeMove(ground: Ground): Promise<Record<string, number>> {
+  if (ground.orchestrator === 'swarm') return {};
+  const { moveMs, aloneMs, downMs } = await timeMove(ground, { restingMb: 980, withRsync: true });
+  return {
+    move: moveMs,
+    'move rsync': aloneMs,
+    'move down': downMs,
+    'move ratio': (100 * moveMs) / aloneMs,
+    'move down ratio': (100 * downMs) / moveMs,
+  };
+}
+
+export async function moveDowntime(ground: Ground): Promise<Record<string, number>> {
+  if (ground.orchestrator === 'swarm') return {};
+  const { downMs: busy } = await timeMove(ground, { restingMb: 0, withRsync: false });
+  const { downMs: resting } = await timeMove(ground, { restingMb: 10_000, withRsync: false });
+  return { 'down busy': busy, 'down resting': resting, 'down ratio': (100 * resting) / busy };
+}
+
+async function timeMove(
+  { leader, hosts, image }: Ground,
+  { restingMb, withRsync }: { readonly restingMb: number; readonly withRsync: boolean },
+): Promise<Readonly<Record<'moveMs' | 'aloneMs' | 'downMs', number>>> {
   const [source, target] = hosts.hosts.filter((host) => host !== leader);
-  if (orchestrator === 'swarm' || source === undefined || target === undefined) return {};
+  if (source === undefined || target === undefined) throw new Error('a move needs two hosts that do not lead');
   const here = `node.hostname==${source.name}`;
   const flags = `--name big --init --constraint ${here} --mount source=big,target=/data`.split(' ');
   await leader.ok(['service', 'create', ...flags, image, 'sh', '-c', ticks]);
   await leader.ok(['service', 'update', '--constraint-rm', here, 'big']);
-  await must('sh', ['-c', fill, 'sh', dataOf(source)]);
-  const aloneMs = await rsyncAlone(source, target);
+  await must('sh', ['-ec', fill, 'sh', dataOf(source), String(restingMb / 10)]);
+  if (restingMb > 0) await pause(settleMs);
+  const aloneMs = withRsync ? await rsyncAlone(source, target) : 0;
   const earlier = ticksOn(source).length;
   const began = performance.now();
   await leader.ok(['volume', 'move', 'big', target.name]);
@@ -31,13 +60,7 @@ export async function volumeMove({ orchestrator, leader, hosts, image }: Ground)
   const downMs = Math.max(...times.map((time, at) => time - (times[at - 1] ?? time)));
   await leader.ok(['service', 'rm', 'big']);
   await until('the volume is removed', () => leader.ok(['volume', 'rm', 'big']));
-  return {
-    move: moveMs,
-    'move rsync': aloneMs,
-    'move down': downMs,
-    'move ratio': (100 * moveMs) / aloneMs,
-    'move down ratio': (100 * downMs) / moveMs,
-  };
+  return { moveMs, aloneMs, downMs };
 }
 
 function ticksOn(host: Host): readonly number[] {

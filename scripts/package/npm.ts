@@ -1,6 +1,7 @@
 /** Writes `dist/npm`, the content of the npm package. `scripts/prepare` runs it. */
 import { execFileSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
+import { gzipSync } from 'node:zlib';
 import { build, transform } from 'esbuild';
 import { installedPath } from '../../src/lib/installation.ts';
 import { type Bundle, bundles, licences } from './bundle.ts';
@@ -12,15 +13,21 @@ const client = 'src/client/index.ts';
 
 /** Functions keep their names, and lines stay short, so that a stack trace can be read. */
 async function shrink(bundle: Bundle): Promise<Bundle> {
-  if (bundle.name === 'client') return { ...bundle, code: `require('./full.js');\n` };
   const options = { minify: true, keepNames: true, lineLimit: 200, format: 'cjs', target: 'node20' } as const;
   return { ...bundle, code: (await transform(bundle.code, options)).code };
 }
 
+/** The full bundle is most of the package, and only commands that run for long need it. */
+const unpacker = `const code = require('node:zlib').gunzipSync(require('node:fs').readFileSync(__filename + '.gz'));
+require('node:vm').compileFunction(String(code), ['require', '__filename', '__dirname'], { filename: __filename })(require, __filename, __dirname);
+`;
+
 rmSync(folder, { recursive: true, force: true });
-const all = await bundles();
+const all = await Promise.all((await bundles()).map(shrink));
 writeFiles(`${folder}/program`, {
-  ...programFiles(await Promise.all(all.map(shrink))),
+  ...programFiles(all),
+  'dist/cli/full.js': unpacker,
+  'dist/cli/full.js.gz': gzipSync(all.find(({ name }) => name === 'full')?.code ?? ''),
   'licenses.txt': licences(all.flatMap(({ inputs }) => inputs)),
 });
 writeFiles(folder, exampleStacks('.'));

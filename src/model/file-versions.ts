@@ -2,7 +2,6 @@
  * Versions of secrets and configs. The content of an object never changes: new content is a new
  * object, which takes over the name. Specs name a version by its id. Pure.
  */
-import type { Config, Secret } from './objects.ts';
 import type { ConfigSpec, ServiceSpec } from './spec.ts';
 import type { ClusterView } from './view.ts';
 
@@ -13,11 +12,6 @@ export type FileKind = (typeof fileKinds)[number];
 export function sameContent(stored: ConfigSpec, given: ConfigSpec): boolean {
   const sameData = !given.Data || Buffer.from(given.Data, 'base64').equals(Buffer.from(stored.Data, 'base64'));
   return sameData && (stored.Templating?.Name ?? '') === (given.Templating?.Name ?? '');
-}
-
-/** All versions of a name, the current one included. */
-export function versionsOf(view: ClusterView, kind: FileKind, name: string): readonly (Secret | Config)[] {
-  return [...view.list(kind)].filter(({ spec }) => spec.Name === name);
 }
 
 /** The ids of the secrets and configs that a task, a service or a rollback needs. */

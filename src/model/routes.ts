@@ -4,6 +4,7 @@
  */
 import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
+import { groupBy } from '../lib/group-by.ts';
 import { quote } from '../lib/text.ts';
 import { parseAddress } from './values/ip.ts';
 import type { LabelValue } from './values/label.ts';
@@ -189,9 +190,10 @@ export function checkRoutesApart(
   changing?: ReadonlySet<string>,
 ): void {
   const owner = holder === undefined ? 'this service' : `service ${holder}`;
+  const byHost = groupBy(others, ({ host }) => host);
   for (const route of routes) {
-    for (const other of others) {
-      if (other.host !== route.host || other === route) continue;
+    for (const other of byHost.get(route.host) ?? []) {
+      if (other === route) continue;
       const name = `route ${routeAddress(route)}`;
       if (other.path === route.path)
         throw invalid(`${name} is already in use by ${owner}`, { code: 'route_in_use', ...defined({ holder }) });

@@ -19,6 +19,8 @@ export interface ClusterView {
   serviceByName(name: string): Service | undefined;
   secretByName(name: string): Secret | undefined;
   configByName(name: string): Config | undefined;
+  /** All versions of a name, the current one included. */
+  versionsOf(kind: 'secret' | 'config', name: string): readonly (Secret | Config)[];
   networkByName(name: string): Network | undefined;
   tasksOfService(serviceId: string): Iterable<Task>;
   tasksOfNode(nodeId: string): Iterable<Task>;

@@ -69,7 +69,7 @@ async function keeperOf(context: ApiContext, request: FastifyRequest, counts: (n
     throw refused(`volume "${name}" is not a plain volume: use the tools of its storage, or "tscluster cp"`);
   if (param(request, 'node') !== '') return lookup(view, 'node', param(request, 'node'));
   // The nodes' reports lag behind.
-  const { volumes } = await manager(context).call('volume.list', { withSizes: false });
+  const { volumes } = await manager(context).call('volume.list', { withSizes: false, name });
   const copies = volumes.filter((one) => one.name === name && one.mark === undefined);
   const claimed = copies.filter(({ claim }) => claim);
   const nodes = (claimed.length > 0 ? claimed : copies)

@@ -1,5 +1,6 @@
 /** Volume documents: one per name, although each node has its own data. */
 
+import { groupBy } from '../../lib/group-by.ts';
 import type { ApiClaim } from '../../model/messages/api-types.ts';
 import type { Labels } from '../../model/spec.ts';
 import { shownOptions } from '../../model/values/volume-options.ts';
@@ -38,17 +39,12 @@ export interface NodeDocument {
 
 /** By name. */
 export function volumeDocuments(view: ClusterView, { volumes }: VolumeList): readonly VolumeDocument[] {
-  const names = new Set([...volumes.map(({ name }) => name), ...[...view.list('volume')].map(({ id }) => id)]);
-  return [...names].sort().map((name) =>
-    volumeDocument(
-      view,
-      name,
-      volumes.filter((one) => one.name === name),
-    ),
-  );
+  const byName = groupBy(volumes, ({ name }) => name);
+  const names = new Set([...byName.keys(), ...[...view.list('volume')].map(({ id }) => id)]);
+  return [...names].sort().map((name) => volumeDocument(view, name, byName.get(name) ?? []));
 }
 
-function volumeDocument(view: ClusterView, name: string, found: readonly VolumeOnNode[]): VolumeDocument {
+export function volumeDocument(view: ClusterView, name: string, found: readonly VolumeOnNode[]): VolumeDocument {
   const cluster = view.get('volume', name);
   const [first] = found;
   const created = [...(cluster === undefined ? [] : [cluster.meta.createdAt]), ...found.map((one) => one.createdAt)];

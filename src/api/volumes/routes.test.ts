@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { memoryDescription } from '../../worker/executor/memory.ts';
 import { MemoryVolumes } from '../../worker/executor/memory-volumes.ts';
 import { assignedTask } from '../../worker/testing/tasks.ts';
@@ -45,6 +45,14 @@ describe('volumes of all nodes', () => {
     expect(await named({ dangling: ['false'] })).toEqual([]);
     expect((await api.get('/volumes?filters={"x":["1"]}')).body['message']).toBe("invalid filter 'x'");
     expect((await api.get('/volumes/nope')).body['message']).toBe('get nope: no such volume');
+  });
+
+  test('are inspected by asking each node for that one', async () => {
+    await leaveVolumes();
+    const list = vi.spyOn(first, 'list');
+    const { body } = await api.get('/volumes/data');
+    expect(list.mock.calls).toEqual([[false, 'data']]);
+    expect(body).toEqual((await api.get('/volumes')).body['Volumes'][0]);
   });
 
   test('are removed with their files, on one node or on all that answer', async () => {

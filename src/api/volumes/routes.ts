@@ -17,7 +17,7 @@ import { type Filters, parseFilters } from '../filters.ts';
 import { patternMatcher } from '../patterns.ts';
 import { flag, param, pathId } from '../query.ts';
 import { volumeArchiveRoutes } from './archive.ts';
-import { type VolumeDocument, volumeDocuments } from './convert.ts';
+import { type VolumeDocument, volumeDocument, volumeDocuments } from './convert.ts';
 
 const volumeSpec = object<VolumeSpec>(
   { Name: string, Labels: labels, Driver: string, DriverOpts: labels },
@@ -102,10 +102,12 @@ function silence(hostname: string): string {
 }
 
 async function findVolume(context: ApiContext, name: string): Promise<VolumeDocument> {
-  const { volumes } = await readVolumes(context, false);
-  const found = volumes.find(({ Name }) => Name === name);
-  if (found === undefined) throw new ClusterError('not_found', `get ${name}: no such volume`);
-  return found;
+  const { volumes } = await manager(context).call('volume.list', { withSizes: false, name });
+  const view = freshView(context);
+  const found = volumes.filter((one) => one.name === name);
+  if (found.length === 0 && view.get('volume', name) === undefined)
+    throw new ClusterError('not_found', `get ${name}: no such volume`);
+  return volumeDocument(view, name, found);
 }
 
 function matcher(context: ApiContext, filters: Filters): (volume: VolumeDocument) => boolean {
@@ -139,7 +141,8 @@ async function prune(context: ApiContext, request: FastifyRequest, filters: Filt
     const isPlain = volume.Driver === 'local' && Object.keys(options).length === 0;
     return isMeant && isPlain && filters.selectsLabels(own) && isUnused(context, volume);
   });
-  const others = volumes.filter((volume) => !unused.includes(volume) && filters.selectsLabels(volume.Labels));
+  const marked = volumes.filter(({ Status }) => Status.Nodes.some(({ Mark }) => Mark !== undefined));
+  const others = marked.filter((volume) => !unused.includes(volume) && filters.selectsLabels(volume.Labels));
   const removals = [
     ...unused.map(({ Name: name, UsageData }) => ({ shown: name, bytes: UsageData.Size, which: { name } })),
     ...others.flatMap(({ Name }) => leftCopies(list, Name)),

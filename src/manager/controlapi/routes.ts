@@ -45,7 +45,7 @@ export function checkRoutes(tx: Transaction, spec: ServiceSpec, serviceId = '', 
     );
   const stack = spec.Labels[stackLabel];
   const hosts = new Set(before.map(({ host }) => host));
-  for (const other of others) {
+  for (const other of sharingHosts(added, others)) {
     const isSibling = stack !== undefined && other.Labels[stackLabel] === stack;
     if (isSibling && isStep) continue;
     // Docker's client changes the `tls` of a shared host in one service after the other.
@@ -69,8 +69,16 @@ function checkProxies(view: ClusterView, routes: readonly Route[]): void {
 export function checkRoutesHandedOver(before: ClusterView, after: ClusterView, name: string): void {
   const routesIn = (view: ClusterView) => routesOf(view.serviceByName(name)?.spec ?? { Labels: {} });
   const added = newAmong(routesIn(after), routesIn(before));
-  for (const { spec } of added.length === 0 ? [] : after.list('service'))
+  if (added.length === 0) return;
+  const all = Array.from(after.list('service'), ({ spec }) => spec);
+  for (const spec of sharingHosts(added, all))
     if (spec.Name !== name) checkRoutesApart(added, routesOf(spec), spec.Name);
+}
+
+/** Only these can conflict with the routes. */
+function sharingHosts(routes: readonly Route[], specs: readonly ServiceSpec[]): readonly ServiceSpec[] {
+  const hosts = new Set(routes.map(({ host }) => host));
+  return specs.filter((spec) => routesOf(spec).some(({ host }) => hosts.has(host)));
 }
 
 function newAmong(routes: readonly Route[], before: readonly Route[]): readonly Route[] {

@@ -6,7 +6,7 @@
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, invalid, outOfSequence, unsupported } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
-import { type FileKind, sameContent, versionsOf, withVersion } from '../../model/file-versions.ts';
+import { type FileKind, sameContent, withVersion } from '../../model/file-versions.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { ControlRequest, FileUpdated } from '../../model/messages/control.ts';
 import type { Config, Secret, Service } from '../../model/objects.ts';
@@ -83,13 +83,13 @@ function update(
     checkVersion(stored, request.version);
     const spec = nextSpec(kind, stored, request.spec);
     // A return to earlier content must not restart the tasks that still have it.
-    const known = versionsOf(tx, kind, spec.Name).find((version) => sameContent(version.spec, spec));
+    const known = tx.versionsOf(kind, spec.Name).find((version) => sameContent(version.spec, spec));
     const id = known?.id ?? newId(random);
     if (kind === 'secret' && id !== stored.id) checkRouteSecretUpdate(tx, { spec });
     if (id !== stored.id) tx.update(kind, { id: stored.id, spec: stored.spec, replacedAt: tx.now });
     if (known === undefined) tx.create(kind, { id, spec });
     else tx.update(kind, { id, spec });
-    const earlier = versionsOf(tx, kind, spec.Name).filter((version) => version.id !== id);
+    const earlier = tx.versionsOf(kind, spec.Name).filter((version) => version.id !== id);
     // A migration that is no job would run again with any new spec. It waits for the next deploy.
     const behind = usersOf(tx, kind, earlier).filter(
       (service) => !isOneOff(service.spec.Labels) && (isJob(service) || !isMigration(tx, service)),
@@ -122,7 +122,7 @@ function nextSpec(kind: FileKind, stored: Secret | Config, given: SecretSpec): C
 /** Earlier versions go with the current one. */
 function remove(tx: Transaction, kind: FileKind, reference: string): Record<string, never> {
   const found = lookup(tx, kind, reference);
-  const versions = found.replacedAt === undefined ? versionsOf(tx, kind, found.spec.Name) : [found];
+  const versions = found.replacedAt === undefined ? tx.versionsOf(kind, found.spec.Name) : [found];
   checkUnused(kind, found.spec.Name, usersOf(tx, kind, versions));
   if (kind === 'secret' && found.replacedAt === undefined) checkRouteSecretUnused(tx, found.spec.Name);
   for (const { id } of versions) tx.remove(kind, id);

@@ -6,6 +6,7 @@
 import { defined } from '../../lib/defined.ts';
 import type { ErrorDetails } from '../../lib/error-details.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
+import { groupBy } from '../../lib/group-by.ts';
 import type { Claim } from '../../model/claim.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
@@ -120,13 +121,19 @@ export function checkVolumes(view: ClusterView, spec: ServiceSpec, serviceId: st
   }
 }
 
-export const listVolumes: Handler<'volume.list'> = async ({ store, ask = nobody }, { withSizes }) => {
+export const listVolumes: Handler<'volume.list'> = async ({ store, ask = nobody }, { withSizes, name: only }) => {
   const { view } = store;
   const nodes = [...view.list('node')];
-  const replies = await Promise.all(nodes.map(({ id }) => ask(id, { kind: 'listVolumes', withSizes })));
+  const replies = await Promise.all(
+    nodes.map(({ id }) => ask(id, { kind: 'listVolumes', withSizes, ...defined({ name: only }) })),
+  );
+  const isMeant = (name: string) => only === undefined || name === only;
   const volumes = nodes.flatMap((node, at) => {
-    const facts = replies[at]?.volumes ?? (node.volumes ?? []).map(asFacts);
-    const claims = new Map(node.claims?.map((claim) => [claim.volume, asListed(view, claim)]));
+    const facts = (replies[at]?.volumes ?? (node.volumes ?? []).map(asFacts)).filter(({ name }) => isMeant(name));
+    const meant = node.claims?.filter(({ volume }) => isMeant(volume));
+    const claims = new Map(meant?.map((claim) => [claim.volume, asListed(view, claim)]));
+    if (facts.length + claims.size === 0) return [];
+    const usersOf = usersOn(view, node);
     const listed = new Set(facts.map(({ name }) => name));
     const unlisted = [...claims.values()].filter(({ volume, state }) => state === 'missing' && !listed.has(volume));
     return [
@@ -136,7 +143,7 @@ export const listVolumes: Handler<'volume.list'> = async ({ store, ask = nobody 
       (one): VolumeOnNode => ({
         ...one,
         ...placeOf(node),
-        tasks: usersOn(view, node, one),
+        tasks: usersOf(one),
         ...defined({ claim: claims.get(one.name) }),
       }),
     );
@@ -159,11 +166,15 @@ function placeOf(node: Node): Pick<VolumeOnNode, 'nodeId' | 'hostname'> {
   return { nodeId: node.id, hostname: hostnameOf(node) };
 }
 
-function usersOn(view: ClusterView, node: Node, { name, taskId }: VolumeFacts): readonly string[] {
-  const users = [...view.tasksOfNode(node.id)].filter(
-    (task) => isOnNode(task) && (task.id === taskId || volumesOf(task, node).some((volume) => volume.name === name)),
-  );
-  return users.map((task) => displayName(task, node));
+/** Reads the node's tasks once, for all its volumes. */
+function usersOn(view: ClusterView, node: Node): (volume: VolumeFacts) => readonly string[] {
+  const tasks = new Map([...view.tasksOfNode(node.id)].filter(isOnNode).map((task) => [task.id, task]));
+  const mounts = [...tasks.values()].flatMap((task) => volumesOf(task, node).map(({ name }) => ({ name, task })));
+  const byVolume = groupBy(mounts, ({ name }) => name);
+  return ({ name, taskId = '' }) => {
+    const users = new Set([tasks.get(taskId), ...(byVolume.get(name) ?? []).map(({ task }) => task)]);
+    return [...users].flatMap((task) => (task === undefined ? [] : displayName(task, node)));
+  };
 }
 
 export const removeVolume: Handler<'volume.remove'> = async (options, { name, node: reference, force, moveId }) => {

@@ -4,6 +4,7 @@
  */
 
 import { assert } from '../../lib/assert.ts';
+import type { FileKind } from '../../model/file-versions.ts';
 import { networksOf } from '../../model/network.ts';
 import type {
   Access,
@@ -134,6 +135,11 @@ export class State implements ClusterView {
     return this.#named('config', name);
   }
 
+  versionsOf(kind: FileKind, name: string): readonly (Secret | Config)[] {
+    const current = this.#named(kind, name);
+    return [...this.#indexed().replaced[kind].of(name), ...(current?.spec.Name === name ? [current] : [])];
+  }
+
   networkByName(name: string): Network | undefined {
     return this.#named('network', name);
   }
@@ -231,6 +237,7 @@ class Indexes {
   readonly byReport = new GroupIndex<Node>(({ isUnreported }) => (isUnreported ? 'unreported' : ''));
   readonly bySecret = new ReferenceIndex<Service>(secretsOf);
   readonly byConfig = new ReferenceIndex<Service>(configsOf);
+  readonly replaced = { secret: new GroupIndex(formerNameOf), config: new GroupIndex(formerNameOf) };
   readonly keepers = new ReferenceIndex<Node>(keptVolumesOf);
   readonly byVolume = new ReferenceIndex<Service>(volumesOf);
   readonly byNetwork = new ReferenceIndex<Service>((service) => networksOf(service.spec.TaskTemplate));
@@ -250,6 +257,8 @@ class Indexes {
       this.byConfig.change(change as CellChange<Service>);
       this.byVolume.change(change as CellChange<Service>);
       this.byNetwork.change(change as CellChange<Service>);
+    } else if (table === 'secret' || table === 'config') {
+      this.replaced[table].change(change as CellChange<Secret | Config>);
     } else if (table === 'node') {
       this.byHostname.change(change as CellChange<Node>);
       this.byReport.change(change as CellChange<Node>);
@@ -259,6 +268,10 @@ class Indexes {
       }
     }
   }
+}
+
+function formerNameOf({ spec, replacedAt }: Secret | Config): string {
+  return replacedAt === undefined ? '' : spec.Name;
 }
 
 function keptVolumesOf({ volumes = [], claims = [] }: Node): readonly string[] {

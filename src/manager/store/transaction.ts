@@ -3,7 +3,9 @@
  * has the same tables and indexes as the state, so every read merges two index lookups. Each object
  * has one net change, with the version first read.
  */
+
 import { ClusterError } from '../../lib/errors.ts';
+import type { FileKind } from '../../model/file-versions.ts';
 import type {
   Cluster,
   Config,
@@ -185,6 +187,10 @@ export class OpenTransaction implements Transaction {
 
   configByName(name: string): Config | undefined {
     return this.#named('config', name);
+  }
+
+  versionsOf(kind: FileKind, name: string): readonly (Secret | Config)[] {
+    return this.#merge(kind, this.#base.versionsOf(kind, name), this.#over.versionsOf(kind, name));
   }
 
   networkByName(name: string): Network | undefined {

@@ -108,8 +108,8 @@ export interface ControlMethods {
   'volume.adopt': { request: { name: string; node: string; dryRun?: boolean }; response: { warnings: string[] } };
   /** Begins a move and returns. Naming the source of a move under way cancels that. */
   'volume.move': { request: { name: string; node: string; dryRun: boolean }; response: MoveDocument };
-  /** Asks the nodes. */
-  'volume.list': { request: { withSizes: boolean }; response: VolumeList };
+  /** Asks the nodes. An older leader ignores `name`, and lists all. */
+  'volume.list': { request: { withSizes: boolean; name?: string }; response: VolumeList };
   /** The manager `nodeId` has received a push. `names` move to it. */
   'image.record': {
     request: { image: ImageSummary; repository: string; names: readonly string[]; nodeId: string };

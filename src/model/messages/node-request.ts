@@ -4,7 +4,8 @@ import type { VolumeFacts } from '../volume.ts';
 import type { ImageInventory } from './image.ts';
 
 export type VolumeQuestion =
-  | { readonly kind: 'listVolumes'; readonly withSizes: boolean }
+  /** With `name`, the node may leave the others out. */
+  | { readonly kind: 'listVolumes'; readonly withSizes: boolean; readonly name?: string }
   /** `moveId`: that of the copy's mark. `keepsOld`: only what that move has brought. */
   | { readonly kind: 'removeVolume'; readonly name: string; readonly moveId?: string; readonly keepsOld?: true };
 

@@ -114,7 +114,7 @@ export class VolumeReports {
 export async function answerTo(volumes: NodeVolumes | undefined, request: VolumeQuestion): Promise<NodeReply> {
   switch (request.kind) {
     case 'listVolumes':
-      return { volumes: ((await volumes?.list(request.withSizes)) ?? []).slice(0, volumeFactsMax) };
+      return { volumes: ((await volumes?.list(request.withSizes, request.name)) ?? []).slice(0, volumeFactsMax) };
     case 'removeVolume':
       return { removed: (await volumes?.remove(request.name, request.moveId, request.keepsOld)) ?? false };
     default:

@@ -136,7 +136,8 @@ export interface Copy extends Omit<Connection, 'destroy'> {
 
 /** This node's named volumes. */
 export interface NodeVolumes {
-  list(withSizes: boolean): Promise<readonly VolumeFacts[]>;
+  /** With `only`, it may leave the others out. */
+  list(withSizes: boolean, only?: string): Promise<readonly VolumeFacts[]>;
   /**
    * Deletes the volume and its data. False if it does not exist. Errors: `conflict` while in use,
    * or unless `moveId` is that of its mark.

@@ -187,9 +187,10 @@ export class Volumes implements NodeVolumes {
     this.#changed = handle;
   }
 
-  async list(withSizes: boolean): Promise<readonly VolumeFacts[]> {
+  async list(withSizes: boolean, only?: string): Promise<readonly VolumeFacts[]> {
     const arriving = this.archives.arriving();
-    const stored = (await this.#records.facts()).filter(({ name }) => !arriving.some((one) => one.name === name));
+    const names = (await this.#records.names()).filter((name) => only === undefined || name === only);
+    const stored = (await this.#records.facts(names)).filter(({ name }) => !arriving.some((one) => one.name === name));
     const found = [...arriving, ...stored];
     const plain = found.filter(isPlainVolume);
     const sizes = withSizes ? await this.#measure(plain.map(({ name }) => name)) : new Map<string, number>();
