@@ -22,7 +22,8 @@ export async function startDaemon(request: DaemonStart): Promise<DaemonStarted> 
   const logFile = join(request.dataDir, 'daemon.log');
   const log = openSync(logFile, 'a', 0o600);
   const main = process.argv[1] ?? '';
-  const child = spawn(process.execPath, [...process.execArgv, main, 'daemon', ...request.args], {
+  const nodeFlags = ['--max-semi-space-size=4', ...process.execArgv]; // as in the systemd unit
+  const child = spawn(process.execPath, [...nodeFlags, main, 'daemon', ...request.args], {
     detached: true,
     stdio: ['ignore', log, log],
   });
