@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { plural } from '../lib/text.ts';
 
 export function commandPath(command: Command): string {
   const names: string[] = [];
@@ -17,11 +18,10 @@ export function argumentError(command: Command): string {
   const args = command.registeredArguments;
   const required = args.filter((arg) => arg.required).length;
   if (args.length === 0) return `Error: '${path}' accepts no arguments`;
-  const plural = (count: number) => `${count} argument${count === 1 ? '' : 's'}`;
   if (args.some((arg) => arg.variadic) || required < args.length) {
     const variadic = args.some((arg) => arg.variadic);
-    if (variadic) return `Error: '${path}' requires at least ${plural(required)}`;
-    return `Error: '${path}' requires at least ${required} and at most ${plural(args.length)}`;
+    if (variadic) return `Error: '${path}' requires at least ${plural(required, 'argument')}`;
+    return `Error: '${path}' requires at least ${required} and at most ${plural(args.length, 'argument')}`;
   }
-  return `Error: '${path}' requires ${plural(required)}`;
+  return `Error: '${path}' requires ${plural(required, 'argument')}`;
 }

@@ -6,8 +6,7 @@
 import { pinImage, withDefaultTag } from '../client/image.ts';
 import type { ApiService, Client } from '../client/index.ts';
 import { ClusterError, invalid } from '../lib/errors.ts';
-import { asSentence, quote } from '../lib/text.ts';
-import { count } from '../live/health.ts';
+import { asSentence, plural, quote } from '../lib/text.ts';
 import { whatDecides } from '../model/autoscale.ts';
 import { replicasOf } from '../model/defaults.ts';
 import { sameService, sameSpec } from '../model/equal.ts';
@@ -68,7 +67,7 @@ async function stopOrStart(
   const changing = all.filter(({ Stopped = false }) => Stopped !== stops);
   const effects = changing.map(({ Spec, Schedule }) => {
     if (Schedule !== undefined) return `${stops ? 'Suspends' : 'Resumes'} the schedule of ${Spec.Name}.`;
-    const tasks = Spec.Mode.Replicated === undefined ? 'the tasks' : count(replicasOf(Spec), 'task');
+    const tasks = Spec.Mode.Replicated === undefined ? 'the tasks' : plural(replicasOf(Spec), 'task');
     return `${stops ? 'Stops' : 'Starts'} ${tasks} of ${Spec.Name}.`;
   });
   const ended = changing

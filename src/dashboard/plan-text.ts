@@ -1,6 +1,6 @@
 /** Says in sentences what a change will do. Pure. */
 import { listed } from '../lib/listed.ts';
-import { count } from '../live/health.ts';
+import { plural } from '../lib/text.ts';
 import { safeUpdateConfig } from '../model/data-folders.ts';
 import type { EffectiveUpdateConfig } from '../model/defaults.ts';
 import { replicasOf } from '../model/defaults.ts';
@@ -30,11 +30,11 @@ export function describeUpdate(forecast: Forecast, { from, to, rollback, network
   return {
     effects: sentences(
       ...changesOf(from, to, networks),
-      added > 0 && `Starts ${count(added, 'new task')}${Replaced === 0 && hosts !== '' ? ` on ${hosts}` : ''}.`,
-      Removed > 0 && `Stops ${count(Removed, 'task')}.`,
+      added > 0 && `Starts ${plural(added, 'new task')}${Replaced === 0 && hosts !== '' ? ` on ${hosts}` : ''}.`,
+      Removed > 0 && `Stops ${plural(Removed, 'task')}.`,
       ...(Replaced > 0 && !onlyScales ? pace(Replaced, config) : []),
-      Replaced > 0 && onlyScales && `An earlier update has yet to replace ${count(Replaced, 'task')}.`,
-      Kept > 0 && `Leaves ${count(Kept, 'task')} untouched.`,
+      Replaced > 0 && onlyScales && `An earlier update has yet to replace ${plural(Replaced, 'task')}.`,
+      Kept > 0 && `Leaves ${plural(Kept, 'task')} untouched.`,
       added + Removed + Replaced + Kept === 0 && 'No task starts or stops.',
     ),
     warnings: sentences(
@@ -62,7 +62,7 @@ function pace(replaced: number, config: EffectiveUpdateConfig): string[] {
   const steps = parallelism === 0 || parallelism >= replaced ? ' at once' : `, ${parallelism} at a time${delay}`;
   const reaction = { pause: 'pauses', continue: 'continues', rollback: 'is rolled back' }[failureAction];
   return [
-    `Replaces ${count(replaced, 'task')}${steps}.`,
+    `Replaces ${plural(replaced, 'task')}${steps}.`,
     order === 'stop-first'
       ? 'Each old task stops before its new one starts.'
       : 'Each new task starts before its old one stops.',
@@ -76,6 +76,7 @@ function unplaced({ Created }: Forecast): string | false {
 }
 
 function hostsOf({ Created }: Forecast): string {
+  if (Created.some(({ MayDiffer }) => MayDiffer)) return '';
   return listed([...new Set(Created.map(({ Hostname }) => Hostname))].filter((name) => name !== '').sort());
 }
 

@@ -77,7 +77,7 @@ function convertNode(tx: Transaction, id: string, isDeleted: IsDeleted): void {
 function convertWait(tx: Transaction, { id }: Task): void {
   const task = tx.get('task', id);
   const [, volume] = /^moving volumes? "([^"]+)"/.exec(task?.status.err ?? '') ?? [];
-  if (task !== undefined && volume !== undefined) tx.update('task', { ...task, dataWait: { volume, isMoving: true } });
+  if (task !== undefined && volume !== undefined) tx.update('task', { ...task, waitsFor: { code: 'move', volume } });
 }
 
 /** By volume: one for each slot and spec. */
@@ -113,11 +113,11 @@ function deriveVolume(tx: Transaction, volume: string, users: readonly VolumeUse
   for (const [slot, { node, isEmpty }] of homes) {
     if (isWide && !owners.has(slot) && parseSlot(slot).number > 1) continue;
     const folder = folderOn(tx, node, volume);
-    const heir = folder.copy?.mark && heirOf(tx, volume, [slot], folder.copy.usedAt);
+    const newest = folder.copy?.mark && newestCopyOf(tx, volume, [slot], folder.copy.usedAt);
     place(
       tx,
       slot,
-      folderOn(tx, tx.get('node', (heir ?? folder).node.id) ?? node, volume),
+      folderOn(tx, tx.get('node', (newest ?? folder).node.id) ?? node, volume),
       isEmpty ? 'chosen' : 'bound',
     );
   }
@@ -171,12 +171,12 @@ function lastTaskOf(view: ClusterView, { task: { serviceId, slot } }: VolumeUser
 }
 
 /** Where a move that the store lacks has taken the files: the only copy that was used later. */
-function heirOf(view: ClusterView, volume: string, slots: readonly string[], usedAt: number): Folder | undefined {
+function newestCopyOf(view: ClusterView, volume: string, slots: readonly string[], usedAt: number): Folder | undefined {
   const isLaterUse = (use: VolumeUse) => slots.includes(use.usedBy) && use.usedAt > usedAt;
-  const [heir, rival] = foldersOf(view, volume).filter(
+  const [newest, rival] = foldersOf(view, volume).filter(
     ({ copy }) => copy && !copy.mark && usesOf(copy).some(isLaterUse),
   );
-  return rival === undefined && activeMoveOf(view, volume) === undefined ? heir : undefined;
+  return rival === undefined && activeMoveOf(view, volume) === undefined ? newest : undefined;
 }
 
 /** Moves the slot from any other claim to this folder. The last one to leave takes the lineage. */
@@ -232,11 +232,12 @@ export function followEarlierMoves(options: Pick<CommitLoopOptions, 'store' | 'c
     isMute(node) || node.claims?.some((claim: Derived) => claim.usedAt !== undefined && hasLeft(node, claim));
   const loop: CommitLoop = new CommitLoop({
     ...options,
+    name: 'earlier moves',
     doing: 'deriving claims',
     record: (events) => view.cluster()?.recoveredAt !== undefined && events.some(({ table }) => table === 'node'),
     run: () => loop.work([[...view.list('node')].filter(isDue)], { write: follow, again: () => {} }),
   });
-  return { name: 'earlier moves', start: () => loop.start(), stop: () => loop.stop() };
+  return loop;
 }
 
 function isMute({ isUnreported, description }: Node): boolean {
@@ -253,9 +254,9 @@ function follow(tx: Transaction, { id }: Node): void {
   const { isUnreported: _, ...reported } = node;
   if (isMute(node)) tx.update('node', reported);
   for (const claim of (node.claims ?? []) as readonly Derived[]) {
-    const heir =
-      hasLeft(node, claim) && heirOf(tx, claim.volume, claim.slots, claim.usedAt ?? Number.POSITIVE_INFINITY);
-    if (heir && heir.claim === undefined)
-      transferClaim(tx, folderOn(tx, node, claim.volume), heir.node, 'bound', claim.stamp);
+    const newest =
+      hasLeft(node, claim) && newestCopyOf(tx, claim.volume, claim.slots, claim.usedAt ?? Number.POSITIVE_INFINITY);
+    if (newest && newest.claim === undefined)
+      transferClaim(tx, folderOn(tx, node, claim.volume), newest.node, 'bound', claim.stamp);
   }
 }

@@ -1,33 +1,41 @@
-/** Converts the objects that leaders of the first release (9e4b1e2) wrote. */
+/** Converts the objects that leaders of earlier releases wrote. */
 import type { Store } from '../manager/store/port.ts';
 import { isFirstRelease } from '../model/kinds.ts';
 import type { Task } from '../model/objects.ts';
+import { acceptsLeave } from '../tasks/leave.ts';
 
-/**
- * A new leader calls this before it acts. The node of the leader before it still has the
- * description that it had then. If this is interrupted, the next leader finds the same.
- */
+/** A new leader calls this before it acts. If it is interrupted, the next leader finds the same. */
 export async function convertObjects(store: Store): Promise<void> {
+  await convertEvictions(store);
+  await keepContainerIds(store);
+}
+
+/** 9e4b1e2 wrote `evicted`, and the next two releases `evictedAt`. */
+async function convertEvictions(store: Store): Promise<void> {
+  const tasks = [...store.view.list('task')].filter((task) => 'evicted' in task || 'evictedAt' in task);
+  if (tasks.length === 0) return;
+  await store.batch(tasks, (tx, { id }) => {
+    const stored: (Task & { readonly evicted?: true; readonly evictedAt?: number }) | undefined = tx.get('task', id);
+    if (stored === undefined) return;
+    const { evicted: _, evictedAt = stored.endedAt ?? tx.now, ...task } = stored;
+    const leave = { reason: 'eviction', since: Math.min(evictedAt, tx.now) } as const;
+    tx.update('task', acceptsLeave(task, 'eviction') ? { ...task, leave } : task);
+  });
+}
+
+/** Of 9e4b1e2. The node of the last leader still has the description that it had then. */
+async function keepContainerIds(store: Store): Promise<void> {
   const { view } = store;
   if (![...view.list('node')].some(({ role, description }) => role === 'manager' && isFirstRelease(description)))
     return;
   // Only once: a task that a later release started has shown its other container id.
-  const isFirstTime = view.cluster()?.isConverted !== true;
-  const tasks = [...view.list('task')].filter((task) => isFirstTime || 'evicted' in task);
-  await store.batch(tasks, (tx, { id }) => {
-    const stored: (Task & { readonly evicted?: true }) | undefined = tx.get('task', id);
-    if (stored === undefined) return;
-    const { evicted, ...task } = stored;
-    const hasShownId = isFirstTime && task.status.container !== undefined;
-    if (!hasShownId && evicted !== true) return;
-    tx.update('task', {
-      ...task,
-      ...(hasShownId ? { shownContainerId: id } : {}),
-      ...(evicted === true ? { evictedAt: task.endedAt ?? tx.now } : {}),
-    });
+  if (view.cluster()?.isConverted === true) return;
+  await store.batch([...view.list('task')], (tx, { id }) => {
+    const task = tx.get('task', id);
+    if (task?.status.container !== undefined) tx.update('task', { ...task, shownContainerId: id });
   });
   await store.transact((tx) => {
     const cluster = tx.cluster();
-    if (cluster !== undefined && isFirstTime) tx.update('cluster', { ...cluster, isConverted: true });
+    if (cluster !== undefined) tx.update('cluster', { ...cluster, isConverted: true });
   });
 }

@@ -35,3 +35,13 @@ export function withoutColours(text: string): string {
   const [first, ...sequences] = text.split('\u001b[');
   return first + sequences.map((rest) => rest.replace(/^[\d;:?]*[a-z]/i, '')).join('');
 }
+
+/** `1 task`, `2 tasks`. */
+export function plural(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+/** `running` → `Running`. */
+export function capitalize(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}

@@ -1,6 +1,8 @@
 /** Says in a few words what an event means. Pure. */
+
+import { capitalize } from '../lib/text.ts';
 import type { ApiEvent } from '../model/messages/api-types.ts';
-import { capitalized, type Level, type Status } from './health.ts';
+import { type Level, type Status } from './health.ts';
 
 type Attributes = Readonly<Record<string, string>>;
 
@@ -22,11 +24,11 @@ export function describeEvent({ Type, Action = '', Actor: { Attributes = {} } = 
   const level = levels[Attributes['state.new'] ?? Attributes['updatestate.new'] ?? Attributes['run'] ?? ''] ?? 'idle';
   if (Type === 'certificate' && Action !== 'remove') {
     const { message = '', err } = Attributes;
-    return { level: message.startsWith('issued') ? 'ok' : 'warning', text: err ?? capitalized(message) };
+    return { level: message.startsWith('issued') ? 'ok' : 'warning', text: err ?? capitalize(message) };
   }
   if (Action !== 'update') return { level, text: actionText(Action, Attributes) };
   const parts = Type === 'task' ? taskChanges(Attributes) : changes(Attributes);
-  return { level, text: capitalized(parts.filter(Boolean).join(', ') || 'updated') };
+  return { level, text: capitalize(parts.filter(Boolean).join(', ') || 'updated') };
 }
 
 /** The managers wrote something into an object that its event does not name. */
@@ -49,7 +51,7 @@ function actionText(action: string, { exitCode, path, port }: Attributes): strin
     forward: `Forwarded port ${port}`,
     gap: 'This manager missed some events',
   };
-  return texts[action] ?? capitalized(action.replace(/^exec_start:/, 'ran'));
+  return texts[action] ?? capitalize(action.replace(/^exec_start:/, 'ran'));
 }
 
 function taskChanges({ 'state.new': state, 'desired.new': desired, err }: Attributes) {

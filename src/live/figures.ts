@@ -1,4 +1,6 @@
 /** Usage and sizes as Docker writes them, for the CLI, `top` and the dashboard. Pure. */
+
+import { plural } from '../lib/text.ts';
 import { freePercent, fullBelowPercent, shortBelowPercent } from '../model/blob-store.ts';
 import type { UsageRates } from '../model/messages/usage.ts';
 import type { Level } from './health.ts';
@@ -29,7 +31,7 @@ export function humanSize(bytes: number): string {
 }
 
 export function coresText(cores: number): string {
-  return `${Number(cores.toFixed(2))} ${cores === 1 ? 'core' : 'cores'}`;
+  return plural(Number(cores.toFixed(2)), 'core');
 }
 
 export interface Gauge {

@@ -1,4 +1,6 @@
 /** Judges the cluster and its parts in words. Pure. */
+
+import { capitalize, plural } from '../lib/text.ts';
 import { followsFailure, hasEnded, hasFailed, isStopping, sortedByName } from './select.ts';
 import type { ClusterState, NodeRow, ServiceRow, TaskRow } from './state.ts';
 
@@ -67,14 +69,14 @@ export function replicasText({ mode, running, desired, done, schedule }: Service
 export function nodeStatus({ state, availability, manager }: NodeRow, tasks: readonly TaskRow[]): Status {
   if (state === 'down') return { level: 'critical', text: 'Down' };
   if (manager === 'unreachable') return { level: 'warning', text: 'Unreachable' };
-  if (state !== 'ready') return { level: 'warning', text: capitalized(state) };
+  if (state !== 'ready') return { level: 'warning', text: capitalize(state) };
   if (availability === 'active') return { level: 'ok', text: 'Ready' };
   if (availability === 'pause') return { level: 'idle', text: 'Paused' };
   return tasks.every(hasEnded) ? { level: 'idle', text: 'Drained' } : { level: 'busy', text: 'Draining' };
 }
 
 export function taskStatus(task: TaskRow, { nodes, tasks }: ClusterState): Status {
-  const text = capitalized(task.state);
+  const text = capitalize(task.state);
   if (hasEnded(task)) return { level: hasFailed(task) ? 'critical' : 'idle', text };
   if (nodes.get(task.nodeId)?.state === 'down') return { level: 'warning', text: 'Unknown' };
   if (isStopping(task)) return { level: 'busy', text: 'Stopping' };
@@ -105,24 +107,24 @@ export function health({ loaded, error, nodes, services }: ClusterState, warning
   // A service that is down comes before one that only has a second copy of its volume.
   const volume = [...having('Down', 'Degraded'), ...services.values()].find((one) => one.dataWarning)?.dataWarning;
   const route = [...services.values()].find((one) => one.routeProblem)?.routeProblem;
-  const data = volume ?? (route && `${capitalized(route)}.`);
+  const data = volume ?? (route && `${capitalize(route)}.`);
   if (worst !== undefined) {
     const list = new Intl.ListFormat('en-GB').format(findings.map(({ text }) => text));
     const level = data !== undefined && worst.level === 'busy' ? 'warning' : worst.level;
-    return { level, text: `${capitalized(list)}.${data === undefined ? '' : ` ${data}`}` };
+    return { level, text: `${capitalize(list)}.${data === undefined ? '' : ` ${data}`}` };
   }
   if (data !== undefined) return { level: 'warning', text: data };
-  if (warnings[0] !== undefined) return { level: 'warning', text: capitalized(warnings[0]) };
+  if (warnings[0] !== undefined) return { level: 'warning', text: capitalize(warnings[0]) };
   const crowded = [...services.values()].find((one) => one.crowded)?.crowded;
   if (crowded !== undefined) return { level: 'warning', text: crowded };
   if (services.size === 0) return { level: 'ok', text: 'The cluster is ready for its first service.' };
-  return { level: 'ok', text: `All is well: ${count(services.size, 'service')} on ${count(nodes.size, 'node')}.` };
+  return { level: 'ok', text: `All is well: ${plural(services.size, 'service')} on ${plural(nodes.size, 'node')}.` };
 }
 
 function finding(level: Level, rows: readonly { readonly name: string }[], [noun, what]: [string, string]): Status[] {
   const [first, second] = sortedByName(rows);
   if (first === undefined) return [];
-  const subject = second === undefined ? `${noun} ${first.name} is` : `${count(rows.length, noun)} are`;
+  const subject = second === undefined ? `${noun} ${first.name} is` : `${plural(rows.length, noun)} are`;
   return [{ level, text: `${subject} ${what}` }];
 }
 
@@ -133,13 +135,4 @@ export function quorumText({ nodes }: ClusterState): string {
   const reachable = managers.filter(({ manager, state }) => manager !== 'unreachable' && state !== 'down').length;
   const spare = reachable - Math.floor(managers.length / 2) - 1;
   return `${reachable} of ${managers.length} managers are reachable: ${spare > 0 ? spare : 'none'} may fail.`;
-}
-
-/** `1 task`, `5,000 tasks`. */
-export function count(amount: number, noun: string): string {
-  return `${amount.toLocaleString('en')} ${noun}${amount === 1 ? '' : 's'}`;
-}
-
-export function capitalized(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1);
 }

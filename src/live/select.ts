@@ -1,4 +1,6 @@
 /** Questions that every view asks about the rows. Pure. */
+
+import { groupBy } from '../lib/group-by.ts';
 import { isTerminal, stateOf, TaskState } from '../model/task-state.ts';
 import { isWanted } from '../tasks/task.ts';
 import type { Amount, ClusterState, TaskRow } from './state.ts';
@@ -8,16 +10,6 @@ export const collator = new Intl.Collator('en', { numeric: true });
 /** `n2` comes before `n10`. */
 export function sortedByName<T extends { readonly name: string }>(rows: Iterable<T>): T[] {
   return [...rows].sort((a, b) => collator.compare(a.name, b.name));
-}
-
-export function groupBy<T>(rows: Iterable<T>, keyOf: (row: T) => string): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
-  for (const row of rows) {
-    const group = groups.get(keyOf(row));
-    if (group === undefined) groups.set(keyOf(row), [row]);
-    else group.push(row);
-  }
-  return groups;
 }
 
 /** `web.3`, or `web.HOSTNAME` for a global service. */

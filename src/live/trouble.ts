@@ -1,7 +1,9 @@
 /** What is wrong with the cluster, worst first, each with its reason and its remedy. Pure. */
+
+import { groupBy } from '../lib/group-by.ts';
 import type { Finding } from '../model/messages/doctor.ts';
 import { isTrouble, nodeStatus, replicasText, type Status, serviceStatus, troubleFirst } from './health.ts';
-import { currentTasks, groupBy, hasEnded, hasFailed, sortedByName, taskName } from './select.ts';
+import { currentTasks, hasEnded, hasFailed, sortedByName, taskName } from './select.ts';
 import type { ClusterState, NodeRow, ServiceRow, TaskRow } from './state.ts';
 
 export interface Trouble extends Status {

@@ -29,7 +29,7 @@ function recordOf(view: ClusterView, { tls, host }: Route): Certificate | undefi
   return tls === 'off' ? undefined : view.get('certificate', certificateId(tls, host));
 }
 
-export function isPending(view: ClusterView, route: Route): boolean {
+export function awaitsCertificate(view: ClusterView, route: Route): boolean {
   const { issued, error, origin } = recordOf(view, route) ?? {};
   if (route.tls === 'off' || error !== undefined) return false;
   return (

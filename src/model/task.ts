@@ -29,8 +29,8 @@ export interface Task extends StoreObject {
   readonly desired: DesiredState;
   readonly status: TaskStatus;
   /**
-   * Past restarts of this slot under this spec version, oldest first, ms; bounded by the policy's
-   * MaxAttempts (or 1).
+   * Past restarts of this slot under this spec version, oldest first, ms; as many as the
+   * policy's MaxAttempts, or as tell a crash loop.
    */
   readonly restarts: readonly number[];
   /**
@@ -70,11 +70,8 @@ export interface Task extends StoreObject {
    * ended, or an older version recorded it.
    */
   readonly endedAt?: number;
-  /**
-   * When the leader evicted it from a node that no longer meets its requirements, ms since the
-   * epoch. It leaves like a task of a drained node.
-   */
-  readonly evictedAt?: number;
+  /** It was asked to leave its node. An ended task keeps this as the reason for its end. */
+  readonly leave?: Leave;
   /** The id under which the first release showed its container. Clients may have kept it. */
   readonly shownContainerId?: string;
   /** The generic resources that the scheduler reserved for it: counts and names. */
@@ -92,8 +89,8 @@ export interface Task extends StoreObject {
   readonly volumeDrivers?: readonly string[];
   /** For users: the scheduler assigned it to another node than the one with its local volume. */
   readonly dataWarning?: string;
-  /** Only while it is pending. */
-  readonly dataWait?: DataWait;
+  /** Why it is pending. Read it with `waitOf`. */
+  readonly waitsFor?: WaitReason;
   /**
    * The claim of its slot has gone to this node. For leaders of earlier releases, and `legacy/`.
    */
@@ -106,13 +103,30 @@ export interface Task extends StoreObject {
   readonly output?: TaskOutput;
 }
 
-/** The volume that keeps a task from starting. `status.err` says why. */
-export interface DataWait {
-  readonly volume: string;
+/** A request that only the orchestrator acts on, by the rules of `tasks/leave.ts`. */
+export interface Leave {
+  /**
+   * `eviction`: the node no longer meets its constraints or reservations. `volume`: its volume
+   * moves, or has got another node.
+   */
+  readonly reason: 'rebalance' | 'drain' | 'eviction' | 'volume';
+  /** Ms since the epoch. */
+  readonly since: number;
+  /** Its successor's node and id, if the requester has chosen them. */
+  readonly to?: { readonly nodeId: string; readonly taskId: string };
+}
+
+/** What keeps a task from getting a node. `status.err` says it in words. */
+export interface WaitReason {
+  /**
+   * `node`: none fits. `dependency`: another service has to start or complete. `writer`: a task
+   * that has its volume has to stop. `move`: its volume is on its way. `volume`: it cannot get to
+   * its volume.
+   */
+  readonly code: 'addresses' | 'node' | 'dependency' | 'writer' | 'move' | 'volume';
+  readonly volume?: string;
   /** The node that it waits for. Absent: none in particular. */
   readonly nodeId?: string;
-  /** A move brings the volume, so the task is not stuck. */
-  readonly isMoving?: true;
 }
 
 /** What a failed task wrote last. The container chose this text: escape it before showing it. */

@@ -122,3 +122,7 @@ export const knownVolumesMax = 1_000;
 export const volumeFactsMax = 2_000;
 /** Anonymous volumes in the status of one task. */
 export const anonymousVolumesMax = 32;
+
+export function isNamedVolume(mount: Mount): mount is Mount & { readonly Source: string } {
+  return mount.Type === 'volume' && Boolean(mount.Source);
+}

@@ -4,6 +4,7 @@
  */
 
 import { defined } from '../lib/defined.ts';
+import { plural } from '../lib/text.ts';
 import { isBetweenRuns } from '../model/job.ts';
 import type { NodeFit, ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
 import { encryptionOf, needsAllocation, networksOf } from '../model/network.ts';
@@ -17,6 +18,7 @@ import { imageOriginOf } from '../tasks/cluster-images.ts';
 import { countTasks } from '../tasks/count.ts';
 import { dataNotes } from '../tasks/data-notes.ts';
 import { preferredFolder } from '../tasks/home.ts';
+import { imaginedTask } from '../tasks/imagined.ts';
 import { holdOf } from '../tasks/migration.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
@@ -87,21 +89,11 @@ function emptyNodes(
 }
 
 /** A hypothetical new task of the service, to run the filters on. */
-function asTask({ id, spec, specVersion }: Service, { view, now }: FitContext): Task {
+function asTask(service: Service, { view }: FitContext): Task {
+  const { spec, specVersion } = service;
   return {
-    id: '',
-    meta: { version: 0, createdAt: now, updatedAt: now },
-    serviceId: id,
-    slot: 0,
-    nodeId: '',
-    spec: spec.TaskTemplate,
+    ...imaginedTask(service, 0),
     specVersion,
-    serviceName: spec.Name,
-    serviceLabels: spec.Labels,
-    endpoint: spec.EndpointSpec ?? {},
-    desired: TaskState.running,
-    status: { state: TaskState.pending, timestamp: now, message: '', err: '' },
-    restarts: [],
     ...imageOriginOf(spec.TaskTemplate, view),
     ...encryptionOf(spec.TaskTemplate, view),
   };
@@ -152,7 +144,7 @@ function explain(task: Task, context: Context): TaskExplanation {
 function nodesFor(task: Task, context: Context) {
   const { info, wait } = wayHome(task, { ...context, spec: context.view.get('service', task.serviceId)?.spec });
   // Other nodes do not help a task that waits for its data.
-  const only = task.pinned === true ? task.nodeId : wait && (info?.node.id ?? wait.dataWait?.nodeId);
+  const only = task.pinned === true ? task.nodeId : wait && (info?.node.id ?? wait.waitsFor.nodeId);
   if (only === undefined) return nodeFits(task, context);
   return [nodeFitOf(only, task, context)].filter((one) => one !== undefined);
 }
@@ -306,8 +298,4 @@ function givenUpText({ spec }: Service, tasks: readonly Task[]): string {
   const { condition, maxAttempts } = restartPolicyOf({ spec: spec.TaskTemplate, serviceLabels: spec.Labels });
   const why = maxAttempts > 0 && condition !== 'none' ? `${condition}, at most ${maxAttempts} attempts` : condition;
   return `${plural(tasks.length, 'slot')} not restarted, as the restart policy says (${why})`;
-}
-
-export function plural(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }

@@ -29,36 +29,36 @@ export function firstWay(seeker: Seeker, left: readonly Folder[]): Way {
   const { view, index, now, task, user, planned } = seeker;
   const until =
     seeker.isFinal === true ? Math.max(deployGoesOnUntil(view, user.spec, now), writersComeUntil(seeker)) : 0;
-  if (until > now) return { wait: { err: '', until } };
+  if (until > now) return { wait: { err: '', until, waitsFor: { code: 'dependency' } } };
   const wait = user.own.map((volume) => waitForWriter(seeker, volume)).find(Boolean);
   if (wait !== undefined) return { wait };
 
-  const { companions, volumes } = circleOf(view, user);
+  const { colocated, volumes } = colocatedWith(view, user);
   const folders = volumes.flatMap((volume) => foldersOf(view, volume));
   const writers = writingTasks(seeker).filter(isOnNode);
-  if (companions.length + folders.length + writers.length === 0 && !volumes.some((name) => isOneNode(view, task, name)))
+  if (colocated.length + folders.length + writers.length === 0 && !volumes.some((name) => isOneNode(view, task, name)))
     return {};
   const isLeft = ({ node }: Folder) => left.some((folder) => folder.node.id === node.id);
   const claimed = folders.filter((folder) => folder.claim !== undefined && !isLeft(folder));
   const isOn = (list: readonly Folder[]) => (info: NodeInfo) => list.some(({ node }) => node.id === info.node.id);
-  // Each wish narrows the choice, unless no node would be left.
-  const wishes: readonly ((info: NodeInfo) => boolean)[] = [
+  // Each preference narrows the choice, unless no node would be left.
+  const preferences: readonly ((info: NodeInfo) => boolean)[] = [
     (info) => refusalAt(info, task) === undefined,
     ({ node }) => volumes.some((volume) => planned?.get(volume) === node.id),
     ({ node }) => writers.some(({ nodeId }) => nodeId === node.id),
     isOn(claimed),
     isOn(folders.filter((folder) => user.own.includes(folder.volume) && hasFiles(view, folder))),
-    ...companions.map((other) => (info: NodeInfo) => mayLiveOn(other, info.node)),
+    ...colocated.map((other) => (info: NodeInfo) => mayLiveOn(other, info.node)),
     (info) =>
       fitsAll(
         index,
         info,
-        [user, ...companions].flatMap((one) => tasksOf(view, one)),
+        [user, ...colocated].flatMap((one) => tasksOf(view, one)),
       ),
   ];
-  const among = wishes.reduce((infos, wish) => {
-    const granted = infos.filter(wish);
-    return granted.length > 0 ? granted : infos;
+  const among = preferences.reduce((infos, preference) => {
+    const preferred = infos.filter(preference);
+    return preferred.length > 0 ? preferred : infos;
   }, index.infos());
   return { among };
 }
@@ -105,14 +105,14 @@ function waitForWriter({ view, user }: Seeker, volume: string): Wait | undefined
   if (writers.some(mayCome)) return undefined;
   const names = listed(writers.map(({ spec }) => spec.Name));
   const err = `waiting for the files of volume "${volume}": it only reads them, and its constraints keep it from the nodes where ${names} writes them`;
-  return { err, until: forever, dataWait: { volume } };
+  return { err, until: forever, waitsFor: { code: 'volume', volume } };
 }
 
 /** The owners that have to be on the user's node, also by way of others, and all their volumes. */
-function circleOf(
+function colocatedWith(
   view: ClusterView,
   user: VolumeUser,
-): { companions: readonly VolumeUser[]; volumes: readonly string[] } {
+): { colocated: readonly VolumeUser[]; volumes: readonly string[] } {
   const members = new Map([[user.spec.Name, user]]);
   const volumes = new Set<string>();
   // The loop also visits the members that it adds.
@@ -125,7 +125,7 @@ function circleOf(
       }
     }
   }
-  return { companions: [...members.values()].slice(1), volumes: [...volumes] };
+  return { colocated: [...members.values()].slice(1), volumes: [...volumes] };
 }
 
 /** The tasks that the user's service would put beside its volumes. */

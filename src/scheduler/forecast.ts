@@ -17,6 +17,7 @@ import { TaskState } from '../model/task-state.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
 import { imageOriginOf } from '../tasks/cluster-images.ts';
+import { homesOf } from '../tasks/home.ts';
 import { imaginedTask } from '../tasks/imagined.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
@@ -25,9 +26,12 @@ import type { Slot, SlotTasks } from '../tasks/slot.ts';
 import { slotsOf } from '../tasks/slot.ts';
 import { endedByItself, isLive, isWanted } from '../tasks/task.ts';
 import { meetsSpec } from '../tasks/up-to-date.ts';
+import type { VolumeUser } from '../tasks/volume-users.ts';
+import { userOf } from '../tasks/volume-users.ts';
 import { ClusterIndex } from './cluster-index.ts';
+import { filtersFor, firstRefusal } from './filters.ts';
 import { nodeFits } from './node-fit.ts';
-import { isReady } from './node-info.ts';
+import { isReady, NodeInfo } from './node-info.ts';
 import { explanation } from './refusal-text.ts';
 import { confirmGroup, scheduleGroup } from './schedule.ts';
 import { sendHome, withoutMarked } from './volume-affinity.ts';
@@ -62,7 +66,13 @@ export function forecast(
   const plan = planOf(view, { ...proposal, ...encryptionOf(template, view), ...imageOriginOf(template, view) });
   for (const task of plan.gone) world.index.changeTask(task, undefined);
   const found = [...placed(plan.made, world), ...takenOver(plan.beside ?? [], proposal.spec, world)];
-  const created = found.map((one) => one.planned);
+  const hasChoice = found[0] !== undefined && fitsSeveral(view, found[0].task);
+  const created = found.map(
+    ({ task, planned: one }): PlannedTask =>
+      hasChoice && one.NodeID !== '' && !isTiedTo(view, userOf(view, task, proposal.spec), one.NodeID)
+        ? { ...one, MayDiffer: true }
+        : one,
+  );
   return {
     Created: shown(created),
     More: Math.max(0, created.length - tasksMax),
@@ -70,6 +80,17 @@ export function forecast(
     Replaced: plan.replaced,
     Removed: plan.removed,
   };
+}
+
+/** Ties are broken by the service's id, and load by the order of placement. A plan knows neither. */
+function fitsSeveral(view: ClusterView, task: Task): boolean {
+  if (task.pinned === true) return false;
+  const filters = filtersFor(task).filter(({ name }) => name !== 'neighbours');
+  return [...view.list('node')].filter((node) => firstRefusal(filters, new NodeInfo(node)) === undefined).length > 1;
+}
+
+function isTiedTo(view: ClusterView, user: VolumeUser | undefined, nodeId: string): boolean {
+  return user !== undefined && homesOf(view, user).some(({ node }) => node.id === nodeId);
 }
 
 /** If there are too many, tasks without a node are left out last. */

@@ -28,7 +28,7 @@ export { crowding, planRebalance, whyStays } from './rebalance.ts';
 export { explanation } from './refusal-text.ts';
 export type { Placement } from './schedule.ts';
 export { confirmGroup, scheduleGroup } from './schedule.ts';
-export { comesFirst } from './start-order.ts';
+export { dependencyWaitOf } from './start-order.ts';
 
-export { dataWarningAt, sendHome, successorOf, wayHome, withoutMarked } from './volume-affinity.ts';
+export { dataWarningAt, sendHome, wayHome, withoutMarked } from './volume-affinity.ts';
 export type { PlannedHomes } from './way.ts';

@@ -1,5 +1,7 @@
 /** Decides whether a volume can move, what moves with it, and to which node. Pure. */
 import { messageOf } from '../lib/errors.ts';
+import { groupBy } from '../lib/group-by.ts';
+import { plural } from '../lib/text.ts';
 import { effectiveRestartPolicy } from '../model/defaults.ts';
 import { sameSpec } from '../model/equal.ts';
 import { assertWritable } from '../model/kinds.ts';
@@ -11,6 +13,7 @@ import type { ClusterView } from '../model/view.ts';
 import type { Folder } from '../tasks/claims.ts';
 import { awaitedNodes, claimedOn, defectOf, folderOn, recordedFolder } from '../tasks/claims.ts';
 import { dependantsOf, homesOf } from '../tasks/home.ts';
+import { successorOf } from '../tasks/imagined.ts';
 import { activeMoves, copyOn, moveText, usesAny } from '../tasks/moves.ts';
 import { displayName, hostnameOf, parseSlot } from '../tasks/name.ts';
 import { isLive, isOnNode } from '../tasks/task.ts';
@@ -18,6 +21,7 @@ import { isOutdated, isSettled } from '../tasks/up-to-date.ts';
 import { isPinnedApart, userOf } from '../tasks/volume-users.ts';
 import { hasNamedVolume, ownVolumes, volumesOf, writesTo } from '../tasks/volumes.ts';
 import { ClusterIndex } from './cluster-index.ts';
+import type { FilterName } from './filters.ts';
 import { filtersFor } from './filters.ts';
 import type { NodeInfo } from './node-info.ts';
 import { reason } from './refusal-text.ts';
@@ -33,7 +37,7 @@ export interface MoveContext {
 export type MovePlan = MoveRoute | { readonly refusal: string };
 
 /** Volumes of one node and the live tasks that tie them together. */
-interface Party {
+interface VolumeGroup {
   readonly source: Node;
   readonly volumes: readonly string[];
   readonly tasks: readonly Task[];
@@ -48,10 +52,10 @@ const retryMs = 30_000;
 
 /** A move to a given node. `own`: the move that is checked again. */
 export function planMove(context: MoveContext, names: readonly string[], from: Node, to: Node, own?: Move): MovePlan {
-  const party = partyOf(context.view, from, names);
+  const group = groupOf(context.view, from, names);
   const refusal =
-    partyRefusal(context.view, party, own) ?? withArrivals(context, own, () => targetRefusal(context, party, to));
-  return refusal === undefined ? routeOf(party, to) : { refusal };
+    groupRefusal(context.view, group, own) ?? withArrivals(context, own, () => targetRefusal(context, group, to));
+  return refusal === undefined ? routeOf(group, to) : { refusal: summaryOf([refusal]) };
 }
 
 /** Whether the node is up, and will not take the task however long it waits. */
@@ -83,29 +87,29 @@ export function planLeaving(
   to?: Node,
 ): MovePlan {
   const { view, index, now } = context;
-  const party = partyOf(
+  const group = groupOf(
     view,
     home,
     names.filter((name) => copyOn(home, name) !== undefined),
     task,
   );
-  const refusal = (task && askerRefusal(view, task, party)) ?? partyRefusal(view, party);
+  const refusal = (task && requesterRefusal(view, task, group)) ?? groupRefusal(view, group);
   if (refusal !== undefined) return { refusal };
   return withArrivals(context, undefined, () => {
     const others = index
       .infos()
       .filter((info) => (to === undefined ? info.node.id !== home.id && info.isReady : info.node.id === to.id));
     const refusalsFor = (tasks: readonly Task[]) =>
-      others.map(({ node }) => lastFailure(context, party, node) ?? targetRefusal(context, { ...party, tasks }, node));
-    const ofAll = refusalsFor([...party.tasks, ...party.idle]);
+      others.map(({ node }) => lastFailure(context, group, node) ?? targetRefusal(context, { ...group, tasks }, node));
+    const ofAll = refusalsFor([...group.tasks, ...group.idle]);
     // An idle service has a say in the choice, but does not keep a running one from leaving.
-    const refusals = ofAll.includes(undefined) || party.tasks.length === 0 ? ofAll : refusalsFor(party.tasks);
+    const refusals = ofAll.includes(undefined) || group.tasks.length === 0 ? ofAll : refusalsFor(group.tasks);
     const fitting = others.filter((_, at) => refusals[at] === undefined);
-    const first = task ?? party.idle[0];
+    const first = task ?? group.idle[0];
     const [placed] = first === undefined ? [] : scheduleGroup(fitting, [arrivalOf(view, first)], now).placed;
     if (placed !== undefined) index.release(placed.nodeId, placed.task.id);
     const target = view.get('node', placed?.nodeId ?? '');
-    if (target !== undefined) return routeOf(party, target);
+    if (target !== undefined) return routeOf(group, target);
     return { refusal: summaryOf(refusals.flatMap((one) => one ?? [])) || 'no other node is available' };
   });
 }
@@ -113,19 +117,20 @@ export function planLeaving(
 /**
  * A backup job must not cause an outage, and a reader must not take the files from their writer.
  */
-function askerRefusal(view: ClusterView, task: Task, party: Party): string | undefined {
+function requesterRefusal(view: ClusterView, task: Task, group: VolumeGroup): string | undefined {
   if (isOneOff(task.serviceLabels)) return 'it does not follow a one-off task';
   if (task.nodeId === '' && awaitsNewPlacement(view, task)) return 'the update has yet to reach this task';
-  if (party.volumes.some((name) => writesTo(task, name))) return undefined;
-  const others = [...party.tasks, ...party.idle].filter(({ serviceId }) => serviceId !== task.serviceId);
-  if (isShutOut(view, task, party)) return 'no node meets its constraints and those of the services that write it';
-  const other = party.source.spec.Availability === 'drain' ? others.find(isOnNode) : others[0];
+  if (group.volumes.some((name) => writesTo(task, name))) return undefined;
+  const others = [...group.tasks, ...group.idle].filter(({ serviceId }) => serviceId !== task.serviceId);
+  if (isExcludedReader(view, task, group))
+    return 'no node meets its constraints and those of the services that write it';
+  const other = group.source.spec.Availability === 'drain' ? others.find(isOnNode) : others[0];
   if (task.jobIteration === undefined || other === undefined) return undefined;
   return `${nameOf(other)} uses it too, and does not stop for a job that only reads: use "tscluster volume move"`;
 }
 
 /** A reader that can share no node with the writers. It holds no move up, and waits afterwards. */
-function isShutOut(view: ClusterView, task: Task, { volumes, tasks, idle }: Party): boolean {
+function isExcludedReader(view: ClusterView, task: Task, { volumes, tasks, idle }: VolumeGroup): boolean {
   const writes = (one: Task) => volumes.some((name) => writesTo(one, name));
   const user = writes(task) ? undefined : userOf(view, arrivalOf(view, task));
   const writers = arrivalsOf(view, [...tasks, ...idle].filter(writes)).flatMap((one) => userOf(view, one) ?? []);
@@ -145,17 +150,18 @@ export function idleVolumes(view: ClusterView, node: Node): readonly Folder[] {
   );
 }
 
+/** Why a node cannot be the target: a sentence, or the filter that refuses a task there. */
+type TargetRefusal = string | { readonly task: string; readonly filter: FilterName; readonly host: string };
+
 /** The first few reasons. One that several nodes share is said once. */
-function summaryOf(refusals: readonly string[]): string {
-  const groups = new Map<string, { readonly text: string; readonly count: number }>();
-  for (const text of refusals) {
-    const key = text.replace(/ on node \S+/, ' on NODES');
-    groups.set(key, { text, count: (groups.get(key)?.count ?? 0) + 1 });
-  }
-  return [...groups]
-    .slice(0, 3)
-    .map(([key, { text, count }]) => (count === 1 ? text : key.replace(' on NODES', ` on ${count} nodes`)))
-    .join('; ');
+function summaryOf(refusals: readonly TargetRefusal[]): string {
+  const groups = groupBy(refusals, (one) => (typeof one === 'string' ? one : `${one.task} ${one.filter}`));
+  const texts = [...groups.values()].slice(0, 3).map(([first = '', ...others]) => {
+    if (typeof first === 'string') return first;
+    const nodes = others.length === 0 ? `node ${first.host}` : plural(others.length + 1, 'node');
+    return `${first.task}: ${reason(first.filter, nodes)}`;
+  });
+  return texts.join('; ');
 }
 
 /** Whether the volumes of a running task could follow it to another node, now or later. */
@@ -170,24 +176,24 @@ export function canTakeData(view: ClusterView, task: Task): boolean {
 
 /** The live tasks that use the volumes on this node, or wait to. */
 export function tasksWith(view: ClusterView, source: Node, volumes: readonly string[]): readonly Task[] {
-  return partyOf(view, source, volumes).tasks;
+  return groupOf(view, source, volumes).tasks;
 }
 
-function routeOf({ source, volumes, tasks, idle }: Party, to: Node): MoveRoute {
+function routeOf({ source, volumes, tasks, idle }: VolumeGroup, to: Node): MoveRoute {
   return { volumes, from: source.id, to: to.id, slots: [...new Set([...tasks, ...idle].map(nameOf))].sort() };
 }
 
 /** The tasks that will start on the target of the move, as they will be there. */
 export function arrivalsAfter(view: ClusterView, { from, volumes }: MoveRoute): readonly Task[] {
   const source = view.get('node', from);
-  return source === undefined ? [] : followersOf(view, partyOf(view, source, volumes));
+  return source === undefined ? [] : movedTasksOf(view, groupOf(view, source, volumes));
 }
 
-function followersOf(view: ClusterView, party: Party): readonly Task[] {
-  return arrivalsOf(view, party.tasks).filter((task) => !isShutOut(view, task, party));
+function movedTasksOf(view: ClusterView, group: VolumeGroup): readonly Task[] {
+  return arrivalsOf(view, group.tasks).filter((task) => !isExcludedReader(view, task, group));
 }
 
-function partyOf(view: ClusterView, source: Node, names: readonly string[], extra?: Task): Party {
+function groupOf(view: ClusterView, source: Node, names: readonly string[], extra?: Task): VolumeGroup {
   const unplaced = [...view.list('service')]
     .filter(({ spec }) => hasNamedVolume(spec.TaskTemplate))
     .flatMap(({ id }) => [...view.tasksOfService(id)].filter((task) => task.nodeId === '' && isLive(task)));
@@ -220,8 +226,8 @@ function namesOn(view: ClusterView, node: Node, task: Task): readonly string[] {
   return names.filter((name) => copyOn(node, name) !== undefined);
 }
 
-function partyRefusal(view: ClusterView, party: Party, own?: Move): string | undefined {
-  const { source, volumes, tasks } = party;
+function groupRefusal(view: ClusterView, group: VolumeGroup, own?: Move): string | undefined {
+  const { source, volumes, tasks } = group;
   const busy = activeMoves(view).find(
     (move) => move.id !== own?.id && move.volumes.some((one) => volumes.includes(one)),
   );
@@ -238,7 +244,7 @@ function partyRefusal(view: ClusterView, party: Party, own?: Move): string | und
   }
   const isReported = volumes.length > 0 && volumes.every((name) => copyOn(source, name) !== undefined);
   const empty = !isReported ? `node ${hostnameOf(source)} has not reported it` : undefined;
-  return nodeRefusal(source) ?? empty ?? tasks.map((task) => taskRefusal(view, task, party)).find(Boolean);
+  return nodeRefusal(source) ?? empty ?? tasks.map((task) => taskRefusal(view, task, group)).find(Boolean);
 }
 
 function nodeRefusal(node: Node): string | undefined {
@@ -247,7 +253,7 @@ function nodeRefusal(node: Node): string | undefined {
   return `node ${hostnameOf(node)} needs rsync and a current tscluster`;
 }
 
-function taskRefusal(view: ClusterView, task: Task, { source, volumes }: Party): string | undefined {
+function taskRefusal(view: ClusterView, task: Task, { source, volumes }: VolumeGroup): string | undefined {
   const spec = view.get('service', task.serviceId)?.spec;
   if (spec === undefined) return undefined;
   const own = ownVolumes(view, task, spec);
@@ -262,27 +268,27 @@ function taskRefusal(view: ClusterView, task: Task, { source, volumes }: Party):
   return fresh && `node ${hostnameOf(source)} has not reported the volume "${fresh}" of ${nameOf(task)} yet`;
 }
 
-function targetRefusal({ view, index }: MoveContext, party: Party, node: Node): string | undefined {
+function targetRefusal({ view, index }: MoveContext, group: VolumeGroup, node: Node): TargetRefusal | undefined {
   const host = hostnameOf(node);
   const info = index.get(node.id);
   const refusal = nodeRefusal(node);
   if (refusal !== undefined || info === undefined) return refusal ?? `node ${host} is unknown`;
   if (node.spec.Availability !== 'active') return `node ${host} is not active`;
-  const taken = party.volumes.find((name) => {
+  const taken = group.volumes.find((name) => {
     const { claim, copy } = folderOn(view, node, name);
     return copy === undefined ? claim !== undefined : copy.mark === undefined;
   });
   if (taken !== undefined) return `node ${host} has other files in a volume "${taken}" (see "tscluster volume ls")`;
-  const arrivals = followersOf(view, party);
+  const arrivals = movedTasksOf(view, group);
   const misfits = arrivals.flatMap((task) => {
     const filter = placeAt(info, task);
-    return filter === undefined ? [] : `${nameOf(task)}: ${reason(filter, 1).replace('1 node', `node ${host}`)}`;
+    return filter === undefined ? [] : { task: nameOf(task), filter, host };
   });
   for (const { id } of arrivals) index.release(node.id, id);
   return misfits[0];
 }
 
-function lastFailure({ view, now }: MoveContext, { volumes }: Party, node: Node): string | undefined {
+function lastFailure({ view, now }: MoveContext, { volumes }: VolumeGroup, node: Node): string | undefined {
   const failed = [...view.list('move')].filter(
     (move) => move.phase === 'failed' && move.to === node.id && move.volumes.some((name) => volumes.includes(name)),
   );
@@ -315,12 +321,12 @@ function arrivalsOf(view: ClusterView, tasks: readonly Task[]): readonly Task[] 
 }
 
 /** The task that would start on the target. A running one may predate its service's constraints. */
-function arrivalOf(view: ClusterView, { handover: _, replaces: __, returnsTo: ___, ...task }: Task): Task {
+function arrivalOf(view: ClusterView, task: Task): Task {
   const service = view.get('service', task.serviceId);
   const node = view.get('node', task.nodeId);
   const isCurrent = service && node && (isSettled(task, service) || !isOutdated(task, service, node));
   const spec = service && (isCurrent || awaitsNewPlacement(view, task)) ? service.spec.TaskTemplate : task.spec;
-  return { ...task, id: `${task.id}-moved`, nodeId: '', spec };
+  return { ...successorOf(task), id: `${task.id}-moved`, spec };
 }
 
 /**

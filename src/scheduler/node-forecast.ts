@@ -2,6 +2,7 @@
 
 import { nonEmpty } from '../lib/defined.ts';
 import { listed } from '../lib/listed.ts';
+import { plural } from '../lib/text.ts';
 import { effectiveRestartPolicy } from '../model/defaults.ts';
 import type { NodeForecast } from '../model/messages/explain.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
@@ -13,6 +14,7 @@ import type { Folder } from '../tasks/claims.ts';
 import { claimedOn, hasFiles, holdsFilesOf, usersOf } from '../tasks/claims.ts';
 import { presentOwners, startEmptyText } from '../tasks/data-notes.ts';
 import { dependantsOf, homeOf, homesOf } from '../tasks/home.ts';
+import { successorOf } from '../tasks/imagined.ts';
 import { copyOn } from '../tasks/moves.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { isGlobal } from '../tasks/slot.ts';
@@ -20,12 +22,11 @@ import { isLive } from '../tasks/task.ts';
 import type { VolumeUser } from '../tasks/volume-users.ts';
 import { plainVolumes } from '../tasks/volumes.ts';
 import { ClusterIndex } from './cluster-index.ts';
-import { plural } from './explain.ts';
 import type { MoveContext } from './move-plan.ts';
 import { idleVolumes, planLeaving } from './move-plan.ts';
 import { explanation } from './refusal-text.ts';
 import { scheduleGroup } from './schedule.ts';
-import { obstacleText, sendHome, successorOf } from './volume-affinity.ts';
+import { obstacleText, sendHome } from './volume-affinity.ts';
 import type { HomeContext, Waiting } from './way.ts';
 
 /** The most sentences of each kind. */
@@ -111,17 +112,17 @@ function moveOf(tasks: readonly Task[], context: HomeContext & Pick<Service, 'sp
   ];
   const left = [...new Set(abandoned), ...anonymous.map(({ Target }) => Target)];
   const stuck = `${listed(unplaced.map(nameOf))} will stay pending: ${explanation(refusals)}.`;
-  const following = waiting.filter(({ dataWait }) => dataWait?.isMoving);
+  const following = waiting.filter(({ waitsFor }) => waitsFor.code === 'move');
   return {
     Moving: following.map(({ task }) => nameOf(task)),
     Effects: [
       ...(moved > 0 ? [`${spec.Name}: moves ${plural(moved, 'task')} elsewhere.`] : []),
       ...following.map(
-        ({ task, dataWait }) => `${nameOf(task)}: moves elsewhere with its volume "${dataWait?.volume}".`,
+        ({ task, waitsFor }) => `${nameOf(task)}: moves elsewhere with its volume "${waitsFor.volume}".`,
       ),
     ],
     Warnings: [
-      ...waiting.filter((one) => !following.includes(one)).map((one) => waitOf(one, now)),
+      ...waiting.filter((one) => !following.includes(one)).map((one) => waitWarning(one, now)),
       ...(unplaced.length > 0 ? [`${stuck} Its tasks here stop all the same.`] : []),
       ...(left.length > 0
         ? [`${spec.Name} will start elsewhere without the files that it has here in ${listed(left)}.`]
@@ -130,9 +131,9 @@ function moveOf(tasks: readonly Task[], context: HomeContext & Pick<Service, 'sp
   };
 }
 
-function waitOf({ task, dataWait, err, until, obstacle }: Waiting, now: number): string {
-  if (dataWait === undefined) return `${nameOf(task)} will be ${err}.`;
-  const { volume } = dataWait;
+function waitWarning({ task, waitsFor, err, until, obstacle }: Waiting, now: number): string {
+  if (waitsFor.code !== 'volume') return `${nameOf(task)} will be ${err}.`;
+  const { volume } = waitsFor;
   const stops = `${nameOf(task)} will stop and wait for this node, which has its volume "${volume}"`;
   if (until === Number.POSITIVE_INFINITY) return `${stops}; ${startEmptyText(nameOf(task))}${obstacleText(obstacle)}`;
   return `${stops}. After ${humanDuration(until - now).toLowerCase()} it will start elsewhere without it.`;

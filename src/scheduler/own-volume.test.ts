@@ -387,7 +387,7 @@ describe('the users of one volume', () => {
       Mode: { ReplicatedJob: {} },
     });
     await world.advance(day);
-    expect(world.tasks('save')).toMatchObject([{ nodeId: '', dataWait: { nodeId: 'n1' } }]);
+    expect(world.tasks('save')).toMatchObject([{ nodeId: '', waitsFor: { nodeId: 'n1' } }]);
     await world.spec('save', { TaskTemplate });
     expect(world.tasks('save')).toMatchObject([{ nodeId: 'n1' }]);
   });

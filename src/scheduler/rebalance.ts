@@ -13,9 +13,10 @@ import type { ServiceSpec } from '../model/spec.ts';
 import { isPaused, isUpdating } from '../model/update.ts';
 import { spreadLevels, spreadValue } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
+import { leavingSince } from '../tasks/leave.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { followedBy } from '../tasks/neighbours.ts';
-import { isRunningOn, isWanted, leavingSince } from '../tasks/task.ts';
+import { isRunningOn, isWanted } from '../tasks/task.ts';
 import { isSettled } from '../tasks/up-to-date.ts';
 import { plainVolumes } from '../tasks/volumes.ts';
 import { ClusterIndex } from './cluster-index.ts';
@@ -37,7 +38,7 @@ export function whyStays(view: ClusterView, service: Service): string | undefine
     return 'it is in an update';
   const isSteady = (task: Task) => {
     const node = view.get('node', task.nodeId);
-    return isRunningOn(task, node) && leavingSince(task, node) === undefined;
+    return isRunningOn(task, node) && leavingSince(task) === undefined;
   };
   if (tasks.length !== replicasOf(spec) || !tasks.every(isSteady)) return 'not all its tasks are running in place';
   return tasks[0] && whyTied(view, tasks[0], spec);

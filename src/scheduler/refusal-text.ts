@@ -1,5 +1,6 @@
 /** The short error text of a task without a node, in Swarm's words. */
 import { unreachable } from '../lib/assert.ts';
+import { plural } from '../lib/text.ts';
 import type { FilterName } from './filters.ts';
 
 /** How many nodes each filter turned down. */
@@ -10,13 +11,12 @@ export function explanation(refusals: Refusals): string {
   const parts = [...refusals]
     .filter(([, count]) => count > 0)
     .sort(([, one], [, other]) => other - one)
-    .map(([name, count]) => reason(name, count));
+    .map(([name, count]) => reason(name, plural(count, 'node')));
   return parts.length === 0 ? 'no suitable node' : `no suitable node (${parts.join('; ')})`;
 }
 
-/** One filter's words for `count` nodes. */
-export function reason(name: FilterName, count: number): string {
-  const nodes = count === 1 ? '1 node' : `${count} nodes`;
+/** One filter's words. `nodes`: such as `2 nodes` or `node n1`. */
+export function reason(name: FilterName, nodes: string): string {
   switch (name) {
     case 'ready':
       return `${nodes} not available for new tasks`;

@@ -10,7 +10,11 @@ import { type Hold, holdOf } from '../tasks/migration.ts';
  * tasks of a service wait: once it has run, a failure of a service that it depends on must not keep
  * it down. Migrations hold at every deploy (`tasks/migration.ts`).
  */
-export function comesFirst(view: ClusterView, { serviceId, serviceLabels, spec }: Task, now: number): Hold | undefined {
+export function dependencyWaitOf(
+  view: ClusterView,
+  { serviceId, serviceLabels, spec }: Task,
+  now: number,
+): Hold | undefined {
   const own = view.get('service', serviceId);
   const hold = own && holdOf(view, own, now, spec);
   if (hold !== undefined) return hold;

@@ -70,19 +70,24 @@ export function sendHome(tasks: readonly Task[], context: HomeContext): Returned
 export function wayHome(task: Task, context: HomeContext): Way {
   const { view } = context;
   const user = userOf(view, task, context.spec);
+  // It has no local volume.
   if (user === undefined) return {};
   const seeker = { ...context, task, user };
+  // It can do without its files.
   if (user.own.length === 0) return preferredWay(seeker);
   const all = homesOf(view, user);
-  const homes = all.filter((home) => !isGivenUp(seeker, home));
+  const homes = all.filter((home) => !isAbandoned(seeker, home));
   const abandons = all.filter((home) => !homes.includes(home)).map(({ volume }) => volume);
+  // Where the files are is in doubt, so no node is safe.
   const wait = waitForReports(seeker, all) ?? homes.map((home) => waitForFiles(seeker, home)).find(Boolean);
   if (wait !== undefined) return { wait };
 
   const [home] = homes;
   const info = home && context.index.get(home.node.id);
+  // No volume has a node yet, so they begin together on one.
   if (home === undefined || info === undefined) return { abandons, ...firstWay(seeker, all) };
   const stray = homes.find(({ node }) => node.id !== home.node.id);
+  // A container needs all its volumes on one node.
   if (stray !== undefined) return { info, wait: waitForUnion(seeker, home, stray) };
   const way = wayTo(seeker, home, info, Math.max(...homes.map((one) => patienceAt(seeker, one))));
   return way === undefined ? { abandons: user.own, ...firstWay(seeker, all) } : { abandons, info, ...way };
@@ -96,14 +101,16 @@ function preferredWay(seeker: Seeker): Way {
   if (folder === undefined || info === undefined) return {};
   const moving = waitForMove(seeker, folder);
   if (moving !== undefined) return { info, wait: moving };
+  // A move has taken the files away.
   if (markedFor(task, info.node) !== undefined) return {};
   const refusal = refusalAt(info, task);
   if (refusal === undefined) return { info };
   const text = waitText(folder, refusalText(info.node, refusal));
-  if (needsStopFirst(task, info)) return { info, wait: { err: `${text}: ${stopFirstText}`, until: forever } };
+  const waitsFor = { code: 'node' } as const;
+  if (needsStopFirst(task, info)) return { info, wait: { err: `${text}: ${stopFirstText}`, until: forever, waitsFor } };
   const delayMs = ownLabels.failoverDelay.read(user.spec.Labels) ?? 0;
   const until = info.node.spec.Availability === 'active' ? waitsUntil(task, info.node, refusal, delayMs) : 0;
-  return until > now ? { info, wait: { err: text, until } } : {};
+  return until > now ? { info, wait: { err: text, until, waitsFor } } : {};
 }
 
 /**
@@ -117,21 +124,28 @@ function wayTo(seeker: Seeker, home: Folder, info: NodeInfo, patienceMs: number)
   const leaves = refusal !== undefined && needsOtherNode(view, task, info);
   const hasFailed = leaves && failedMoveOf(view, task, node.id) !== undefined;
   const returning = { ...task, returnsTo: node.id };
+  // Running on a node that it should leave is better than an outage.
   if (hasFailed && writer === undefined && mayReturn(view, returning, info)) return { returning };
 
   // What the writer holds may be all that keeps the task from this node.
   if (writer !== undefined && !mustLeave(task, info)) {
     const name = displayName(writer, node);
-    return { wait: { err: `waiting for task ${writer.id} of ${name}, which has its volume, to stop`, until: forever } };
+    const err = `waiting for task ${writer.id} of ${name}, which has its volume, to stop`;
+    return { wait: { err, until: forever, waitsFor: { code: 'writer' } } };
   }
+  // The node takes it.
   if (refusal === undefined) return {};
   const move = moveOf(view, home);
+  // The volume is leaving the node already.
   if (move?.phase === 'copying') return { wait: movingWait(view, home, move) };
   const plan = leaves ? planLeaving(seeker, node, user.own, task) : undefined;
+  // The volume can follow the task to another node.
   if (plan !== undefined && !('refusal' in plan)) return { wait: { ...movingWait(view, home, plan), route: plan } };
 
   const text = waitText(home, refusalText(node, refusal));
+  // Only its predecessor is in the way, which no failover delay may overrule.
   if (needsStopFirst(task, info)) return { wait: waitAt(home, `${text}: ${stopFirstText}`) };
+  // A failed move must not end in an empty start.
   const until = hasFailed ? forever : waitsUntil(task, node, refusal, patienceMs);
   if (until <= now) return undefined;
   const advice = startEmptyAdvice(view, user, home);
@@ -148,7 +162,7 @@ function patienceAt({ view, user, task }: Seeker, home: Folder): number {
   return home.node.status.state === 'down' ? Math.max(...[user, ...ownersOf(view, home)].map(patienceOf)) : forever;
 }
 
-function isGivenUp(seeker: Seeker, home: Folder): boolean {
+function isAbandoned(seeker: Seeker, home: Folder): boolean {
   const { state, since } = home.node.status;
   return state === 'down' && since + patienceAt(seeker, home) <= seeker.now && waitForMove(seeker, home) === undefined;
 }
@@ -218,7 +232,7 @@ function waitForUnion(seeker: Seeker, home: Folder, stray: Folder): Wait {
 }
 
 function movingWait(view: ClusterView, { volume }: Folder, route: MoveRoute): Wait {
-  return { err: `moving ${routeText(view, route)}`, until: forever, dataWait: { volume, isMoving: true } };
+  return { err: `moving ${routeText(view, route)}`, until: forever, waitsFor: { code: 'move', volume } };
 }
 
 /** A failed move has stopped the slot's task, and nothing but the reason to leave is in the way. */
@@ -266,21 +280,23 @@ function departingWriter({ view, task, user, isFinal }: Seeker, node: Node): Tas
 }
 
 function refusalText({ spec, status }: Node, refusal: FilterName): string {
-  if (refusal !== 'ready') return reason(refusal, 1).replace('1 node', 'it');
+  if (refusal !== 'ready') return reason(refusal, 'it');
   if (status.state !== 'ready') return `it is ${status.state}`;
   return spec.Availability === 'drain' ? 'it is drained' : 'it is paused';
 }
 
 /** Filters whose refusal is usually temporary. */
-const passing: readonly FilterName[] = ['ready', 'resources', 'hostPort'];
+const temporaryFilters: readonly FilterName[] = ['ready', 'resources', 'hostPort'];
 
 /** The shortest wait for a node that is up but full. Tasks that stop often make room soon. */
 const roomWaitMs = 5 * 60_000;
 
 /** `delayMs`: the failover delay, by which the owner allows a start without the data. */
 function waitsUntil(task: Task, node: Node, refusal: FilterName, delayMs: number): number {
+  // The owner has not allowed a start without the data.
   if (delayMs === forever) return forever;
-  if (!passing.includes(refusal)) return 0;
+  // Waiting would not help.
+  if (!temporaryFilters.includes(refusal)) return 0;
   if (node.status.state === 'down') return node.status.since + delayMs;
   if (node.spec.Availability !== 'active') return task.meta.createdAt + delayMs;
   return refusal === 'ready' ? forever : task.meta.createdAt + Math.max(delayMs, roomWaitMs);
@@ -298,13 +314,4 @@ export function dataWarningAt(view: ClusterView, user: VolumeUser, node: Node): 
     if (lost !== undefined && !holdsFilesOf(lost, copyOn(node, volume))) return `${text} a removed node`;
   }
   return undefined;
-}
-
-/** A hypothetical next task of the slot, to run the scheduler on. */
-export function successorOf(
-  { handover: _, replaces: __, rebalancesTo: ___, returnsTo: ____, ...task }: Task,
-  now: number,
-): Task {
-  const meta = { ...task.meta, createdAt: now };
-  return { ...task, id: `${task.id}-next`, meta, nodeId: '', desired: TaskState.ready };
 }

@@ -3,7 +3,7 @@
 import type { MoveRoute } from '../model/move.ts';
 import type { Task } from '../model/objects.ts';
 import type { ServiceSpec } from '../model/spec.ts';
-import type { DataWait } from '../model/task.ts';
+import type { WaitReason } from '../model/task.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Folder } from '../tasks/claims.ts';
 import type { VolumeUser } from '../tasks/volume-users.ts';
@@ -44,7 +44,7 @@ export interface Wait {
   readonly err: string;
   /** End of the wait, in ms since the epoch, or `forever`. */
   readonly until: number;
-  readonly dataWait?: DataWait;
+  readonly waitsFor: WaitReason;
   /** The move that would end the wait. It has not begun. */
   readonly route?: MoveRoute;
   /** Why the volume cannot follow the task. */
@@ -58,5 +58,5 @@ export interface Waiting extends Wait {
 export const forever = Number.POSITIVE_INFINITY;
 
 export function waitAt({ volume, node }: Pick<Folder, 'volume' | 'node'>, err: string): Wait {
-  return { err, until: forever, dataWait: { volume, nodeId: node.id } };
+  return { err, until: forever, waitsFor: { code: 'volume', volume, nodeId: node.id } };
 }

@@ -9,7 +9,7 @@ import { homesOf, mayGiveUp, mayPartFrom, writersOf } from './home.ts';
 import { activeMoveOf, moveOf, moveText } from './moves.ts';
 import { hostnameOf } from './name.ts';
 import { currentTask, slotsOf } from './slot.ts';
-import { awaitsMove, isLive, isLost, isPending } from './task.ts';
+import { isLive, isLost, waitOf } from './task.ts';
 import type { VolumeUser } from './volume-users.ts';
 import { isPinnedApart, isWritingOwner, sharersOf, userOf } from './volume-users.ts';
 import { ownsVolume } from './volumes.ts';
@@ -54,9 +54,8 @@ export function presentOwners(view: ClusterView, service: Service): readonly Vol
 /** Undefined: the slot does not wait for its data. */
 export function dataWaitOf(view: ClusterView, user: VolumeUser): DataNote | undefined {
   const { slot, task } = user;
-  const { dataWait } = task;
-  if (isPending(task) && dataWait !== undefined && !awaitsMove(task))
-    return { slot, volume: dataWait.volume, node: view.get('node', dataWait.nodeId ?? ''), text: task.status.err };
+  const { code, volume = '', nodeId = '' } = waitOf(task) ?? {};
+  if (code === 'volume') return { slot, volume, node: view.get('node', nodeId), text: task.status.err };
   if (!isLive(task) || !isLost(task, view.get('node', task.nodeId))) return undefined;
   const home = homesOf(view, user).find(({ node }) => node.id === task.nodeId);
   if (home === undefined) return undefined;

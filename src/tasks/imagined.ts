@@ -23,3 +23,15 @@ export function imaginedTask({ id, spec }: Pick<Service, 'id' | 'spec'>, slot = 
     restarts: [],
   };
 }
+
+/** The task that would follow this one in its slot, with the same spec. */
+export function successorOf(task: Task, now = task.meta.createdAt): Task {
+  const { handover: _, replaces: __, rebalancesTo: ___, returnsTo: ____, leave: _____, ...kept } = task;
+  return {
+    ...kept,
+    id: `${task.id}-next`,
+    meta: { ...task.meta, createdAt: now },
+    nodeId: '',
+    desired: TaskState.ready,
+  };
+}

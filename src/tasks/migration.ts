@@ -7,6 +7,7 @@ import { autoscaleOf } from '../model/autoscale.ts';
 import { sameSpec, sameTaskSpec } from '../model/equal.ts';
 import { hasSchedule } from '../model/job.ts';
 import type { Service, Task } from '../model/objects.ts';
+import { currentRevision, revisionsOf } from '../model/revisions.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import type { Labels, TaskSpec } from '../model/spec.ts';
 import { isStopped } from '../model/stopped.ts';
@@ -54,7 +55,7 @@ export function holdOf(
 ): Hold | undefined {
   const names = migrationsOf(service.spec.Labels);
   if (names.length === 0 || isStopped(service) || hasRunBefore(view, service, spec)) return undefined;
-  const holds = names.flatMap((name) => holdBy(view, view.serviceByName(name), service) ?? []);
+  const holds = names.flatMap((name) => holdBy(view, view.serviceByName(name), service, spec) ?? []);
   if (holds.length > 0) return holds.find(({ hasFailed }) => hasFailed) ?? holds[0];
   // Its migration may have failed, and a later one says nothing about it.
   if (!sameCode(spec, service.spec.TaskTemplate)) return { text: 'a newer spec replaces this task', hasFailed: false };
@@ -70,11 +71,8 @@ function patienceMs(view: ClusterView, service: Service): number {
   const ran = [...view.tasksOfService(id)].filter(hasRun);
   const { Image } = spec.TaskTemplate.ContainerSpec;
   if (isRolledBack(service) || ran.some((task) => task.spec.ContainerSpec.Image === Image)) return reorderMs;
-  const hasArrived = (job: Service | undefined) => {
-    if (job === undefined) return false;
-    const sentAt = job.jobStatus?.lastExecution ?? revisedAt(job);
-    return ran.every(({ runningSince = 0 }) => runningSince < sentAt);
-  };
+  const hasArrived = (job: Service | undefined) =>
+    job !== undefined && ran.every(({ runningSince = 0 }) => runningSince < sentAt(job));
   return migrationsOf(spec.Labels).every((name) => hasArrived(view.serviceByName(name))) ? reorderMs : imageReorderMs;
 }
 
@@ -89,7 +87,7 @@ export function orderNotice(view: ClusterView, service: Service, now: number): s
 }
 
 /** While the spec of a service is held: the task of its old code that a new slot copies. */
-export function standInOf(view: ClusterView, service: Service): Task | undefined {
+export function heldTemplateOf(view: ClusterView, service: Service): Task | undefined {
   if (isJob(service) || holdOf(view, service) === undefined) return undefined;
   const { id, spec, previousSpec = spec } = service;
   // Replicas and nodes that come with the new code may not suit the old one.
@@ -104,7 +102,8 @@ export function standInOf(view: ClusterView, service: Service): Task | undefined
   );
 }
 
-function holdBy(view: ClusterView, job: Service | undefined, dependant: Service): Hold | undefined {
+function holdBy(view: ClusterView, job: Service | undefined, dependant: Service, spec: TaskSpec): Hold | undefined {
+  // There is no run to wait for.
   if (job === undefined || hasSchedule(job.spec.Labels) || job.spec.Mode.Replicated?.Replicas === 0) return undefined;
   const text = `service ${job.spec.Name} has to complete first`;
   const never = (why: string) => ({ text: `${text}, but ${why}`, hasFailed: true });
@@ -113,8 +112,28 @@ function holdBy(view: ClusterView, job: Service | undefined, dependant: Service)
     return never(`was rolled back: roll ${dependant.spec.Name} back too`);
   const completion = completionOf(view, job);
   if (completion === 'succeeded') return undefined;
+  // The release that needed it was taken back.
+  if (completion === 'failed' && isOfEarlierRelease(view, job, dependant, spec)) return undefined;
   if (isStopped(job)) return never('is stopped');
   return completion === 'failed' ? never('has failed') : { text, hasFailed: false };
+}
+
+/** Whether `spec` is a change by hand to what the dependant was rolled back to after the job's run. */
+function isOfEarlierRelease(view: ClusterView, job: Service, dependant: Service, spec: TaskSpec): boolean {
+  const revisions = [...revisionsOf(view, dependant.id), currentRevision(dependant)];
+  const at = revisions.findLastIndex(({ isRollback }) => isRollback);
+  const [abandoned, rollback] = [revisions[at - 1], revisions[at]];
+  if (abandoned === undefined || rollback === undefined) return false;
+  // The job has run again since, or a deploy has brought another release.
+  if (sentAt(job) > rollback.since || (dependant.deployed?.After.Revision ?? 0) > rollback.number) return false;
+  const earlier = rollback.spec.TaskTemplate;
+  // A rollback can also return to code that has never run, and that may need the job.
+  if (!hasRunBefore(view, dependant, earlier)) return false;
+  return spec.ContainerSpec.Image === earlier.ContainerSpec.Image && !sameCode(spec, abandoned.spec.TaskTemplate);
+}
+
+function sentAt(job: Service): number {
+  return job.jobStatus?.lastExecution ?? revisedAt(job);
 }
 
 /** How far the current spec of a service has come towards a completed task in every slot. */

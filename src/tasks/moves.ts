@@ -9,7 +9,7 @@ import type { ClusterView } from '../model/view.ts';
 import type { KnownVolume } from '../model/volume.ts';
 import { hostnameOf, parseSlot } from './name.ts';
 import { currentTask } from './slot.ts';
-import { awaitsMove, endedByItself, isKept, isPending, isWanted } from './task.ts';
+import { endedByItself, isKept, isWanted, waitOf } from './task.ts';
 import { volumesOf } from './volumes.ts';
 
 export function activeMoves(view: ClusterView): readonly Move[] {
@@ -123,10 +123,10 @@ function unstartedAfter(view: ClusterView, move: Move): MoveDocument['Unstarted'
     const failed = tasks.filter((task) => task.nodeId === move.to && endedByItself(task));
     const failure = failed.at(-1)?.status.err || 'it ends at once';
     if (!isWanted(last)) return failed.includes(last) ? { Task: slot, Err: failure } : [];
-    if (isPending(last) && last.dataWait !== undefined && !awaitsMove(last))
-      return { Task: slot, Err: last.status.err };
+    const wait = waitOf(last)?.code;
+    if (wait === 'volume') return { Task: slot, Err: last.status.err };
     // What holds it, such as a failed migration, did so before the move.
-    if (last.nodeId === '' && last.status.err !== '' && !awaitsMove(last)) return [];
+    if (wait !== undefined && wait !== 'move') return [];
     return { Task: slot, Err: (last.failures ?? 0) >= startAttemptsMax ? failure : '' };
   });
   return unstarted.find(({ Err }) => Err !== '') ?? unstarted[0];

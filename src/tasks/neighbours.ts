@@ -9,7 +9,8 @@ import type { Labels, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import { serviceConstraints } from '../model/values/constraint.ts';
 import type { ClusterView } from '../model/view.ts';
-import { isLiveOn, isOnNode, isWanted, leavingSince } from './task.ts';
+import { leavingSince } from './leave.ts';
+import { isLiveOn, isOnNode, isWanted } from './task.ts';
 
 export interface Neighbour {
   /** As the user wrote it. */
@@ -62,10 +63,10 @@ function namedBy(view: ClusterView, { id, spec }: Service): readonly Service[] {
 }
 
 function isUnderWay(view: ClusterView, task: Task): boolean {
-  const { state, err } = task.status;
+  const { state } = task.status;
   const node = view.get('node', task.nodeId);
   // A wanted task that has ended is about to be restarted, unless it is a job's.
   if (state > TaskState.running) return isWanted(task) && task.jobIteration === undefined;
   if (!isLiveOn(task, node)) return false;
-  return state < TaskState.running ? err === '' : leavingSince(task, node) !== undefined;
+  return state < TaskState.running ? task.status.err === '' : leavingSince(task) !== undefined;
 }

@@ -7,7 +7,7 @@ export function reported(task: Task, { output, ...status }: TaskStatus, now: num
   const starts = status.state === TaskState.running && task.status.state < TaskState.running;
   const ends = isTerminal(status.state) && !isTerminal(task.status.state);
   const stamps = { ...(starts ? { runningSince: now } : {}), ...(ends ? { endedAt: now } : {}) };
-  const isEvicted = task.evictedAt !== undefined && status.state === TaskState.shutdown;
+  const isEvicted = task.leave?.reason === 'eviction' && status.state === TaskState.shutdown;
   const kept = output !== undefined && status.state === TaskState.failed ? { output: boundedOutput(output) } : {};
   return { ...task, status: isEvicted ? { ...status, ...evicted } : status, ...stamps, ...kept };
 }

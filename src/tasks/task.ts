@@ -6,8 +6,10 @@
  */
 import type { Node, Task } from '../model/objects.ts';
 import { isStopped } from '../model/stopped.ts';
+import type { WaitReason } from '../model/task.ts';
 import { isTerminal, TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
+import { leaveRuleOf } from './leave.ts';
 
 /** The task fields that most predicates need. The API's tasks can supply them too. */
 export interface TaskFacts {
@@ -74,17 +76,9 @@ export function isRunningOn(task: Task, node: Node | undefined): boolean {
 }
 
 /** Its container exited or could not start. A task that was shut down, evicted or lost did not. */
-export function endedByItself({ status: { state }, evictedAt }: Task): boolean {
-  if (evictedAt !== undefined) return false;
+export function endedByItself({ status: { state }, leave }: Task): boolean {
+  if (leave?.reason === 'eviction') return false;
   return state === TaskState.complete || state === TaskState.failed || state === TaskState.rejected;
-}
-
-/** When the task was evicted or its node began to drain. Undefined if it may stay. */
-export function leavingSince({ evictedAt, returnsTo, runningSince }: Task, node: Node | undefined): number | undefined {
-  if (returnsTo !== undefined && runningSince === undefined) return evictedAt;
-  if (evictedAt !== undefined || node?.spec.Availability !== 'drain') return evictedAt;
-  // Nodes drained by an older version have no `drainedAt`.
-  return node.drainedAt ?? node.meta.updatedAt;
 }
 
 /** Not marked for removal: it belongs to its slot, at least as history. */
@@ -102,9 +96,17 @@ export function isRemnant(task: Task): boolean {
   return !isKept(task) && isTerminal(task.status.state);
 }
 
-/** The scheduler lets it wait while a move brings its data. */
+/** Undefined: it has a node, or has not been refused one. */
+export function waitOf(task: Task): WaitReason | undefined {
+  const { state, err } = task.status;
+  if (!isWanted(task) || state >= TaskState.assigned || err === '') return undefined;
+  if (state === TaskState.new) return { code: 'addresses' };
+  // A leader of an earlier release records no reason.
+  return task.waitsFor ?? { code: 'node' };
+}
+
 export function awaitsMove(task: Task): boolean {
-  return isPending(task) && task.dataWait?.isMoving === true;
+  return waitOf(task)?.code === 'move';
 }
 
 /**
@@ -112,5 +114,6 @@ export function awaitsMove(task: Task): boolean {
  */
 export function isDeparting(view: Pick<ClusterView, 'get'>, task: Task): boolean {
   const service = view.get('service', task.serviceId);
-  return !isWanted(task) || service === undefined || isStopped(service) || service.spec.Mode.Replicated?.Replicas === 0;
+  if (!isWanted(task) || leaveRuleOf(task)?.order === 'at-once') return true;
+  return service === undefined || isStopped(service) || service.spec.Mode.Replicated?.Replicas === 0;
 }

@@ -7,7 +7,7 @@ import type { Labels, Mount, ServiceSpec, TaskSpec } from '../model/spec.ts';
 import { expandTemplate } from '../model/values/template.ts';
 import { volumePlugin } from '../model/values/volume-options.ts';
 import type { ClusterView } from '../model/view.ts';
-import { asksOneNode, oneNodeLabel } from '../model/volume.ts';
+import { asksOneNode, isNamedVolume, oneNodeLabel } from '../model/volume.ts';
 import { imaginedTask } from './imagined.ts';
 import { templateContext } from './name.ts';
 import { isGlobal } from './slot.ts';
@@ -28,16 +28,20 @@ export interface TaskVolume {
 export function volumesOf(task: Named, node: DescribedNode | undefined): readonly TaskVolume[] {
   const found: TaskVolume[] = [];
   for (const mount of task.spec.ContainerSpec.Mounts ?? []) {
-    const { Type: type, Source: source = '' } = mount;
-    if (type !== 'volume' || source === '') continue;
-    const name = nameOn(source, task, node);
+    if (!isNamedVolume(mount)) continue;
+    const name = nameOn(mount.Source, task, node);
     if (name !== undefined) found.push({ name, mount });
   }
   return found;
 }
 
 export function hasNamedVolume({ ContainerSpec }: TaskSpec): boolean {
-  return ContainerSpec.Mounts?.some(({ Type, Source }) => Type === 'volume' && Source) === true;
+  return ContainerSpec.Mounts?.some(isNamedVolume) === true;
+}
+
+/** One of its named volumes has no driver or options in the mount, so may be a folder of its node. */
+export function mayHaveLocalVolume({ ContainerSpec }: TaskSpec): boolean {
+  return ContainerSpec.Mounts?.some((mount) => isNamedVolume(mount) && !isDefined(mount)) === true;
 }
 
 const nowhere = { hostname: '', platform: { architecture: '', os: '' } };

@@ -178,7 +178,8 @@ export class Failovers {
   /** A task that has to leave its node serves until its successor does. */
   #stopped(old: Task): void {
     const service = this.#services.get(old.serviceId);
-    const since = old.evictedAt ?? this.#nodes.get(old.nodeId)?.drainedAt;
+    const since =
+      (old.leave?.reason === 'eviction' ? old.leave.since : undefined) ?? this.#nodes.get(old.nodeId)?.drainedAt;
     if (since === undefined || old.meta.updatedAt > since + patienceMs - skewMs) return;
     if (service?.specVersion !== old.specVersion || service.jobStatus !== undefined) return;
     const mayOverlap = old.spec.ContainerSpec.Mounts === undefined && !('tscluster.exclusive' in service.spec.Labels);

@@ -1,5 +1,6 @@
 /** Makes findings of facts. Each cause is told once, and what follows from it is left out. Pure. */
 
+import { plural } from '../../lib/text.ts';
 import { isManagerProblem } from '../../model/manager-problem.ts';
 import { type DoctorReport, type Finding, groupNodesMax } from '../../model/messages/doctor.ts';
 import { type ClusterFacts, commandsIn, type Examined, namesOf, on, restart } from './facts.ts';
@@ -203,7 +204,6 @@ function reportedFindings({ node, name }: Examined, packets: readonly Finding[],
 }
 
 function coverageOf(nodes: readonly Examined[]): Pick<DoctorReport, 'checked' | 'unchecked'> {
-  const count = (amount: number, noun: string) => `${amount} ${noun}${amount === 1 ? '' : 's'}`;
   const probed = nodes.filter(isProbed);
   const answering = nodes.filter((one) => !isSilent(one));
   const unreal = answering.filter((one) => (one.network ?? one.networkError) === undefined);
@@ -214,18 +214,18 @@ function coverageOf(nodes: readonly Examined[]): Pick<DoctorReport, 'checked' | 
   return {
     checked: [
       'quorum and certificates',
-      `clocks and reported problems of ${count(answering.length, 'node')}`,
+      `clocks and reported problems of ${plural(answering.length, 'node')}`,
       ...when(
         answering.length > unreal.length,
-        `free disk and sync time of ${count(answering.length - unreal.length, 'node')}`,
+        `free disk and sync time of ${plural(answering.length - unreal.length, 'node')}`,
       ),
       ...when(
         probed.length > 0,
-        `names and the firewall, from a container's network on ${count(probed.length, 'node')}`,
+        `names and the firewall, from a container's network on ${plural(probed.length, 'node')}`,
       ),
-      ...when(pairs > 0, `full-sized packets and the way of published ports between ${count(pairs, 'pair')} of nodes`),
-      ...when(encrypted > 0, `encrypted networks between ${count(encrypted, 'pair')} of nodes`),
-      ...when(ports > 0, `${count(ports, 'published port')}, through a node to a task on another`),
+      ...when(pairs > 0, `full-sized packets and the way of published ports between ${plural(pairs, 'pair')} of nodes`),
+      ...when(encrypted > 0, `encrypted networks between ${plural(encrypted, 'pair')} of nodes`),
+      ...when(ports > 0, `${plural(ports, 'published port')}, through a node to a task on another`),
     ],
     unchecked: [
       ...when(answering.length < nodes.length, `${namesOf(nodes.filter(isSilent))}: no answer`),

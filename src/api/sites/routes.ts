@@ -8,7 +8,7 @@ import type { ApiRoute, ApiRoutes } from '../../model/messages/routes.ts';
 import type { Node } from '../../model/objects.ts';
 import { proxyProblems } from '../../model/proxy.ts';
 import { letsEncrypt, routeSettings } from '../../model/route-settings.ts';
-import { devRoutePort, isPending, routeProblem } from '../../model/route-status.ts';
+import { awaitsCertificate, devRoutePort, routeProblem } from '../../model/route-status.ts';
 import { hasAccessRules, routeAddress, routeUrl } from '../../model/routes.ts';
 import { clusterRoutes, proxyNodes, routesOf, servedCertificate } from '../../model/routing.ts';
 import type { ClusterView } from '../../model/view.ts';
@@ -128,7 +128,7 @@ function listRoutes(view: ClusterView, counted?: ClusterAnswers): readonly ApiRo
         AcceptingTasks: route.port === undefined ? undefined : counted?.accepting.get(routeAddress(route)),
         DesiredTasks: desired,
         Certificate: issued && { Issuer: issued.issuer, ExpiresAt: time(issued.notAfter) },
-        Pending: isPending(view, route),
+        Pending: awaitsCertificate(view, route),
         Problem: routeProblem(view, { service, route })?.text,
         Answers: counts.get(routeAddress(route)),
       });

@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { Client } from '../../client/index.ts';
 import { isKind } from '../../lib/errors.ts';
+import { plural } from '../../lib/text.ts';
 import { checkBackupFormat } from '../../pki/backup.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
@@ -60,7 +61,7 @@ async function verify(ctx: Context, file: string): Promise<void> {
   const { verifyBackup } = await import('../../node/recovery/verify-backup.ts');
   const { clusterId, madeAt, count } = await withSecret(ctx, (secret) => verifyBackup(bytes, secret));
   const counts = (['service', 'task', 'network', 'secret', 'config', 'node'] as const)
-    .map((table) => `${count(table)} ${table}${count(table) === 1 ? '' : 's'}`)
+    .map((table) => plural(count(table), table))
     .join(', ');
   ctx.stdout.write(`${file} can be restored: a manager started from it.
 Cluster ${clusterId} as of ${new Date(madeAt).toISOString()}: ${counts}.

@@ -1,5 +1,5 @@
 import { type Command, Option } from 'commander';
-import { printable } from '../../lib/text.ts';
+import { plural, printable } from '../../lib/text.ts';
 import { type DoctorReport, type Finding, groupNodesMax } from '../../model/messages/doctor.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
@@ -18,7 +18,7 @@ and changes nothing. It exits with 1 if it finds a fault.`,
       const report = await (await ctx.client()).doctor();
       ctx.stdout.write(format === 'json' ? `${JSON.stringify(report)}\n` : reportText(report));
       const { length } = report.findings;
-      if (length > 0) throw new CliError(`${length} ${length === 1 ? 'fault' : 'faults'} found.`);
+      if (length > 0) throw new CliError(`${plural(length, 'fault')} found.`);
     });
 }
 

@@ -4,6 +4,7 @@ import { Transport } from '../../client/transport.ts';
 import type { DevCluster } from '../../dev/cluster.ts';
 import { controlSocket } from '../../dev/home.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { plural } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { uint } from '../options.ts';
@@ -64,7 +65,7 @@ function commandOf({ env }: Context): string {
 function introduction({ nodes, managers, routePort }: DevCluster, command: string): string {
   const [first, ...others] = managers;
   const host = `unix://${first?.socket}`;
-  const count = nodes.length === 1 ? '1 node' : `${nodes.length} nodes`;
+  const count = plural(nodes.length, 'node');
   const named = managers.map(({ name }) => name).join(', ');
   return `A cluster of ${count} runs in this process (managers: ${named}).
 Nothing is isolated and no image runs: a container is a web page, a log and an exit code here.

@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
 import type { ApiNode } from '../../client/index.ts';
+import { capitalize } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
 import { defineInspect } from '../inspect.ts';
 import { heading, labelLines, line } from '../output/pretty.ts';
-import { capitalize } from '../output/text.ts';
 import { resolveNode } from './self.ts';
 
 export function define(command: Command, ctx: Context): void {

@@ -1,9 +1,10 @@
 import type { Command } from 'commander';
 import type { ApiCluster, ApiNode, Filters } from '../../client/index.ts';
+import { capitalize } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp } from '../options.ts';
 import { type Column, printList } from '../output/table.ts';
-import { capitalize, naturally } from '../output/text.ts';
+import { naturally } from '../output/text.ts';
 import { printWarnings } from '../output/warnings.ts';
 
 interface Options {

@@ -1,14 +1,14 @@
 /** The task tables of `service ps`, `node ps` and `stack ps`. */
 
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
-import { printableLines } from '../../lib/text.ts';
+import { capitalize, printableLines } from '../../lib/text.ts';
 import { portText } from '../../live/ports.ts';
 import { displayName, taskName } from '../../tasks/name.ts';
 import type { Context } from '../context.ts';
 import { readTask } from '../read-task.ts';
 import { outputLines } from './explain.ts';
 import { type Column, printList } from './table.ts';
-import { capitalize, imageWithoutDigest, naturally, shortId } from './text.ts';
+import { imageWithoutDigest, naturally, shortId } from './text.ts';
 import { ago } from './time.ts';
 import { printDataWarnings } from './warnings.ts';
 

@@ -8,11 +8,6 @@ export function shortId(id: string): string {
   return id.slice(0, idLength);
 }
 
-/** `running` → `Running`, as Docker shows states. */
-export function capitalize(text: string): string {
-  return text.charAt(0).toUpperCase() + text.slice(1);
-}
-
 const collator = new Intl.Collator('en', { numeric: true });
 
 /** `web.2` before `web.10`. */

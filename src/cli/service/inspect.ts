@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { ApiService } from '../../client/index.ts';
+import { capitalize } from '../../lib/text.ts';
 import { hostText } from '../../live/ports.ts';
 import type { ContainerSpec, PortConfig, TaskSpec, UpdateConfig } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
@@ -7,7 +8,6 @@ import type { Context } from '../context.ts';
 import { defineInspect } from '../inspect.ts';
 import { heading, labelLines, line } from '../output/pretty.ts';
 import { modeText } from '../output/services.ts';
-import { capitalize } from '../output/text.ts';
 import { ago } from '../output/time.ts';
 
 export function define(command: Command, ctx: Context): void {

@@ -1,6 +1,7 @@
 /** Decides, from one look at a service after another, what became of a change. No I/O. */
 
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
+import { plural } from '../../lib/text.ts';
 import { scheduleText } from '../../live/schedule.ts';
 import { safeUpdateConfig } from '../../model/data-folders.ts';
 import { sameTaskSpec } from '../../model/equal.ts';
@@ -203,5 +204,5 @@ function configOf({ Spec, UpdateStatus }: ApiService) {
 
 function words(durationMs: number): string {
   const seconds = durationMs / 1000;
-  return Number.isInteger(seconds) ? `${seconds} second${seconds === 1 ? '' : 's'}` : formatDuration(durationMs * 1e6);
+  return Number.isInteger(seconds) ? plural(seconds, 'second') : formatDuration(durationMs * 1e6);
 }

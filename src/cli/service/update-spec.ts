@@ -106,9 +106,10 @@ export function updateSpec(spec: ServiceSpec, flags: UpdateFlags, environment: V
 }
 
 function mode(current: ServiceMode, { replicas, maxConcurrent }: UpdateFlags): ServiceMode {
+  if (replicas !== undefined && current.Replicated === undefined)
+    throw invalid('replicas can only be used with replicated mode');
   if (maxConcurrent !== undefined) return { ReplicatedJob: { ...jobOf(current), MaxConcurrent: maxConcurrent } };
   if (replicas === undefined) return current;
-  if (current.Replicated === undefined) throw invalid('replicas can only be used with replicated mode');
   return { Replicated: { ...current.Replicated, Replicas: replicas } };
 }
 

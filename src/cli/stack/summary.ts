@@ -69,7 +69,9 @@ function taskLines({ Created, More, Kept, Replaced, Removed }: Forecast): string
   })
     .filter(([, count]) => count > 0)
     .map(([word, count]) => `${count} ${word}`);
-  const placed = Created.filter(({ NodeID }) => NodeID !== '').map(({ Name, Hostname }) => `${Name} on ${Hostname}`);
+  const placed = Created.filter(({ NodeID, MayDiffer }) => NodeID !== '' && !MayDiffer).map(
+    ({ Name, Hostname }) => `${Name} on ${Hostname}`,
+  );
   const unplaced = Created.filter(({ NodeID }) => NodeID === '');
   return [
     `    tasks: ${counts.join(', ') || 'none'}${placed.length === 0 ? '' : ` (${some(placed)})`}`,

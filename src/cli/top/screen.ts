@@ -1,7 +1,7 @@
 /** The lines of a view, and the escape codes that draw them. Pure. Colour only repeats words. */
-import { printable } from '../../lib/text.ts';
+import { plural, printable } from '../../lib/text.ts';
 import { binarySize, percent } from '../../live/figures.ts';
-import { count, health, type Level, quorumText } from '../../live/health.ts';
+import { health, type Level, quorumText } from '../../live/health.ts';
 import { taskName } from '../../live/select.ts';
 import type { ClusterState } from '../../live/state.ts';
 import type { TerminalSize } from '../../model/messages/node-stream.ts';
@@ -76,7 +76,7 @@ export function redraw(before: readonly string[], after: readonly string[]): str
 function headOf(view: View, { state, usage, warnings }: Data, { width, height }: TerminalSize): Line[] {
   const { level, text } = health(state, warnings);
   const missing = Object.keys(usage?.unreported ?? {}).length;
-  const notes = [view.filter && `filter: ${view.filter}`, missing > 0 && `no usage from ${count(missing, 'node')}`];
+  const notes = [view.filter && `filter: ${view.filter}`, missing > 0 && `no usage from ${plural(missing, 'node')}`];
   const title: Line = [[pathOf(view, state), ...notes].filter(Boolean).join('  ·  '), 'heading'];
   if (height < 16) return [[text, level], title];
   const second = state.error || (state.loaded ? quorumText(state) : '');

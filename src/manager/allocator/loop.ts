@@ -3,7 +3,7 @@ import type { Clock } from '../../lib/clock.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Writer } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import type { LeaderLoop, Store } from '../store/port.ts';
+import type { Store } from '../store/port.ts';
 import { Backlog } from './backlog.ts';
 import type { Decision } from './decisions.ts';
 import { Planner } from './planner.ts';
@@ -15,10 +15,8 @@ export interface AllocatorOptions {
   readonly log: Log;
 }
 
-export class AllocatorLoop implements LeaderLoop {
-  readonly name = 'allocator';
+export class AllocatorLoop extends CommitLoop {
   readonly #clock: Clock;
-  readonly #loop: CommitLoop;
   readonly #backlog = new Backlog();
   readonly #pools: Pools;
   readonly #planner: Planner;
@@ -31,11 +29,9 @@ export class AllocatorLoop implements LeaderLoop {
 
   constructor(options: AllocatorOptions) {
     const { store, clock } = options;
-    this.#clock = clock;
-    this.#pools = new Pools(store.view, this.#backlog, () => clock.now());
-    this.#planner = new Planner(store.view, this.#pools, this.#backlog);
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'allocator',
       doing: 'allocating addresses',
       record: (events) => {
         for (const event of events) this.#pools.record(event);
@@ -44,14 +40,9 @@ export class AllocatorLoop implements LeaderLoop {
       markAll: () => this.#build(),
       run: () => this.#run(),
     });
-  }
-
-  start(): void {
-    this.#loop.start();
-  }
-
-  stop(): Promise<void> {
-    return this.#loop.stop();
+    this.#clock = clock;
+    this.#pools = new Pools(store.view, this.#backlog, () => clock.now());
+    this.#planner = new Planner(store.view, this.#pools, this.#backlog);
   }
 
   /**
@@ -63,14 +54,14 @@ export class AllocatorLoop implements LeaderLoop {
   }
 
   async #run(): Promise<void> {
-    while (!this.#loop.isStopped) {
+    while (!this.isStopped) {
       this.#pools.expire(this.#clock.now());
       this.#backlog.wake(this.#pools.addresses);
       if (!this.#backlog.hasWork) break;
-      await this.#loop.work(this.#planner.decideNetworks(), this.#writer);
-      await this.#loop.work(this.#planner.decideOthers(), this.#writer);
+      await this.work(this.#planner.decideNetworks(), this.#writer);
+      await this.work(this.#planner.decideOthers(), this.#writer);
       this.#backlog.wakeNext(this.#pools.addresses);
     }
-    this.#loop.wakeAt(this.#pools.nextDue);
+    this.wakeAt(this.#pools.nextDue);
   }
 }

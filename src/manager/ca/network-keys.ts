@@ -9,7 +9,7 @@ import type { Random } from '../../lib/random.ts';
 import type { NetworkKey, NetworkKeys } from '../../model/objects.ts';
 import { isEncrypted } from '../../model/values/network-options.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import type { LeaderLoop, Store } from '../store/port.ts';
+import type { Store } from '../store/port.ts';
 
 export interface NetworkKeyOptions {
   readonly store: Store;
@@ -39,28 +39,23 @@ function dueAt({ keys: [used, other], changedAt }: NetworkKeys): number {
 }
 
 /** Leader only. */
-export class NetworkKeyRotation implements LeaderLoop {
-  readonly name = 'network keys';
+export class NetworkKeyRotation extends CommitLoop {
   readonly #options: NetworkKeyOptions;
-  readonly #loop: CommitLoop;
   #cancelTimer = () => {};
 
   constructor(options: NetworkKeyOptions) {
-    this.#options = options;
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'network keys',
       doing: 'replacing the key of encrypted networks',
       record: (events) => events.some(({ table }) => table === 'network'),
       run: () => this.#rotate(),
     });
+    this.#options = options;
   }
 
-  start(): void {
-    this.#loop.start();
-  }
-
-  async stop(): Promise<void> {
-    await this.#loop.stop();
+  override async stop(): Promise<void> {
+    await super.stop();
     this.#cancelTimer();
   }
 
@@ -77,6 +72,6 @@ export class NetworkKeyRotation implements LeaderLoop {
       tx.update('cluster', { ...draft, networkKeys });
       return dueAt(networkKeys);
     });
-    this.#cancelTimer = clock.timer(Math.max(0, nextAt - clock.now()), () => this.#loop.trigger());
+    this.#cancelTimer = clock.timer(Math.max(0, nextAt - clock.now()), () => this.trigger());
   }
 }

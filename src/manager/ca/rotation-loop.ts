@@ -1,7 +1,7 @@
 import type { Clock } from '../../lib/clock.ts';
 import type { Log } from '../../lib/log.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import type { LeaderLoop, Store } from '../store/port.ts';
+import type { Store } from '../store/port.ts';
 import { nodesBehind, rotationEnded } from './rotation.ts';
 
 export interface RotationOptions {
@@ -16,15 +16,13 @@ const retryMs = 2_000;
 /**
  * Completes a root rotation once every node has a new certificate. It has no timeout. Leader only.
  */
-export class Rotation implements LeaderLoop {
-  readonly name = 'rotation';
+export class Rotation extends CommitLoop {
   readonly #options: RotationOptions;
-  readonly #loop: CommitLoop;
 
   constructor(options: RotationOptions) {
-    this.#options = options;
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'rotation',
       doing: 'the end of the rotation of the root has to wait',
       retryMs,
       record: (events) =>
@@ -32,14 +30,7 @@ export class Rotation implements LeaderLoop {
         events.some(({ table }) => table === 'node' || table === 'cluster'),
       run: () => this.#endIfFollowed(),
     });
-  }
-
-  start(): void {
-    this.#loop.start();
-  }
-
-  stop(): Promise<void> {
-    return this.#loop.stop();
+    this.#options = options;
   }
 
   async #endIfFollowed(): Promise<void> {

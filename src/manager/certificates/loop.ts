@@ -7,10 +7,10 @@ import { acmeAccountId, certificateId } from '../../model/certificate.ts';
 import type { Route } from '../../model/routes.ts';
 import { changesRouting, clusterRoutes } from '../../model/routing.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import type { LeaderLoop, Store } from '../store/port.ts';
+import type { Store } from '../store/port.ts';
 import { acmeSettings, Orders, type Step } from './orders.ts';
 import type { Internet } from './port.ts';
-import { chores } from './records.ts';
+import { dueChanges } from './records.ts';
 
 export interface CertificateOptions {
   readonly store: Store;
@@ -31,10 +31,8 @@ const settleMs = 2000;
 const sleepMaxMs = 3600_000;
 
 /** Leader only. */
-export class Certificates implements LeaderLoop {
-  readonly name = 'certificates';
+export class Certificates extends CommitLoop {
   readonly #options: CertificateOptions;
-  readonly #loop: CommitLoop;
   readonly #stopping = new AbortController();
   readonly #orders: Orders | undefined;
   /** By host. */
@@ -43,23 +41,20 @@ export class Certificates implements LeaderLoop {
 
   constructor(options: CertificateOptions) {
     const { internet } = options;
-    this.#options = options;
-    this.#orders = internet && new Orders({ ...options, internet, signal: this.#stopping.signal });
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'certificates',
       doing: 'keeping the certificates of routes',
       record: (events) => events.some(changesRouting),
       run: () => this.#run(),
     });
+    this.#options = options;
+    this.#orders = internet && new Orders({ ...options, internet, signal: this.#stopping.signal });
   }
 
-  start(): void {
-    this.#loop.start();
-  }
-
-  async stop(): Promise<void> {
+  override async stop(): Promise<void> {
     this.#stopping.abort();
-    await Promise.all([this.#loop.stop(), ...this.#steps.values()]);
+    await Promise.all([super.stop(), ...this.#steps.values()]);
   }
 
   async #run(): Promise<void> {
@@ -67,7 +62,7 @@ export class Certificates implements LeaderLoop {
     const now = clock.now();
     const sites = new Map<string, Route>();
     for (const { route } of clusterRoutes(store.view)) if (route.tls !== 'off') sites.set(route.host, route);
-    const all = [...chores(store.view, sites, now, this.#orders !== undefined)];
+    const all = [...dueChanges(store.view, sites, now, this.#orders !== undefined)];
     const steps = this.#nextSteps(
       [...sites.values()].filter(({ tls }) => tls === 'auto'),
       now,
@@ -76,7 +71,7 @@ export class Certificates implements LeaderLoop {
       if (at <= now && this.#steps.size < stepsMax) this.#steps.set(host, this.#take(host, take));
     }
     const later = [...all, ...steps].map(({ at }) => at).filter((at) => at > now);
-    this.#loop.wakeAt(later.length === 0 ? undefined : later.reduce((a, b) => Math.min(a, b), now + sleepMaxMs));
+    this.wakeAt(later.length === 0 ? undefined : later.reduce((a, b) => Math.min(a, b), now + sleepMaxMs));
     // Its commit starts the next run.
     const due = all.filter(({ at }) => at <= now).slice(0, choresPerRun);
     if (due.length > 0) await store.transact((tx) => due.map(({ write }) => write(tx)));
@@ -98,11 +93,11 @@ export class Certificates implements LeaderLoop {
   async #take(host: string, take: Step['take']): Promise<void> {
     const { clock, log } = this.#options;
     const pauseMs = await take().catch((error: unknown) => {
-      if (!this.#loop.isStopped) log.warn('ordering a certificate', { host, error: messageOf(error) });
+      if (!this.isStopped) log.warn('ordering a certificate', { host, error: messageOf(error) });
       return 10_000;
     });
     this.#pausedUntil.set(host, clock.now() + pauseMs);
     this.#steps.delete(host);
-    this.#loop.trigger();
+    this.trigger();
   }
 }

@@ -21,19 +21,19 @@ export function patch(tx: Transaction, id: string, changes: Patch): void {
   else if (JSON.stringify(draft) !== JSON.stringify(stored)) tx.update('certificate', draft);
 }
 
-export interface Chore {
+export interface RecordChange {
   /** Wall time. */
   readonly at: number;
   readonly write: (tx: Transaction) => void;
 }
 
 /** `sites` has one route with TLS for each host. */
-export function* chores(
+export function* dueChanges(
   view: ClusterView,
   sites: ReadonlyMap<string, Route>,
   now: number,
   canOrder: boolean,
-): Iterable<Chore> {
+): Iterable<RecordChange> {
   const error = canOrder ? undefined : 'this cluster asks no CA: use a name that ends in .localhost';
   const sources = new Set([...sites.values()].map(({ tls }) => tls));
   if (sources.has('internal')) yield* once(view, internalRootId, () => ({ issued: createInternalRoot(now) }));
@@ -53,7 +53,7 @@ export function* chores(
   }
 }
 
-function* once(view: ClusterView, id: string, make: () => Patch): Iterable<Chore> {
+function* once(view: ClusterView, id: string, make: () => Patch): Iterable<RecordChange> {
   if (view.get('certificate', id) !== undefined) return;
   yield { at: 0, write: (tx) => patch(tx, id, tx.get('certificate', id) === undefined ? make() : {}) };
 }
@@ -64,7 +64,7 @@ function newAccount(): Patch {
 }
 
 /** Proxies get a checked copy, so the last good one stays when a secret does not fit. */
-function* copyOwn(view: ClusterView, { host, certificate: name = '' }: Route): Iterable<Chore> {
+function* copyOwn(view: ClusterView, { host, certificate: name = '' }: Route): Iterable<RecordChange> {
   const id = certificateId('own', host);
   const secret = view.secretByName(name);
   const origin = secret?.id ?? name;
@@ -80,7 +80,7 @@ function* copyOwn(view: ClusterView, { host, certificate: name = '' }: Route): I
   yield { at: 0, write: (tx) => patch(tx, id, { host, origin, ...read() }) };
 }
 
-function* issueInternal(view: ClusterView, { host }: Route, now: number): Iterable<Chore> {
+function* issueInternal(view: ClusterView, { host }: Route, now: number): Iterable<RecordChange> {
   const id = certificateId('internal', host);
   const root = view.get('certificate', internalRootId)?.issued;
   const issued = view.get('certificate', id)?.issued;
@@ -93,7 +93,7 @@ function* issueInternal(view: ClusterView, { host }: Route, now: number): Iterab
 }
 
 /** The write is the event. */
-function* markExpiring({ id, issued, isExpiring }: Certificate, now: number): Iterable<Chore> {
+function* markExpiring({ id, issued, isExpiring }: Certificate, now: number): Iterable<RecordChange> {
   if (issued === undefined || (isExpiring && latestRenewal(issued) <= now)) return;
   const write = (tx: Transaction) => {
     const current = tx.get('certificate', id)?.issued;

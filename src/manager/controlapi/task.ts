@@ -6,18 +6,20 @@ import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import { find, lookup } from '../../model/lookup.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { ClusterIndex, explanation, isReady, scheduleGroup, successorOf } from '../../scheduler/index.ts';
+import { ClusterIndex, explanation, isReady, scheduleGroup } from '../../scheduler/index.ts';
 import type { Folder } from '../../tasks/claims.ts';
 import { defectOf, folderOn, hasFiles, isOutOfReach } from '../../tasks/claims.ts';
 import { dataWaitOf, presentOwners } from '../../tasks/data-notes.ts';
 import { homesOf, mayGiveUp, mayPartFrom, writersOf } from '../../tasks/home.ts';
+import { successorOf } from '../../tasks/imagined.ts';
 import { activeMoveOf, markedFor, refuseMoving } from '../../tasks/moves.ts';
 import { displayName, hostnameOf } from '../../tasks/name.ts';
 import { isOnNode, isWanted } from '../../tasks/task.ts';
 import type { VolumeUser } from '../../tasks/volume-users.ts';
 import { mayLiveOn } from '../../tasks/volume-users.ts';
 import { writesTo } from '../../tasks/volumes.ts';
-import { pointHistoryAt, recordSlot, transferClaim, withdraw } from '../store/claims.ts';
+import { pointHistoryAt, recordSlot, transferClaim } from '../store/claims.ts';
+import { askToLeave } from '../store/leave.ts';
 import type { Transaction } from '../store/port.ts';
 import type { Handler } from './context.ts';
 
@@ -40,7 +42,7 @@ export const moveTask: Handler<'task.move'> = ({ store }, request) =>
       if (!isWanted(task) || !isOnNode(task)) continue;
       if (effectiveRestartPolicy(task.spec.RestartPolicy).condition === 'none')
         throw refused(`${user.spec.Name} has the restart condition "none", so no task would follow: change it first`);
-      withdraw(tx, task);
+      askToLeave(tx, task, { reason: 'volume' });
     }
     for (const home of homes) if (!isAt(tx, home, target)) exchange(tx, user, home, target);
     pointHistoryAt(tx, user, target);

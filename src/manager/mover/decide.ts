@@ -1,14 +1,15 @@
 /** The next step of a move, from the store and from how the nodes' work has ended. Pure. */
+
 import { type Move } from '../../model/move.ts';
 import type { Node, Task } from '../../model/objects.ts';
-import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { KnownVolume } from '../../model/volume.ts';
 import { ClusterIndex, needsOtherNode, planMove, tasksWith } from '../../scheduler/index.ts';
 import { foldersOf } from '../../tasks/claims.ts';
 import { homesOf } from '../../tasks/home.ts';
+import { leavingSince } from '../../tasks/leave.ts';
 import { activeMoveOf, copyOn, failedMoveOf, givenUp, hostOf, usesAny } from '../../tasks/moves.ts';
-import { awaitsMove, isOnNode, isWanted, leavingSince } from '../../tasks/task.ts';
+import { awaitsMove, isLive, isOnNode, isPending, isWanted } from '../../tasks/task.ts';
 import { userOf } from '../../tasks/volume-users.ts';
 
 /** How the work of the present phase has ended. */
@@ -21,6 +22,8 @@ export interface Decision {
   /** To write, in one transaction. */
   readonly move?: Move;
   readonly tasks?: readonly Task[];
+  /** To ask to leave the source. */
+  readonly leaving?: readonly Task[];
   /** The nodes have the work of this phase to do. */
   readonly works?: boolean;
 }
@@ -28,22 +31,27 @@ export interface Decision {
 export function decideMove(view: ClusterView, move: Move, outcome: Outcome | undefined, now: number): Decision {
   const [source, target] = [view.get('node', move.from), view.get('node', move.to)];
   const giveUp = (error: string) => ({ move: givenUp(move, error) });
+  // The nodes may be further than a restored store.
   if (move.isRecovered) return catchUp(view, move);
   if (move.phase === 'switched') {
     // No task has run on the target yet, so the source still has every byte.
     if (target === undefined) return giveUp('the target was removed');
     if (outcome?.error !== undefined) return giveUp(outcome.error);
+    // The target would reject a task while its copy is marked.
     if (!hasUnmarked(target, move)) return { works: isReady(target) };
     return { move: { ...move, phase: 'done' }, tasks: released(view, move, now) };
   }
   if (move.phase === 'undoing') {
+    // The source has to unmark its copy before a task can use it again.
     if (source !== undefined && outcome === undefined) return { works: isReady(source) };
     return { move: { ...move, phase: 'failed', ...(outcome?.error !== undefined && { mayLeaveMark: true }) } };
   }
+  // Before the switch, giving up costs nothing but the copy.
   if (source === undefined || target === undefined) return giveUp('one of the nodes was removed');
   const down = [source, target].find(({ status }) => status.state === 'down');
   if (down !== undefined) return giveUp(`node ${hostOf(view, down.id)} is down`);
   if (outcome?.error !== undefined) return giveUp(outcome.error);
+  // A node that reconnects, as after an election, has not failed.
   if (!isReady(source) || !isReady(target)) return {};
   return advance({ view, move, source, target, now }, outcome !== undefined);
 }
@@ -59,11 +67,14 @@ function catchUp(view: ClusterView, { isRecovered: _, ...move }: Move): Decision
   const isUnmarked = (copy: KnownVolume | undefined) => copy !== undefined && !copy.mark;
   const error = 'the cluster was recovered';
   if (view.get('node', move.from)?.isUnreported) return {};
+  // The source has kept the real copy, or no other is left.
   if (sent.every(isUnmarked) || view.get('node', move.to) === undefined)
     return { move: { ...move, phase: 'failed', error } };
   if (view.get('node', move.to)?.isUnreported) return {};
+  // The target is still marked, so no task has written there.
   if (received.every(isOurs) && (move.phase !== 'switched' || sent.some(Boolean)))
     return { move: { ...move, phase: 'undoing', error } };
+  // A task may have written to the target, so the move goes forward.
   if (received.every((copy) => isOurs(copy) || isUnmarked(copy))) return { move: { ...move, phase: 'switched' } };
   // The volumes have moved on or were deleted: their generations say where the claims belong.
   return { move: { ...move, phase: 'failed', error } };
@@ -96,10 +107,13 @@ export function forgottenMoves(view: ClusterView, target: Node): readonly Omit<M
 
 /** A task stays on a node that it should leave for as long as the store has this failure. */
 export function keepsTask(view: ClusterView, { id, from, phase }: Move): boolean {
-  const node = view.get('node', from);
-  if (phase !== 'failed' || node === undefined) return false;
+  if (phase !== 'failed') return false;
+  const isDrained = view.get('node', from)?.spec.Availability === 'drain';
+  // The move may have stopped the task before it failed. The next one of the slot then waits.
+  const isHeld = (task: Task) =>
+    leavingSince(task) !== undefined && (isLive(task) || view.tasksOfSlot(task.serviceId, task.slot).some(isPending));
   return [...view.tasksOfNode(from)].some(
-    (task) => leavingSince(task, node) !== undefined && failedMoveOf(view, task, from)?.id === id,
+    (task) => (isDrained || isHeld(task)) && failedMoveOf(view, task, from)?.id === id,
   );
 }
 
@@ -113,7 +127,8 @@ interface Situation {
 
 /** Before the switch, while both nodes are well. */
 function advance(situation: Situation, isCopied: boolean): Decision {
-  const { view, move, source, now } = situation;
+  const { view, move, source } = situation;
+  // The first copy is made while the tasks run, to keep their outage short.
   if (move.phase === 'copying') return isCopied ? checked(situation, 'stopping') : { works: true };
   const users = [...view.tasksOfNode(source.id)].filter(
     (task) => isOnNode(task) && usesAny(task, move.volumes, source),
@@ -122,12 +137,12 @@ function advance(situation: Situation, isCopied: boolean): Decision {
     // A global task or a job that has come meanwhile must not be stopped.
     const obstacle = obstacleOf(situation);
     if (obstacle !== undefined) return { move: givenUp(move, obstacle) };
-    return {
-      tasks: users.filter(isWanted).map((task) => ({ ...task, desired: TaskState.shutdown, stopAskedAt: now })),
-    };
+    return { leaving: users.filter(isWanted) };
   }
+  // A task writes until its node has reported its end.
   if (users.length > 0) return {};
   if (move.phase === 'stopping') return { move: { ...move, phase: 'verifying' } };
+  // The source must refuse tasks before the target accepts any.
   return isCopied && hasMarked(source, move) ? checked(situation, 'switched') : { works: true };
 }
 
@@ -143,7 +158,7 @@ function obstacleOf({ view, move, source, target, now }: Situation): string | un
   const isNeeded = () =>
     source.spec.Availability === 'drain' ||
     tasksWith(view, source, move.volumes).some(
-      (task) => (home && needsOtherNode(view, task, home)) || isTorn(view, task),
+      (task) => (home && needsOtherNode(view, task, home)) || hasSplitVolumes(view, task),
     );
   if (move.isAutomatic && move.phase === 'copying' && !isNeeded()) return 'no task has to leave any more';
   const plan = planMove({ view, index, now }, move.volumes, source, target, move);
@@ -153,7 +168,7 @@ function obstacleOf({ view, move, source, target, now }: Situation): string | un
 }
 
 /** Its volumes are on several nodes. */
-function isTorn(view: ClusterView, task: Task): boolean {
+function hasSplitVolumes(view: ClusterView, task: Task): boolean {
   const user = userOf(view, task);
   return user !== undefined && new Set(homesOf(view, user).map(({ node }) => node.id)).size > 1;
 }

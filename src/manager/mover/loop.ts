@@ -10,8 +10,9 @@ import { ClusterIndex, idleVolumes, planLeaving, wayHome } from '../../scheduler
 import { activeMoves, copyOn, moveText, usesAny } from '../../tasks/moves.ts';
 import { awaitsMove } from '../../tasks/task.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
+import { askToLeave } from '../store/leave.ts';
 import { beginMove, settleClaimsOf } from '../store/moves.ts';
-import type { LeaderLoop, Store, Transaction } from '../store/port.ts';
+import type { Store, Transaction } from '../store/port.ts';
 import { decideMove, forgottenMoves, keepsTask } from './decide.ts';
 import { Work, type WorkOptions } from './work.ts';
 
@@ -31,10 +32,8 @@ const progressMs = 2_000;
 const keptMs = 3_600_000;
 const keptMax = 200;
 
-export class Mover implements LeaderLoop {
-  readonly name = 'mover';
+export class Mover extends CommitLoop {
   readonly #options: MoverOptions;
-  readonly #loop: CommitLoop;
   /** By move. */
   readonly #works = new Map<string, Work>();
   /** Ids of the tasks that wait for a move. */
@@ -48,22 +47,19 @@ export class Mover implements LeaderLoop {
   #isBusy = false;
 
   constructor(options: MoverOptions) {
-    this.#options = options;
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'mover',
       doing: 'moving volumes',
       record: (events) => this.#record(events),
       markAll: () => this.#markAll(),
       run: () => this.#run(),
     });
+    this.#options = options;
   }
 
-  start(): void {
-    this.#loop.start();
-  }
-
-  async stop(): Promise<void> {
-    await this.#loop.stop();
+  override async stop(): Promise<void> {
+    await super.stop();
     for (const work of this.#works.values()) work.cancel();
   }
 
@@ -95,7 +91,7 @@ export class Mover implements LeaderLoop {
       for (const id of [...this.#unsettled]) await this.#write((tx) => this.#beginUnasked(tx, id));
     }
     for (const { id } of activeMoves(view)) await this.#write((tx) => this.#step(tx, id));
-    if (this.#loop.isStopped) return;
+    if (this.isStopped) return;
     this.#assignWork();
     const ended = [...view.list('move')].filter((move) => hasEnded(move.phase) && !keepsTask(view, move));
     for (const move of view.list('move')) if (move.phase === 'failed') this.#clean(move);
@@ -106,11 +102,11 @@ export class Mover implements LeaderLoop {
     }
     this.#isBusy = activeMoves(view).length > 0;
     const expiry = ended[0] && ended[0].meta.updatedAt + keptMs;
-    this.#loop.wakeAt(this.#isBusy || this.#held.size + this.#unsettled.size > 0 ? clock.now() + progressMs : expiry);
+    this.wakeAt(this.#isBusy || this.#held.size + this.#unsettled.size > 0 ? clock.now() + progressMs : expiry);
   }
 
   async #write(build: (tx: Transaction) => void): Promise<void> {
-    if (!this.#loop.isStopped) await this.#options.store.transact(build);
+    if (!this.isStopped) await this.#options.store.transact(build);
   }
 
   #begin(tx: Transaction, taskId: string): void {
@@ -145,8 +141,9 @@ export class Mover implements LeaderLoop {
     const before = tx.get('move', id);
     if (before === undefined || hasEnded(before.phase)) return;
     const work = this.#workOf(before);
-    const { move, tasks = [] } = decideMove(tx, before, work?.outcome, tx.now);
+    const { move, tasks = [], leaving = [] } = decideMove(tx, before, work?.outcome, tx.now);
     for (const task of tasks) tx.update('task', task);
+    for (const task of leaving) askToLeave(tx, task, { reason: 'volume' });
     const progress = before.phase === 'copying' ? work?.progress : undefined;
     const isNews = progress !== undefined && progress.sentBytes > (before.progress?.sentBytes ?? 0);
     if (move !== undefined || (isNews && Math.abs(tx.now - before.meta.updatedAt) >= progressMs))
@@ -174,7 +171,7 @@ export class Mover implements LeaderLoop {
       const work = new Work({ ...this.#options, view }, move);
       this.#works.set(move.id, work);
       log.info(moveText(view, move));
-      void work.run().then(() => this.#loop.trigger());
+      void work.run().then(() => this.trigger());
     }
   }
 

@@ -2,11 +2,13 @@
 import type { Service, Task } from '../../model/objects.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { canTakeData, fitsElsewhere } from '../../scheduler/index.ts';
+import { acceptsLeave } from '../../tasks/leave.ts';
 import { followedBy, hasNeighbours, mayFollow } from '../../tasks/neighbours.ts';
 import { isRunningOn } from '../../tasks/task.ts';
 import { isSettled } from '../../tasks/up-to-date.ts';
 import { ownsVolume } from '../../tasks/volumes.ts';
 import { CommitLoop, type Step } from '../store/commit-loop.ts';
+import { askToLeave } from '../store/leave.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
 import type { OrchestratorOptions } from './options.ts';
 import { mayMove } from './restart-policy.ts';
@@ -18,7 +20,7 @@ import { mayMove } from './restart-policy.ts';
 function leftBehind(view: ClusterView, service: Service): Task | undefined {
   if (service.spec.Mode.Replicated === undefined) return undefined;
   const tasks = [...view.tasksOfService(service.id)].filter((task) => isRunningOn(task, view.get('node', task.nodeId)));
-  if (tasks.some(({ evictedAt }) => evictedAt !== undefined)) return undefined;
+  if (tasks.some((task) => !acceptsLeave(task, 'eviction'))) return undefined;
   const task = tasks.find(
     (one) =>
       view.get('node', one.nodeId)?.spec.Availability === 'active' &&
@@ -78,6 +80,7 @@ export function followersLoop(options: OrchestratorOptions): LeaderLoop {
 
   const loop: CommitLoop = new CommitLoop({
     ...options,
+    name: 'followers',
     doing: 'moving the tasks that follow a service',
     record: (events) => {
       for (const event of events) record(event);
@@ -90,11 +93,11 @@ export function followersLoop(options: OrchestratorOptions): LeaderLoop {
     },
     run: () => loop.work(steps(), { write: evict, again: ({ id }) => marked.add(id) }),
   });
-  return { name: 'followers', start: () => loop.start(), stop: () => loop.stop() };
+  return loop;
 }
 
 function evict(tx: Transaction, { id }: Service): void {
   const service = tx.get('service', id);
   const task = service && leftBehind(tx, service);
-  if (task !== undefined) tx.update('task', { ...task, evictedAt: tx.now });
+  if (task !== undefined) askToLeave(tx, task, { reason: 'eviction' });
 }

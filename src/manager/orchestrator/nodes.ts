@@ -1,7 +1,7 @@
 /**
  * Reacts to node changes. Tasks on a node that was removed, or has been down for a day, become
- * orphaned. Tasks whose node no longer meets their constraints or reservations are evicted, newest
- * first, and are replaced as in a drain.
+ * orphaned. Tasks are asked to leave a node that drains, or no longer meets their constraints or
+ * reservations.
  */
 
 import type { Node, Task } from '../../model/objects.ts';
@@ -9,39 +9,62 @@ import { isTerminal } from '../../model/task-state.ts';
 import { constraintsMatch } from '../../model/values/constraint.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { hasRoom, NodeInfo } from '../../scheduler/index.ts';
+import { acceptsLeave } from '../../tasks/leave.ts';
 import { isOnNode, isWanted } from '../../tasks/task.ts';
 import { isSettled } from '../../tasks/up-to-date.ts';
 import { waitsForData } from '../../tasks/volumes.ts';
 import { type Alarms } from '../store/alarms.ts';
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import type { LeaderLoop, Transaction } from '../store/port.ts';
+import { askToLeave, cancelLeave } from '../store/leave.ts';
+import type { Transaction } from '../store/port.ts';
 import type { OrchestratorOptions } from './options.ts';
 import { orphan } from './reconcile/apply.ts';
 
 /** How long a node may be down before its tasks are orphaned, as in SwarmKit. */
 export const orphanAfterMs = 24 * 3600 * 1000;
 
-export type Finding = 'fine' | 'node removed' | 'node down too long' | 'constraints' | 'resources';
+export type Finding =
+  | 'fine'
+  | 'node removed'
+  | 'node down too long'
+  | 'drain'
+  | 'drain cancelled'
+  | 'constraints'
+  | 'resources';
 
 export function examine(task: Task, view: ClusterView, now: number): Finding {
+  // It has no container that could be in the wrong place.
   if (task.nodeId === '' || isTerminal(task.status.state)) return 'fine';
   const node = view.get('node', task.nodeId);
+  // No agent will ever report its end.
   if (node === undefined) return 'node removed';
   const service = view.get('service', task.serviceId);
-  if (node.status.state === 'down') {
-    if (now < node.status.since + orphanAfterMs) return 'fine';
-    // Its slot waits without limit, and the container may still run.
-    return isWanted(task) && service !== undefined && waitsForData(view, service.spec) ? 'fine' : 'node down too long';
-  }
-  if (node.spec.Availability !== 'active' || !mayEvict(task)) return 'fine';
-  // Check the service's constraints, not the task's copy. Leave outdated tasks to the update loop.
+  const isDown = node.status.state === 'down';
+  // A slot with a volume waits without limit, and its container may still run.
+  const isAwaited = () => isWanted(task) && service !== undefined && waitsForData(view, service.spec);
+  if (isDown && now >= node.status.since + orphanAfterMs && !isAwaited()) return 'node down too long';
+  // This holds on a node that is down, too: a drain says that its tasks are not to return.
+  if (node.spec.Availability === 'drain') return mayDrain(task) ? 'drain' : 'fine';
+  if (task.leave?.reason === 'drain' && isWanted(task)) return 'drain cancelled';
+  // A pause keeps tasks where they are, and nothing is known of a node that is down.
+  if (isDown || node.spec.Availability !== 'active' || !mayEvict(task)) return 'fine';
+  // An outdated task is left to the update loop.
   if (service === undefined || !isSettled(task, service)) return 'fine';
+  // The task's copy of the constraints may be older than the service's.
   return constraintsMatch(service.spec.TaskTemplate.Placement?.Constraints, node) ? 'fine' : 'constraints';
 }
 
+function mayDrain(task: Task): boolean {
+  // A global task has nowhere to go: its slot ends with the drain.
+  if (task.pinned === true) return false;
+  // Its volume failed to leave, so it runs here again before the next attempt.
+  if (task.returnsTo !== undefined && task.runningSince === undefined) return false;
+  return isWanted(task) && acceptsLeave(task, 'drain');
+}
+
 function mayEvict(task: Task): boolean {
-  return isWanted(task) && task.evictedAt === undefined;
+  return isWanted(task) && acceptsLeave(task, 'eviction');
 }
 
 /**
@@ -62,46 +85,43 @@ export function tasksOverCapacity(node: Node, view: ClusterView): ReadonlySet<st
   return out;
 }
 
-export class NodesLoop implements LeaderLoop {
-  readonly name = 'nodes';
+export class NodesLoop extends CommitLoop {
   readonly #options: OrchestratorOptions;
-  readonly #loop: CommitLoop;
   readonly #alarms: Alarms;
   /** Ids of the nodes to check. */
   readonly #nodes = new Set<string>();
 
   constructor(options: OrchestratorOptions) {
-    this.#options = options;
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'nodes',
       doing: 'looking after the tasks of nodes',
       record: (events) => this.#record(events),
       markAll: () => this.#markAll(),
-      run: () => this.#loop.work(this.#steps(), { write: enforce, again: ({ nodeId }) => this.#nodes.add(nodeId) }),
+      run: () => this.work(this.#steps(), { write: enforce, again: ({ nodeId }) => this.#nodes.add(nodeId) }),
     });
-    this.#alarms = this.#loop.alarms((nodeId) => this.#nodes.add(nodeId));
-  }
-
-  start(): void {
-    this.#loop.start();
-  }
-
-  async stop(): Promise<void> {
-    await this.#loop.stop();
+    this.#options = options;
+    this.#alarms = this.alarms((nodeId) => this.#nodes.add(nodeId));
   }
 
   #record(events: readonly ChangeEvent[]): boolean {
     for (const event of events) {
       const node = event.table === 'node' ? (event.after ?? event.before) : undefined;
       if (node !== undefined) this.#nodes.add(node.id);
-      if (event.table === 'task' && event.after !== undefined) this.#markStray(event.after);
+      if (event.table !== 'task' || event.after === undefined) continue;
+      this.#markStray(event.after);
+      // A task that may stay after all has yet to meet the constraints.
+      if (event.before?.leave !== undefined && event.after.leave === undefined) this.#nodes.add(event.after.nodeId);
     }
     return this.#nodes.size > 0;
   }
 
-  /** Marks the task's node if that node no longer exists. */
-  #markStray({ nodeId }: Task): void {
-    if (nodeId !== '' && this.#options.store.view.get('node', nodeId) === undefined) this.#nodes.add(nodeId);
+  /** Marks the task's node if that node is gone, or the task has missed its drain or the end of it. */
+  #markStray(task: Task): void {
+    if (task.nodeId === '') return;
+    const node = this.#options.store.view.get('node', task.nodeId);
+    const isStray = node?.spec.Availability === 'drain' ? mayDrain(task) : task.leave?.reason === 'drain';
+    if (node === undefined || isStray) this.#nodes.add(task.nodeId);
   }
 
   *#markAll(): Generator<undefined, void> {
@@ -127,7 +147,7 @@ export class NodesLoop implements LeaderLoop {
     const node = store.view.get('node', nodeId);
     const out = node === undefined ? new Set<string>() : tasksOverCapacity(node, store.view);
     const tasks = [...store.view.tasksOfNode(nodeId)];
-    this.#loop.spend(tasks.length);
+    this.spend(tasks.length);
     return tasks.filter((task) => out.has(task.id) || examine(task, store.view, clock.now()) !== 'fine');
   }
 }
@@ -145,6 +165,6 @@ function enforce(tx: Transaction, { id }: Task): void {
   const finding = crowded ? 'resources' : examine(task, tx, tx.now);
   if (finding === 'node removed') return orphan(tx, id, 'Task belonged to a node that has been deleted.');
   if (finding === 'node down too long') return orphan(tx, id, 'Task belonged to a node that has been down for a day.');
-  if (finding === 'fine') return;
-  tx.update('task', { ...task, evictedAt: tx.now });
+  if (finding === 'drain cancelled') return cancelLeave(tx, id);
+  if (finding !== 'fine') askToLeave(tx, task, { reason: finding === 'drain' ? 'drain' : 'eviction' });
 }

@@ -2,7 +2,7 @@
 import type { Task } from '../../model/objects.ts';
 import type { ChangeEvent } from '../../model/view.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import type { LeaderLoop, Transaction } from '../store/port.ts';
+import type { Transaction } from '../store/port.ts';
 import type { OrchestratorOptions } from './options.ts';
 import { endOf } from './restart-policy.ts';
 
@@ -35,30 +35,21 @@ function dropOutput(tx: Transaction, id: string): void {
   tx.update('task', rest);
 }
 
-export class OutputsLoop implements LeaderLoop {
-  readonly name = 'outputs';
+export class OutputsLoop extends CommitLoop {
   readonly #options: OrchestratorOptions;
-  readonly #loop: CommitLoop;
   /** The tasks that have output, by id. */
   readonly #tasks = new Map<string, Task>();
 
   constructor(options: OrchestratorOptions) {
-    this.#options = options;
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'outputs',
       doing: 'dropping the output of old tasks',
       record: (events) => this.#record(events),
       markAll: () => this.#markAll(),
-      run: () => this.#loop.work(this.#steps(), { write: dropOutput }),
+      run: () => this.work(this.#steps(), { write: dropOutput }),
     });
-  }
-
-  start(): void {
-    this.#loop.start();
-  }
-
-  stop(): Promise<void> {
-    return this.#loop.stop();
+    this.#options = options;
   }
 
   #record(events: readonly ChangeEvent[]): boolean {

@@ -18,7 +18,6 @@ import { parseSlotKey, slotKey, slotOf, tasksInSlot } from '../../tasks/slot.ts'
 import { endedByItself, isHistory, isKept, isOnNode } from '../../tasks/task.ts';
 import type { Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import type { LeaderLoop } from '../store/port.ts';
 import type { OrchestratorOptions } from './options.ts';
 import { crashesMax } from './update/assess.ts';
 
@@ -71,38 +70,29 @@ export function quarantinedUntil({ attachments = [], status, meta, spec, service
   );
 }
 
-export class ReaperLoop implements LeaderLoop {
-  readonly name = 'reaper';
+export class ReaperLoop extends CommitLoop {
   readonly #options: OrchestratorOptions;
-  readonly #loop: CommitLoop;
   /** Slots to check, by `slotKey`. */
   readonly #slots = new Set<string>();
   /** Slots to check again when an address quarantine expires. */
   readonly #quarantined = new DueQueue<string>();
 
   constructor(options: OrchestratorOptions) {
-    this.#options = options;
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'reaper',
       doing: 'deleting old tasks',
       record: (events) => this.#record(events),
       markAll: () => this.#markAll(),
       run: () =>
-        this.#loop.work(this.#steps(), {
+        this.work(this.#steps(), {
           write: (tx, key) => {
             for (const task of reapable(tx, key)) if (quarantinedUntil(task) <= tx.now) tx.remove('task', task.id);
           },
           again: (key) => this.#slots.add(key),
         }),
     });
-  }
-
-  start(): void {
-    this.#loop.start();
-  }
-
-  stop(): Promise<void> {
-    return this.#loop.stop();
+    this.#options = options;
   }
 
   #record(events: readonly ChangeEvent[]): boolean {
@@ -110,7 +100,7 @@ export class ReaperLoop implements LeaderLoop {
       if (event.table === 'task' && event.after !== undefined) this.#mark(event.after);
       else if (event.table === 'service' && event.before !== undefined && isOver(event.before, event.after))
         for (const task of this.#options.store.view.tasksOfService(event.before.id)) this.#mark(task);
-      else if (event.table === 'cluster' && limitOf(event.before) !== limitOf(event.after)) this.#loop.renew();
+      else if (event.table === 'cluster' && limitOf(event.before) !== limitOf(event.after)) this.renew();
     }
     return this.#slots.size > 0;
   }
@@ -132,7 +122,7 @@ export class ReaperLoop implements LeaderLoop {
       this.#slots.delete(key);
       yield this.#isReapable(key) ? [key] : undefined;
     }
-    this.#loop.wakeAt(this.#quarantined.next);
+    this.wakeAt(this.#quarantined.next);
   }
 
   /** Whether the slot has a task to delete now. Schedules another check for quarantined tasks. */

@@ -2,18 +2,19 @@
  * Makes the moves of a rebalancing, one at a time, and begins one when a node has been ready for a
  * while. The run is in the store, so the next leader continues it. Each move is a handover.
  */
+
+import { newId } from '../../lib/ids.ts';
 import { rebalanceMode } from '../../model/cluster-labels.ts';
 import { replicasOf } from '../../model/defaults.ts';
-import type { Node, Service } from '../../model/objects.ts';
+import type { Node, Service, Task } from '../../model/objects.ts';
 import { isUnderWay, movesMax, moveText, type Rebalancing, runAfter } from '../../model/rebalancing.ts';
-import { TaskState } from '../../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { planRebalance, whyStays } from '../../scheduler/index.ts';
 import { isRunningOn, isWanted, mayRunOn } from '../../tasks/task.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import type { LeaderLoop, Transaction } from '../store/port.ts';
+import { askToLeave } from '../store/leave.ts';
+import type { Transaction } from '../store/port.ts';
 import type { OrchestratorOptions } from './options.ts';
-import { applyAction } from './reconcile/apply.ts';
 
 /** How long a node has to be ready before tasks move to it unasked. */
 export const steadyAfterMs = 5 * 60_000;
@@ -21,7 +22,7 @@ export const steadyAfterMs = 5 * 60_000;
 const planEveryMs = 60_000;
 
 type Next =
-  | { readonly kind: 'begin'; readonly run: Rebalancing; readonly service: Service; readonly slot: number }
+  | { readonly kind: 'begin'; readonly run: Rebalancing; readonly task: Task }
   | { readonly kind: 'record'; readonly run: Rebalancing };
 
 /** Undefined: there is nothing to do now. */
@@ -40,10 +41,13 @@ function decideNext(view: ClusterView): Next | undefined {
     const service = old && view.get('service', old.serviceId);
     if (old === undefined || service === undefined || !isWanted(old)) return fail('the task has ended meanwhile');
     const why = whyStays(view, service);
-    return why === undefined ? { kind: 'begin', run, service, slot: old.slot } : fail(why);
+    return why === undefined ? { kind: 'begin', run, task: old } : fail(why);
   }
+  // The orchestrator has yet to act on the request.
+  if (old?.leave?.to?.taskId === freshId && isWanted(old)) return undefined;
   const fresh = view.get('task', freshId);
   const isOldThere = old !== undefined && mayRunOn(old, view.get('node', old.nodeId));
+  // The trial goes on, or the old task is stopping.
   if (fresh !== undefined && isWanted(fresh) && isOldThere) return undefined;
   if (fresh !== undefined && fresh.nodeId !== move.NodeID) return fail('that node takes it no longer');
   if (fresh === undefined || !isRunningOn(fresh, view.get('node', fresh.nodeId)))
@@ -64,10 +68,8 @@ function takesTasks(node: Node | undefined): node is Node {
   return node?.status.state === 'ready' && node.spec.Availability === 'active';
 }
 
-export class RebalanceLoop implements LeaderLoop {
-  readonly name = 'rebalance';
+export class RebalanceLoop extends CommitLoop {
   readonly #options: OrchestratorOptions;
-  readonly #loop: CommitLoop;
   /** Nodes that began to take tasks lately, with the monotonic time at which they are steady. */
   readonly #recent = new Map<string, number>();
   /** No plan before this monotonic time. */
@@ -75,22 +77,15 @@ export class RebalanceLoop implements LeaderLoop {
   #isPlanDue = false;
 
   constructor(options: OrchestratorOptions) {
-    this.#options = options;
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'rebalance',
       doing: 'rebalancing',
       record: (events) => events.filter((event) => this.#record(event)).length > 0 || this.#isUnderWay,
       markAll: () => this.#markAll(),
       run: () => this.#run(),
     });
-  }
-
-  start(): void {
-    this.#loop.start();
-  }
-
-  stop(): Promise<void> {
-    return this.#loop.stop();
+    this.#options = options;
   }
 
   get #isUnderWay(): boolean {
@@ -124,17 +119,17 @@ export class RebalanceLoop implements LeaderLoop {
     if (this.#isUnderWay) {
       const next = decideNext(store.view);
       // Once more after a conflict, although nothing needs marking.
-      return this.#loop.work([next && [next]], { write: (tx) => this.#advance(tx), again: () => {} });
+      return this.work([next && [next]], { write: (tx) => this.#advance(tx), again: () => {} });
     }
     for (const [id, at] of this.#recent) {
       if (at > clock.monotonic()) break;
       this.#recent.delete(id);
       this.#isPlanDue = true;
     }
-    if (rebalanceMode(store.view.cluster()) === 'off') return this.#loop.wakeAt(undefined);
+    if (rebalanceMode(store.view.cluster()) === 'off') return this.wakeAt(undefined);
     if (this.#isPlanDue && this.#planAt <= clock.monotonic()) await this.#plan();
     const [at] = this.#isPlanDue ? [this.#planAt] : this.#recent.values();
-    this.#loop.wakeAt(at === undefined ? undefined : Math.ceil(clock.now() + at - clock.monotonic()));
+    this.wakeAt(at === undefined ? undefined : Math.ceil(clock.now() + at - clock.monotonic()));
   }
 
   async #plan(): Promise<void> {
@@ -159,13 +154,8 @@ export class RebalanceLoop implements LeaderLoop {
       if (next.run.Err !== undefined) this.#isPlanDue = false;
       return tx.update('cluster', { ...cluster, rebalancing: next.run });
     }
-    const { run, service, slot } = next;
-    const handover = { handover: 'start-first', replaces: move.TaskID, rebalancesTo: move.NodeID } as const;
-    const action = { kind: 'create', desired: TaskState.running, restarts: [], ...handover } as const;
-    applyAction(tx, service, { slot, action, random: this.#options.random });
-    tx.update('cluster', {
-      ...cluster,
-      rebalancing: { ...run, TaskID: tx.tasksOfSlot(service.id, slot).at(-1)?.id ?? '' },
-    });
+    const taskId = newId(this.#options.random);
+    askToLeave(tx, next.task, { reason: 'rebalance', to: { nodeId: move.NodeID, taskId } });
+    tx.update('cluster', { ...cluster, rebalancing: { ...next.run, TaskID: taskId } });
   }
 }

@@ -8,7 +8,7 @@
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { restartPolicyOf } from '../../tasks/restarts.ts';
+import { crashLoopRestarts, restartPolicyOf } from '../../tasks/restarts.ts';
 
 /** After this many quick failures in a row, each restart doubles the delay. */
 const failuresBeforeBackOff = 3;
@@ -82,5 +82,5 @@ export function failuresAfter(task: Task, specVersion: number): number {
 export function restartsAfter(task: Task, specVersion: number, now: number): readonly number[] {
   const { maxAttempts } = restartPolicyOf(task);
   const past = task.specVersion === specVersion ? task.restarts : [];
-  return [...past, now].slice(-Math.max(maxAttempts, 1));
+  return [...past, now].slice(-Math.max(maxAttempts, crashLoopRestarts));
 }

@@ -9,7 +9,6 @@ import { isOneOff } from '../../model/one-off.ts';
 import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { mayRunOn } from '../../tasks/task.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
-import type { LeaderLoop } from '../store/port.ts';
 import { dropRevisions } from '../store/revisions.ts';
 import type { OrchestratorOptions } from './options.ts';
 
@@ -48,19 +47,17 @@ function makesCandidate({ table, after }: ChangeEvent): boolean {
   return (table === 'secret' || table === 'config') && after?.replacedAt !== undefined;
 }
 
-export class SweeperLoop implements LeaderLoop {
-  readonly name = 'sweeper';
+export class SweeperLoop extends CommitLoop {
   readonly #options: OrchestratorOptions;
-  readonly #loop: CommitLoop;
   #hasCandidates = false;
   /** The ids that the last sweep found unneeded. */
   #unneeded = new Set<string>();
   #isScheduled = false;
 
   constructor(options: OrchestratorOptions) {
-    this.#options = options;
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'sweeper',
       doing: 'deleting what nothing needs',
       retryMs: sweepMs,
       record: (events) => {
@@ -69,18 +66,11 @@ export class SweeperLoop implements LeaderLoop {
       },
       run: () => this.#sweep(),
     });
-  }
-
-  start(): void {
-    this.#loop.start();
-  }
-
-  stop(): Promise<void> {
-    return this.#loop.stop();
+    this.#options = options;
   }
 
   #schedule(): void {
-    if (!this.#isScheduled) this.#loop.wakeAt(this.#options.clock.now() + sweepMs);
+    if (!this.#isScheduled) this.wakeAt(this.#options.clock.now() + sweepMs);
     this.#isScheduled = true;
   }
 
@@ -94,7 +84,7 @@ export class SweeperLoop implements LeaderLoop {
     this.#isScheduled = false;
     if (unneeded.length === 0) return;
     this.#schedule();
-    await this.#loop.work([due], {
+    await this.work([due], {
       write: (tx, { table, id, version }) => {
         if (tx.get(table, id)?.meta.version !== version) return;
         if (table === 'service') dropRevisions(tx, id);

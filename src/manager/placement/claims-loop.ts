@@ -17,9 +17,10 @@ import { isDeparting, isOnNode, isWanted, mayRunOn } from '../../tasks/task.ts';
 import type { VolumeUser } from '../../tasks/volume-users.ts';
 import { userOf } from '../../tasks/volume-users.ts';
 import { hasNamedVolume } from '../../tasks/volumes.ts';
-import { putClaim, recordSlot, renewClaim, withdraw } from '../store/claims.ts';
+import { putClaim, recordSlot, renewClaim } from '../store/claims.ts';
 import type { CommitLoopOptions, Step } from '../store/commit-loop.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
+import { askToLeave } from '../store/leave.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
 export function createClaimsLoop(options: Pick<CommitLoopOptions, 'store' | 'clock' | 'log'>): LeaderLoop {
   const { view } = options.store;
@@ -52,6 +53,7 @@ export function createClaimsLoop(options: Pick<CommitLoopOptions, 'store' | 'clo
   }
   const loop: CommitLoop = new CommitLoop({
     ...options,
+    name: 'claims',
     doing: 'recording claims',
     record: (events) => {
       events.forEach(mark);
@@ -60,7 +62,7 @@ export function createClaimsLoop(options: Pick<CommitLoopOptions, 'store' | 'clo
     markAll: markNodes,
     run: () => loop.work(steps(), { write: settleNode, again: (id) => nodeIds.add(id) }),
   });
-  return { name: 'claims', start: () => loop.start(), stop: () => loop.stop() };
+  return loop;
 }
 
 function mayNeedClaim(task: Task): boolean {
@@ -88,10 +90,10 @@ function settleTask(tx: Transaction, task: Task, node: Node): void {
     const folder = folderOn(tx, tx.get('node', node.id) ?? node, volume);
     if (isRecorded(tx, user, folder) || moveOf(tx, folder) !== undefined) continue;
     if (task.status.state === TaskState.running) {
-      if (!isOneOff(task.serviceLabels) && !hasRival(tx, task)) recordSlot(tx, user, folder, 'bound');
+      if (!isOneOff(task.serviceLabels) && !hasOtherWantedTask(tx, task)) recordSlot(tx, user, folder, 'bound');
     } else if (user.own.includes(volume) && folder.claim === undefined && awaitedNodes(tx, undefined).length === 0) {
       // Its node holds it back for lack of a claim.
-      if ((homeOf(tx, user, volume)?.node.id ?? node.id) !== node.id) return withdraw(tx, task);
+      if ((homeOf(tx, user, volume)?.node.id ?? node.id) !== node.id) return askToLeave(tx, task, { reason: 'volume' });
       recordSlot(tx, user, folder, 'reserved');
     }
   }
@@ -106,7 +108,7 @@ function isRecorded(view: ClusterView, user: VolumeUser, { claim, volume }: Fold
 }
 
 /** Another task of the slot is wanted on another node, and one of the two will have to go. */
-function hasRival(view: ClusterView, { serviceId, slot, nodeId }: Task): boolean {
+function hasOtherWantedTask(view: ClusterView, { serviceId, slot, nodeId }: Task): boolean {
   return view
     .tasksOfSlot(serviceId, slot)
     .some((other) => other.nodeId !== nodeId && isWanted(other) && mayRunOn(other, view.get('node', other.nodeId)));

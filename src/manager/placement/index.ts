@@ -13,16 +13,16 @@ import { ClusterError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Node, Task } from '../../model/objects.ts';
-import type { DataWait } from '../../model/task.ts';
+import type { WaitReason } from '../../model/task.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { serviceConstraints } from '../../model/values/constraint.ts';
 import type { ChangeEvent } from '../../model/view.ts';
 import type { Placement, PlannedHomes } from '../../scheduler/index.ts';
 import {
   ClusterIndex,
-  comesFirst,
   confirmGroup,
   dataWarningAt,
+  dependencyWaitOf,
   explanation,
   failureWindowMs,
   filtersFor,
@@ -64,13 +64,11 @@ export function createPlacement(options: PlacementOptions): LeaderLoop {
 interface Refused {
   readonly task: Task;
   readonly err: string;
-  readonly dataWait?: DataWait;
+  readonly waitsFor: WaitReason;
 }
 
-class PlacementLoop implements LeaderLoop {
-  readonly name = 'placement';
+class PlacementLoop extends CommitLoop {
   readonly #options: PlacementOptions;
-  readonly #loop: CommitLoop;
   readonly #index = new ClusterIndex();
   #isBuilt = false;
   readonly #pending = new Pending();
@@ -95,23 +93,20 @@ class PlacementLoop implements LeaderLoop {
   readonly #planned: PlannedHomes = new Map();
 
   constructor(options: PlacementOptions) {
-    this.#options = options;
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'placement',
       doing: 'placing tasks',
       record: (events) => this.#record(events),
       markAll: () => this.#tryAll(),
-      run: () => this.#loop.work(this.#steps(), { write, written: (items, isKnown) => this.#settle(items, isKnown) }),
+      run: () => this.work(this.#steps(), { write, written: (items, isKnown) => this.#settle(items, isKnown) }),
     });
+    this.#options = options;
   }
 
-  start(): void {
-    this.#loop.start();
-  }
-
-  stop(): Promise<void> {
+  override stop(): Promise<void> {
     this.#cancelWake();
-    return this.#loop.stop();
+    return super.stop();
   }
 
   #record(events: readonly ChangeEvent[]): boolean {
@@ -205,20 +200,22 @@ class PlacementLoop implements LeaderLoop {
   /** `freed`: the nodes where something was freed, if nothing else changed since the last run. */
   #schedule(group: PendingGroup, freed: ReadonlySet<string> | undefined): readonly (Placement | Refused)[] {
     const { sample } = group;
-    const first = sample && comesFirst(this.#options.store.view, sample, this.#options.clock.now());
+    const first = sample && dependencyWaitOf(this.#options.store.view, sample, this.#options.clock.now());
     if (first !== undefined) {
       this.#hasWaiting = true;
-      this.#loop.spend(group.size);
+      this.spend(group.size);
       this.#wake(first.until ?? Number.POSITIVE_INFINITY);
-      return group.tasks.filter((task) => !explained(task, first.text)).map((task) => ({ task, err: first.text }));
+      return group.tasks
+        .map((task): Refused => ({ task, err: first.text, waitsFor: { code: 'dependency' } }))
+        .filter(isNews);
     }
     if (freed !== undefined && this.#isStillUnschedulable(group, freed)) {
-      this.#loop.spend(freed.size / nodesPerStep);
+      this.spend(freed.size / nodesPerStep);
       return [];
     }
     const isPinned = sample?.pinned === true;
     const tasks = isPinned && freed !== undefined ? group.concernedBy(freed) : group.tasks;
-    this.#loop.spend(tasks.length + (isPinned ? 0 : this.#index.size / nodesPerStep));
+    this.spend(tasks.length + (isPinned ? 0 : this.#index.size / nodesPerStep));
     return isPinned ? this.#confirm(group, tasks) : this.#choose(group, tasks);
   }
 
@@ -234,12 +231,12 @@ class PlacementLoop implements LeaderLoop {
       (id) => this.#index.infoOfTask(id),
     );
     const err = explanation(refusals);
-    const refused: readonly Refused[] = [...home.waiting, ...unplaced.map((task) => ({ task, err }))];
+    const refused: readonly Refused[] = [...home.waiting, ...unplaced.map((task) => unfit(task, err))];
     for (const { task } of refused) group.noteTried(task.id);
     if (home.waiting.length > 0) this.#waitsForData = true;
     if (home.waiting.some(({ route, obstacle }) => route ?? obstacle)) this.#wake(now + replanMs);
     this.#wake(Math.min(...home.waiting.map(({ until }) => until)));
-    return [...home.placed, ...placed, ...refused.filter((one) => !explained(one.task, one.err, one.dataWait))];
+    return [...home.placed, ...placed, ...refused.filter(isNews)];
   }
 
   /** Schedules a retry of all pending tasks. */
@@ -250,7 +247,7 @@ class PlacementLoop implements LeaderLoop {
     this.#cancelWake = timerAt(this.#options.clock, at, () => {
       this.#wakeAt = Number.POSITIVE_INFINITY;
       this.#retryEvery();
-      this.#loop.trigger();
+      this.trigger();
     });
   }
 
@@ -273,9 +270,9 @@ class PlacementLoop implements LeaderLoop {
     for (const { task, refusals, generic = [] } of confirmGroup(this.#index, tasks)) {
       if (refusals !== undefined) group.noteTried(task.id);
       if (refusals === undefined) items.push({ task, nodeId: task.nodeId, generic });
-      else if (!explained(task, explanation(refusals))) items.push({ task, err: explanation(refusals) });
+      else items.push(unfit(task, explanation(refusals)));
     }
-    return items;
+    return items.filter((item) => !('err' in item) || isNews(item));
   }
 
   /**
@@ -292,7 +289,7 @@ class PlacementLoop implements LeaderLoop {
       this.#noteFreed(nodeId);
     }
     // After a failed write the loop pauses, since the next one would fail too.
-    if (this.#stale && isKnown) this.#loop.trigger();
+    if (this.#stale && isKnown) this.trigger();
   }
 }
 
@@ -326,7 +323,7 @@ function write(tx: Transaction, item: Placement | Refused): void {
   if (node === undefined || firstRefusal(filters, new NodeInfo(node)) !== undefined) {
     throw new ClusterError('conflict', `node ${item.nodeId} is not available for new tasks any more`);
   }
-  const { meta: _, dataWait: __, ...draft } = task;
+  const { meta: _, waitsFor: __, ...draft } = task;
   const generic = item.generic.length === 0 ? {} : { genericResources: item.generic };
   const message = task.pinned === true ? confirmedMessage : assignedMessage;
   const status = { ...task.status, state: TaskState.assigned, timestamp: tx.now, message, err: '' };
@@ -341,14 +338,18 @@ function write(tx: Transaction, item: Placement | Refused): void {
   for (const volume of user.own) recordSlot(tx, user, { node, volume }, 'reserved');
 }
 
-function writeRefusal(tx: Transaction, task: Task, { err, dataWait }: Refused): void {
-  if (explained(task, err, dataWait)) return;
-  const { meta: _, dataWait: __, ...draft } = task;
-  tx.update('task', { ...draft, ...defined({ dataWait }), status: { ...task.status, message: pendingMessage, err } });
+function writeRefusal(tx: Transaction, task: Task, { err, waitsFor }: Refused): void {
+  if (isNews({ task, err, waitsFor }))
+    tx.update('task', { ...task, waitsFor, status: { ...task.status, message: pendingMessage, err } });
 }
 
-function explained(task: Task, err: string, dataWait?: DataWait): boolean {
-  return task.status.err === err && task.status.message === pendingMessage && sameSpec(task.dataWait, dataWait);
+function unfit(task: Task, err: string): Refused {
+  return { task, err, waitsFor: { code: 'node' } };
+}
+
+/** The task does not have this explanation yet. */
+function isNews({ task, err, waitsFor }: Refused): boolean {
+  return task.status.err !== err || (err !== '' && !sameSpec(task.waitsFor, waitsFor));
 }
 
 function endsNow(before: Task, after: Task): boolean {

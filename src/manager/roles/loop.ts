@@ -33,28 +33,19 @@ export function createRoles(options: RolesOptions): LeaderLoop {
   return new Roles(options);
 }
 
-class Roles implements LeaderLoop {
-  readonly name = 'roles';
+class Roles extends CommitLoop {
   readonly #options: RolesOptions;
-  readonly #loop: CommitLoop;
 
   constructor(options: RolesOptions) {
-    this.#options = options;
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'roles',
       doing: 'role change has to wait',
       retryMs,
       record: (events) => events.some((event) => event.table === 'node'),
       run: () => this.#reconcile(),
     });
-  }
-
-  start(): void {
-    this.#loop.start();
-  }
-
-  stop(): Promise<void> {
-    return this.#loop.stop();
+    this.#options = options;
   }
 
   /**
@@ -72,7 +63,7 @@ class Roles implements LeaderLoop {
       }
     };
     for (const step of this.#steps()) {
-      if (this.#loop.isStopped || !(await attempt(step))) break;
+      if (this.isStopped || !(await attempt(step))) break;
     }
     if (errors.length > 0) throw errors[0];
   }

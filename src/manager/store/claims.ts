@@ -3,10 +3,8 @@
 import { defined, nonEmpty } from '../../lib/defined.ts';
 import type { Claim, ClaimState, LostClaim, Stamp } from '../../model/claim.ts';
 import { claimSlotsMax, latestOf, lostClaimsMax } from '../../model/claim.ts';
-import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Node, Task } from '../../model/objects.ts';
-import { isOneOff } from '../../model/one-off.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { KnownVolume } from '../../model/volume.ts';
@@ -28,10 +26,11 @@ import {
 import { homesOf } from '../../tasks/home.ts';
 import { activeMoveOf, usesAny } from '../../tasks/moves.ts';
 import { hostnameOf, parseSlot } from '../../tasks/name.ts';
-import { hasContainer, isKept, isLive, isWanted } from '../../tasks/task.ts';
+import { hasContainer, isKept, isLive } from '../../tasks/task.ts';
 import type { VolumeUser } from '../../tasks/volume-users.ts';
 import { userOf } from '../../tasks/volume-users.ts';
 import { ownsVolume } from '../../tasks/volumes.ts';
+import { askToLeave } from './leave.ts';
 import type { Transaction } from './port.ts';
 /** `claim` undefined: it ends. */
 export function putClaim(tx: Transaction, nodeId: string, volume: string, claim: Claim | undefined): void {
@@ -152,22 +151,12 @@ export function transferClaim(tx: Transaction, from: Folder, to: Node, state: Cl
   const next = stamp ?? nextStamp(tx, source);
   if (from.node.id !== to.id) {
     for (const task of tx.tasksOfNode(from.node.id))
-      if (isLive(task) && userOf(tx, task)?.own.includes(volume)) withdraw(tx, task);
+      if (isLive(task) && userOf(tx, task)?.own.includes(volume)) askToLeave(tx, task, { reason: 'volume' });
     putClaim(tx, from.node.id, volume, undefined);
   }
   putClaim(tx, to.id, volume, { volume, state, slots, stamp: next });
   for (const user of from.node.id === to.id ? [] : ownersOf(tx, reread(tx, target)))
     if (homesOf(tx, user).every(({ node }) => node.id === to.id)) pointHistoryAt(tx, user, to);
-}
-
-/** Ends a task that is on another node than its data, so that its slot gets a new one. */
-export function withdraw(tx: Transaction, task: Task): void {
-  const old = tx.get('task', task.replaces ?? '');
-  // No task follows a handover that was shut down, or one with the restart condition "none".
-  const isLast =
-    (old !== undefined && isWanted(old)) || effectiveRestartPolicy(task.spec.RestartPolicy).condition === 'none';
-  const desired = isLast && !isOneOff(task.serviceLabels) ? TaskState.remove : TaskState.shutdown;
-  tx.update('task', { ...task, desired, stopAskedAt: tx.now });
 }
 
 /** A leader of an earlier release would otherwise send the slot to the node of its last task. */

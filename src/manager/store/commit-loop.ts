@@ -28,6 +28,7 @@ export interface CommitLoopOptions {
   readonly store: Store;
   readonly clock: Clock;
   readonly log: Log;
+  readonly name: string;
   /** The log message for a failed run. */
   readonly doing: string;
   /** The delay before a failed or refused write is retried. Default: 500. */
@@ -45,9 +46,10 @@ export interface CommitLoopOptions {
 /**
  * The base of the leader's control loops. It watches commits, serialises runs, does a full resync
  * at the start and after a failure, and yields to the event loop during long work. Nothing runs
- * after `stop` resolves. Its owner supplies `record` and `run`.
+ * after `stop` resolves. Each loop supplies `record` and `run`.
  */
-export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
+export class CommitLoop implements LeaderLoop {
+  readonly name: string;
   readonly #options: CommitLoopOptions;
   readonly #loop: Loop;
   readonly #alarms: Alarms[] = [];
@@ -63,6 +65,7 @@ export class CommitLoop implements Pick<LeaderLoop, 'start' | 'stop'> {
   #cancelWake = () => {};
 
   constructor(options: CommitLoopOptions) {
+    this.name = options.name;
     this.#options = options;
     this.#pace = new Pace(options.clock);
     this.#loop = new Loop(

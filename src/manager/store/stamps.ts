@@ -27,25 +27,38 @@ export async function settleStamps(store: Store, now: number): Promise<void> {
   await settle('cluster', settledCluster);
 }
 
+/** A limit for each timestamp of `T`, so that one that is added to it cannot be forgotten here. */
+type Limits<T> = Record<Extract<keyof T, `${string}At` | `${string}Since`>, number>;
+
 function settledTask(task: Task, now: number): Task {
-  const { notBefore = 0, runningSince = 0, stopAskedAt = 0, endedAt = 0, evictedAt = 0, updateBegunAt = 0 } = task;
-  const newest = Math.max(notBefore, runningSince, stopAskedAt, endedAt, evictedAt, updateBegunAt);
-  if (newest <= now) return task; // nearly all, and there are many
-  const delayMs = Math.max(0, notBefore - task.meta.createdAt);
-  const past = { runningSince: now, stopAskedAt: now, endedAt: now, evictedAt: now, updateBegunAt: now };
-  return atMost(task, { ...past, notBefore: now + delayMs });
+  const delayMs = Math.max(0, (task.notBefore ?? 0) - task.meta.createdAt);
+  const limits: Limits<Task> = {
+    runningSince: now,
+    stopAskedAt: now,
+    endedAt: now,
+    updateBegunAt: now,
+    moveBegunAt: now,
+  };
+  const settled = atMost(atMost(task, limits), { notBefore: now + delayMs });
+  const restarts = task.restarts.some((at) => at > now) ? task.restarts.map((at) => Math.min(at, now)) : task.restarts;
+  return withField(withField(settled, 'restarts', restarts), 'leave', task.leave && atMost(task.leave, { since: now }));
 }
 
 function settledNode(node: Node, now: number): Node {
-  const status = atMost(node.status, { since: now });
-  return atMost(status === node.status ? node : { ...node, status }, { drainedAt: now });
+  const limits: Limits<Node> = { drainedAt: now };
+  return withField(atMost(node, limits), 'status', atMost(node.status, { since: now }));
 }
 
 function settledService(service: Service, now: number): Service {
-  const { updateStatus: before } = service;
-  if (before === undefined) return service;
-  const updateStatus = atMost(before, { startedAt: now });
-  return updateStatus === before ? service : { ...service, updateStatus };
+  const { meta, revisedAt = meta.createdAt, updateStatus, jobStatus } = service;
+  const limits: Limits<Service> = { revisedAt: now };
+  const revised = revisedAt > now ? { ...service, ...limits } : service;
+  const updated = withField(
+    revised,
+    'updateStatus',
+    updateStatus && atMost(updateStatus, { startedAt: now, completedAt: now }),
+  );
+  return withField(updated, 'jobStatus', jobStatus && atMost(jobStatus, { lastExecution: now }));
 }
 
 function settledNetwork(network: Network, now: number): Network {
@@ -64,6 +77,12 @@ function settledCluster(cluster: Cluster, now: number): Cluster {
 
 /** Clamps each field to its limit. Returns the same object if nothing changed. */
 function atMost<T extends object>(object: T, limits: { readonly [K in keyof T]?: number }): T {
-  const late = Object.entries(limits).filter(([key, limit]) => Number(object[key as keyof T]) > Number(limit));
-  return late.length === 0 ? object : { ...object, ...Object.fromEntries(late) };
+  let settled = object;
+  for (const key in limits) if (Number(object[key]) > Number(limits[key])) settled = { ...settled, [key]: limits[key] };
+  return settled;
+}
+
+/** Returns the same object if it has this value already. */
+function withField<T, K extends keyof T>(object: T, key: K, value: T[K] | undefined): T {
+  return object[key] === value ? object : { ...object, [key]: value };
 }

@@ -20,6 +20,7 @@ import type {
 } from '../../model/objects.ts';
 import { tableNames } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
+import { isNamedVolume } from '../../model/volume.ts';
 import { slotOf, tasksInSlot } from '../../tasks/slot.ts';
 import type { Cell, CellChange } from './indexes.ts';
 import { GroupIndex, PrefixIndex, ReferenceIndex, rowsOf, SlotIndex } from './indexes.ts';
@@ -288,7 +289,7 @@ function configsOf(service: Service): readonly string[] {
 
 function volumesOf(service: Service): readonly string[] {
   const mounts = service.spec.TaskTemplate.ContainerSpec.Mounts ?? [];
-  return mounts.flatMap(({ Type, Source }) => (Type === 'volume' && Source ? [Source] : []));
+  return mounts.filter(isNamedVolume).map(({ Source }) => Source);
 }
 
 export function perTable<V>(make: () => V): Readonly<Record<TableName, V>> {

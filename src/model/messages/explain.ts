@@ -71,6 +71,8 @@ export interface PlannedTask {
   /** Empty: no node can run it. */
   readonly NodeID: string;
   readonly Hostname: string;
+  /** Several nodes fit, so the real task may get another. */
+  readonly MayDiffer?: true;
   /** Why no node can run it. */
   readonly Err: string;
   readonly Nodes?: readonly NodeFit[];

@@ -165,15 +165,19 @@ export class LocalManager {
     });
     const parts = { manager, raft, storage, server, transport, guard, events, tail };
     const local: LocalManager = new LocalManager(options, parts);
-    try {
-      await server.listen(identity.listenAddr);
-    } catch (error) {
-      await local.stop();
-      throw error;
-    }
+    await local.#listen(identity.listenAddr);
     manager.start();
     guard.start();
     return local;
+  }
+
+  async #listen(address: string): Promise<void> {
+    try {
+      await this.#server.listen(address);
+    } catch (error) {
+      await this.stop();
+      throw error;
+    }
   }
 
   peers(): readonly ManagerPeer[] {

@@ -19,7 +19,7 @@ import type { TaskStatus } from '../../model/objects.ts';
 import { ownLabels } from '../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import { id } from '../../model/values/parse.ts';
-import { isDefined } from '../../tasks/volumes.ts';
+import { mayHaveLocalVolume } from '../../tasks/volumes.ts';
 import type { Executor } from '../executor/port.ts';
 import { DependencyStore } from './assignments.ts';
 import { ClaimGate } from './claim-gate.ts';
@@ -350,7 +350,7 @@ export class NodeTasks {
 
 /** It has a named volume, and its successor may start on another node that has it. */
 function followsVolume({ spec, pinned, serviceLabels }: AssignedTask): boolean {
-  const hasVolume = spec.ContainerSpec.Mounts?.some((one) => one.Type === 'volume' && one.Source && !isDefined(one));
+  const hasVolume = mayHaveLocalVolume(spec);
   if (hasVolume !== true || pinned === true) return false;
   return ownLabels.sticky.read(serviceLabels) && effectiveRestartPolicy(spec.RestartPolicy).condition !== 'none';
 }

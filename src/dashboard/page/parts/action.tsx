@@ -1,7 +1,7 @@
 /** A button that changes the cluster. It shows the plan first, and applies only that plan. */
 import { useEffect, useState } from 'preact/hooks';
 import { messageOf } from '../../../lib/errors.ts';
-import { capitalized } from '../../../live/health.ts';
+import { capitalize } from '../../../lib/text.ts';
 import type { ActionKind, Calls } from '../../protocol.ts';
 import { call } from '../api.ts';
 import { clock } from '../clock.ts';
@@ -86,7 +86,7 @@ function Confirmation({ kind, target, field, onDone, onClose }: Props & { onClos
               {text}
             </p>
           ))}
-          {error && <p class="notice critical">{capitalized(error)}</p>}
+          {error && <p class="notice critical">{capitalize(error)}</p>}
         </div>
         <div class="actions">
           <button type="button" onClick={onClose}>

@@ -2,8 +2,8 @@
 
 import type { ComponentChildren } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { asSentence } from '../../../lib/text.ts';
-import { capitalized, type Status } from '../../../live/health.ts';
+import { asSentence, capitalize } from '../../../lib/text.ts';
+import { type Status } from '../../../live/health.ts';
 import { clock } from '../clock.ts';
 import { agoText, linkTo } from '../format.ts';
 import { useTick } from '../hooks.ts';
@@ -123,7 +123,7 @@ export function Tabs({ base, others, current }: { base: string; others: readonly
     <nav class="tabs" aria-label="Details">
       {['', ...others].map((tab) => (
         <a key={tab} href={`${base}/${tab}`} aria-current={tab === current && 'page'}>
-          {capitalized(tab || 'summary')}
+          {capitalize(tab || 'summary')}
         </a>
       ))}
     </nav>

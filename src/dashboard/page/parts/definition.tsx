@@ -1,7 +1,8 @@
 /** What a service is meant to be, and what it was before, in the words of a stack file. */
+
+import { groupBy } from '../../../lib/group-by.ts';
 import type { Level } from '../../../live/health.ts';
 import { runTexts } from '../../../live/schedule.ts';
-import { groupBy } from '../../../live/select.ts';
 import type { ServiceRow } from '../../../live/state.ts';
 import type { ApiSchedule } from '../../../model/messages/schedule.ts';
 import type { ServiceDetails } from '../../protocol.ts';

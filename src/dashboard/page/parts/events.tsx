@@ -1,6 +1,6 @@
 import { useState } from 'preact/hooks';
+import { groupBy } from '../../../lib/group-by.ts';
 import { describeEvent } from '../../../live/event-text.ts';
-import { groupBy } from '../../../live/select.ts';
 import type { ClusterState } from '../../../live/state.ts';
 import type { ApiEvent } from '../../../model/messages/api-types.ts';
 import type { Selection } from '../../protocol.ts';

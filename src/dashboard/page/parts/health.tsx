@@ -1,8 +1,8 @@
 /** The head of the overview: the cluster in a sentence, and what is wrong with it. */
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import { asSentence } from '../../../lib/text.ts';
-import { count, health, quorumText } from '../../../live/health.ts';
+import { asSentence, plural } from '../../../lib/text.ts';
+import { health, quorumText } from '../../../live/health.ts';
 import type { ClusterState } from '../../../live/state.ts';
 import { type Trouble, troublesOf } from '../../../live/trouble.ts';
 import type { Finding } from '../../../model/messages/doctor.ts';
@@ -49,7 +49,7 @@ function Troubles({
   const troubles = troublesOf(state, findings, useAbout()?.warnings ?? []);
   const running = [...state.services.values()].reduce((sum, service) => sum + service.running, 0);
   const [isLive, level] = [state.error === '', troubles[0]?.level];
-  const text = `${count(troubles.length, 'problem')} ${troubles.length === 1 ? 'needs' : 'need'} attention.`;
+  const text = `${plural(troubles.length, 'problem')} ${troubles.length === 1 ? 'needs' : 'need'} attention.`;
   return (
     <>
       <header class="health">
@@ -58,7 +58,7 @@ function Troubles({
             <Badge status={isLive && level ? { level, text } : health(state)} />
           </h1>
           <p class="muted">
-            {isLive ? `${count(running, 'task')} running. ${quorumText(state)}` : 'This is the last known state.'}
+            {isLive ? `${plural(running, 'task')} running. ${quorumText(state)}` : 'This is the last known state.'}
           </p>
         </div>
         <p class="muted">{isLive && children}</p>

@@ -1,7 +1,9 @@
 /** Tasks as the screens of services, nodes and tasks show them. */
+
+import { groupBy } from '../../../lib/group-by.ts';
 import { binarySize, percent } from '../../../live/figures.ts';
 import { taskStatus } from '../../../live/health.ts';
-import { groupBy, sortedByName, taskName } from '../../../live/select.ts';
+import { sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, TaskRow } from '../../../live/state.ts';
 import type { TaskExplanation } from '../../../model/messages/explain.ts';
 import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts';

@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { plural } from '../../../lib/text.ts';
 import { binarySize, type Gauge, humanSize, percent } from '../../../live/figures.ts';
-import { count } from '../../../live/health.ts';
 import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts';
 import { timeText } from '../format.ts';
 import type { Answer } from '../hooks.ts';
@@ -30,7 +30,7 @@ export function Usage({ usage: { data, error } }: { usage: Answer<ClusterUsage> 
   return (
     <Section
       title="Usage"
-      note={`Last 15 minutes${silent > 0 ? `, without ${count(silent, 'node')} that did not answer` : ''}`}
+      note={`Last 15 minutes${silent > 0 ? `, without ${plural(silent, 'node')} that did not answer` : ''}`}
     >
       {error !== undefined || data?.history.length === 0 ? (
         <Empty>{error ?? 'No samples. Nodes measure running tasks every 10 seconds.'}</Empty>

@@ -1,6 +1,6 @@
 /** Routes, volumes, images, networks, secrets and configs. The server makes their cells. */
 import { useState } from 'preact/hooks';
-import { capitalized } from '../../../live/health.ts';
+import { capitalize } from '../../../lib/text.ts';
 import { sortedByName } from '../../../live/select.ts';
 import type { ClusterState } from '../../../live/state.ts';
 import type { Listing, ListKind } from '../../protocol.ts';
@@ -34,7 +34,7 @@ export function ListScreen({ kind, filter, revision, notes, action }: Props) {
   };
   const empty = data ? undefined : error ? 'The list could not be read.' : 'Loading…';
   return (
-    <List label={capitalized(kind)} rows={rows} columns={columns} filter={filter} action={action} empty={empty}>
+    <List label={capitalize(kind)} rows={rows} columns={columns} filter={filter} action={action} empty={empty}>
       <Problem text={error} />
       <Notes notes={[...(notes ?? []), ...(data?.notes ?? [])]} />
     </List>

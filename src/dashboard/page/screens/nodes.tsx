@@ -1,6 +1,8 @@
+import { groupBy } from '../../../lib/group-by.ts';
+import { plural } from '../../../lib/text.ts';
 import { binarySize, coresText, gauge, gaugesOf, resources } from '../../../live/figures.ts';
-import { count, nodeStatus, troubleFirst } from '../../../live/health.ts';
-import { allocated, drainBlocker, groupBy, hasEnded, sortedByName, taskName } from '../../../live/select.ts';
+import { nodeStatus, troubleFirst } from '../../../live/health.ts';
+import { allocated, drainBlocker, hasEnded, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, NodeRow, TaskRow } from '../../../live/state.ts';
 import type { ClusterUsage } from '../../../model/messages/usage.ts';
 import { linkTo } from '../format.ts';
@@ -80,7 +82,7 @@ function Summary({ state, node }: { state: ClusterState; node: LoadedNode }) {
         <Problem key={text} text={text} />
       ))}
       {node.availability === 'drain' && tasks.length > 0 && (
-        <Section title="Drain" note={`${count(tasks.length, 'task')} left`}>
+        <Section title="Drain" note={`${plural(tasks.length, 'task')} left`}>
           <Table
             label="Tasks left"
             rows={tasks}

@@ -1,9 +1,10 @@
 /** The whole cluster at a glance. A change of a task draws only the card of its node again. */
 import { Component } from 'preact';
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks';
+import { groupBy } from '../../../lib/group-by.ts';
 import { coresText, fullText, gaugesOf, resources } from '../../../live/figures.ts';
 import { nodeStatus, replicasText, serviceStatus, taskStatus, troubleFirst } from '../../../live/health.ts';
-import { currentTasks, groupBy, sortedByName, taskName } from '../../../live/select.ts';
+import { currentTasks, sortedByName, taskName } from '../../../live/select.ts';
 import type { ClusterState, NodeRow, ServiceRow, TaskRow } from '../../../live/state.ts';
 import { addUsage, type ClusterUsage, noUsage } from '../../../model/messages/usage.ts';
 import { linkTo } from '../format.ts';

@@ -1,6 +1,8 @@
-import { capitalized, isTrouble, replicasText, serviceStatus } from '../../../live/health.ts';
+import { groupBy } from '../../../lib/group-by.ts';
+import { capitalize } from '../../../lib/text.ts';
+import { isTrouble, replicasText, serviceStatus } from '../../../live/health.ts';
 import { scheduleText } from '../../../live/schedule.ts';
-import { groupBy, hasEnded, hasFailed } from '../../../live/select.ts';
+import { hasEnded, hasFailed } from '../../../live/select.ts';
 import type { ClusterState, ServiceRow, TaskRow } from '../../../live/state.ts';
 import type { ServiceExplanation } from '../../../model/messages/explain.ts';
 import type { ServiceDetails } from '../../protocol.ts';
@@ -45,7 +47,7 @@ export function ServiceScreen({ state, service, tab }: Props & { tab: string }) 
           [mode === 'job' ? 'Completed' : 'Running']: !schedule && replicasText(service),
           Schedule: schedule && scheduleText(schedule, clock.now()),
           Image: image,
-          Mode: capitalized(mode),
+          Mode: capitalize(mode),
           Routes: routes.length > 0 && routes.map(({ URL }) => <Site key={URL} url={URL} />),
           Ports: service.ports.join(', '),
           Stack: stack && <a href={linkTo('stack', stack)}>{stack}</a>,
@@ -93,7 +95,7 @@ function Rollout({ service: { update, desired }, upToDate }: { service: ServiceR
     <Section title="Rollout" note={<Ago at={update.at} />}>
       <div class="card prose">
         <p class="spread">
-          {capitalized(update.message)}
+          {capitalize(update.message)}
           <span class="muted nowrap">
             {done} of {desired} up to date
           </span>

@@ -1,7 +1,9 @@
 /** Lists of services: all of them, and by stack. */
+
+import { groupBy } from '../../../lib/group-by.ts';
 import { replicasText, type Status, serviceStatus, severity, troubleFirst } from '../../../live/health.ts';
 import { scheduleText } from '../../../live/schedule.ts';
-import { groupBy, sortedByName } from '../../../live/select.ts';
+import { sortedByName } from '../../../live/select.ts';
 import type { ClusterState, ServiceRow } from '../../../live/state.ts';
 import { clock } from '../clock.ts';
 import { useUsage } from '../hooks.ts';

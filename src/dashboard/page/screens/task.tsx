@@ -1,4 +1,5 @@
-import { capitalized, taskStatus } from '../../../live/health.ts';
+import { capitalize } from '../../../lib/text.ts';
+import { taskStatus } from '../../../live/health.ts';
 import { hasEnded, hasFailed, taskName } from '../../../live/select.ts';
 import type { ClusterState, TaskRow } from '../../../live/state.ts';
 import type { TaskDetails } from '../../protocol.ts';
@@ -31,7 +32,7 @@ export function TaskScreen({ state, task, tab }: Props & { tab: string }) {
         facts={{
           Node: <Link kind="node" to={node} />,
           Created: <Ago at={task.createdAt} />,
-          'Desired state': capitalized(task.desired),
+          'Desired state': capitalize(task.desired),
           ID: task.id,
           Image: task.image,
           'Exit code': hasEnded(task) && data?.status.ContainerStatus?.ExitCode?.toString(),
@@ -68,7 +69,7 @@ function Summary({ state, task, details }: Props & { details: TaskDetails | unde
       </Section>
       {explanation?.Placement && (
         <Section title="Why this node">
-          <p class="muted">{capitalized(explanation.Placement)}.</p>
+          <p class="muted">{capitalize(explanation.Placement)}.</p>
         </Section>
       )}
     </>

@@ -1,10 +1,11 @@
 /** How many replicas a service needs, by the rules of Kubernetes' horizontal autoscaler. Pure. */
-import { cpuBaseOf, tolerance, within } from '../../../model/autoscale.ts';
+import { autoscaleOf, cpuBaseOf, tolerance, within } from '../../../model/autoscale.ts';
 import { replicasOf } from '../../../model/defaults.ts';
 import type { Service, Task } from '../../../model/objects.ts';
 import { isPaused, isUpdating } from '../../../model/update.ts';
 import type { ScaleRange } from '../../../model/values/scale-range.ts';
 import type { ClusterView } from '../../../model/view.ts';
+import { keepsCrashing } from '../../../tasks/restarts.ts';
 import { slotsOf } from '../../../tasks/slot.ts';
 import { isLive, isPending } from '../../../tasks/task.ts';
 
@@ -37,9 +38,13 @@ export function loadOf(
 ): Load {
   const slots = slotsOf(view.tasksOfService(service.id), (id) => view.get('node', id));
   const percents = slots.flatMap(({ running }) => {
-    if (running === undefined || now - (running.runningSince ?? 0) < warmUpMs) return [];
+    if (running === undefined) return [];
     const [cpus, base] = [cpusOf(running), cpuBaseOf(running.spec)];
-    return cpus === undefined || base === 0 ? [] : [(100 * cpus) / base];
+    if (cpus === undefined || base === 0) return [];
+    const percent = (100 * cpus) / base;
+    // Overload may end each task before it has warmed up.
+    const isOverloaded = keepsCrashing(running, now) && percent > (autoscaleOf(service.spec)?.cpu ?? 100);
+    return isOverloaded || now - (running.runningSince ?? 0) >= warmUpMs ? [percent] : [];
   });
   return { percents, unplaced: slots.filter(({ tasks }) => tasks.filter(isLive).every(isPending)).length };
 }
@@ -67,14 +72,17 @@ export function decideScaling(service: Service, { range, load, at, last }: Scali
 
 function needOf(service: Service, { cpu }: ScaleRange, { percents, unplaced }: Load): [number, string] {
   const present = replicasOf(service.spec);
+  // New tasks come and old ones go, so the figures say little.
   if (isUpdating(service)) return [present, 'an update is in progress'];
-  if (isPaused(service)) return [present, 'an update is paused'];
   if (percents.length === 0) return [present, 'no task is measured: they are starting, or their nodes are silent'];
   const sum = Math.round(percents.reduce((all, one) => all + one));
   const mean = sum / percents.length;
   const figures = `CPU at ${Math.round(mean)}% in ${percents.length} of ${present} tasks, target ${cpu}%`;
   // For a step up, tasks without a figure count as idle: they may soon take their share.
   if (sum / present > cpu * (1 + tolerance)) return [Math.ceil(sum / cpu), figures];
+  // A step down might remove the last tasks of the spec that works.
+  if (isPaused(service)) return [present, 'an update is paused'];
+  // The tasks without a figure may be busy.
   if (percents.length + unplaced < present) return [present, `${figures}; the others are starting or silent`];
   return [mean < cpu * (1 - tolerance) ? Math.ceil(sum / cpu) : present, figures];
 }

@@ -10,7 +10,7 @@ import type { Node, Service, Task } from '../../../model/objects.ts';
 import { isStopped } from '../../../model/stopped.ts';
 import { isLive } from '../../../tasks/task.ts';
 import { CommitLoop, type Step } from '../../store/commit-loop.ts';
-import type { LeaderLoop, Transaction } from '../../store/port.ts';
+import type { Transaction } from '../../store/port.ts';
 import type { OrchestratorOptions } from '../options.ts';
 import { decideScaling, loadOf, type Scaling } from './decide.ts';
 
@@ -21,31 +21,26 @@ export interface AutoscaleOptions extends Omit<OrchestratorOptions, 'random'> {
 
 type Item = Scaling & { readonly service: Service };
 
-export class AutoscaleLoop implements LeaderLoop {
-  readonly name = 'autoscale';
+export class AutoscaleLoop extends CommitLoop {
   readonly #options: AutoscaleOptions;
-  readonly #loop: CommitLoop;
   readonly #stopped = new AbortController();
   readonly #decisions = new Map<string, Scaling>();
   #isAsleep = true;
 
   constructor(options: AutoscaleOptions) {
-    this.#options = options;
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'autoscale',
       doing: 'autoscaling',
       record: (events) => this.#isAsleep && events.some(({ table, after }) => table === 'service' && follows(after)),
       run: () => this.#run(),
     });
+    this.#options = options;
   }
 
-  start(): void {
-    this.#loop.start();
-  }
-
-  stop(): Promise<void> {
+  override stop(): Promise<void> {
     this.#stopped.abort();
-    return this.#loop.stop();
+    return super.stop();
   }
 
   /** The reason for the latest decision. Empty: there is none yet. */
@@ -60,13 +55,13 @@ export class AutoscaleLoop implements LeaderLoop {
     for (const id of this.#decisions.keys()) if (!follows(view.get('service', id))) this.#decisions.delete(id);
     this.#isAsleep = ids.length === 0;
     if (this.#isAsleep) return;
-    this.#loop.wakeAt(clock.now() + usageStepMs);
+    this.wakeAt(clock.now() + usageStepMs);
     const tasks = ids.flatMap((id) => [...view.tasksOfService(id)].filter(isLive));
     const nodes = new Set(tasks.flatMap(({ nodeId }) => view.get('node', nodeId) ?? []));
     const usage = new Map<string, NodeUsage>();
     const asked = Array.from(nodes, async (node) => usage.set(node.id, await usageOf(node)));
     await abortable(Promise.allSettled(asked), this.#stopped.signal);
-    await this.#loop.work(this.#steps(ids, usage), { write });
+    await this.work(this.#steps(ids, usage), { write });
   }
 
   *#steps(ids: readonly string[], usage: ReadonlyMap<string, NodeUsage>): Generator<Step<Item>, void> {
@@ -79,7 +74,7 @@ export class AutoscaleLoop implements LeaderLoop {
       const load = loadOf(service, store.view, { now: clock.now(), cpusOf });
       const scaling = decideScaling(service, { range, load, at: clock.monotonic(), last: this.#decisions.get(id) });
       this.#decisions.set(id, scaling);
-      this.#loop.spend(load.percents.length);
+      this.spend(load.percents.length);
       yield scaling.replicas === replicasOf(service.spec) ? undefined : [{ ...scaling, service }];
     }
   }

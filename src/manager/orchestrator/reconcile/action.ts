@@ -5,11 +5,14 @@ import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import type { ClusterView } from '../../../model/view.ts';
+import { leavingSince } from '../../../tasks/leave.ts';
 import type { Slot } from '../../../tasks/slot.ts';
-import { isLost, leavingSince } from '../../../tasks/task.ts';
+import { isLost } from '../../../tasks/task.ts';
 
 export interface Creation {
   readonly kind: 'create';
+  /** Absent: a new one. */
+  readonly id?: string;
   readonly desired: DesiredState;
   readonly restarts: readonly number[];
   readonly failures?: number;
@@ -31,6 +34,8 @@ export type Action =
   | { readonly kind: 'desire'; readonly taskId: string; readonly desired: DesiredState }
   /** Starts a delayed task. */
   | { readonly kind: 'start'; readonly taskId: string }
+  /** Ends its request to leave. */
+  | { readonly kind: 'stay'; readonly taskId: string }
   /** Its node was removed, so no agent will report that it stopped. */
   | { readonly kind: 'orphan'; readonly taskId: string };
 
@@ -64,7 +69,7 @@ export function desire(task: Task, desired: DesiredState): Action {
 export function canStay(task: Task, { nodeOf }: Pick<SlotContext, 'nodeOf'>): boolean {
   const node = nodeOf(task.nodeId);
   if (isTerminal(task.status.state) || isLost(task, node)) return false;
-  return node?.status.state !== 'ready' || leavingSince(task, node) === undefined;
+  return node?.status.state !== 'ready' || leavingSince(task) === undefined;
 }
 
 /**

@@ -15,6 +15,7 @@ import type { Slot } from '../../../tasks/slot.ts';
 import { slotKey, tasksInSlot } from '../../../tasks/slot.ts';
 import { isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { inheritedDrivers } from '../../../tasks/volumes.ts';
+import { cancelLeave } from '../../store/leave.ts';
 import type { Transaction } from '../../store/port.ts';
 import { newTask, templateOf } from '../task.ts';
 import type { Action, Creation, Queue } from './action.ts';
@@ -57,6 +58,8 @@ export function applyAction(tx: Transaction, service: Service, { slot, action, r
       return setDesired(tx, action.taskId, action.desired);
     case 'start':
       return start(tx, action.taskId);
+    case 'stay':
+      return cancelLeave(tx, action.taskId);
     case 'orphan':
       return orphan(tx, action.taskId, 'Task belonged to a node that has been deleted.');
     default:

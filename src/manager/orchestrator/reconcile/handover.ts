@@ -12,9 +12,10 @@ import type { Service, Task } from '../../../model/objects.ts';
 import { ownLabels } from '../../../model/service-labels.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused, isUpdating, updateConfigOf } from '../../../model/update.ts';
+import { leavingSince } from '../../../tasks/leave.ts';
 import { failedMoveOf } from '../../../tasks/moves.ts';
 import { slotOf } from '../../../tasks/slot.ts';
-import { awaitsMove, endedByItself, isLiveOn, isLost, isWanted, leavingSince } from '../../../tasks/task.ts';
+import { awaitsMove, endedByItself, isLiveOn, isLost, isWanted, waitOf } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
 import { failuresAfter, mayMove, restartDueAt, restartsAfter, shouldRestart } from '../restart-policy.ts';
 import type { Creation, SlotContext, SlotDecision } from './action.ts';
@@ -26,9 +27,10 @@ const stuckAfterFailures = 3;
 
 /** No node takes the new task, or its attempts keep failing. */
 export function isStuck(fresh: Task): boolean {
-  const { status, failures = 0 } = fresh;
-  if (status.state < TaskState.assigned && status.err !== '') return !awaitsMove(fresh);
-  return failures >= stuckAfterFailures || (endedByItself(fresh) && !shouldRestart(fresh));
+  const wait = waitOf(fresh);
+  // A move may take hours, but it comes to an end by itself.
+  if (wait !== undefined) return wait.code !== 'move';
+  return (fresh.failures ?? 0) >= stuckAfterFailures || (endedByItself(fresh) && !shouldRestart(fresh));
 }
 
 /** When a move stops waiting for a new task that is merely slow. */
@@ -59,6 +61,7 @@ function findPair(kept: readonly Task[], context: SlotContext): Pair | undefined
   );
   if (fresh === undefined) return undefined;
   const old = kept.find((task) => task.id === fresh.replaces);
+  // Nothing is left to take over from.
   if (old === undefined || !isLiveOn(old, nodeOf(old.nodeId))) return undefined;
   // Cancel the handover if the old task can stay, e.g. after a cancelled drain. Handovers of the
   // current update are left to the update loop.
@@ -72,7 +75,8 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   const { old, fresh } = pair;
   const { now, service } = context;
   const isRunning = fresh.status.state === TaskState.running;
-  if (fresh.rebalancesTo !== undefined && canStay(old, context)) return decideOptional(pair, context);
+  // The old task need not go, so the new one has to prove itself.
+  if (fresh.rebalancesTo !== undefined && canStay(old, context)) return decideTrial(pair, context);
 
   // A paused update stops its new tasks that are not running yet.
   const isUpdate = fresh.updateBegunAt !== undefined && old.specVersion !== fresh.specVersion;
@@ -83,6 +87,7 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
   const isCurrent = (task: Task) => !isOutdated(task, service, context.nodeOf(task.nodeId));
   if (!isCurrent(fresh) && isCurrent(old)) return { actions: [stop(fresh, context)] };
 
+  // A task that has to leave does not wait for its successor for ever.
   const leavesAt = isRunning ? Number.POSITIVE_INFINITY : givesUpAt(pair, context);
   if (leavesAt <= now) return { actions: [stop(old, context)] };
 
@@ -92,25 +97,30 @@ function decidePair(pair: Pair, context: SlotContext): SlotDecision {
 }
 
 /** Nothing forces a rebalancing, so its new task gets one attempt, and has to prove itself. */
-function decideOptional({ old, fresh }: Pair, context: SlotContext): SlotDecision {
+function decideTrial({ old, fresh }: Pair, context: SlotContext): SlotDecision {
   const { now, service, nodeOf } = context;
   const giveUp = { actions: [desire(fresh, TaskState.shutdown)] };
   const isElsewhere = fresh.nodeId !== '' && fresh.nodeId !== fresh.rebalancesTo;
+  // It has failed, or the move would not even out the nodes.
   if (!canStay(fresh, context) || isStuck(fresh) || isElsewhere) return giveUp;
   const deadline = moveDeadline(fresh.meta.createdAt, service);
+  // It may take as long to start as in an update.
   if (fresh.runningSince === undefined) {
     return deadline <= now ? giveUp : { actions: [], ...(Number.isFinite(deadline) ? { wakeAt: deadline } : {}) };
   }
+  // A crash soon after the start must find the old task still running.
   const at = fresh.runningSince + updateConfigOf(service).monitorMs;
   if (at > now) return { actions: [], wakeAt: at };
+  // A node that is not connected cannot report such a crash.
   return { actions: nodeOf(fresh.nodeId)?.status.state === 'ready' ? [stop(old, context)] : [] };
 }
 
 /** A user who drains a node wants it empty, whether or not the task can run elsewhere. */
-function givesUpAt({ old, fresh }: Pair, { service, view, nodeOf }: SlotContext): number {
-  const since = leavingSince(old, nodeOf(old.nodeId));
+function givesUpAt({ old, fresh }: Pair, { service, view }: SlotContext): number {
+  const since = leavingSince(old);
   // The move of its volume stops it, when little is left to copy.
   if (since === undefined || awaitsMove(fresh)) return Number.POSITIVE_INFINITY;
+  // Its volume could not follow, so stopping it would only cause an outage.
   if (failedMoveOf(view, old, old.nodeId) !== undefined) return Number.POSITIVE_INFINITY;
   return isStuck(fresh) ? since + drainPatienceMs : moveDeadline(fresh.moveBegunAt ?? since, service);
 }
@@ -119,12 +129,18 @@ function proceed(pair: Pair, context: SlotContext): SlotDecision {
   const { old, fresh } = pair;
   const { now, nodeOf } = context;
   const node = nodeOf(fresh.nodeId);
+  // The old task still serves, so the new one is tried again beside it.
   if (isTerminal(fresh.status.state)) return retryEnded(pair, context);
-  if (isLost(fresh, node) || leavingSince(fresh, node) !== undefined) return retryElsewhere(pair, context);
+  // The fault is its node's, and costs no attempt.
+  if (isLost(fresh, node) || leavingSince(fresh) !== undefined) return retryElsewhere(pair, context);
+  // The restart delay of an earlier attempt has not passed.
   if (fresh.notBefore !== undefined && fresh.notBefore > now) return { actions: [], wakeAt: fresh.notBefore };
+  // The outage is shortest once the image is pulled and the container made.
   if (fresh.handover === 'stop-first')
     return { actions: fresh.status.state >= TaskState.ready ? [stop(old, context)] : [] };
+  // A further attempt was created without being started.
   if (fresh.desired < TaskState.running) return { actions: [desire(fresh, TaskState.running)] };
+  // It is not healthy yet.
   if (fresh.status.state !== TaskState.running) return { actions: [] };
   const at = provedAt(pair, context);
   return at > now ? { actions: [], wakeAt: at } : { actions: [stop(old, context)] };
@@ -134,8 +150,8 @@ function proceed(pair: Pair, context: SlotContext): SlotDecision {
  * When the old task may stop. In an update it outlives the new task's monitor period, so that a
  * rollback finds it still running.
  */
-function provedAt({ old, fresh }: Pair, { service, now, nodeOf }: SlotContext): number {
-  const isLeaving = leavingSince(old, nodeOf(old.nodeId)) !== undefined;
+function provedAt({ old, fresh }: Pair, { service, now }: SlotContext): number {
+  const isLeaving = leavingSince(old) !== undefined;
   if (isLeaving || fresh.updateBegunAt === undefined || fresh.specVersion === old.specVersion) return now;
   return (fresh.runningSince ?? now) + updateConfigOf(service).monitorMs;
 }

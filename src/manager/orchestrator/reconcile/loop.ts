@@ -16,7 +16,6 @@ import { isKept } from '../../../tasks/task.ts';
 import { type Alarms } from '../../store/alarms.ts';
 import type { Step, Writer } from '../../store/commit-loop.ts';
 import { CommitLoop } from '../../store/commit-loop.ts';
-import type { LeaderLoop } from '../../store/port.ts';
 import { Followers } from '../followers.ts';
 import type { OrchestratorOptions } from '../options.ts';
 import type { SlotDecision } from './action.ts';
@@ -30,10 +29,8 @@ import { decideSlot } from './slot.ts';
 
 type Steps = Generator<Step<SlotItem>, void>;
 
-export class ReconcileLoop implements LeaderLoop {
-  readonly name = 'reconcile';
+export class ReconcileLoop extends CommitLoop {
   readonly #options: OrchestratorOptions;
-  readonly #loop: CommitLoop;
   readonly #alarms: Alarms;
   /** Services to reconcile in full. */
   readonly #services = new Set<string>();
@@ -47,35 +44,32 @@ export class ReconcileLoop implements LeaderLoop {
   readonly #queues: Queues;
 
   constructor(options: OrchestratorOptions) {
-    this.#options = options;
     const writer: Writer<SlotItem> = {
       write: (tx, item) => applySlot(tx, item, options.random),
       again: ({ serviceId, slot }) => this.#mark(serviceId, slot),
     };
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'reconcile',
       doing: 'reconciling services',
       record: (events) => this.#record(events),
       markAll: () => this.#markAll(),
       run: async () => {
-        await this.#loop.work(this.#steps(), writer);
+        await this.work(this.#steps(), writer);
         // Turns are counted from the store, so everything else has to be written first.
-        await this.#loop.work(this.#queues.turns(options.store.view), writer);
+        await this.work(this.#queues.turns(options.store.view), writer);
       },
     });
-    this.#queues = new Queues(options.clock, () => this.#loop.trigger());
-    this.#alarms = this.#loop.alarms((key) => {
+    this.#options = options;
+    this.#queues = new Queues(options.clock, () => this.trigger());
+    this.#alarms = this.alarms((key) => {
       const { serviceId, slot } = parseSlotKey(key);
       this.#mark(serviceId, slot);
     });
   }
 
-  start(): void {
-    this.#loop.start();
-  }
-
-  async stop(): Promise<void> {
-    await this.#loop.stop();
+  override async stop(): Promise<void> {
+    await super.stop();
     this.#queues.clear();
   }
 

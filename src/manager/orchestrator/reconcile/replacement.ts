@@ -1,11 +1,16 @@
 /** The rules that a service and its volumes set for replacing a task on another node. Pure. */
 
+import { autoscaleOf } from '../../../model/autoscale.ts';
 import { safeUpdateConfig } from '../../../model/data-folders.ts';
 import { isExclusive } from '../../../model/lease.ts';
 import type { Node, Service, Task, UpdateOrder } from '../../../model/objects.ts';
 import { ownLabels } from '../../../model/service-labels.ts';
+import { isPaused } from '../../../model/update.ts';
 import type { ClusterView } from '../../../model/view.ts';
-import { isDefined, ownsVolume } from '../../../tasks/volumes.ts';
+import { heldTemplateOf } from '../../../tasks/migration.ts';
+import { isRunningOn } from '../../../tasks/task.ts';
+import { isSettled } from '../../../tasks/up-to-date.ts';
+import { mayHaveLocalVolume, ownsVolume } from '../../../tasks/volumes.ts';
 
 /**
  * When a lost task may be replaced. Undefined: not before its node changes. A host that shuts down
@@ -14,9 +19,9 @@ import { isDefined, ownsVolume } from '../../../tasks/volumes.ts';
 export function failoverAt(task: Task, { status }: Node, { spec }: Service): number | undefined {
   const delayMs = ownLabels.failoverDelay.read(spec.Labels) ?? 0;
   if (status.state === 'down') return status.since + delayMs;
-  const { Mounts: mounts = [] } = task.spec.ContainerSpec;
-  const hasVolume = mounts.some((mount) => mount.Type === 'volume' && Boolean(mount.Source) && !isDefined(mount));
-  return delayMs > 0 || (hasVolume && ownLabels.sticky.read(spec.Labels)) ? undefined : status.since;
+  return delayMs > 0 || (mayHaveLocalVolume(task.spec) && ownLabels.sticky.read(spec.Labels))
+    ? undefined
+    : status.since;
 }
 
 /**
@@ -29,4 +34,13 @@ export function moveOrder({ spec }: Service, view: ClusterView): UpdateOrder {
   const { Mounts: mounts = [] } = spec.TaskTemplate.ContainerSpec;
   const writes = mounts.some(({ Source, ReadOnly }) => Boolean(Source) && ReadOnly !== true);
   return writes ? safeUpdateConfig(spec.TaskTemplate, spec.UpdateConfig).order : 'start-first';
+}
+
+/** The task whose spec a new slot copies. Undefined: it gets that of the service. */
+export function templateTaskOf(view: ClusterView, service: Service): Task | undefined {
+  if (!isPaused(service) || autoscaleOf(service.spec) === undefined) return heldTemplateOf(view, service);
+  // A step up is to carry load, which the spec that has failed would not.
+  return [...view.tasksOfService(service.id)].findLast(
+    (task) => isRunningOn(task, view.get('node', task.nodeId)) && !isSettled(task, service),
+  );
 }

@@ -15,16 +15,17 @@ import { isStopped } from '../../../model/stopped.ts';
 import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused } from '../../../model/update.ts';
-import { standInOf } from '../../../tasks/migration.ts';
+import { leavingSince } from '../../../tasks/leave.ts';
 import { isJob } from '../../../tasks/slot.ts';
-import { endedByItself, isKept, isLost, isPending, isWanted, leavingSince, mayRunOn } from '../../../tasks/task.ts';
+import { endedByItself, isKept, isLost, isPending, isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
 import { ownsVolume } from '../../../tasks/volumes.ts';
 import { failuresAfter, mayMove, restartDueAt, restartsAfter, shouldRestart } from '../restart-policy.ts';
 import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
 import { decideHandover } from './handover.ts';
-import { failoverAt, moveOrder } from './replacement.ts';
+import { decideLeave, leaveInTurn } from './leave.ts';
+import { failoverAt, templateTaskOf } from './replacement.ts';
 
 /** How long a new task waits for an old one beyond its drain delay and stop grace period. */
 export const stopPatienceMs = 60_000;
@@ -67,15 +68,21 @@ function retire(task: Task, context: SlotContext): readonly Action[] {
 
 /** The first case that applies decides. `kept`: the tasks that belong to the slot. */
 function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotContext, intent: Intent): SlotDecision {
+  // The slot was scaled away, or its node is gone.
   if (intent === 'remove') return { actions: kept.map((task) => desire(task, TaskState.remove)) };
 
   const wanted = kept.filter(isWanted);
   const isDone = isJob(context.service) && kept.some((task) => task.status.state === TaskState.complete);
+  // The slot stays, but nothing is to run in it.
   if (intent === 'stop' || isDone || isBetweenRuns(context.service) || isStopped(context.service)) {
     // Leave completed tasks alone: they record the job's progress.
     const running = wanted.filter((task) => task.status.state !== TaskState.complete);
     return { actions: running.map((task) => stop(task, context)) };
   }
+
+  // These requests wait neither for a turn nor for a node that is down.
+  const leaving = decideLeave(wanted, context);
+  if (leaving.length > 0) return { actions: leaving };
 
   // An update leaves the run of a scheduled job alone, but may be just what its task waits for.
   const stale = isJob(context.service)
@@ -83,9 +90,11 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
     : [];
   if (stale.length > 0) return { actions: stale.map((task) => desire(task, TaskState.remove)) };
 
+  // Two tasks are wanted on purpose while one takes over from the other.
   const handover = intent === 'keep' ? decideHandover(kept, context) : undefined;
   if (handover !== undefined) return handover;
 
+  // One task is enough, and needs no replacement if it can stay.
   const best = pickBest(wanted, context);
   if (best !== undefined) {
     const others = stopOthers(wanted, best, context);
@@ -93,6 +102,7 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
     return { actions: [...others, ...actions], ...defined({ wakeAt }) };
   }
 
+  // The node takes no new task, or the run may have been made before the restore.
   if (intent === 'pause' || openRun(context.service.jobStatus?.schedule)?.isRestored) return { actions: [] };
 
   const last = wanted.at(-1);
@@ -130,7 +140,7 @@ function stopOthers(wanted: readonly Task[], chosen: Task, context: SlotContext)
 function mayReturn(task: Task, { service, view, nodeOf }: SlotContext): boolean {
   const node = nodeOf(task.nodeId);
   if (node === undefined || !isLost(task, node) || task.status.state !== TaskState.running) return false;
-  return leavingSince(task, node) === undefined && (!isOutdated(task, service, node) || ownsVolume(view, service.spec));
+  return leavingSince(task) === undefined && (!isOutdated(task, service, node) || ownsVolume(view, service.spec));
 }
 
 /**
@@ -157,10 +167,12 @@ function stopsBy({ stopAskedAt, spec, serviceLabels }: Task, now: number): numbe
  */
 function fillEmptySlot(kept: readonly Task[], context: SlotContext): readonly Action[] {
   const last = kept.at(-1);
+  // No earlier task decides what the next one may do.
   if (last === undefined || startsAfresh(last, context.service)) {
-    const like = standInOf(context.view, context.service)?.id;
+    const like = templateTaskOf(context.view, context.service)?.id;
     return [{ kind: 'create', desired: goalOf(context.service), restarts: [], ...defined({ like }) }];
   }
+  // The restart policy has given the slot up.
   if (endedByItself(last) && !shouldRestart(last)) return [];
   // A global task that was stopped because of its node is recreated whatever the restart policy.
   if (!mayMove(last) && last.pinned !== true) return [];
@@ -188,6 +200,7 @@ function replace(last: Task, context: SlotContext): SlotDecision {
   if (isTerminal(last.status.state)) {
     // An evicted or orphaned task is replaced at once, without counting as a restart.
     if (!endedByItself(last)) return { actions: mayMove(last) ? [end, successor(last, context)] : [end] };
+    // The restart policy gives the slot up.
     if (!shouldRestart(last)) return { actions: [end] };
     // A task can fail while being prepared during its delay. Wait out the delay to avoid a hot
     // loop.
@@ -197,28 +210,21 @@ function replace(last: Task, context: SlotContext): SlotDecision {
 
   if (isLost(last, node)) {
     const dueAt = node === undefined ? now : failoverAt(last, node, service);
+    // Its host shuts down, and may be back soon with its data.
     if (dueAt === undefined) return { actions: [] };
+    // The failover delay gives the node time to return.
     if (dueAt > now) return { actions: [], wakeAt: dueAt };
+    // It gets no successor, so it stays wanted for as long as its node may return.
     if (!mayMove(last)) return { actions: node === undefined ? [end] : [] };
     // Draining a braked node says that it will not return.
-    const isBraked = node?.status.braked === true && leavingSince(last, node) === undefined;
+    const isBraked = node?.status.braked === true && leavingSince(last) === undefined;
     if (isBraked && context.turn !== 'brake') return { actions: [], queue: 'brake' };
     const next = successor(last, context, isDelayed ? { dueAt: notBefore } : {});
     return { actions: mayReturn(last, context) ? [next] : [end, next] };
   }
 
-  // Its node drains, or no longer fits it.
-  if (!mayMove(last)) return { actions: [end] };
-  const next = successor(last, context, { after: last });
-  if (last.status.state !== TaskState.running || isJob(service)) return { actions: [end, next] };
-  return context.turn === 'drain' ? { actions: [beside(next, context)] } : { actions: [], queue: 'drain' };
-}
-
-/** Turns the creation into a handover. Earlier failures of the slot must not count against it. */
-function beside({ failures: _, notBefore: __, ...next }: Creation, { service, view, now }: SlotContext): Creation {
-  const handover = moveOrder(service, view);
-  const start = handover === 'stop-first' ? { notBefore: now } : { desired: TaskState.running };
-  return { ...next, ...start, handover, moveBegunAt: now };
+  // It was asked to leave its node.
+  return leaveInTurn(last, successor(last, context, { after: last }), context);
 }
 
 interface Succession {

@@ -3,7 +3,7 @@
 import type { ChangeEvent } from '../../../model/view.ts';
 import { type Alarms } from '../../store/alarms.ts';
 import { CommitLoop, type Step } from '../../store/commit-loop.ts';
-import type { LeaderLoop, Transaction } from '../../store/port.ts';
+import type { Transaction } from '../../store/port.ts';
 import type { OrchestratorOptions } from '../options.ts';
 import { decideSchedule } from './decide.ts';
 
@@ -12,34 +12,25 @@ const sleepMaxMs = 30_000;
 /** A decision costs as much as this many steps of a `Pace`. */
 const decisionSteps = 50;
 
-export class ScheduleLoop implements LeaderLoop {
-  readonly name = 'schedule';
+export class ScheduleLoop extends CommitLoop {
   readonly #options: OrchestratorOptions;
-  readonly #loop: CommitLoop;
   readonly #alarms: Alarms;
   readonly #marked = new Set<string>();
 
   constructor(options: OrchestratorOptions) {
-    this.#options = options;
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'schedule',
       doing: 'running scheduled jobs',
       record: (events) => this.#record(events),
       markAll: () => {
         for (const { id } of options.store.view.list('service')) this.#mark(id);
         return [];
       },
-      run: () => this.#loop.work(this.#steps(), { write, again: (id) => this.#mark(id) }),
+      run: () => this.work(this.#steps(), { write, again: (id) => this.#mark(id) }),
     });
-    this.#alarms = this.#loop.alarms((id) => this.#mark(id));
-  }
-
-  start(): void {
-    this.#loop.start();
-  }
-
-  async stop(): Promise<void> {
-    await this.#loop.stop();
+    this.#options = options;
+    this.#alarms = this.alarms((id) => this.#mark(id));
   }
 
   #record(events: readonly ChangeEvent[]): boolean {
@@ -61,7 +52,7 @@ export class ScheduleLoop implements LeaderLoop {
       const service = store.view.get('service', id);
       const decision = service && decideSchedule(service, store.view, clock.now());
       this.#alarms.set(id, decision && Math.min(decision.wakeAt, clock.now() + sleepMaxMs));
-      this.#loop.spend(decisionSteps);
+      this.spend(decisionSteps);
       yield decision?.jobStatus && [id];
     }
   }

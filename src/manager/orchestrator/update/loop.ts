@@ -17,7 +17,7 @@ import { isOutdated } from '../../../tasks/up-to-date.ts';
 import { type Alarms } from '../../store/alarms.ts';
 import type { Step } from '../../store/commit-loop.ts';
 import { CommitLoop } from '../../store/commit-loop.ts';
-import type { LeaderLoop, Transaction } from '../../store/port.ts';
+import type { Transaction } from '../../store/port.ts';
 import { keepRevision } from '../../store/revisions.ts';
 import type { OrchestratorOptions } from '../options.ts';
 import { applyAction, applySlot } from '../reconcile/apply.ts';
@@ -38,10 +38,8 @@ type Item = {
   | { readonly kind: 'service'; readonly change: ServiceChange }
 );
 
-export class UpdateLoop implements LeaderLoop {
-  readonly name = 'update';
+export class UpdateLoop extends CommitLoop {
   readonly #options: OrchestratorOptions;
-  readonly #loop: CommitLoop;
   readonly #alarms: Alarms;
   /** Services with an update under way, or with outdated tasks. */
   readonly #rollouts = new Map<string, Rollout>();
@@ -55,27 +53,20 @@ export class UpdateLoop implements LeaderLoop {
   readonly #held = new Map<string, readonly string[]>();
 
   constructor(options: OrchestratorOptions) {
-    this.#options = options;
-    this.#loop = new CommitLoop({
+    super({
       ...options,
+      name: 'update',
       doing: 'updating services',
       record: (events) => this.#record(events),
       markAll: () => this.#markAll(),
       run: () =>
-        this.#loop.work(this.#steps(), {
+        this.work(this.#steps(), {
           write: (tx, item) => this.#write(tx, item),
           again: (item) => this.#again(item),
         }),
     });
-    this.#alarms = this.#loop.alarms((serviceId) => slotsIn(this.#slots, serviceId));
-  }
-
-  start(): void {
-    this.#loop.start();
-  }
-
-  async stop(): Promise<void> {
-    await this.#loop.stop();
+    this.#options = options;
+    this.#alarms = this.alarms((serviceId) => slotsIn(this.#slots, serviceId));
   }
 
   // Marking dirty services and slots.
@@ -176,7 +167,7 @@ export class UpdateLoop implements LeaderLoop {
     this.#forget(serviceId);
     if (service === undefined || isJob(service) || isStopped(service)) return;
     const tasks = [...view.tasksOfService(serviceId)];
-    this.#loop.spend(tasks.length / 10);
+    this.spend(tasks.length / 10);
     if (!isUpdating(service) && tasks.every((task) => task.specVersion === service.specVersion)) return;
     const rollout = new Rollout(service, [...new Set(tasks.map(slotOf))].sort(inOrder), view);
     if (rollout.isIdle && !this.#handovers.has(serviceId)) return;

@@ -1,0 +1,69 @@
+/** Acts on the requests to leave a node, in the order that `tasks/leave.ts` gives each. Pure. */
+
+import type { Task } from '../../../model/objects.ts';
+import { isOneOff } from '../../../model/one-off.ts';
+import { TaskState } from '../../../model/task-state.ts';
+import { leaveRuleOf } from '../../../tasks/leave.ts';
+import { isJob } from '../../../tasks/slot.ts';
+import { isSettled } from '../../../tasks/up-to-date.ts';
+import { mayMove } from '../restart-policy.ts';
+import { type Action, type Creation, canStay, desire, type SlotContext, type SlotDecision } from './action.ts';
+import { moveOrder } from './replacement.ts';
+
+/**
+ * The requests that come before every other decision about the slot. A `handover` waits for its
+ * turn, and begins in `leaveInTurn`.
+ */
+export function decideLeave(wanted: readonly Task[], context: SlotContext): readonly Action[] {
+  return wanted.flatMap((task) => {
+    const order = leaveRuleOf(task)?.order;
+    if (order === 'at-once') return stopAtOnce(task, wanted);
+    return order === 'trial' ? beginTrial(task, wanted, context) : [];
+  });
+}
+
+function stopAtOnce(task: Task, wanted: readonly Task[]): Action {
+  const isHandover = wanted.some((old) => old.id === task.replaces && leaveRuleOf(old)?.order !== 'at-once');
+  // No task follows a handover that was shut down, or one with the restart condition "none". So
+  // these leave no history, except a one-off, whose command must not run twice.
+  const isLast = (isHandover || !mayMove(task)) && !isOneOff(task.serviceLabels);
+  return desire(task, isLast ? TaskState.remove : TaskState.shutdown);
+}
+
+/** The request ends here, so that a successor that fails gets no second attempt. */
+function beginTrial(task: Task, wanted: readonly Task[], context: SlotContext): readonly Action[] {
+  const stay: Action = { kind: 'stay', taskId: task.id };
+  const to = task.leave?.to;
+  // An update or a failure has reached the slot since the request.
+  const isBusy = wanted.length > 1 || !canStay(task, context) || !isSettled(task, context.service);
+  if (to === undefined || isBusy) return [stay];
+  const successor: Creation = {
+    kind: 'create',
+    id: to.taskId,
+    desired: TaskState.running,
+    restarts: [],
+    handover: 'start-first',
+    replaces: task.id,
+    rebalancesTo: to.nodeId,
+  };
+  return [stay, successor];
+}
+
+/** `next`: the task that would follow once `task` has stopped. */
+export function leaveInTurn(task: Task, next: Creation, context: SlotContext): SlotDecision {
+  const end = desire(task, TaskState.shutdown);
+  // Its restart policy allows no successor.
+  if (!mayMove(task)) return { actions: [end] };
+  // It serves nobody, so there is nothing to hand over.
+  if (task.status.state !== TaskState.running || isJob(context.service)) return { actions: [end, next] };
+  // A service gives up only as many tasks at a time as in an update.
+  if (context.turn !== 'drain') return { actions: [], queue: 'drain' };
+  return { actions: [beside(next, context)] };
+}
+
+/** Turns the creation into a handover. Earlier failures of the slot must not count against it. */
+function beside({ failures: _, notBefore: __, ...next }: Creation, { service, view, now }: SlotContext): Creation {
+  const handover = moveOrder(service, view);
+  const start = handover === 'stop-first' ? { notBefore: now } : { desired: TaskState.running };
+  return { ...next, ...start, handover, moveBegunAt: now };
+}

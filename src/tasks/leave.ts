@@ -1,0 +1,41 @@
+/**
+ * How a task leaves its node. Each cause records a `Leave` on the task with `askToLeave`, and the
+ * orchestrator's `decideSlot` alone acts on it, by this table. Pure.
+ */
+import type { Leave, Task } from '../model/task.ts';
+
+export interface LeaveRule {
+  /** A request replaces one of lower priority. */
+  readonly priority: number;
+  /**
+   * `trial`: a successor gets one attempt beside it, and it stays if that fails. `handover`: it
+   * waits for its turn, and runs until its successor is ready, is stuck, or has missed the progress
+   * deadline. `at-once`: it stops, and its slot then gets a new task.
+   */
+  readonly order: 'trial' | 'handover' | 'at-once';
+}
+
+export const leaveRules: Readonly<Record<Leave['reason'], LeaveRule>> = {
+  // Nothing is wrong with its node, so the move must not cost a replica.
+  rebalance: { priority: 1, order: 'trial' },
+  // The user wants the node empty, but has asked for no outage.
+  drain: { priority: 2, order: 'handover' },
+  // Above a drain, because it still holds when that is cancelled.
+  eviction: { priority: 3, order: 'handover' },
+  // Whatever it writes from now on would be left behind.
+  volume: { priority: 4, order: 'at-once' },
+};
+
+export function leaveRuleOf({ leave }: Task): LeaveRule | undefined {
+  return leave && leaveRules[leave.reason];
+}
+
+/** Since when the task has to leave. Undefined: it may stay. */
+export function leavingSince(task: Task): number | undefined {
+  return leaveRuleOf(task)?.order === 'trial' ? undefined : task.leave?.since;
+}
+
+/** Whether a request for this reason would change anything. */
+export function acceptsLeave(task: Task, reason: Leave['reason']): boolean {
+  return leaveRules[reason].priority > (leaveRuleOf(task)?.priority ?? 0);
+}
