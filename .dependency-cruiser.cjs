@@ -18,23 +18,20 @@ module.exports = {
     },
     only('lib', [], 'the floor: imports nothing of ours'),
     only('model', ['lib'], 'the vocabulary everyone may import'),
-    only(
-      'legacy',
-      ['rpc/port.ts', 'manager/store', 'worker/system/files.ts', 'pki', 'tasks', 'model', 'lib'],
-      'converts at the doors, so that nothing behind them knows an earlier form',
-    ),
+    only('legacy', ['tasks', 'model', 'lib'], 'converts messages at the doors, so it lies below all that have one'),
     only('rpc', ['legacy/messages.ts', 'tasks/name.ts', 'pki', 'model', 'lib'], 'knows peers, not what they do'),
     only('pki', ['model', 'lib'], 'signs what it is given; never reads the store'),
     only('tasks', ['model', 'lib'], 'pure: what a task is, for everyone who asks'),
     only('scheduler', ['tasks', 'model', 'lib'], 'pure: placements are a function of values'),
+    only('problems', ['scheduler', 'legacy', 'pki', 'tasks', 'model', 'lib'], 'pure: what is wrong, for every view'),
     only('stack', ['model', 'lib'], 'pure: YAML in, specs out'),
-    only('client', ['legacy/errors.ts', 'model', 'lib'], 'speaks HTTP only'),
-    only('live', ['client', 'tasks', 'model', 'lib'], 'follows the API for any view, and draws nothing'),
-    only('dashboard', ['live', 'client', 'model', 'lib'], 'a client of the API: no daemon serves the page'),
+    only('client', ['legacy', 'model', 'lib'], 'speaks HTTP only'),
+    only('live', ['legacy', 'client', 'tasks', 'model', 'lib'], 'follows the API for any view, and draws nothing'),
+    only('dashboard', ['legacy', 'live', 'client', 'model', 'lib'], 'a client of the API: no daemon serves the page'),
     only('dashboard/page', ['dashboard/protocol.ts', 'live', 'model', 'lib'], 'runs in a browser'),
     only(
       'cli',
-      ['client', 'dashboard', 'live', 'stack', 'pki', 'tasks', 'model', 'lib', 'node', 'dev'],
+      ['legacy', 'client', 'dashboard', 'live', 'stack', 'pki', 'tasks', 'model', 'lib', 'node', 'dev'],
       'a client of the API like any other',
     ),
     only(
@@ -44,10 +41,10 @@ module.exports = {
     ),
     only(
       'api',
-      ['scheduler', 'tasks', 'model', 'lib', 'rpc', 'pki'],
+      ['problems', 'legacy', 'scheduler', 'tasks', 'model', 'lib', 'rpc', 'pki'],
       'sees the cluster through its backends, never the store',
     ),
-    only('metrics', ['worker/agent/agent.ts', 'worker/executor', 'tasks', 'model', 'lib'], 'only reads, through ports'),
+    only('metrics', ['problems', 'legacy', 'worker/agent/agent.ts', 'worker/executor', 'tasks', 'model', 'lib'], 'only reads, through ports'),
     only('worker', ['legacy/asking.ts', 'pki', 'rpc', 'tasks', 'model', 'lib'], 'shares only words with the manager'),
     only('worker/system', ['lib'], "the worker's lowest layer"),
     only(
@@ -63,7 +60,7 @@ module.exports = {
     ),
     only(
       'manager',
-      ['legacy/(asking|claims|objects).ts', 'scheduler', 'rpc', 'pki', 'tasks', 'model', 'lib'],
+      ['legacy', 'scheduler', 'rpc', 'pki', 'tasks', 'model', 'lib'],
       'shares only words with the worker',
     ),
     only('manager/store', ['tasks', 'model', 'lib'], 'Raft is behind the Proposer port'),
@@ -141,7 +138,7 @@ module.exports = {
       comment: 'decisions are functions of values; the world comes in through ports',
       severity: 'error',
       from: {
-        path: '^(packages/raft-ts/src/core|src/(lib|model|tasks|scheduler|stack|manager/(store|orchestrator|allocator|placement|mover|dispatcher|controlapi)))/',
+        path: '^(packages/raft-ts/src/core|src/(lib|model|tasks|scheduler|problems|stack|manager/(store|orchestrator|allocator|placement|mover|dispatcher|controlapi)))/',
         pathNot:
           '^src/(lib/real|lib/atomic-file|lib/installation|lib/user-file|stack/read|stack/mounts/sources)\\.ts$|\\.test\\.ts$|/testing/',
       },

@@ -64,7 +64,7 @@ test.each([
   ['is not reported any more', () => election],
 ])('--timeout ends the wait for a move that %s', async (_what, reply) => {
   const run = { Number: 1, Moves: [{ Name: 'web.1', From: 'n1', To: 'n2' }], Done: 0 };
-  const move = { ID: 'm', Phase: 'copying', Message: 'copying' };
+  const move = { ID: 'm', Volumes: ['data'], Phase: 'copying', Message: 'copying' };
   const first = inTurn(run);
   const daemon = (await started())
     .on('GET', '/tscluster/rebalance', () => first() ?? reply(run))
@@ -92,4 +92,14 @@ test.each([
     date: 0,
   });
   expect(outcome.verdict).toBe(verdict);
+});
+
+test('stack rm outlasts an election while it waits', async () => {
+  const result = await (await started())
+    .on('GET', '/services', () => [{ ID: 'id', Spec: { Name: 'a_web' } }])
+    .on('GET', /^\/(networks|secrets|configs)$/, () => [])
+    .on('DELETE', '/services/id', () => ({}))
+    .on('GET', '/tasks', inTurn(election, []))
+    .run(['stack', 'rm', '--detach=false', 'a']);
+  expect(result).toMatchObject({ code: 0, stderr: 'waiting for the managers to answer again\n' });
 });

@@ -1,105 +1,152 @@
-/** For commands that wait for work which the cluster has accepted. */
-
-import { ConnectionError } from '../client/errors.ts';
-import type { Client } from '../client/index.ts';
-import { type Cancel, type Clock, deadline } from '../lib/clock.ts';
-import { isKind } from '../lib/errors.ts';
+/** The one way in which commands wait for work that the cluster has accepted. */
+import { Option } from 'commander';
+import { abortable } from '../lib/abortable.ts';
+import { type Clock, deadline } from '../lib/clock.ts';
+import type { ErrorDetails } from '../lib/error-details.ts';
+import { detailsOf, isKind } from '../lib/errors.ts';
 import { Signal } from '../lib/signal.ts';
 import { formatDuration } from '../model/values/duration.ts';
 import type { Context } from './context.ts';
 import { describeError } from './describe-error.ts';
-import { CliError } from './failure.ts';
+import { CliError, exitCodes } from './failure.ts';
+import { duration } from './options.ts';
 import { Display } from './output/display.ts';
 
-/** How long reads may keep failing. Long enough for an election or a daemon restart. */
+/** How long looks may keep failing. Long enough for an election or a daemon restart. */
 const outageLimitMs = 60_000;
+const outagePollMs = 1_000;
+/** As often as Docker's client looks. */
+const defaultPollMs = 200;
+/** A manager that falls silent must not prolong a wait by the minutes that a request may take. */
+const lastAnswerMs = 10_000;
+
+/** `byDefault`: what the command does without the flag, in words. */
+export function timeoutOption(byDefault: string): Option {
+  const help = `Fail after waiting this long, 0 = no limit (default: ${byDefault})`;
+  return new Option('--timeout <duration>', help).argParser(duration);
+}
+
+/** The time that all waits of one command have together. */
+export interface TimeLimit {
+  /** In nanoseconds. 0: no limit. */
+  readonly timeout: number;
+  /** Monotonic. */
+  readonly endsAt: number;
+}
+
+export function timeLimit({ clock }: Context, timeout = 0): TimeLimit {
+  return { timeout, endsAt: clock.monotonic() + (timeout / 1e6 || Number.POSITIVE_INFINITY) };
+}
+
+export function timeoutText({ timeout }: TimeLimit): string {
+  return `not done within the timeout of ${formatDuration(timeout)}`;
+}
+
+/** The wait has ended, and the work goes on. */
+export class WaitEnded extends CliError {
+  readonly why: 'timeout' | 'outage' | 'interrupt';
+
+  constructor(why: WaitEnded['why'], message: string) {
+    super(message, why === 'interrupt' ? exitCodes.interrupted : exitCodes.failure);
+    this.why = why;
+  }
+}
+
+export interface Wait {
+  /** The command that shows how the work goes on. */
+  readonly see: string;
+  readonly limit?: TimeLimit;
+  readonly display?: Display;
+  /** An event of this type brings the next look forward. */
+  readonly wakesOn?: 'service' | 'cluster';
+  readonly pollMs?: number;
+}
 
 /**
- * Tolerates temporary read failures: the change is already stored, so they do not mean that it
- * failed.
+ * Repeats `look` until it gives something other than undefined or false. A look that no manager
+ * answers is repeated too: the change is stored, so that does not mean that it has failed.
+ * Errors: those of `look`, and `WaitEnded`.
  */
-export class OutageTolerance {
-  readonly #ctx: Context;
-  readonly #display: Display;
-  #outageSince: number | undefined;
-
-  constructor(ctx: Context, display = new Display(ctx, false)) {
-    this.#ctx = ctx;
-    this.#display = display;
-  }
-
-  /** Returns undefined on a transient error. */
-  async read<T>(look: () => Promise<T>): Promise<T | undefined> {
-    try {
-      const seen = await look();
-      this.#outageSince = undefined;
-      return seen;
-    } catch (error) {
-      const isTransient = error instanceof ConnectionError || isKind(error, 'unavailable') || isKind(error, 'deadline');
-      if (!isTransient) throw error;
-      const now = this.#ctx.clock.monotonic();
-      if (this.#outageSince === undefined) this.#display.say('waiting for the managers to answer again');
-      this.#outageSince ??= now;
-      if (now - this.#outageSince < outageLimitMs) return undefined;
-      throw new CliError(
-        `The change is stored, but no manager answers to say what became of it: ${describeError(error)}`,
+export async function waitUntil<T>(ctx: Context, wait: Wait, look: () => Promise<T | undefined | false>): Promise<T> {
+  const { clock } = ctx;
+  const { see, limit = timeLimit(ctx), display = new Display(ctx, false), wakesOn, pollMs = defaultPollMs } = wait;
+  const ended = new AbortController();
+  const due = new Signal();
+  const forget = ctx.onInterrupt(() => {
+    display.say(`Operation continuing in background.\nUse \`${see}\` to check progress.`);
+    ended.abort(new WaitEnded('interrupt', ''));
+  });
+  if (wakesOn !== undefined) void notifyOfEvents(ctx, wakesOn, due, ended.signal);
+  let outageSince: number | undefined;
+  try {
+    for (;;) {
+      try {
+        const found = await abortable(answered(clock, limit, look()), ended.signal);
+        if (found !== undefined && found !== false) return found;
+        outageSince = undefined;
+      } catch (error) {
+        if (!isKind(error, 'unavailable') && !isKind(error, 'deadline')) throw error;
+        if (outageSince === undefined) display.say('waiting for the managers to answer again');
+        outageSince ??= clock.monotonic();
+        const text = `The change is stored, but no manager answers to say what became of it: ${describeError(error)}`;
+        if (clock.monotonic() - outageSince >= outageLimitMs) throw new WaitEnded('outage', text);
+      }
+      const leftMs = limit.endsAt - clock.monotonic();
+      if (leftMs <= 0)
+        throw new WaitEnded('timeout', `Error: ${timeoutText(limit)}; the cluster goes on: see "${see}"`);
+      const cancel = clock.timer(Math.min(leftMs, outageSince === undefined ? pollMs : outagePollMs), () =>
+        due.notify(),
       );
+      await due.next(ended.signal).finally(cancel);
+      ended.signal.throwIfAborted();
     }
+  } finally {
+    forget();
+    ended.abort();
   }
 }
 
-/** Passes one step of a wait on, and fails when the time for all steps is over. */
-export type TimeLimit = <T>(step: Promise<T>) => Promise<T>;
-
-/** `timeout` is in nanoseconds, and 0 sets no limit. */
-export function timeLimit({ clock }: Context, timeout: number): TimeLimit {
-  const endsAt = clock.monotonic() + timeout / 1e6;
-  const late = () =>
-    new CliError(`Error: not done within the timeout of ${formatDuration(timeout)}; the cluster goes on`);
-  return (step) => (timeout === 0 ? step : deadline(clock, Math.max(0, endsAt - clock.monotonic()), step, late));
+function answered<T>(clock: Clock, { endsAt }: TimeLimit, look: Promise<T>): Promise<T> {
+  if (!Number.isFinite(endsAt)) return look;
+  const text = 'Error: the change is stored, but the timeout has passed and the manager does not answer';
+  return deadline(
+    clock,
+    Math.max(0, endsAt - clock.monotonic()) + lastAnswerMs,
+    look,
+    () => new WaitEnded('outage', text),
+  );
 }
 
-/** Sleeps until the time is over, an event of `type` came, or the user pressed Ctrl-C. */
-export class Waker {
-  readonly #clock: Clock;
-  readonly #changed = new Signal();
-  readonly #interrupt = new AbortController();
-  readonly #stop = new AbortController();
-  readonly #cancelInterrupt: Cancel;
-
-  constructor(ctx: Context, client: Client, type: 'service' | 'cluster') {
-    this.#clock = ctx.clock;
-    this.#cancelInterrupt = ctx.onInterrupt(() => this.#interrupt.abort());
-    void this.#listen(client, type);
+async function notifyOfEvents(ctx: Context, type: string, due: Signal, signal: AbortSignal): Promise<void> {
+  try {
+    for await (const _ of (await ctx.client()).events({ type: [type] }, signal)) due.notify();
+  } catch {
+    // The looks go on without events.
   }
+}
 
-  /** False: the user stopped waiting. */
-  async wait(limitMs: number): Promise<boolean> {
-    const cancel = this.#clock.timer(limitMs, () => this.#changed.notify());
-    await this.#changed.next(this.#interrupt.signal);
-    cancel();
-    return !this.#interrupt.signal.aborted;
-  }
+/**
+ * Repeats a write while the daemon refuses it with `code`, which says that this is temporary. It
+ * does not repeat one that may have been made. Errors: the last refusal, when the time is over.
+ */
+export async function retryWhile<T>(
+  ctx: Context,
+  code: ErrorDetails['code'],
+  wait: Wait,
+  write: () => Promise<T>,
+): Promise<T> {
+  let last = write();
+  const isAnswer = (error: unknown) => detailsOf(error).code !== code;
+  if (await last.then(() => true, isAnswer)) return last;
+  await waitUntil(ctx, wait, () => {
+    last = write();
+    return last.then(() => true, isAnswer);
+  }).catch((error: unknown) => {
+    if (!hasEndedBy(error, 'timeout')) throw error;
+  });
+  return last;
+}
 
-  /** Undefined: the user stopped waiting for it. */
-  unlessInterrupted<T>(work: Promise<T>): Promise<T | undefined> {
-    return new Promise((resolve, reject) => {
-      this.#interrupt.signal.onabort = () => resolve(undefined);
-      work.then(resolve, reject);
-    });
-  }
-
-  stop(): void {
-    this.#cancelInterrupt();
-    this.#stop.abort();
-    this.#changed.notify();
-  }
-
-  async #listen(client: Client, type: string): Promise<void> {
-    try {
-      for await (const _ of client.events({ type: [type] }, this.#stop.signal)) this.#changed.notify();
-    } catch {
-      // Without events, fall back to polling.
-    }
-  }
+export function hasEndedBy(error: unknown, why: WaitEnded['why']): boolean {
+  return error instanceof WaitEnded && error.why === why;
 }

@@ -4,11 +4,14 @@
  * ConnectionError. Ids may be full ids, exact names or unique id prefixes.
  */
 
+import { problemsIn, problemsInInfo } from '../legacy/answers.ts';
+import { isKind } from '../lib/errors.ts';
 import type { ApiEvent, ApiInfo, ApiVersion } from '../model/messages/api-types.ts';
 import type { PlanRequest, PlanResult } from '../model/messages/control.ts';
 import type { DoctorReport } from '../model/messages/doctor.ts';
 import type { NodePaths } from '../model/messages/paths.ts';
 import type { ClusterUsage } from '../model/messages/usage.ts';
+import type { Problem } from '../model/problem.ts';
 import { AccessClient } from './access.ts';
 import { type Address, type Endpoint, parseAddress } from './address.ts';
 import { ConfigsClient } from './configs.ts';
@@ -109,6 +112,21 @@ export class Client {
   /** Nodes take a sample every `usageStepMs`: asking more often gives the same answer. */
   usage(options: UsageOptions = {}, signal?: AbortSignal): Promise<ClusterUsage> {
     return this.#http.json('GET', '/tscluster/usage', { query: { ...options }, signal });
+  }
+
+  /** What is wrong with the cluster, the worst first. Unlike `doctor`, it asks no node. */
+  async problems(): Promise<readonly Problem[]> {
+    try {
+      return await this.#http.json('GET', '/tscluster/problems');
+    } catch (error) {
+      if (!isKind(error, 'not_found')) throw error;
+      const [info, nodes, services] = await Promise.all([
+        this.info(),
+        this.nodes.list(),
+        this.services.list({}, { status: true }),
+      ]);
+      return [...problemsInInfo(info, nodes), ...services.flatMap(problemsIn)];
+    }
   }
 
   /** Has no time limit of its own: a large cluster with faults takes minutes. */

@@ -29,9 +29,12 @@ export class ServicesClient {
     return list(this.#http, '/services', filters, { status: options.status === true ? true : undefined });
   }
 
-  inspect(id: string, options: { readonly insertDefaults?: boolean } = {}): Promise<ApiService> {
+  inspect(
+    id: string,
+    options: { readonly insertDefaults?: boolean; readonly status?: true } = {},
+  ): Promise<ApiService> {
     return this.#http.json('GET', `/services/${enc(id)}`, {
-      query: { insertDefaults: options.insertDefaults ?? false },
+      query: { insertDefaults: options.insertDefaults ?? false, status: options.status },
     });
   }
 

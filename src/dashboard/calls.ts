@@ -1,6 +1,7 @@
 /** Answers the calls of the page. No value of an environment variable reaches a browser. */
 
 import type { Client } from '../client/index.ts';
+import { measuredIn } from '../legacy/answers.ts';
 import { BoundedCache } from '../lib/bounded-cache.ts';
 import type { Clock } from '../lib/clock.ts';
 import { defined } from '../lib/defined.ts';
@@ -31,9 +32,9 @@ export function createCalls(client: Client, clock: Clock, random: Random): Handl
   return {
     about: () => about(client),
     async doctor({ not }) {
-      const ageMsMax = report?.findings.length ? reportMs.faulty : reportMs.clean;
+      const ageMsMax = report?.problems.length ? reportMs.faulty : reportMs.clean;
       if (report === undefined || `${report.at}` === not || clock.now() - report.at > ageMsMax)
-        report = { findings: (await client.doctor()).findings, at: clock.now() };
+        report = { problems: measuredIn(await client.doctor()), at: clock.now() };
       return report;
     },
     async list({ kind }) {
@@ -74,7 +75,7 @@ export function createCalls(client: Client, clock: Clock, random: Random): Handl
 }
 
 async function about(client: Client): Promise<About> {
-  const [{ Name = '', Swarm, Warnings }, routes, accesses] = await Promise.all([
+  const [{ Name = '', Swarm }, routes, accesses] = await Promise.all([
     client.info(),
     client.routes.list().catch(unless('not_found')), // an older manager knows no routes
     client.access.list().catch(unless('permission_denied')), // read-only access may not list them
@@ -83,7 +84,6 @@ async function about(client: Client): Promise<About> {
     manager: Name,
     clusterId: Swarm.Cluster?.ID ?? '',
     canChange: accesses !== undefined,
-    warnings: Warnings ?? [],
     routes: routes?.Routes ?? [],
   };
 }

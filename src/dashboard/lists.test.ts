@@ -7,6 +7,7 @@ test('an anonymous volume offers no move, and a move is no warning', async () =>
   const list = async () => ({
     Volumes: [data, { ...data, Name: 'abc-1', Labels: { [anonymousLabel]: '' } }],
     Warnings: ['node n3 does not answer', 'moving volume "data" from node n1 to n2: copying'],
+    Moves: ['moving volume "data" from node n1 to n2: copying'],
   });
   expect(await lists.volumes({ volumes: { list } }, { now: 0, measure: true })).toMatchObject({
     rows: [{ canMove: true }, { canMove: false }],

@@ -3,7 +3,7 @@ import type { ApiService, Client } from '../client/index.ts';
 import { humanSize } from '../live/figures.ts';
 import type { Status } from '../live/health.ts';
 import { copiesText, originText } from '../live/images.ts';
-import { answersText, certificateText, problemsOf, targetText, tasksText } from '../live/routes.ts';
+import { answersText, certificateText, routeWarnings, targetText, tasksText } from '../live/routes.ts';
 import { sortedByName } from '../live/select.ts';
 import { sizeText, usersText } from '../live/volumes.ts';
 import { routesOf } from '../model/routing.ts';
@@ -30,10 +30,10 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
       };
       return { id: route.URL, name: route.URL, cells };
     });
-    return { rows, notes: warn([...Warnings, ...problemsOf(Routes)]) };
+    return { rows, notes: warn([...Warnings, ...routeWarnings(Routes)]) };
   },
   async volumes(client, { measure }) {
-    const { Volumes, Warnings } = await client.volumes.list({}, measure);
+    const { Volumes, Warnings, Moves = [] } = await client.volumes.list({}, measure);
     const rows = (Volumes ?? []).flatMap(({ Name, Driver = '', Options, Labels, CreatedAt, Status: status }) =>
       (status?.Nodes?.length ? status.Nodes : [undefined]).map((copy) => ({
         id: `${Name} ${copy?.Node}`,
@@ -54,7 +54,7 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
       })),
     );
     // The screen follows moves by itself, and more often.
-    return { rows, notes: warn((Warnings ?? []).filter((text) => !text.startsWith('moving '))) };
+    return { rows, notes: warn((Warnings ?? []).filter((text) => !Moves.includes(text))) };
   },
   async images(client) {
     const { images, warnings } = await client.images.list();

@@ -3,10 +3,10 @@
 import type { Level, Status } from '../live/health.ts';
 import type { Patch } from '../live/state.ts';
 import type { ApiEvent, ApiTask } from '../model/messages/api-types.ts';
-import type { Finding } from '../model/messages/doctor.ts';
 import type { ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
 import type { ApiRoute } from '../model/messages/routes.ts';
 import type { ClusterUsage } from '../model/messages/usage.ts';
+import type { Problem } from '../model/problem.ts';
 import type { FieldChange } from '../model/spec-diff.ts';
 
 /** The id of at most one object. Empty: the whole cluster. */
@@ -59,7 +59,6 @@ export interface About {
   readonly clusterId: string;
   /** False with read-only access. */
   readonly canChange: boolean;
-  readonly warnings: readonly string[];
   readonly routes: readonly ApiRoute[];
 }
 
@@ -104,7 +103,7 @@ export interface LogLine {
 export interface Calls {
   about: { params: Record<string, never>; result: About };
   /** Repeats a recent report, unless that is the one made at `not`. */
-  doctor: { params: { not: string }; result: { readonly at: number; readonly findings: readonly Finding[] } };
+  doctor: { params: { not: string }; result: { readonly at: number; readonly problems: readonly Problem[] } };
   list: { params: { kind: ListKind }; result: Listing };
   /** Of the rows of all lists. */
   names: { params: Record<string, never>; result: readonly { readonly kind: ListKind; readonly name: string }[] };

@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { memoryDuplex } from '../lib/testing/memory-duplex.ts';
 import { VirtualClock } from '../lib/testing/virtual-clock.ts';
+import type { LogsAsk, LogsMessage } from '../model/log-read.ts';
 import type { LogLine } from '../model/messages/assignment.ts';
-import type { LogsAsk, LogsMessage } from '../rpc/port.ts';
 import { readLogs, serveLogs } from './asking.ts';
 
 const query = { stdout: true, stderr: true, follow: false, tail: -1, since: 0, until: 0 };

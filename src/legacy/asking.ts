@@ -11,6 +11,7 @@ import { Listeners } from '../lib/listeners.ts';
 import type { Random } from '../lib/random.ts';
 import { Signal } from '../lib/signal.ts';
 import type { Duplex } from '../lib/stream.ts';
+import type { LogsAsk, LogsMessage, LogsRequest } from '../model/log-read.ts';
 import {
   answerRead,
   type LogChannel,
@@ -24,7 +25,6 @@ import type { NodeReply, NodeRequest } from '../model/messages/node-request.ts';
 import { nodeLogStreamsMax } from '../model/messages/node-stream.ts';
 import type { Node } from '../model/objects.ts';
 import type { ClusterView } from '../model/view.ts';
-import type { LogsAsk, LogsMessage, LogsRequest } from '../rpc/port.ts';
 import { delegate } from './messages.ts';
 
 /** Messages with lines that may be unread: of one read in a session, and between managers. */

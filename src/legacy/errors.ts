@@ -8,6 +8,7 @@ const wordings: readonly (readonly [RegExp, ErrorDetails['code']])[] = [
   [/route \S+ is already in use/, 'route_in_use'],
   [/in use by task|node .*volume is in use/, 'in_use_by_task'],
   [/^page not found$/, 'unknown_endpoint'],
+  [/^manager .* The change may have been made\.$/, 'manager_disk'],
 ];
 
 export function detailsInMessage(message: string): ErrorDetails {

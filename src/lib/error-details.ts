@@ -7,6 +7,7 @@ const errorCodes = [
   'route_in_use',
   'in_use_by_task', // ends when the task has stopped
   'unknown_endpoint', // the daemon is older than its client
+  'manager_disk', // the disk or log of a manager has held the change up
 ] as const;
 
 export interface ErrorDetails {

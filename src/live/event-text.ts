@@ -20,22 +20,28 @@ const levels: Readonly<Record<string, Level>> = {
   down: 'critical',
 };
 
-export function describeEvent({ Type, Action = '', Actor: { Attributes = {} } = {} }: ApiEvent): Status {
+export function describeEvent(event: ApiEvent): Status {
+  const { Type, Action = '', Actor: { Attributes = {} } = {} } = event;
   const level = levels[Attributes['state.new'] ?? Attributes['updatestate.new'] ?? Attributes['run'] ?? ''] ?? 'idle';
   if (Type === 'certificate' && Action !== 'remove') {
-    const { message = '', err } = Attributes;
-    return { level: message.startsWith('issued') ? 'ok' : 'warning', text: err ?? capitalize(message) };
+    const { message = '', err, expiring } = Attributes;
+    return { level: (err ?? expiring) === undefined ? 'ok' : 'warning', text: err ?? capitalize(message) };
   }
   if (Action !== 'update') return { level, text: actionText(Action, Attributes) };
-  const parts = Type === 'task' ? taskChanges(Attributes) : changes(Attributes);
-  return { level, text: capitalize(parts.filter(Boolean).join(', ') || 'updated') };
+  return { level, text: capitalize(changesIn(event).join(', ') || 'updated') };
+}
+
+function changesIn({ Type, Actor: { Attributes = {} } = {} }: ApiEvent): readonly unknown[] {
+  if (Type === 'certificate') return [Attributes['err'] ?? Attributes['message']];
+  return (Type === 'task' ? taskChanges(Attributes) : changes(Attributes)).filter(Boolean);
 }
 
 /** The managers wrote something into an object that its event does not name. */
 export function isBookkeeping(event: ApiEvent): boolean {
   return (
     ['allocator', 'orchestrator'].includes(event.Actor?.Attributes?.['by'] ?? '') &&
-    describeEvent(event).text === 'Updated'
+    event.Action === 'update' &&
+    changesIn(event).length === 0
   );
 }
 

@@ -1,6 +1,8 @@
-/** Judges the cluster and its parts in words. Pure. */
+/** The state of the cluster and its parts in a few words. Only a problem makes one bad. Pure. */
 
-import { capitalize, plural } from '../lib/text.ts';
+import { asSentence, capitalize, plural } from '../lib/text.ts';
+import type { Problem } from '../model/problem.ts';
+import { isFault, worstFirst } from '../model/problem.ts';
 import { followsFailure, hasEnded, hasFailed, isStopping, sortedByName } from './select.ts';
 import type { ClusterState, NodeRow, ServiceRow, TaskRow } from './state.ts';
 
@@ -25,39 +27,26 @@ export function troubleFirst<T>(rows: readonly T[], statusOf: (row: T) => Pick<S
   return rows.toSorted((a, b) => rank(b) - rank(a));
 }
 
-const updateStatuses: Readonly<Record<string, Status>> = {
-  updating: { level: 'busy', text: 'Updating' },
-  rollback_started: { level: 'busy', text: 'Rolling back' },
-  paused: { level: 'warning', text: 'Update paused' },
-  rollback_paused: { level: 'warning', text: 'Rollback paused' },
-};
+/** `update-paused` → `Update paused`. */
+export function problemStatus({ level, code }: Problem): Status {
+  return { level: level === 'advice' ? 'idle' : level, text: capitalize(code.replaceAll('-', ' ')) };
+}
 
-export function serviceStatus({
-  mode,
-  running,
-  desired,
-  done,
-  update,
-  stopped,
-  blocked,
-  failed,
-  schedule,
-}: ServiceRow): Status {
+export function serviceStatus(service: ServiceRow): Status {
+  const { mode, running, desired, done, update, stopped, schedule, problems } = service;
+  const worst = problems.find(isFault);
   if (stopped) return { level: 'idle', text: 'Stopped' };
-  if (schedule?.Problem !== undefined) return { level: 'warning', text: `Run ${schedule.Problem.Outcome}` };
-  if (schedule?.Runs[0]?.Outcome === 'running') return { level: 'busy', text: running > 0 ? 'Running' : 'Starting' };
-  if (schedule !== undefined) return { level: 'idle', text: 'Scheduled' };
-  if (mode === 'job') {
-    if (failed) return { level: 'critical', text: 'Failed' };
-    if (done >= desired) return { level: 'idle', text: 'Complete' };
-    return running > 0 ? { level: 'busy', text: 'Running' } : { level: 'warning', text: 'Incomplete' };
-  }
-  if (running === 0 && done > 0 && done >= desired) return { level: 'idle', text: 'Complete' };
+  if (worst?.level === 'critical') return { level: 'critical', text: mode === 'job' ? 'Failed' : 'Down' };
+  if (worst !== undefined) return problemStatus(worst);
+  if (schedule !== undefined && schedule.Runs[0]?.Outcome !== 'running') return { level: 'idle', text: 'Scheduled' };
+  if (schedule === undefined && running === 0 && done > 0 && done >= desired)
+    return { level: 'idle', text: 'Complete' };
+  if (mode === 'job') return { level: 'busy', text: running > 0 ? 'Running' : 'Starting' };
   if (desired === 0) return { level: 'idle', text: 'No tasks' };
-  if (done === 0) return { level: 'critical', text: 'Down' };
-  const text = update?.state === 'rollback_completed' ? 'Rolled back' : 'Running';
-  const steady: Status = done < desired ? { level: 'warning', text: 'Degraded' } : { level: 'ok', text };
-  return updateStatuses[blocked ? 'paused' : (update?.state ?? '')] ?? steady;
+  if (update?.state === 'updating') return { level: 'busy', text: 'Updating' };
+  if (update?.state === 'rollback_started') return { level: 'busy', text: 'Rolling back' };
+  if (done < desired) return { level: 'busy', text: 'Starting' };
+  return { level: 'ok', text: update?.state === 'rollback_completed' ? 'Rolled back' : 'Running' };
 }
 
 /** `2/3`. For a job without a schedule it counts completions. */
@@ -69,7 +58,7 @@ export function replicasText({ mode, running, desired, done, schedule }: Service
 export function nodeStatus({ state, availability, manager }: NodeRow, tasks: readonly TaskRow[]): Status {
   if (state === 'down') return { level: 'critical', text: 'Down' };
   if (manager === 'unreachable') return { level: 'warning', text: 'Unreachable' };
-  if (state !== 'ready') return { level: 'warning', text: capitalize(state) };
+  if (state !== 'ready') return { level: 'busy', text: capitalize(state) };
   if (availability === 'active') return { level: 'ok', text: 'Ready' };
   if (availability === 'pause') return { level: 'idle', text: 'Paused' };
   return tasks.every(hasEnded) ? { level: 'idle', text: 'Drained' } : { level: 'busy', text: 'Draining' };
@@ -85,47 +74,34 @@ export function taskStatus(task: TaskRow, { nodes, tasks }: ClusterState): Statu
   return { level: task.error === '' ? 'busy' : 'warning', text };
 }
 
-/** The cluster in one sentence, the worst news first. `warnings`: those of `info`. */
-export function health({ loaded, error, nodes, services }: ClusterState, warnings: readonly string[] = []): Status {
-  if (error !== '') return { level: 'critical', text: 'The state of the cluster is unknown.' };
-  if (!loaded) return { level: 'idle', text: 'Connecting…' };
-  const hosts = (level: Level) => [...nodes.values()].filter((node) => nodeStatus(node, []).level === level);
-  const having = (...texts: string[]) =>
-    [...services.values()].filter((one) => texts.includes(serviceStatus(one).text));
-  const findings = [
-    ...finding('critical', having('Down'), ['service', 'down']),
-    ...finding('warning', hosts('critical'), ['node', 'down']),
-    ...finding('warning', hosts('warning'), ['node', 'not answering']),
-    ...finding('warning', having('Degraded'), ['service', 'missing tasks']),
-    ...finding('warning', having('Update paused', 'Rollback paused'), ['service', 'paused in an update']),
-    ...finding('warning', having('Failed', 'Run failed'), ['job', 'failing']),
-    ...finding('warning', having('Run missed', 'Run skipped'), ['job', 'missing runs']),
-    ...finding('warning', having('Incomplete'), ['job', 'incomplete']),
-    ...finding('busy', having('Updating', 'Rolling back'), ['service', 'updating']),
-  ];
-  const [worst] = findings;
-  // A service that is down comes before one that only has a second copy of its volume.
-  const volume = [...having('Down', 'Degraded'), ...services.values()].find((one) => one.dataWarning)?.dataWarning;
-  const route = [...services.values()].find((one) => one.routeProblem)?.routeProblem;
-  const data = volume ?? (route && `${capitalize(route)}.`);
-  if (worst !== undefined) {
-    const list = new Intl.ListFormat('en-GB').format(findings.map(({ text }) => text));
-    const level = data !== undefined && worst.level === 'busy' ? 'warning' : worst.level;
-    return { level, text: `${capitalize(list)}.${data === undefined ? '' : ` ${data}`}` };
-  }
-  if (data !== undefined) return { level: 'warning', text: data };
-  if (warnings[0] !== undefined) return { level: 'warning', text: capitalize(warnings[0]) };
-  const crowded = [...services.values()].find((one) => one.crowded)?.crowded;
-  if (crowded !== undefined) return { level: 'warning', text: crowded };
-  if (services.size === 0) return { level: 'ok', text: 'The cluster is ready for its first service.' };
-  return { level: 'ok', text: `All is well: ${plural(services.size, 'service')} on ${plural(nodes.size, 'node')}.` };
+export function allProblems({ problems, services }: ClusterState): readonly Problem[] {
+  const troubled = [...services.values()].filter((service) => service.problems.length > 0);
+  return worstFirst([...problems, ...sortedByName(troubled).flatMap((service) => service.problems)]);
 }
 
-function finding(level: Level, rows: readonly { readonly name: string }[], [noun, what]: [string, string]): Status[] {
-  const [first, second] = sortedByName(rows);
-  if (first === undefined) return [];
-  const subject = second === undefined ? `${noun} ${first.name} is` : `${plural(rows.length, noun)} are`;
-  return [{ level, text: `${subject} ${what}` }];
+/** The cluster in one line: its worst problem, or else what it is busy with. */
+export function health(state: ClusterState): Status {
+  const { loaded, error, nodes, services } = state;
+  if (error !== '') return { level: 'critical', text: 'The state of the cluster is unknown.' };
+  if (!loaded) return { level: 'idle', text: 'Connecting…' };
+  const problems = allProblems(state);
+  const [worst, ...others] = problems.filter(isFault);
+  if (worst !== undefined) {
+    const text = others.length === 0 ? asSentence(worst.text) : `${others.length + 1} problems: ${worst.text}`;
+    return { ...problemStatus(worst), text };
+  }
+  const [busy, ...more] = [...services.values()].filter(
+    (one) => one.mode !== 'job' && serviceStatus(one).level === 'busy',
+  );
+  if (more.length > 0) return { level: 'busy', text: `${more.length + 1} services are starting or updating.` };
+  if (busy !== undefined)
+    return { level: 'busy', text: `Service ${busy.name} is ${serviceStatus(busy).text.toLowerCase()}.` };
+  if (services.size === 0) return { level: 'ok', text: 'The cluster is ready for its first service.' };
+  const advice = problems[0] === undefined ? '' : ` Note: ${problems[0].text}`;
+  return {
+    level: 'ok',
+    text: `All is well: ${plural(services.size, 'service')} on ${plural(nodes.size, 'node')}.${advice}`,
+  };
 }
 
 /** How many more managers may fail before the cluster accepts no changes. */

@@ -15,7 +15,7 @@ export function answersText({ Answers }: ApiRoute): string {
 }
 
 /** The routes of a host share the problem of its certificate. */
-export function problemsOf(routes: readonly ApiRoute[]): readonly string[] {
+export function routeWarnings(routes: readonly ApiRoute[]): readonly string[] {
   return [...new Set(routes.flatMap(({ Problem }) => Problem ?? []))];
 }
 

@@ -1,14 +1,14 @@
 /** Reduces the API's documents to the rows that views show. Pure. */
 
 import type { ApiNode, ApiService, ApiTask } from '../client/index.ts';
+import { problemsIn, shortageIn } from '../legacy/answers.ts';
 import { defined } from '../lib/defined.ts';
 import { cpuLimitOf } from '../model/autoscale.ts';
-import { isJobSpec } from '../model/job.ts';
 import { stackLabel } from '../model/service-labels.ts';
 import type { Resources } from '../model/spec.ts';
 import { isOneShot, serviceProgress } from '../tasks/progress.ts';
 import { portText } from './ports.ts';
-import { completedSlots, isGivenUp } from './select.ts';
+import { completedSlots } from './select.ts';
 import type { Amount, ClusterState, NodeRow, ServiceRow, TaskRow } from './state.ts';
 
 export function nodeRow({ ID, Spec, Description, Status, ManagerStatus }: ApiNode): NodeRow {
@@ -30,12 +30,7 @@ export function nodeRow({ ID, Spec, Description, Status, ManagerStatus }: ApiNod
 /** `service` must come from a list with `status`. */
 export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): ServiceRow {
   const { Spec, ServiceStatus, UpdateStatus } = service;
-  const {
-    RunningTasks: running = 0,
-    DesiredTasks: desired = 0,
-    CompletedTasks = 0,
-    TsCluster: data,
-  } = ServiceStatus ?? {};
+  const { RunningTasks: running = 0, DesiredTasks: desired = 0, CompletedTasks = 0 } = ServiceStatus ?? {};
   // Outside jobs, the API's count includes the history of each slot.
   const completed = isOneShot(Spec) ? completedSlots(tasks, service.ID) : CompletedTasks;
   const { done, total } = serviceProgress(Spec, { running, desired, completed });
@@ -55,14 +50,14 @@ export function serviceRow(service: ApiService, tasks: ClusterState['tasks']): S
     desired: service.Stopped || service.Schedule ? desired : total,
     done,
     ports: (service.Endpoint?.Ports ?? []).map(portText),
-    ...defined({ crowded: ServiceStatus?.Crowded }),
-    ...defined({ stopped: service.Stopped }),
-    ...(ServiceStatus?.Held?.HasFailed === true && { blocked: true }),
-    ...defined({ schedule: service.Schedule, cpuLimit: cpuLimitOf(Spec.TaskTemplate) || undefined }),
-    ...defined({ routeProblem: ServiceStatus?.RouteProblem }),
-    ...(isJobSpec(Spec) && (done < total || total === 0) && isGivenUp(tasks, service.ID) && { failed: true }),
     canRollBack: service.PreviousSpec !== undefined,
-    ...defined({ update: update ?? undefined, dataWarning: data?.DataWaits[0] ?? data?.DataCopies[0] }),
+    problems: [...shortageIn(service, done, total), ...problemsIn(service)],
+    ...defined({
+      stopped: service.Stopped,
+      schedule: service.Schedule,
+      cpuLimit: cpuLimitOf(Spec.TaskTemplate) || undefined,
+      update: update ?? undefined,
+    }),
   };
 }
 

@@ -64,11 +64,6 @@ export function currentTasks(tasks: readonly TaskRow[]): TaskRow[] {
   return [...tasks.filter((task) => !hasEnded(task)), ...newestPerSlot(started).filter(hasFailed)];
 }
 
-export function isGivenUp(tasks: ClusterState['tasks'], serviceId: string): boolean {
-  const current = currentTasks([...tasks.values()].filter((task) => task.serviceId === serviceId));
-  return current.length > 0 && current.every(hasFailed);
-}
-
 export function followsFailure(tasks: ClusterState['tasks'], task: TaskRow): boolean {
   const slot = [...tasks.values()].filter((one) => one.serviceId === task.serviceId && slotKey(one) === slotKey(task));
   return currentTasks(slot).some(hasFailed);

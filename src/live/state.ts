@@ -1,4 +1,5 @@
 import type { ApiSchedule } from '../model/messages/schedule.ts';
+import type { Problem } from '../model/problem.ts';
 /**
  * The cluster as the dashboard and `tscluster top` show it. Pure, and it runs in a browser, too.
  * A row that has not changed keeps its identity, so a view can skip it with `===`.
@@ -46,19 +47,11 @@ export interface ServiceRow {
   readonly ports: readonly string[];
   readonly canRollBack: boolean;
   readonly stopped?: true;
-  /** A job that is incomplete, and gets no further task. */
-  readonly failed?: true;
-  /** Its new spec waits for a migration that has failed. */
-  readonly blocked?: true;
   readonly schedule?: ApiSchedule;
   /** Of each task, in cores. */
   readonly cpuLimit?: number;
-  /** A task waits for its data, or a volume has a second copy: a sentence, with the remedy. */
-  readonly dataWarning?: string;
-  /** Why a route does not work, or soon will not. */
-  readonly routeProblem?: string;
-  /** A sentence: one node has all replicas, although another fits. */
-  readonly crowded?: string;
+  /** The worst first. */
+  readonly problems: readonly Problem[];
   /** The last rolling update. `state` is Docker's: `updating`, `paused`, `rollback_started`, … */
   readonly update?: { readonly state: string; readonly message: string; readonly at: number };
 }
@@ -90,6 +83,8 @@ export interface ClusterState {
   readonly loaded: boolean;
   /** Why the rows may be out of date. Empty: they are live. */
   readonly error: string;
+  /** Those of the cluster and its nodes. Each service has its own. */
+  readonly problems: readonly Problem[];
   readonly nodes: ReadonlyMap<string, NodeRow>;
   readonly services: ReadonlyMap<string, ServiceRow>;
   /** Includes the ended tasks that the cluster keeps as history. */
@@ -99,6 +94,7 @@ export interface ClusterState {
 export const emptyState: ClusterState = {
   loaded: false,
   error: '',
+  problems: [],
   nodes: new Map(),
   services: new Map(),
   tasks: new Map(),
@@ -114,7 +110,7 @@ interface TablePatch<T> {
 }
 
 /** The difference between two states, fit for JSON. */
-export interface Patch extends Pick<ClusterState, 'loaded' | 'error'> {
+export interface Patch extends Pick<ClusterState, 'loaded' | 'error' | 'problems'> {
   readonly nodes: TablePatch<NodeRow>;
   readonly services: TablePatch<ServiceRow>;
   readonly tasks: TablePatch<TaskRow>;
@@ -124,6 +120,7 @@ export function diff(before: ClusterState, after: ClusterState): Patch {
   return {
     loaded: after.loaded,
     error: after.error,
+    problems: after.problems,
     nodes: diffTable(before.nodes, after.nodes),
     services: diffTable(before.services, after.services),
     tasks: diffTable(before.tasks, after.tasks),

@@ -38,7 +38,7 @@ test('a change reads and replaces only the rows that it concerns', async () => {
   expect(source.objectsRead).toBe(2);
   expect(diff(first, second).tasks).toMatchObject({ set: [{ id: 'web.1', state: 'failed' }], removed: ['web.2'] });
   expect(applyPatch(first, diff(first, second))).toEqual(second);
-  expect(health(second)).toEqual({ level: 'warning', text: 'Service web is missing tasks.' });
+  expect(health(second)).toEqual({ level: 'warning', text: 'Service web is missing tasks' });
 });
 
 test('a cluster at rest yields nothing, and a burst loses nothing', async () => {
@@ -61,9 +61,11 @@ test('an outage keeps the rows and says why, and what changed during it appears 
   source.failure = new Error('no leader');
   expect(await after(5_000)).toEqual({ ...first, error: 'no leader' });
   source.tables.service.set('web', apiService('web', 0, 3));
-  for (const name of ['n4', 'n5']) source.tables.node.set(name, apiNode(name, { Status: { State: 'down' } }));
+  source.clusterProblems = [
+    { code: 'node-down', level: 'critical', subject: { kind: 'node' }, text: 'node n4 is down' },
+  ];
   source.failure = undefined;
-  expect(health(await after(5_000))).toEqual({ level: 'critical', text: 'Service web is down and 2 nodes are down.' });
+  expect(health(await after(5_000))).toEqual({ level: 'critical', text: '2 problems: node n4 is down' });
 });
 
 test.each([
@@ -88,16 +90,19 @@ test('the health line repeats what a service says of its data, until a copy is r
     ServiceStatus: { RunningTasks, DesiredTasks: 1, CompletedTasks: 0, TsCluster: { DataWaits, DataCopies } },
   });
   source.put('service', saying(0, ['db.1 is waiting'], ['two copies']));
-  expect(health(await after(250))).toEqual({ level: 'critical', text: 'Service db is down. db.1 is waiting' });
+  expect(health(await after(250))).toEqual({ level: 'critical', text: '3 problems: service db is down' });
   source.put('service', saying(1, [], ['two copies']));
-  expect(health(await after(250))).toEqual({ level: 'warning', text: 'two copies' });
+  expect(health(await after(250))).toEqual({ level: 'warning', text: 'Two copies' });
   source.tables.service.set('db', apiService('db', 1, 1));
   expect(health(await after(5_250)).level).toBe('ok');
 });
 
-test('the health line warns of replicas that share a node', async () => {
+test('the health line tells of replicas that share a node', async () => {
   const { source, after } = await watched();
   const web = apiService('web', 2, 2);
   source.put('service', { ...web, ServiceStatus: { ...web.ServiceStatus, Crowded: 'All on one' } });
-  expect(health(await after(250))).toEqual({ level: 'warning', text: 'All on one' });
+  expect(health(await after(250))).toEqual({
+    level: 'ok',
+    text: 'All is well: 1 service on 3 nodes. Note: All on one',
+  });
 });

@@ -8,18 +8,20 @@ import { abortable } from '../lib/abortable.ts';
 import { Backoff } from '../lib/backoff.ts';
 import { type Clock, deadline, sleep } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
+import { groupBy } from '../lib/group-by.ts';
 import { Signal } from '../lib/signal.ts';
+import type { Problem } from '../model/problem.ts';
 import { nodeRow, serviceRow, taskRow } from './rows.ts';
 import { type ClusterState, emptyState, replaceRows } from './state.ts';
 
-export type ClusterSource = Pick<Client, 'changes'> & {
+export type ClusterSource = Pick<Client, 'changes' | 'problems'> & {
   readonly [Resource in 'nodes' | 'services' | 'tasks']: Pick<Client[Resource], 'list'>;
 };
 
 const batchMs = 250;
 /** Ids travel in a URL. With more of them, the whole lists are read. */
 const idsMax = 200;
-/** An election or a lost quorum writes nothing to the store, so no event reports it. */
+/** No event reports an election, a lost quorum, or a problem that comes or goes with time. */
 const managerCheckMs = 5_000;
 const answerMs = 20_000;
 
@@ -59,7 +61,7 @@ export async function* watchCluster(
 }
 
 function isSame(a: ClusterState, b: ClusterState): boolean {
-  return (['loaded', 'error', 'nodes', 'services', 'tasks'] as const).every((key) => a[key] === b[key]);
+  return (['loaded', 'error', 'problems', 'nodes', 'services', 'tasks'] as const).every((key) => a[key] === b[key]);
 }
 
 /** What has to be read again. */
@@ -139,7 +141,8 @@ class Subscription {
 }
 
 async function readAll(source: ClusterSource, state: ClusterState): Promise<ClusterState> {
-  const [nodes, services, tasks] = await Promise.all([
+  const [problems, nodes, services, tasks] = await Promise.all([
+    source.problems(),
     source.nodes.list(),
     source.services.list({}, { status: true }),
     source.tasks.list(),
@@ -148,6 +151,7 @@ async function readAll(source: ClusterSource, state: ClusterState): Promise<Clus
   return {
     loaded: true,
     error: '',
+    problems: clusterProblems(state, problems),
     nodes: replaceRows(state.nodes, nodes.map(nodeRow)),
     services: replaceRows(
       state.services,
@@ -158,9 +162,8 @@ async function readAll(source: ClusterSource, state: ClusterState): Promise<Clus
 }
 
 async function readStale(source: ClusterSource, state: ClusterState, stale: Stale): Promise<ClusterState> {
-  // No event reports that a copy of a volume was removed.
-  const warned = stale.managers ? [...state.services.values()].filter((row) => row.dataWarning !== undefined) : [];
-  for (const { id } of warned.slice(0, idsMax)) stale.services.add(id);
+  const problems = stale.managers ? await source.problems() : undefined;
+  for (const id of problems === undefined ? [] : changedServices(state, problems)) stale.services.add(id);
   const [nodes, services, tasks] = await Promise.all([
     stale.managers ? readManagers(source, state) : [],
     stale.services.size > 0 ? source.services.list({ id: [...stale.services] }, { status: true }) : [],
@@ -169,6 +172,7 @@ async function readStale(source: ClusterSource, state: ClusterState, stale: Stal
   const taskRows = replaceRows(state.tasks, tasks.map(taskRow), stale.tasks);
   return {
     ...state,
+    problems: clusterProblems(state, problems ?? state.problems),
     nodes: replaceRows(state.nodes, nodes.map(nodeRow), []),
     services: replaceRows(
       state.services,
@@ -177,6 +181,21 @@ async function readStale(source: ClusterSource, state: ClusterState, stale: Stal
     ),
     tasks: taskRows,
   };
+}
+
+/** Returns the list that `state` has if it is the same. */
+function clusterProblems(state: ClusterState, all: readonly Problem[]): readonly Problem[] {
+  const problems = all.filter(({ subject }) => subject.kind !== 'service');
+  return JSON.stringify(problems) === JSON.stringify(state.problems) ? state.problems : problems;
+}
+
+/** The ids of the services whose rows have other problems than these. */
+function changedServices({ services }: ClusterState, all: readonly Problem[]): readonly string[] {
+  const byId = groupBy(all, ({ subject }) => subject.id);
+  const changed = [...services.values()].filter(
+    ({ id, problems }) => JSON.stringify(problems) !== JSON.stringify(byId.get(id) ?? []),
+  );
+  return changed.slice(0, idsMax).map(({ id }) => id);
 }
 
 /** Includes demoted nodes, which leave the Raft group some time after their role has changed. */

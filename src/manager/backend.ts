@@ -3,12 +3,12 @@
  */
 
 import { logsPassLeader, readLogs } from '../legacy/asking.ts';
+import { detailsInMessage } from '../legacy/errors.ts';
 import { type Clock, sleep } from '../lib/clock.ts';
 import { ClusterError, isKind } from '../lib/errors.ts';
 import type { Histogram } from '../lib/histogram.ts';
 import { newId } from '../lib/ids.ts';
 import type { Random } from '../lib/random.ts';
-import { isManagerProblem } from '../model/manager-problem.ts';
 import type { LogLine, LogQuery } from '../model/messages/assignment.ts';
 import type { ClusterImages } from '../model/messages/cluster-images.ts';
 import type {
@@ -282,7 +282,8 @@ export class Backend implements ManagerBackend {
 
 /** A manager's problem, ours or one that the leader has named, says more than "no leader". */
 function givenUpError(mayBeStored: boolean, cause: unknown, problem: string): ClusterError {
-  if (isKind(cause, 'deadline') && isManagerProblem(cause.message)) return cause;
+  if (isKind(cause, 'deadline') && (cause.details.code ?? detailsInMessage(cause.message).code) === 'manager_disk')
+    return cause;
   const reason = problem || noLeaderMessage;
   if (!mayBeStored) return new ClusterError('unavailable', reason, { cause });
   const unknown = 'The object may have been created: look for it before you create it again.';

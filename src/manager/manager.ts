@@ -5,8 +5,6 @@
  */
 
 import { ReleasedAgents } from '../legacy/asking.ts';
-import { deriveClaims, followEarlierMoves } from '../legacy/claims.ts';
-import { convertObjects } from '../legacy/objects.ts';
 import { assert } from '../lib/assert.ts';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
@@ -36,6 +34,8 @@ import { Leases } from './dispatcher/leases.ts';
 import { GroupDiscovery } from './group.ts';
 import { ManagerImages } from './images/index.ts';
 import type { Leadership } from './leadership.ts';
+import { deriveClaims, followEarlierMoves } from './legacy/claims.ts';
+import { convertObjects } from './legacy/objects.ts';
 import { LogBroker } from './logs/index.ts';
 import { Mover } from './mover/loop.ts';
 import { NodeStreams } from './node-streams.ts';

@@ -9,6 +9,7 @@ import type { Clock } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
 import type { Duplex } from '../lib/stream.ts';
 import { assertMayManage } from '../model/kinds.ts';
+import type { LogsAsk, LogsMessage } from '../model/log-read.ts';
 import type { AgentMessage, ManagerMessage } from '../model/messages/assignment.ts';
 import type { ControlMethod, ControlRequest } from '../model/messages/control.ts';
 import type { FromNode, ToNode } from '../model/messages/node-stream.ts';
@@ -19,8 +20,6 @@ import type {
   Identity,
   IssuedCertificate,
   IssueRequest,
-  LogsAsk,
-  LogsMessage,
   ManagerService,
   RaftJoinRequest,
   RaftJoinResponse,

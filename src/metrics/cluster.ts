@@ -10,6 +10,7 @@ import { countTasks, type TaskCounts } from '../tasks/count.ts';
 import type { DataNote } from '../tasks/data-notes.ts';
 import { dataWaitOf, otherCopies, presentOwners } from '../tasks/data-notes.ts';
 import { hostnameOf } from '../tasks/name.ts';
+import { serviceOutcome } from '../tasks/outcome.ts';
 import { type Failures, failureReasons } from './failures.ts';
 import { jobMetrics } from './jobs.ts';
 import { counter, gauge, histogram, type Sample } from './text.ts';
@@ -70,8 +71,9 @@ export async function serviceMetrics(
   for (const service of [...view.list('service')]) {
     const counts = countTasks(view, service);
     const labels = { service: service.spec.Name, stack: service.spec.Labels[stackLabel] ?? '' };
-    // A job that is done lacks no tasks, and must not trigger an alert.
-    const desired = service.jobStatus === undefined ? counts.desired : counts.running;
+    // A job or a migration that is done lacks no tasks, and must not trigger an alert.
+    const isDone = service.jobStatus !== undefined || serviceOutcome(view, service) === 'succeeded';
+    const desired = isDone ? counts.running : counts.desired;
     rows.push({ id: service.id, labels, ...counts, desired });
     for (const user of presentOwners(view, service)) {
       const wait = dataWaitOf(view, user);

@@ -1,4 +1,6 @@
 /** Counts failed tasks from the commits that a manager sees. The store keeps only the last few. */
+
+import { exitReasonOf } from '../legacy/reports.ts';
 import type { Task } from '../model/objects.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ChangeEvent, ClusterView } from '../model/view.ts';
@@ -34,10 +36,10 @@ export class Failures {
   }
 }
 
-/** The texts are those of `Exit.reason` in the executor's port. */
-function reasonOf({ status: { state, err } }: Task): Reason | undefined {
-  if (state === TaskState.rejected) return 'rejected';
-  if (state !== TaskState.failed) return undefined;
-  if (err.includes('unhealthy container')) return 'unhealthy';
-  return err.includes('out of memory') ? 'oom' : 'exit';
+function reasonOf({ status }: Task): Reason | undefined {
+  if (status.state === TaskState.rejected) return 'rejected';
+  if (status.state !== TaskState.failed) return undefined;
+  const killed = exitReasonOf(status);
+  if (killed === 'out of memory') return 'oom';
+  return killed === 'unhealthy container' ? 'unhealthy' : 'exit';
 }

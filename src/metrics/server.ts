@@ -10,12 +10,15 @@ import type { Clock } from '../lib/clock.ts';
 import { ClusterError, messageOf } from '../lib/errors.ts';
 import type { ManagerBackend, NodeBackend } from '../model/messages/control.ts';
 import { type RouteAnswers, statusClasses } from '../model/proxy.ts';
+import { factsOf } from '../problems/facts.ts';
+import { problemsOf } from '../problems/index.ts';
 import type { AgentActivity } from '../worker/agent/agent.ts';
 import type { Meter } from '../worker/executor/port.ts';
 import { certificateMetrics } from './certificates.ts';
 import { nodeMetrics, raftMetrics, serviceMetrics, taskMetrics } from './cluster.ts';
 import { containerMetrics } from './containers.ts';
 import { Failures } from './failures.ts';
+import { problemMetrics } from './problems.ts';
 import { counter, gauge, type Sample } from './text.ts';
 
 export interface MetricsOptions {
@@ -80,7 +83,10 @@ export class MetricsServer {
     // A proxy that fails is among the node's problems, and must not cost the other metrics.
     parts.push(answerMetrics((await this.#options.routeAnswers?.().catch(() => undefined)) ?? {}));
     const manager = node.manager();
-    if (manager !== undefined) parts.push(raftMetrics(manager, node.info().nodeId));
+    if (manager !== undefined) {
+      const info = node.info();
+      parts.push(raftMetrics(manager, info.nodeId), problemMetrics(problemsOf(factsOf(manager, info, clock.now()))));
+    }
     if (manager !== undefined && isFresh(manager)) {
       const { view } = manager;
       const services = await serviceMetrics(view, { failures: this.#failuresOf(manager), clock });

@@ -46,7 +46,7 @@ export interface Cluster extends StoreObject {
   readonly networkKeys?: NetworkKeys;
   /** The kinds that were written and that every manager must read (`kinds.ts`). It only grows. */
   readonly kinds?: readonly string[];
-  /** A later release has taken over the tasks of the first one (`legacy/objects.ts`). */
+  /** A later release has taken over the tasks of the first one (`manager/legacy/objects.ts`). */
   readonly isConverted?: true;
   /** It was founded with rebalancing as its default. */
   readonly rebalances?: true;

@@ -42,7 +42,16 @@ export const entryKinds = new Map<string, (change: Change) => boolean>([
 ]);
 
 /** The releases that report nothing. These two lists never change. */
-const firstRelease: readonly string[] = 'cluster node service task secret config network revision'.split(' ');
+const firstRelease: readonly string[] = [
+  'cluster',
+  'node',
+  'service',
+  'task',
+  'secret',
+  'config',
+  'network',
+  'revision',
+];
 const secondRelease: readonly string[] = [...firstRelease, 'access', 'volume'];
 
 export function readableKinds(): readonly string[] {

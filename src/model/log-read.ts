@@ -82,3 +82,15 @@ export async function sendInBatches(
   await sent;
   return results.filter((result) => result.status === 'rejected').map(({ reason }): unknown => reason);
 }
+
+export interface LogsRequest {
+  readonly selector: { readonly serviceId: string } | { readonly taskId: string };
+  readonly query: LogQuery;
+  /** Messages that may be on the way or unread. */
+  readonly window: number;
+}
+/** First the request, then acknowledgements of what was read. */
+export type LogsAsk = LogsRequest | { readonly kind: 'taken'; readonly messages: number };
+export type LogsMessage =
+  | { readonly kind: 'lines'; readonly lines: readonly LogLine[] }
+  | { readonly kind: 'end'; readonly error: string };

@@ -1,6 +1,7 @@
 /** A node: its spec, and its self-reported description. */
 
 import type { Claim } from './claim.ts';
+import type { Traffic } from './messages/doctor.ts';
 import type { Labels, NodeRole, NodeSpec, Resources } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
 import type { KnownVolume } from './volume.ts';
@@ -65,6 +66,15 @@ export interface NetworkProblem {
   /** The objects that the problem concerns, as far as known. */
   readonly serviceId?: string;
   readonly networkId?: string;
+  /**
+   * `manager`: its Raft log or that log's disk. `answers`: a route answers mostly with 5xx. Absent:
+   * anything else.
+   */
+  readonly kind?: 'disk' | 'manager' | 'firewall' | 'proxy' | 'answers';
+  /** What a firewall drops. */
+  readonly traffic?: Traffic | 'routes';
+  /** The commands on the node that fix it. */
+  readonly commands?: readonly string[];
   /** What failed, why, and what to do; at most 500 characters. */
   readonly message: string;
 }

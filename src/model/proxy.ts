@@ -1,5 +1,4 @@
 /** What proxy nodes get from the leader, and what they report. See design/routes.md. */
-import type { Node } from './objects.ts';
 import type { Route } from './routes.ts';
 
 /** All that a proxy needs for one host. Nodes keep it in memory only. */
@@ -58,14 +57,5 @@ export function answerCounts(count: (name: keyof AnswerCounts, at: number) => nu
   return Object.fromEntries(statusClasses.map((name, at) => [name, count(name, at)])) as AnswerCounts;
 }
 
+/** Leaders up to d540bd71 know a proxy's report by this. */
 export const proxyProblemPrefix = 'routes: ';
-/** Part of the problem about a firewall that closes the proxy's ports. */
-export const routesBlocked = 'so clients cannot reach the routes on this node';
-
-/** Why the node does not serve all routes. Empty: it reports nothing. */
-export function proxyProblems({ networkProblems = [] }: Pick<Node, 'networkProblems'>): readonly string[] {
-  return networkProblems.flatMap(({ message }) => {
-    if (message.startsWith(proxyProblemPrefix)) return message.slice(proxyProblemPrefix.length);
-    return message.includes(routesBlocked) ? message : [];
-  });
-}

@@ -1,11 +1,10 @@
 /** Why a route does not work, or soon will not, in words. Pure. */
 
 import { type Certificate, certificateId } from './certificate.ts';
-import type { Service } from './objects.ts';
 import { devRoutePortLabel } from './proxy.ts';
 import { routeSettings } from './route-settings.ts';
 import { type Route, routeAddress, tlsOf } from './routes.ts';
-import { clusterRoutes, credentialsIn, routesOf, type ServiceRoute } from './routing.ts';
+import { clusterRoutes, credentialsIn, type ServiceRoute } from './routing.ts';
 import type { ClusterView } from './view.ts';
 
 /** A list of services asks for each of them. */
@@ -70,11 +69,6 @@ function whyUnserved(view: ClusterView, { service, route }: ServiceRoute): strin
     return `is served with "${tlsOf(holder.route)}", as an older service of that host asks`;
   if (route.auth === undefined || credentialsIn(view.secretByName(route.auth)) !== undefined) return undefined;
   return `lets nobody in: create the secret ${route.auth} with USER:PASSWORD`;
-}
-
-export function urgentRouteProblems(view: ClusterView, service: Service): readonly string[] {
-  const problems = routesOf(service.spec).map((route) => routeProblem(view, { service, route }));
-  return [...new Set(problems.flatMap((problem) => (problem?.isUrgent ? problem.text : [])))];
 }
 
 function minute(ms: number): string {

@@ -89,3 +89,14 @@ export function lapseText({ outcome, dueAt, count, reason }: Lapse): string {
 export function minuteText(time: number): string {
   return `${new Date(time).toISOString().slice(0, 16).replace('T', ' ')} UTC`;
 }
+
+/** Why the job's last due time did not end in success. */
+export function runProblemOf(
+  status: ScheduleStatus,
+): { readonly Outcome: 'failed' | 'missed' | 'skipped'; readonly Message: string } | undefined {
+  const { lapse, runs } = status;
+  const ended = runs.findLast(({ end }) => end?.outcome === 'failed' || end?.outcome === 'succeeded');
+  if (ended?.end?.outcome === 'failed') return { Outcome: 'failed', Message: runText(ended) };
+  if (lapse === undefined || (lapse.outcome === 'skipped' && openRun(status) === undefined)) return undefined;
+  return { Outcome: lapse.outcome, Message: lapseText(lapse) };
+}

@@ -147,3 +147,6 @@ export interface UpdateStatus {
   readonly completedAt?: number;
   readonly message: string;
 }
+
+/** `failed`: a slot has not succeeded, and its restart policy allows no further attempt. */
+export type ServiceOutcome = 'open' | 'succeeded' | 'failed';

@@ -160,6 +160,7 @@ export interface ContainerStatus {
   readonly containerId: string;
   readonly pid: number;
   readonly exitCode: number;
+  readonly exitReason?: ExitReason;
   /**
    * The container's address in its node's gateway subnet. Published ports route to it. Absent for
    * tasks on the networks `host` and `none`.
@@ -169,3 +170,7 @@ export interface ContainerStatus {
   /** It has a health check, which may be its image's. */
   readonly isChecked?: true;
 }
+
+/** Why a container was killed, in Docker's words. */
+export const exitReasons = ['unhealthy container', 'out of memory'] as const;
+export type ExitReason = (typeof exitReasons)[number];

@@ -9,6 +9,7 @@ import type { Frame } from '../lib/byte-stream.ts';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
 import type { Duplex } from '../lib/stream.ts';
+import type { LogsAsk, LogsMessage } from '../model/log-read.ts';
 import type { AgentMessage, ManagerMessage } from '../model/messages/assignment.ts';
 import type { ControlMethod, ControlRequest, ControlResponse } from '../model/messages/control.ts';
 import { replyLimitMs } from '../model/messages/node-request.ts';
@@ -31,8 +32,6 @@ import type {
   GroupState,
   IssuedCertificate,
   IssueRequest,
-  LogsAsk,
-  LogsMessage,
   Peer,
   RaftJoinRequest,
   RaftJoinResponse,

@@ -7,7 +7,7 @@
 import { channels, type Frame } from '../lib/byte-stream.ts';
 import { errorKinds, invalid } from '../lib/errors.ts';
 import { isDigest } from '../model/blob-store.ts';
-import type { LogPart } from '../model/log-read.ts';
+import type { LogPart, LogsAsk, LogsMessage } from '../model/log-read.ts';
 import { type AgentMessage, type ManagerMessage, networkProblemsMax } from '../model/messages/assignment.ts';
 import { groupNodesMax, probedPortsMax } from '../model/messages/doctor.ts';
 import { imageDetailsCharsMax, imagesMax } from '../model/messages/image.ts';
@@ -33,7 +33,7 @@ import {
   within,
 } from '../model/values/parse.ts';
 import { anonymousVolumesMax, earlierUsesMax, knownVolumesMax, volumeFactsMax } from '../model/volume.ts';
-import type { Group, IssueRequest, LogsAsk, LogsMessage, RaftJoinRequest } from './port.ts';
+import type { Group, IssueRequest, RaftJoinRequest } from './port.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 type Check = Reader<unknown>;
@@ -128,6 +128,7 @@ const status = record({
       containerId: short,
       pid: whole,
       exitCode: whole,
+      exitReason: optional(short),
       gateway: optional(address),
       anonymousVolumes: optional(list(record({ name: short, target: short }), anonymousVolumesMax)),
       isChecked: optional(set),
@@ -172,7 +173,14 @@ const description = bounded(
 );
 const line = record({ taskId: text, time: timeText, text, stream: oneOf('stdout', 'stderr') });
 
-const networkProblem = record({ serviceId: optional(short), networkId: optional(short), message: short });
+const networkProblem = record({
+  serviceId: optional(short),
+  networkId: optional(short),
+  kind: optional(short),
+  traffic: optional(short),
+  commands: optional(list(short, 16)),
+  message: short,
+});
 
 const volumeUse = { usedBy: short, usedAt: timestamp };
 const mark = optional(record({ state: short, moveId: short, replaces: optional(short), of: optional(short) }));

@@ -5,7 +5,8 @@
  */
 import type { Frame } from '../lib/byte-stream.ts';
 import type { Duplex } from '../lib/stream.ts';
-import type { AgentMessage, LogLine, LogQuery, ManagerMessage, ManagerPeer } from '../model/messages/assignment.ts';
+import type { LogsAsk, LogsMessage } from '../model/log-read.ts';
+import type { AgentMessage, ManagerMessage, ManagerPeer } from '../model/messages/assignment.ts';
 import type { ControlMethod, ControlRequest, ControlResponse } from '../model/messages/control.ts';
 import type { FromNode, ToNode } from '../model/messages/node-stream.ts';
 import type { NodeRole } from '../model/spec.ts';
@@ -102,18 +103,6 @@ export interface Peer {
   openStream(): Duplex<Frame<FromNode>, Frame<ToNode>>;
   close(): void;
 }
-
-export interface LogsRequest {
-  readonly selector: { readonly serviceId: string } | { readonly taskId: string };
-  readonly query: LogQuery;
-  /** Messages that may be on the way or unread. */
-  readonly window: number;
-}
-/** First the request, then acknowledgements of what was read. */
-export type LogsAsk = LogsRequest | { readonly kind: 'taken'; readonly messages: number };
-export type LogsMessage =
-  | { readonly kind: 'lines'; readonly lines: readonly LogLine[] }
-  | { readonly kind: 'end'; readonly error: string };
 
 /**
  * The calls that a manager serves. The two methods without a `caller` are open to unidentified

@@ -23,6 +23,7 @@ import { withAnyAgent } from '../legacy/messages.ts';
 import type { Frame } from '../lib/byte-stream.ts';
 import type { Clock } from '../lib/clock.ts';
 import { ClusterError } from '../lib/errors.ts';
+import type { LogsAsk, LogsMessage } from '../model/log-read.ts';
 import type { AgentMessage, ManagerMessage } from '../model/messages/assignment.ts';
 import type { ControlMethod } from '../model/messages/control.ts';
 import type { FromNode, ToNode } from '../model/messages/node-stream.ts';
@@ -40,7 +41,7 @@ import {
 } from './codec.ts';
 import type { TlsIdentity } from './credentials.ts';
 import { serverDuplex } from './duplex.ts';
-import type { Identity, LogsAsk, LogsMessage, ManagerService } from './port.ts';
+import type { Identity, ManagerService } from './port.ts';
 import { isRaftSocket } from './raft-socket.ts';
 import { type ManagerMethod, managerMethods, messageBytesMax } from './services.ts';
 import { toStatus } from './status.ts';

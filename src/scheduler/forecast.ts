@@ -21,10 +21,11 @@ import { homesOf } from '../tasks/home.ts';
 import { imaginedTask } from '../tasks/imagined.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
+import { slotOutcome } from '../tasks/outcome.ts';
 import { rank } from '../tasks/rank.ts';
 import type { Slot, SlotTasks } from '../tasks/slot.ts';
 import { slotsOf } from '../tasks/slot.ts';
-import { endedByItself, isLive, isWanted } from '../tasks/task.ts';
+import { isLive } from '../tasks/task.ts';
 import { meetsSpec } from '../tasks/up-to-date.ts';
 import type { VolumeUser } from '../tasks/volume-users.ts';
 import { userOf } from '../tasks/volume-users.ts';
@@ -218,8 +219,7 @@ function isCurrent({ tasks }: SlotTasks, view: ClusterView, spec: ServiceSpec): 
   const live = tasks.filter(isLive);
   if (live.length > 0) return live.some((task) => meetsSpec(task, spec, view));
   const last = tasks.at(-1);
-  const isGivenUp = last !== undefined && endedByItself(last) && !isWanted(last);
-  return isGivenUp && meetsSpec(last, spec, view);
+  return last !== undefined && slotOutcome(tasks) !== 'open' && meetsSpec(last, spec, view);
 }
 
 function isEligible(node: Node, spec: ServiceSpec): boolean {

@@ -7,7 +7,6 @@
  */
 export { ClusterIndex } from './cluster-index.ts';
 export { fitsElsewhere } from './elsewhere.ts';
-export { explainService, explainTask } from './explain.ts';
 
 export { filtersFor, firstRefusal, hasRoom } from './filters.ts';
 

@@ -12,7 +12,7 @@ import { humanDuration } from '../model/values/duration.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Folder } from '../tasks/claims.ts';
 import { claimedOn, hasFiles, holdsFilesOf, usersOf } from '../tasks/claims.ts';
-import { presentOwners, startEmptyText } from '../tasks/data-notes.ts';
+import { presentOwners, sharedHostTexts, startEmptyText } from '../tasks/data-notes.ts';
 import { dependantsOf, homeOf, homesOf } from '../tasks/home.ts';
 import { successorOf } from '../tasks/imagined.ts';
 import { copyOn } from '../tasks/moves.ts';
@@ -113,6 +113,8 @@ function moveOf(tasks: readonly Task[], context: HomeContext & Pick<Service, 'sp
   const left = [...new Set(abandoned), ...anonymous.map(({ Target }) => Target)];
   const stuck = `${listed(unplaced.map(nameOf))} will stay pending: ${explanation(refusals)}.`;
   const following = waiting.filter(({ waitsFor }) => waitsFor.code === 'move');
+  const targets = new Map(following.flatMap(({ task, route }) => (route ? [[nameOf(task), route.to] as const] : [])));
+  const service = targets.size === 0 ? undefined : view.serviceByName(spec.Name);
   return {
     Moving: following.map(({ task }) => nameOf(task)),
     Effects: [
@@ -123,6 +125,7 @@ function moveOf(tasks: readonly Task[], context: HomeContext & Pick<Service, 'sp
     ],
     Warnings: [
       ...waiting.filter((one) => !following.includes(one)).map((one) => waitWarning(one, now)),
+      ...(service === undefined ? [] : sharedHostTexts(view, presentOwners(view, service), targets)),
       ...(unplaced.length > 0 ? [`${stuck} Its tasks here stop all the same.`] : []),
       ...(left.length > 0
         ? [`${spec.Name} will start elsewhere without the files that it has here in ${listed(left)}.`]

@@ -9,9 +9,9 @@ import { applyReport } from '../manager/store/claims.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { KnownVolume } from '../model/volume.ts';
-import { dataNotes } from '../tasks/data-notes.ts';
+import { explainService } from '../problems/explain.ts';
+import { dataNotes } from '../problems/testing/data-notes.ts';
 import { ownsVolume } from '../tasks/volumes.ts';
-import { explainService } from './explain.ts';
 import { forecast } from './forecast.ts';
 
 const day = 24 * 3600_000;

@@ -5,7 +5,7 @@ import type { Node, Service } from '../model/objects.ts';
 import type { Labels, Mount } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { KnownVolume } from '../model/volume.ts';
-import { explainService } from './explain.ts';
+import { explainService } from '../problems/explain.ts';
 import { forecast } from './forecast.ts';
 
 const volume = (Source: string, VolumeOptions?: Mount['VolumeOptions']): Mount => ({
@@ -108,7 +108,9 @@ describe('a service of one replica with a plain volume', () => {
     await world.spec('other', { ...other, Mode: { Replicated: { Replicas } } });
     await world.advance(20_000);
     expect(nodesOf(world)).toEqual([node]);
-    expect(explainService(world.store.view, world.get('db') as Service, world.clock.time)).toMatchObject({ Findings });
+    expect(explainService(world.store.view, world.get('db') as Service, world.clock.time)).toMatchObject({
+      Findings: Findings.toReversed(),
+    });
   });
 
   test('goes home as soon as its node is back', async () => {

@@ -1,18 +1,20 @@
 /** What users have to know about the data of a service, and what they can do. Pure. */
 
+import { groupBy } from '../lib/group-by.ts';
 import { listed } from '../lib/listed.ts';
+import { isJobSpec } from '../model/job.ts';
 import type { Node, Service } from '../model/objects.ts';
 import type { ClusterView } from '../model/view.ts';
 import type { Folder } from './claims.ts';
 import { foldersOf, hasFiles, ownersOf, recordedFolder, replacementOf } from './claims.ts';
 import { homesOf, mayGiveUp, mayPartFrom, writersOf } from './home.ts';
-import { activeMoveOf, moveOf, moveText } from './moves.ts';
+import { activeMoveOf, hostOf } from './moves.ts';
 import { hostnameOf } from './name.ts';
 import { currentTask, slotsOf } from './slot.ts';
 import { isLive, isLost, waitOf } from './task.ts';
 import type { VolumeUser } from './volume-users.ts';
-import { isPinnedApart, isWritingOwner, sharersOf, userOf } from './volume-users.ts';
-import { ownsVolume } from './volumes.ts';
+import { isPinnedApart, isWritingOwner, mayLiveOn, sharersOf, userOf } from './volume-users.ts';
+import { isOfSlot, ownsVolume } from './volumes.ts';
 /** `why`: what keeps the task from its home. */
 export function waitText({ node, volume }: Folder, why: string): string {
   return `waiting for node ${hostnameOf(node)}, which has its volume "${volume}" (${why})`;
@@ -104,23 +106,28 @@ function otherCopyText(view: ClusterView, user: VolumeUser, home: Folder, other:
   return `${text}; to see what it holds: tscluster volume export --node ${host} ${volume} | tar -tv`;
 }
 
-/** The most sentences of each kind for one service. */
-const notesMax = 10;
-
-export interface DataNotes {
-  readonly waits: readonly string[];
-  readonly copies: readonly string[];
-}
-
-export function dataNotes(view: ClusterView, service: Service): DataNotes {
-  const users = presentOwners(view, service);
-  const waits = users.flatMap((user) => {
-    const move = homesOf(view, user)
-      .map((home) => moveOf(view, home))
-      .find(Boolean);
-    const text = dataWaitOf(view, user)?.text ?? (move && moveText(view, move));
-    return text === undefined ? [] : `${user.slot} is ${text}`;
+/**
+ * Members of a database with a volume each are meant to outlive a node, which those on one node do
+ * not. `users`: the slots of one service. `targets`: by slot, the node that a plan moves it to.
+ */
+export function sharedHostTexts(
+  view: ClusterView,
+  users: readonly VolumeUser[],
+  targets: ReadonlyMap<string, string> = new Map(),
+): readonly string[] {
+  if (users.length < 2) return [];
+  const members = users.filter(
+    ({ task, own, spec }) => !isJobSpec(spec) && own.every((volume) => isOfSlot(task, volume)),
+  );
+  const byNode = groupBy(members, ({ slot, task }) => targets.get(slot) ?? task.nodeId);
+  const shared = [...byNode].filter(([nodeId, together]) => nodeId !== '' && together.length > 1);
+  return shared.flatMap(([nodeId, together]) => {
+    const last = together.at(-1);
+    const free = last && [...view.list('node')].find((node) => !byNode.has(node.id) && mayLiveOn(last, node));
+    // The cluster is too small for a node each, which its owner knows.
+    if (last === undefined || free === undefined) return [];
+    const names = listed(together.map(({ slot }) => slot));
+    const verb = targets.size === 0 ? 'share' : 'will share';
+    return `${names} have a volume each but ${verb} node ${hostOf(view, nodeId)}, so they fail together; to part them: tscluster volume move ${last.own[0]} ${hostnameOf(free)}`;
   });
-  const copies = users.flatMap((user) => otherCopies(view, user)).map(({ text }) => text);
-  return { waits: waits.slice(0, notesMax), copies: copies.slice(0, notesMax) };
 }

@@ -14,10 +14,9 @@ import { isStopped } from '../model/stopped.ts';
 import { TaskState } from '../model/task-state.ts';
 import { isScaled } from '../model/update.ts';
 import type { ClusterView } from '../model/view.ts';
-import { serviceProgress } from './progress.ts';
-import { isJob, slotOf } from './slot.ts';
-import { endedByItself, isKept, isLive, isWanted } from './task.ts';
-import { isUpToDate } from './up-to-date.ts';
+import { completionOf } from './outcome.ts';
+import { isJob } from './slot.ts';
+import { isLive } from './task.ts';
 
 /** A client may send the migration's update this long after that of its dependant. */
 const reorderMs = 2_000;
@@ -134,29 +133,6 @@ function isOfEarlierRelease(view: ClusterView, job: Service, dependant: Service,
 
 function sentAt(job: Service): number {
   return job.jobStatus?.lastExecution ?? revisedAt(job);
-}
-
-/** How far the current spec of a service has come towards a completed task in every slot. */
-export function completionOf(view: ClusterView, service: Service): 'succeeded' | 'failed' | 'open' {
-  const kept = [...view.tasksOfService(service.id)].filter(isKept);
-  const isCompleted = ({ status }: Task) => status.state === TaskState.complete;
-  const last = new Map<unknown, Task>();
-  // A service that always restarts has succeeded once a task has.
-  for (const task of kept) {
-    const earlier = last.get(slotOf(task));
-    const isDone = earlier !== undefined && isCompleted(earlier) && isUpToDate(earlier, service, view);
-    if (!isDone || !isUpToDate(task, service, view)) last.set(slotOf(task), task);
-  }
-  // A global service leaves out the nodes that it was taken off.
-  const slots = [...last.values()].filter((task) => task.pinned !== true || isWanted(task) || endedByItself(task));
-  const current = slots.filter((task) => isUpToDate(task, service, view));
-  const completed = current.filter(isCompleted).length;
-  const { total } = serviceProgress(service.spec, { running: 0, desired: slots.length, completed: 0 });
-  if (completed >= Math.max(1, total)) return 'succeeded';
-  // A successor is written together with the end of its predecessor, except after `service start`.
-  const isFinal = (task: Task) =>
-    !isWanted(task) && (task.specVersion >= (service.startVersion ?? 0) || (isJob(service) && endedByItself(task)));
-  return current.some((task) => !isCompleted(task) && isFinal(task)) ? 'failed' : 'open';
 }
 
 /** Its container was started. */

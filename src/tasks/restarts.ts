@@ -2,6 +2,7 @@ import { type EffectiveRestartPolicy, effectiveRestartPolicy } from '../model/de
 import { hasSchedule } from '../model/job.ts';
 import type { Task } from '../model/objects.ts';
 import { retriesDefault } from '../model/runs.ts';
+import { TaskState } from '../model/task-state.ts';
 
 /** A run that was retried for ever would keep all later ones from starting. */
 export function restartPolicyOf({ spec, serviceLabels }: Pick<Task, 'spec' | 'serviceLabels'>): EffectiveRestartPolicy {
@@ -22,4 +23,32 @@ export function keepsCrashing({ restarts, failures = 0, runningSince }: Task, no
   const gapMs = Math.max(...recent.map((at, nth) => at - (recent[nth - 1] ?? at)));
   // The loop is over once a task has clearly outlived those before it.
   return gapMs <= crashGapMsMax && now - (runningSince ?? now) <= 2 * gapMs;
+}
+
+/** Whether a task that ended by itself gets a successor. The answer for a task never changes. */
+export function shouldRestart(task: Task): boolean {
+  const policy = restartPolicyOf(task);
+  if (policy.condition === 'none') return false;
+  const onlyFailures = policy.condition === 'on-failure' || task.jobIteration !== undefined;
+  if (onlyFailures && task.status.state === TaskState.complete) return false;
+  if (policy.maxAttempts === 0) return true;
+  // The leader recorded the end and the restarts, so no agent's clock matters, and no later write
+  // changes the answer.
+  const end = endOf(task);
+  const counted =
+    policy.windowMs === 0 ? task.restarts : task.restarts.filter((at) => at > end - policy.windowMs && at < end);
+  return counted.length < policy.maxAttempts;
+}
+
+/** When the task terminated. Falls back to the time of its last write. */
+export function endOf(task: Task): number {
+  return task.endedAt ?? task.meta.updatedAt;
+}
+
+/**
+ * Whether a task that lost its node (down, drained, removed) gets a successor elsewhere. That does
+ * not count as a restart.
+ */
+export function mayMove(task: Task): boolean {
+  return effectiveRestartPolicy(task.spec.RestartPolicy).condition !== 'none';
 }

@@ -6,8 +6,8 @@ import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Examined } from '../../src/api/doctor/facts.ts';
-import { packetFindings } from '../../src/api/doctor/packets.ts';
+import type { Examined } from '../../src/problems/facts.ts';
+import { packetFindings } from '../../src/problems/packets.ts';
 import { canEncrypt } from '../../src/worker/network/kernel/xfrm.ts';
 import { execute, must } from '../e2e/hosts.ts';
 

@@ -73,7 +73,9 @@ async function expectMended(finding: Finding): Promise<void> {
 async function clean(): Promise<void> {
   const { findings } = await until('no reports', async () => {
     const report = await settled();
-    return report.findings.some(({ problem }) => problem.includes(' reports: ')) ? undefined : report;
+    return report.problems.some(({ code }) => ['firewall', 'node-fault', 'disk-full'].includes(code))
+      ? undefined
+      : report;
   });
   expect(findings).toEqual([]);
 }

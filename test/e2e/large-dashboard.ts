@@ -38,7 +38,18 @@ export async function largeDashboard() {
     source.put('service', { ...apiService('app7', 50, 50), Endpoint: { Ports } });
     usage.nodes = { n6: rates };
     const remedy = [{ on: 'n7', run: 'ufw allow 4789/udp' }];
-    findings.push({ check: 'firewall', node: 'n7', problem: 'n7 reports: ufw blocks udp/4789', remedy });
+    const about = (name: string) => ({ kind: 'node', id: name, name });
+    source.clusterProblems = [
+      { code: 'node-down', level: 'critical', subject: about('n99'), text: 'node n99 is down', remedy: [] },
+    ];
+    findings.push({
+      code: 'firewall',
+      level: 'warning',
+      subject: about('n7'),
+      text: 'node n7: ufw blocks udp/4789',
+      remedy,
+      isMeasured: true,
+    });
   };
   const connect = () =>
     Object.assign(createClient({ socketPath: '/nonexistent' }), {
@@ -49,7 +60,8 @@ export async function largeDashboard() {
       routes: { list: async () => ({ Routes: routes, Warnings: [] }) },
       access: { list: async () => [] },
       usage: async () => usage,
-      doctor: async () => ({ findings: [...findings] }),
+      doctor: async () => ({ problems: [...findings] }),
+      problems: source.problems,
       changes: source.changes.bind(source),
     });
   const dashboard = new Dashboard({ connect, clock: realClock, random: realRandom, assets: await readAssets() });

@@ -420,7 +420,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     );
     await client.services.startRun('report');
     await visit(page, 'report');
-    await sees(region(page, 'Findings'), '(any, at most 3 attempts)');
+    await sees(region(page, 'Problems'), '(any, at most 3 attempts)');
   });
 
   test('an anonymous volume is among the mounts, and the longest name fits a phone', async () => {

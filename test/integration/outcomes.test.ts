@@ -29,13 +29,53 @@ const passes = async (result: ReturnType<typeof run>) => expect((await result).c
 const exists = (name: string) => until(name, async () => (await run(`service ps -q ${name}`)).stdout || undefined);
 
 describe.concurrent('outcomes', () => {
+  test('a service that fits no node is the same problem in every view', async () => {
+    const file = { a: { image: 'x:1', deploy: { placement: { constraints: ['node.labels.no==such'] } } } };
+    const yaml = JSON.stringify({ services: file });
+    await passes(run('stack deploy -c - unfit', yaml));
+    const text = 'unfit_a.1 is pending: no suitable node (scheduling constraints not satisfied on 3 nodes)';
+    for (const line of ['service ls', 'stack ps unfit', 'service explain unfit_a', 'stack diff -c - unfit', 'doctor'])
+      await until(
+        line,
+        async () =>
+          Object.values(await run(line, yaml))
+            .join()
+            .includes(text) || undefined,
+      );
+    expect((await run('doctor')).code).toBe(1);
+  });
+
+  test('a command that ends with 0 fails the deploy, which names the restart policy', async () => {
+    await passes(deploy('zero', { a: good }));
+    const a = { image: 'x:2', command: ['true'], deploy: { update_config: { monitor: '1m' } } };
+    expect(await deploy('zero', { a })).toMatchObject(failure(/ended with 0, and the restart policy "any"[^\n]*\n$/));
+  });
+
+  test('a migration that was rolled back holds no change by hand, but still the release that needs it', async () => {
+    const file = (image: string, command: string[]) => ({
+      app: { ...good, image, depends_on: { migrate: { condition: 'service_completed_successfully' } } },
+      migrate: { image, command, restart: 'no' },
+    });
+    await passes(deploy('back', file('x:1', ['true'])));
+    expect(await run('stack services back')).toMatchObject({
+      stdout: expect.stringContaining('0/1 (completed)'),
+      stderr: '',
+    });
+    expect((await deploy('back', file('x:2', crash))).code).toBe(1);
+    await passes(run('stack rollback back'));
+    await passes(run('service update --env-add A=1 back_app'));
+    expect(await run('service update --image x:2 back_app')).toMatchObject(
+      failure(/has failed.*service rollback back_app\n$/s),
+    );
+  });
+
   test.each([
     [
       'rollback',
       'rolled back',
       /rolled back.*\nrollback_a now runs revision \d \(x:1\) in 1 task\n.*exit \(3\).*FATAL\n$/s,
     ],
-    ['pause', 'paused', /update paused.*\npause_a now runs revision 1 .*FATAL\n$/s],
+    ['pause', 'paused', /update paused[^(\n]*\npause_a now runs revision 1 .*exit \(3\).*FATAL\n$/s],
   ])('a bad release with the action %s fails, also when it is repeated', async (action, word, end) => {
     await passes(deploy(action, { a: good, b: good }));
     const policies = {

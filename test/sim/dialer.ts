@@ -2,11 +2,13 @@
  * Calls between nodes over the simulated network, replacing `src/rpc`. A node's identity is its
  * host's name.
  */
+
 import type { Frame } from '../../src/lib/byte-stream.ts';
 import type { Duplex } from '../../src/lib/stream.ts';
+import type { LogsAsk, LogsMessage } from '../../src/model/log-read.ts';
 import type { AgentMessage, ManagerMessage } from '../../src/model/messages/assignment.ts';
 import type { FromNode, ToNode } from '../../src/model/messages/node-stream.ts';
-import type { Dialer, Identity, LogsAsk, LogsMessage, ManagerService, Peer } from '../../src/rpc/port.ts';
+import type { Dialer, Identity, ManagerService, Peer } from '../../src/rpc/port.ts';
 import { copy } from './network.ts';
 import type { ProcessClock } from './process-clock.ts';
 import type { World } from './world.ts';

@@ -5,7 +5,7 @@ import { ClusterError } from '../../src/lib/errors.ts';
 import type { ControlMethod, ControlRequest } from '../../src/model/messages/control.ts';
 import type { MovePhase } from '../../src/model/move.ts';
 import type { Availability, ServiceSpec } from '../../src/model/spec.ts';
-import { dataNotes } from '../../src/tasks/data-notes.ts';
+import { dataNotes } from '../../src/problems/testing/data-notes.ts';
 import { optionsOf } from './seeds.ts';
 import { World } from './world.ts';
 

@@ -7,6 +7,7 @@ import type { Readable } from 'node:stream';
 import { channels } from '../../lib/byte-stream.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import type { CopyRequest, ExecRequest, NodeStream, PathStat } from '../../model/messages/node-stream.ts';
+import { noSuchFile } from '../../model/messages/node-stream.ts';
 import { pass } from '../upgrade.ts';
 
 const errorCharsMax = 500;
@@ -41,7 +42,7 @@ async function statOf(open: Open, { taskId, action, path }: CopyRequest): Promis
     // Only what `stat` says counts: crun uses the same words when the image has no `stat`.
     const complaint = cause instanceof ClusterError && cause.kind === 'invalid' ? cause.message : '';
     if (!/No such file|Not a directory/.test(complaint)) throw cause;
-    throw new ClusterError('not_found', 'no such file', { cause });
+    throw new ClusterError('not_found', noSuchFile, { cause });
   }
   const [, mode, size, seconds, linkTarget = ''] =
     /^(\w+) (\d+) (-?\d{1,12}) .*?(?: -> '?(.*?)'?)?$/s.exec(Buffer.concat(chunks).toString().trimEnd()) ?? [];

@@ -5,6 +5,7 @@ import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { channels } from '../../lib/byte-stream.ts';
 import { ClusterError, invalid, isKind, messageOf } from '../../lib/errors.ts';
 import type { CopyRequest, NodeStream, PathStat } from '../../model/messages/node-stream.ts';
+import { noSuchFile } from '../../model/messages/node-stream.ts';
 import { type ApiContext, freshView } from '../context.ts';
 import { flag, param, pathId } from '../query.ts';
 import { streamReply } from '../stream.ts';
@@ -33,7 +34,7 @@ export function archiveRoutes(app: FastifyInstance, context: ApiContext): void {
     const options = { givesToUser: flag(request, 'copyUIDGID'), keepsTypes: flag(request, 'noOverwriteDirNonDir') };
     const transfer = await transferOf(open, { kind: 'copy', taskId: task.id, action, path, ...options }).catch(
       (cause: unknown) => {
-        if (!isKind(cause, 'not_found') || cause.message !== 'no such file') throw cause;
+        if (!isKind(cause, 'not_found') || cause.message !== noSuchFile) throw cause;
         throw new ClusterError('not_found', `Could not find the file ${path} in container ${pathId(request)}`);
       },
     );

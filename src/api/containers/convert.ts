@@ -1,4 +1,6 @@
 /** Converts tasks to Docker's container documents, using only the store. Pure. */
+
+import { exitReasonOf } from '../../legacy/reports.ts';
 import { defined } from '../../lib/defined.ts';
 import type { HealthLog } from '../../model/messages/node-stream.ts';
 import type { NetworkAddresses, Task } from '../../model/objects.ts';
@@ -101,7 +103,7 @@ function convertState(task: Task, log: HealthLog | undefined) {
     Running: !hasEnded,
     Paused: false,
     Restarting: false,
-    OOMKilled: /\bout of memory\b/.test(err),
+    OOMKilled: exitReasonOf(task.status) === 'out of memory',
     Dead: false,
     Pid: hasEnded ? 0 : (container?.pid ?? 0),
     ExitCode: exitCodeOf(task),

@@ -6,10 +6,10 @@ import { Semaphore } from '../../lib/semaphore.ts';
 import { groupNodesMax } from '../../model/messages/doctor.ts';
 import type { FromNode, NodeStream, ToNode } from '../../model/messages/node-stream.ts';
 import type { Node } from '../../model/objects.ts';
+import type { Examined } from '../../problems/facts.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { answer } from '../containers/node.ts';
 import { type ApiContext, manager } from '../context.ts';
-import type { Examined } from './facts.ts';
 
 const groupsAtATime = 4;
 /** For each answer. A node starts several programs for it, which takes a slow one many seconds. */

@@ -1,7 +1,8 @@
 import { expect, test } from 'vitest';
+import { createStore } from '../../manager/store/store.ts';
 import type { RaftMemberInfo } from '../../model/messages/control.ts';
 import type { Node } from '../../model/objects.ts';
-import type { ClusterFacts, Examined } from './facts.ts';
+import type { ClusterFacts, Examined } from '../../problems/facts.ts';
 import { reportOf } from './report.ts';
 
 function examined(name: string, facts: Partial<Examined> = {}, node: Partial<Node> = {}): Examined {
@@ -13,8 +14,10 @@ function member(name: string, reachability: RaftMemberInfo['reachability'] = 're
   return { nodeId: `id-${name}`, raftId: 1, addr: `${name}:2377`, leader: name === 'a', reachability };
 }
 
+const { view } = createStore({ proposer: null, now: () => 0 });
+const expiring = { description: { certificate: { validFrom: -90, expiresAt: 10 } } };
 const report = (nodes: readonly Examined[], more: Partial<ClusterFacts> = {}) =>
-  reportOf({ manager: 'a', members: [member('a')], certificateWarnings: [], nodes, ...more });
+  reportOf({ manager: 'a', members: [member('a')], view, now: 0, nodes, ...more });
 const told = (nodes: readonly Examined[], more: Partial<ClusterFacts> = {}) =>
   report(nodes, more).findings.map(({ check, node, remedy }) => [check, node, ...remedy.map(({ run }) => run)]);
 const ahead = (name: string, aheadMs: number, errorMs = 1) => examined(name, { clock: { aheadMs, errorMs } });
@@ -57,8 +60,8 @@ test('a full disk is reported once, though the node reports it and cannot write'
 test('a disk that fails or hangs is not mended by removing images', () => {
   const networkProblems = [{ message: 'manager b waits for its disk' }];
   expect(told([examined('a', { diskError: 'EROFS' }), examined('b', {}, { networkProblems })])).toEqual([
-    ['disk', 'a', 'dmesg --level=err,crit,warn'],
     ['disk', 'b', 'dmesg --level=err,crit,warn'],
+    ['disk', 'a', 'dmesg --level=err,crit,warn'],
   ]);
 });
 
@@ -74,13 +77,12 @@ test('a manager that is down is reported once, as is one that only the managers 
   const members = [member('a'), member('b', 'unreachable'), member('c', 'unreachable')];
   const nodes = [
     examined('a', {}, { role: 'manager' }),
-    examined('b', {}, { ...down, networkProblems: [{ message: 'old' }] }),
+    examined('b', {}, { ...down, ...expiring, networkProblems: [{ message: 'old' }] }),
     examined('c'),
   ];
-  const certificateWarnings = ['the certificate of node b expires: "tscluster node readmit id-b"'];
-  expect(told(nodes, { members, certificateWarnings })).toEqual([
-    ['quorum', 'c', join, 'tscluster node demote id-c'],
+  expect(told(nodes, { members })).toEqual([
     ['nodes', 'b', 'systemctl start tscluster'],
+    ['quorum', 'c', join, 'tscluster node demote id-c'],
   ]);
 });
 
@@ -94,11 +96,9 @@ test('two managers get a third if there is a worker, and else become one', () =>
 });
 
 test('certificates that expire, or have', () => {
-  const nodes = [examined('a'), examined('b', {}, { ...down, readmission: { askedAt: 1 } })];
-  const certificateWarnings = ['the root certificate of the cluster expires', 'of node a … readmit id-a"'];
-  expect(told(nodes, { certificateWarnings })).toEqual([
+  const nodes = [examined('a', {}, expiring), examined('b', {}, { ...down, readmission: { askedAt: 1 } })];
+  expect(told(nodes)).toEqual([
     ['nodes', 'b', 'tscluster node readmit id-b'],
-    ['certificates', undefined, 'tscluster ca --rotate'],
     ['certificates', 'a', 'systemctl restart tscluster'],
   ]);
 });

@@ -131,6 +131,7 @@ test('nodes without a real host claim nothing about disks and networks', async (
   for (const id of examiners.keys()) examiners.set(id, undefined);
   expect(await doctor()).toEqual({
     findings: [],
+    problems: [],
     checked: ['quorum and certificates', 'clocks and reported problems of 3 nodes'],
     unchecked: [expect.stringContaining('they are simulated')],
   });

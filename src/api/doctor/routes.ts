@@ -1,17 +1,19 @@
-/** `GET /tscluster/doctor`, answered with a `DoctorReport`. */
+/** The list of problems: as the store shows it, and with the measurements of `doctor`. */
 
 import type { FastifyInstance } from 'fastify';
 import type { DoctorReport } from '../../model/messages/doctor.ts';
-import { hostnameOf } from '../../tasks/name.ts';
+import type { ClusterFacts } from '../../problems/facts.ts';
+import { factsOf } from '../../problems/facts.ts';
+import { problemsOf } from '../../problems/index.ts';
 import { type ApiContext, manager } from '../context.ts';
-import { routeFaults } from '../sites/routes.ts';
-import { certificateWarnings } from '../system/warnings.ts';
 import { examine } from './examine.ts';
-import { middleClock, reportOf } from './report.ts';
+import { reportOf } from './report.ts';
 
 export function doctorRoutes(app: FastifyInstance, context: ApiContext): void {
   /** Clients that ask at the same time share one examination. */
   let running: Promise<DoctorReport> | undefined;
+
+  app.get('/tscluster/problems', (_request, reply) => context.respond.json(reply, problemsOf(currentFacts(context))));
 
   app.get('/tscluster/doctor', async (_request, reply) => {
     running ??= diagnose(context).finally(() => {
@@ -21,25 +23,17 @@ export function doctorRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 }
 
+function currentFacts(context: ApiContext): ClusterFacts {
+  return factsOf(manager(context), context.node.info(), context.clock.now());
+}
+
 async function diagnose(context: ApiContext): Promise<DoctorReport> {
-  const backend = manager(context);
-  const { view } = backend;
-  const nodes = [...view.list('node')].toSorted((a, b) => hostnameOf(a).localeCompare(hostnameOf(b), 'en'));
   // Only a leader can ask nodes for a stream.
-  const examined = hasQuorum(context)
-    ? await examine(context, nodes)
-    : nodes.map((node) => ({ node, name: hostnameOf(node) }));
-  return reportOf({
-    manager: context.hostname(),
-    members: backend.members(),
-    routeFaults: routeFaults(view),
-    certificateWarnings: certificateWarnings(view, context.clock.now() + (middleClock(examined)?.aheadMs ?? 0)),
-    // A node may have gone down, or found a problem, in the meantime.
-    nodes: examined.flatMap((one) => {
-      const node = view.get('node', one.node.id);
-      return node === undefined ? [] : [{ ...one, node }];
-    }),
-  });
+  const asked = hasQuorum(context) ? currentFacts(context).nodes.map(({ node }) => node) : [];
+  const examined = new Map((await examine(context, asked)).map((one) => [one.node.id, one]));
+  // A node may have gone down, or found a problem, in the meantime.
+  const facts = currentFacts(context);
+  return reportOf({ ...facts, nodes: facts.nodes.map((one) => ({ ...examined.get(one.node.id), ...one })) });
 }
 
 /** An election does not count against it. */

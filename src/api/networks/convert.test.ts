@@ -224,8 +224,8 @@ test('a node shows its own addresses and what it could not do; explain shows it 
   });
   expect((await api.get(`/nodes/${selfId}`)).body).not.toHaveProperty('TsCluster');
   expect((await api.get('/tscluster/services/web/explain')).body['Findings']).toEqual([
-    'node host-n2: nft: not found',
     `node host-n2: ${message}`,
+    'node host-n2: nft: not found',
   ]);
 });
 

@@ -8,16 +8,16 @@ import {
   jobSizeOf,
   replicasOf,
 } from '../../model/defaults.ts';
+import type { ApiService } from '../../model/messages/api-types.ts';
 import { publishedAddress } from '../../model/network.ts';
 import type { JobStatus, Service, UpdateStatus } from '../../model/objects.ts';
-import { urgentRouteProblems } from '../../model/route-status.ts';
+import type { Problem } from '../../model/problem.ts';
 import type { PortConfig, ServiceMode, ServiceSpec, TaskSpec } from '../../model/spec.ts';
 import { publishMode } from '../../model/values/ports.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { crowding } from '../../scheduler/index.ts';
 import { countTasks } from '../../tasks/count.ts';
-import { dataNotes } from '../../tasks/data-notes.ts';
 import { holdOf } from '../../tasks/migration.ts';
+import { serviceOutcome } from '../../tasks/outcome.ts';
 import { head, time } from '../common.ts';
 import { scheduleFields } from './schedule.ts';
 
@@ -132,18 +132,25 @@ function convertUpdateStatus(status: UpdateStatus) {
   };
 }
 
-export function serviceStatus(view: ClusterView, service: Service) {
+/** `problems`: those of the service. The fields after `Problems` are earlier views of them. */
+export function serviceStatus(
+  view: ClusterView,
+  service: Service,
+  problems: readonly Problem[],
+): ApiService['ServiceStatus'] {
   const { running, desired, completed } = countTasks(view, service);
-  const { waits, copies } = dataNotes(view, service);
   const hold = holdOf(view, service);
-  const Held = hold && { Message: hold.text, HasFailed: hold.hasFailed };
-  const data = waits.length + copies.length === 0 ? {} : { TsCluster: { DataWaits: waits, DataCopies: copies } };
+  const texts = (...codes: string[]) => problems.flatMap(({ code, text }) => (codes.includes(code) ? text : []));
+  const [DataWaits, DataCopies] = [texts('volume-unavailable', 'volume-moving'), texts('second-copy')];
   return {
     RunningTasks: running,
     DesiredTasks: desired,
     CompletedTasks: completed,
-    ...defined({ Crowded: crowding(view, service), Held, RouteProblem: urgentRouteProblems(view, service)[0] }),
-    ...data,
+    Outcome: serviceOutcome(view, service),
+    ...(hold !== undefined && { Held: { Message: hold.text, HasFailed: hold.hasFailed } }),
+    ...nonEmpty({ Problems: problems }),
+    ...defined({ Crowded: texts('crowded')[0], RouteProblem: texts('route-fault')[0] }),
+    ...(DataWaits.length + DataCopies.length > 0 && { TsCluster: { DataWaits, DataCopies } }),
   };
 }
 

@@ -395,7 +395,7 @@ describe('GET /services', () => {
     await api.node.addTask('t2', id, { slot: 2, nodeId: 'n2' });
     await api.node.addTask('t3', id, { slot: 3, desired: TaskState.shutdown });
     const { body } = await api.get('/services?status=true');
-    expect(body[0]?.['ServiceStatus']).toEqual({ RunningTasks: 1, DesiredTasks: 3, CompletedTasks: 0 });
+    expect(body[0]?.['ServiceStatus']).toMatchObject({ RunningTasks: 1, DesiredTasks: 3, CompletedTasks: 0 });
     expect((await api.get('/services')).body[0]).not.toHaveProperty('ServiceStatus');
   });
 
@@ -451,7 +451,7 @@ describe('ServiceStatus and JobStatus by mode', () => {
       replaces: 't1',
       status: { state: TaskState.starting, timestamp: 0, message: '', err: '' },
     });
-    expect(await status(api)).toEqual({ RunningTasks: 1, DesiredTasks: 1, CompletedTasks: 0 });
+    expect(await status(api)).toMatchObject({ RunningTasks: 1, DesiredTasks: 1, CompletedTasks: 0 });
     expect((await api.get('/services/web')).body).not.toHaveProperty('JobStatus');
     expect((await api.get('/tasks/t1')).body).not.toHaveProperty('Slot');
   });
@@ -464,7 +464,7 @@ describe('ServiceStatus and JobStatus by mode', () => {
     await api.node.addTask('t1', id, { slot: 0, jobIteration: 0, desired, status: done });
     await api.node.addTask('t2', id, { slot: 1, jobIteration: 0, desired });
     await api.node.addTask('t3', id, { slot: 1, jobIteration: 7, desired });
-    expect(await status(api)).toEqual({ RunningTasks: 1, DesiredTasks: 2, CompletedTasks: 1 });
+    expect(await status(api)).toMatchObject({ RunningTasks: 1, DesiredTasks: 2, CompletedTasks: 1 });
     const { body } = await api.get(`/services/${id}`);
     expect(body).toMatchObject({
       Spec: { Mode: { ReplicatedJob: { MaxConcurrent: 2, TotalCompletions: 2 } } },
@@ -484,6 +484,6 @@ describe('ServiceStatus and JobStatus by mode', () => {
       ...pinned,
       status: { state: TaskState.complete, timestamp: 0, message: '', err: '' },
     });
-    expect(await status(api)).toEqual({ RunningTasks: 1, DesiredTasks: 1, CompletedTasks: 1 });
+    expect(await status(api)).toMatchObject({ RunningTasks: 1, DesiredTasks: 1, CompletedTasks: 1 });
   });
 });

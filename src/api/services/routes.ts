@@ -10,7 +10,8 @@ import { lookup } from '../../model/lookup.ts';
 import type { Service } from '../../model/objects.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { explainService } from '../../scheduler/index.ts';
+import { explainService } from '../../problems/explain.ts';
+import { serviceProblems } from '../../problems/services.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { controlOf, isReadOnly } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
@@ -25,6 +26,7 @@ import { deployStep } from './deploy-step.ts';
 import { serviceNotes } from './notes.ts';
 
 const filterKeys = new Set(['id', 'name', 'label', 'mode', 'runtime']);
+const statusCachedMs = 2_000;
 const serviceJson = memoJson(convertService);
 const maskedJson = memoJson((service: Service, pool: string) => convertService(maskService(service), pool));
 
@@ -34,10 +36,13 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
   app.get('/services', (request, reply) => {
     const view = freshView(context);
     const isMasked = isReadOnly(context, request);
-    const key = `services ${String(isMasked)} ${String(flag(request, 'status'))} ${param(request, 'filters')}`;
+    const now = context.clock.now();
+    // Some problems begin or end with time alone.
+    const period = flag(request, 'status') && Math.floor(now / statusCachedMs);
+    const key = `services ${String(isMasked)} ${String(period)} ${param(request, 'filters')}`;
     return respond.buffer(
       reply,
-      cache.get(view, key, () => listServices(view, request, isMasked)),
+      cache.get(view, key, () => listServices(view, request, isMasked, now)),
     );
   });
 
@@ -47,7 +52,8 @@ export function serviceRoutes(app: FastifyInstance, context: ApiContext): void {
     const service = isReadOnly(context, request) ? maskService(stored) : stored;
     const { ingressPool } = clusterNetworkOf(view.cluster());
     if (flag(request, 'insertDefaults')) return respond.json(reply, convertServiceWithDefaults(service, ingressPool));
-    return respond.buffer(reply, Buffer.from(serviceJson(service, ingressPool)));
+    const withStatus = statusWriter(view, request, context.clock.now());
+    return respond.buffer(reply, Buffer.from(withStatus(serviceJson(service, ingressPool), stored)));
   });
 
   app.post('/services/create', async (request, reply) => {
@@ -119,17 +125,28 @@ function explainingRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 }
 
-function listServices(view: ClusterView, request: FastifyRequest, isMasked: boolean): string {
+function listServices(view: ClusterView, request: FastifyRequest, isMasked: boolean, now: number): string {
   const filters = parseFilters(param(request, 'filters'), filterKeys);
-  const withStatus = flag(request, 'status');
+  const withStatus = statusWriter(view, request, now);
   const { ingressPool } = clusterNetworkOf(view.cluster());
   const items: string[] = [];
   for (const service of view.list('service')) {
     if (!matches(service, filters)) continue;
     const json = (isMasked ? maskedJson : serviceJson)(service, ingressPool);
-    items.push(withStatus ? withMember(json, 'ServiceStatus', serviceStatus(view, service)) : json);
+    items.push(withStatus(json, service));
   }
   return jsonArray(items);
+}
+
+/** Adds `ServiceStatus` to the JSON of a service, if the request asks for it. */
+function statusWriter(
+  view: ClusterView,
+  request: FastifyRequest,
+  now: number,
+): (json: string, service: Service) => string {
+  if (!flag(request, 'status')) return (json) => json;
+  const find = serviceProblems(view, now);
+  return (json, service) => withMember(json, 'ServiceStatus', serviceStatus(view, service, find(service)));
 }
 
 function matches(service: Service, filters: Filters): boolean {

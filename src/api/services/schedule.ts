@@ -3,9 +3,9 @@ import type { FastifyInstance } from 'fastify';
 import { defined } from '../../lib/defined.ts';
 import { readableKinds } from '../../model/kinds.ts';
 import type { ApiService } from '../../model/messages/api-types.ts';
-import type { ApiRun, ApiSchedule } from '../../model/messages/schedule.ts';
+import type { ApiRun } from '../../model/messages/schedule.ts';
 import type { Service } from '../../model/objects.ts';
-import { lapseText, openRun, type Run, runText, type ScheduleStatus } from '../../model/runs.ts';
+import { type Run, runProblemOf } from '../../model/runs.ts';
 import { nextRunOf } from '../../model/schedule.ts';
 import { controlOf } from '../access/rights.ts';
 import { time } from '../common.ts';
@@ -28,21 +28,13 @@ export function scheduleFields(service: Service): Pick<ApiService, 'Schedule' | 
   const since = time(service.revisedAt ?? service.meta.createdAt);
   return {
     Schedule: {
-      ...defined({ Next: optionalTime(nextRunOf(service)), Problem: problemOf(status) }),
+      ...defined({ Next: optionalTime(nextRunOf(service)), Problem: runProblemOf(status) }),
       Runs: status.runs.map(convertRun).reverse(),
       Counts: status.counts,
     },
     // Docker's client waits for a job to complete, unless its update has.
     UpdateStatus: { State: 'completed', StartedAt: since, CompletedAt: since, Message: 'the job runs on its schedule' },
   };
-}
-
-function problemOf(status: ScheduleStatus): ApiSchedule['Problem'] {
-  const { lapse, runs } = status;
-  const ended = runs.findLast(({ end }) => end?.outcome === 'failed' || end?.outcome === 'succeeded');
-  if (ended?.end?.outcome === 'failed') return { Outcome: 'failed', Message: runText(ended) };
-  if (lapse === undefined || (lapse.outcome === 'skipped' && openRun(status) === undefined)) return undefined;
-  return { Outcome: lapse.outcome, Message: lapseText(lapse) };
 }
 
 function convertRun({ iteration, dueAt, startedAt, end }: Run): ApiRun {

@@ -1,18 +1,20 @@
 /** The routes of services, with their certificates. */
+
 import type { FastifyInstance } from 'fastify';
+import { proxyReportText, reportsOf } from '../../legacy/reports.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { acmeAccountId, internalRootId } from '../../model/certificate.ts';
-import { proxiesWithoutAccessRules } from '../../model/kinds.ts';
 import type { ApiRoute, ApiRoutes } from '../../model/messages/routes.ts';
 import type { Node } from '../../model/objects.ts';
-import { proxyProblems } from '../../model/proxy.ts';
+import type { Problem } from '../../model/problem.ts';
 import { letsEncrypt, routeSettings } from '../../model/route-settings.ts';
 import { awaitsCertificate, devRoutePort, routeProblem } from '../../model/route-status.ts';
-import { hasAccessRules, routeAddress, routeUrl } from '../../model/routes.ts';
+import { routeAddress, routeUrl } from '../../model/routes.ts';
 import { clusterRoutes, proxyNodes, routesOf, servedCertificate } from '../../model/routing.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { missingIssuer } from '../../pki/chain.ts';
+import { proxyProblems } from '../../problems/routes.ts';
+import { serviceProblems } from '../../problems/services.ts';
 import { countTasks } from '../../tasks/count.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { time } from '../common.ts';
@@ -20,8 +22,6 @@ import { type ApiContext, freshView } from '../context.ts';
 import { flag } from '../query.ts';
 import { type ClusterAnswers, readRouteAnswers } from '../route-answers.ts';
 import { readRouteLog } from './logs.ts';
-
-const noProxy = 'no node serves routes: none matches --route-nodes of "tscluster update"';
 
 export function siteRoutes(app: FastifyInstance, context: ApiContext): void {
   app.get('/tscluster/routes', async (request, reply) => {
@@ -31,14 +31,13 @@ export function siteRoutes(app: FastifyInstance, context: ApiContext): void {
     const counted = isUsed && flag(request, 'answers') ? await readRouteAnswers(context, proxies) : undefined;
     const warnings = [
       ...proxies.flatMap((node) => proxyWarnings(node, counted?.unreported[node.id])),
-      ...olderProxyWarnings(view),
-      ...chainWarnings(view),
+      ...[...proxyProblems(view), ...failingRoutes(view, context.clock.now())].map(({ text }) => text),
     ];
     const routes = listRoutes(view, counted);
     return context.respond.json(reply, {
       Routes: routes,
       Proxies: proxies.map((node) => ({ Name: hostnameOf(node), Addr: node.status.addr })),
-      Warnings: isUsed ? [...(proxies.length === 0 ? [noProxy] : []), ...warnings, ...routes.flatMap(portWarning)] : [],
+      Warnings: isUsed ? [...warnings, ...routes.flatMap(portWarning)] : [],
       Acme: acmeOf(view),
     } satisfies ApiRoutes);
   });
@@ -58,41 +57,17 @@ export function siteRoutes(app: FastifyInstance, context: ApiContext): void {
   });
 }
 
-/** For `doctor`, which tells what nodes report by itself. Undefined: there is no route. */
-export function routeFaults(view: ClusterView): readonly string[] | undefined {
-  const routes = listRoutes(view);
-  if (routes.length === 0) return undefined;
-  return [
-    ...(proxyNodes(view).length === 0 ? [noProxy] : []),
-    ...olderProxyWarnings(view),
-    ...new Set(routes.flatMap(({ Problem }) => Problem ?? [])),
-  ];
-}
-
-/** Such a node became a proxy, or was put back, after the route was accepted. */
-function olderProxyWarnings(view: ClusterView): readonly string[] {
-  if (!clusterRoutes(view).some(({ route }) => hasAccessRules(route))) return [];
-  return proxiesWithoutAccessRules(view).map(
-    (name) =>
-      `proxy node ${name} lets nobody into routes with "allow", and ignores "strip_auth": upgrade tscluster on it`,
-  );
-}
-
-/** No fault: the clients of a private CA may have the missing certificate. */
-function chainWarnings(view: ClusterView): readonly string[] {
-  const bySecret = new Map(clusterRoutes(view).map(({ route }) => [route.certificate, route]));
-  return [...bySecret].flatMap(([secret, route]) => {
-    const issued = secret === undefined ? undefined : servedCertificate(view, route);
-    const missing = issued && missingIssuer(issued);
-    if (missing === undefined) return [];
-    return `the chain in secret ${secret} lacks the certificate of ${missing}: add it, unless it is a root that clients trust`;
-  });
+function failingRoutes(view: ClusterView, now: number): readonly Problem[] {
+  const services = new Set(clusterRoutes(view).map(({ service }) => service));
+  return [...services].flatMap(serviceProblems(view, now)).filter(({ code }) => code === 'route-failing');
 }
 
 function proxyWarnings(node: Node, unreported: string | undefined): readonly string[] {
   const name = `proxy node ${hostnameOf(node)}`;
   if (node.status.state === 'down') return [`${name} is down`];
-  const problems = proxyProblems(node).map((problem) => `${name}: ${problem}`);
+  const problems = reportsOf(node)
+    .filter(({ kind, traffic }) => kind === 'proxy' || traffic === 'routes')
+    .map((report) => `${name}: ${proxyReportText(report)}`);
   return problems.length > 0 || unreported === undefined
     ? problems
     : [`the answers of ${name} are not counted: ${unreported}`];

@@ -1,11 +1,13 @@
 import type { ManagerBackend, NodeInfo } from '../../model/messages/control.ts';
 import { logDrivers } from '../../model/values/log-targets.ts';
+import { type Found, factsOf } from '../../problems/facts.ts';
+import { problemsOf } from '../../problems/index.ts';
+import { ownProblems, reportedProblems } from '../../problems/nodes.ts';
 import { time } from '../common.ts';
 import type { ApiContext } from '../context.ts';
 import { maskCluster } from '../passwords.ts';
 import { apiVersionMax, apiVersionMin } from '../respond.ts';
 import { convertCluster } from '../swarm/convert.ts';
-import { certificateWarnings, dataPathWarnings, problemWarnings } from './warnings.ts';
 
 /** The `Swarm` header of `/_ping`. */
 export function swarmHeader(info: NodeInfo): string {
@@ -39,10 +41,7 @@ export function convertVersion(info: NodeInfo, version: string) {
 
 export function convertInfo(context: ApiContext, info: NodeInfo, backend: ManagerBackend | undefined) {
   const { running, stopped } = info.containers;
-  const certificates = backend === undefined ? [] : certificateWarnings(backend.view, context.clock.now());
-  const problems = [...dataPathWarnings(info), ...problemWarnings(info, backend?.view)];
-  const warnings = [...info.warnings, ...managerWarnings(backend), ...certificates, ...problems];
-  warnings.push(...(info.runtime.warnings ?? []));
+  const warnings = infoProblems(info, backend, context.clock.now()).map(({ text }) => text);
   const { defaultRuntime = 'runc' } = info.runtime;
   return {
     ID: info.nodeId,
@@ -93,10 +92,12 @@ export function convertInfo(context: ApiContext, info: NodeInfo, backend: Manage
   };
 }
 
-/** The quorum of two is two. */
-function managerWarnings(backend: ManagerBackend | undefined): readonly string[] {
-  if (backend?.members().length !== 2) return [];
-  return ['with two managers, nothing can be changed once either of them is lost: add a third one, or demote one'];
+/** Those of the cluster and its nodes, except what `node ls` shows in its columns. */
+function infoProblems(info: NodeInfo, backend: ManagerBackend | undefined, now: number): readonly Found[] {
+  if (backend === undefined)
+    return [...reportedProblems(info.hostname, info.networks?.problems ?? []), ...ownProblems(info)];
+  const problems = problemsOf(factsOf(backend, info, now), []);
+  return problems.filter(({ code }) => !['node-down', 'manager-unreachable', 'no-leader'].includes(code));
 }
 
 function hostFacts(info: NodeInfo) {

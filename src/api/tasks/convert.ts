@@ -6,7 +6,7 @@ import { stateName } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { hiddenVolumes } from '../../tasks/anonymous-volumes.ts';
 import { containerId } from '../../tasks/container-id.ts';
-import { isOnNode } from '../../tasks/task.ts';
+import { isOnNode, waitOf } from '../../tasks/task.ts';
 import { memoJson } from '../cache.ts';
 import { head, time } from '../common.ts';
 import { convertAttachedNetwork } from '../networks/convert.ts';
@@ -82,6 +82,7 @@ function convertStatus(task: Task, unknown: string) {
     State: stateName(status.state),
     Message: status.message,
     ...(err === '' ? {} : { Err: err }),
+    ...defined({ WaitsFor: waitOf(task)?.code }),
     ...(container === undefined
       ? {}
       : { ContainerStatus: { ContainerID: shownContainerId, PID: container.pid, ExitCode: container.exitCode } }),

@@ -5,7 +5,7 @@ import type { Node, Service, Task } from '../../model/objects.ts';
 import { type Rebalancing } from '../../model/rebalancing.ts';
 import { stateName, stateOf } from '../../model/task-state.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { explainTask } from '../../scheduler/index.ts';
+import { explainTask } from '../../problems/explain.ts';
 import { taskName } from '../../tasks/name.ts';
 import { outputField } from '../../tasks/output.ts';
 import { isRemnant } from '../../tasks/task.ts';

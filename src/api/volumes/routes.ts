@@ -1,6 +1,7 @@
 /** The volumes of all nodes. Docker's clients see each name once. */
 
 import type { FastifyInstance, FastifyRequest } from 'fastify';
+import { nonEmpty } from '../../lib/defined.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import { labels, object, string } from '../../model/rules/types.ts';
@@ -35,12 +36,9 @@ export function volumeRoutes(app: FastifyInstance, context: ApiContext): void {
     const { volumes, silent } = await readVolumes(context, flag(request, 'size'));
     const Volumes = volumes.filter(matcher(context, filters));
     const view = freshView(context);
-    const warnings = [
-      ...silent.map(silence),
-      ...activeMoves(view).map((move) => moveText(view, move)),
-      ...lossesOf(view),
-    ];
-    return respond.json(reply, { Volumes, Warnings: warnings.length === 0 ? null : warnings });
+    const Moves = activeMoves(view).map((move) => moveText(view, move));
+    const warnings = [...silent.map(silence), ...Moves, ...lossesOf(view)];
+    return respond.json(reply, { Volumes, Warnings: warnings.length === 0 ? null : warnings, ...nonEmpty({ Moves }) });
   });
 
   app.get('/tscluster/volumes/moves', (_, reply) => {

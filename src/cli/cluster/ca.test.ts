@@ -156,7 +156,11 @@ describe('ca', () => {
   test('fails when the time is over', async () => {
     serve([[begun, tlsInfo(one)]]);
     const result = await daemon.run(['ca', '--rotate', '-q', '--timeout', '1ms']);
-    expect(result).toEqual({ code: 1, stdout: '', stderr: expect.stringContaining('the rotation goes on') });
+    expect(result).toEqual({
+      code: 1,
+      stdout: '',
+      stderr: expect.stringContaining('goes on: see "tscluster node ls"'),
+    });
   });
 
   test('K41: --quiet waits and prints nothing', async () => {

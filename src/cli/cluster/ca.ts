@@ -1,15 +1,14 @@
 import { createHash, X509Certificate } from 'node:crypto';
 import type { Command } from 'commander';
 import type { ApiNode, ApiSwarm, Client } from '../../client/index.ts';
-import { sleep } from '../../lib/clock.ts';
 import { decodeText } from '../../lib/decode.ts';
 import { defined } from '../../lib/defined.ts';
-import { formatDuration } from '../../model/values/duration.ts';
 import type { Context } from '../context.ts';
-import { CliError, exitCodes } from '../failure.ts';
+import { CliError } from '../failure.ts';
 import { collect, duration } from '../options.ts';
 import { Display } from '../output/display.ts';
 import { readData } from '../read-data.ts';
+import { timeLimit, timeoutOption, waitUntil } from '../waiting.ts';
 import { changeCluster } from './change.ts';
 
 interface Options {
@@ -40,7 +39,7 @@ export function define(command: Command, ctx: Context): void {
     .option('--external-ca <spec>', 'Not supported: the managers sign all certificates', collect)
     .option('-q, --quiet', 'Suppress progress output')
     .option('--rotate', 'Replace the root certificate, by default with a new one')
-    .option('--timeout <duration>', 'Fail after waiting this long (default 10m, 0 = no limit)', duration)
+    .addOption(timeoutOption('10m'))
     .action((options: Options) => (options.rotate === true ? rotate(ctx, options) : show(ctx, options)));
 }
 
@@ -115,39 +114,14 @@ async function rotate(ctx: Context, options: Options): Promise<void> {
   if (!quiet && (await client.access.list()).length > 0)
     ctx.stderr.write('Access from other machines ends with the old root: create it again ("tscluster access ls").\n');
   if (detach === true) return;
-  if ((await followed(ctx, client, options)) && !quiet) await print(ctx, client);
-}
-
-const pollMs = 200;
-const defaultTimeoutNanos = 600e9;
-
-/** Waits until all nodes have renewed. False: the user stopped waiting. */
-async function followed(ctx: Context, client: Client, options: Options): Promise<boolean> {
-  const { quiet = false, timeout = defaultTimeoutNanos } = options;
-  const endsAt = ctx.clock.monotonic() + (timeout / 1e6 || Number.POSITIVE_INFINITY);
   const display = new Display(ctx, quiet);
-  let isInterrupted = false;
-  const forget = ctx.onInterrupt(() => void (isInterrupted = true));
-  try {
-    for (;;) {
-      const { lines, isDone } = progressOf(await client.swarm.inspect(), await client.nodes.list());
-      display.show(lines);
-      if (isDone) return true;
-      if (isInterrupted) {
-        display.say('Operation continuing in background.\nUse `tscluster node ls` to check progress.');
-        ctx.fail(exitCodes.interrupted);
-        return false;
-      }
-      if (ctx.clock.monotonic() >= endsAt) {
-        throw new CliError(
-          `Error: not done within the timeout of ${formatDuration(timeout)}; the rotation goes on: "tscluster node ls" shows the nodes that have not followed`,
-        );
-      }
-      await sleep(ctx.clock, pollMs);
-    }
-  } finally {
-    forget();
-  }
+  const limit = timeLimit(ctx, options.timeout ?? 600e9);
+  await waitUntil(ctx, { see: 'tscluster node ls', limit, display }, async () => {
+    const { lines, isDone } = progressOf(await client.swarm.inspect(), await client.nodes.list());
+    display.show(lines);
+    return isDone;
+  });
+  if (!quiet) await print(ctx, client);
 }
 
 /** First every node gets a certificate of the desired root; only then the old root is dropped. */

@@ -1,6 +1,7 @@
 import { type Command, Option } from 'commander';
 import { plural, printable } from '../../lib/text.ts';
 import { type DoctorReport, type Finding, groupNodesMax } from '../../model/messages/doctor.ts';
+import { isFault } from '../../model/problem.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 
@@ -12,7 +13,7 @@ export function define(command: Command, ctx: Context): void {
       'after',
       `
 Run it on a manager. It sends real packets between each pair of up to ${groupNodesMax} nodes, needs no image,
-and changes nothing. It exits with 1 if it finds a fault.`,
+and changes nothing. It exits with 1 if it finds a fault, in a node or in a service. Advice is no fault.`,
     )
     .action(async ({ format }: { readonly format: string }) => {
       const report = await (await ctx.client()).doctor();
@@ -22,11 +23,14 @@ and changes nothing. It exits with 1 if it finds a fault.`,
     });
 }
 
-function reportText({ findings, checked, unchecked }: DoctorReport): string {
+function reportText({ findings, problems = [], checked, unchecked }: DoctorReport): string {
   const list = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : [`${title}:\n${lines.map((line) => `  ${printable(line)}\n`).join('')}`];
   const faults = findings.length === 0 ? ['No faults found.\n'] : findings.map(findingText);
-  return [...list('Checked', checked), ...list('Not checked', unchecked), ...faults].join('\n');
+  const advice = problems.filter((one) => !isFault(one)).map(({ text }) => text);
+  return [...list('Checked', checked), ...list('Not checked', unchecked), ...list('Advice', advice), ...faults].join(
+    '\n',
+  );
 }
 
 /** Nodes supply parts of it, and must not be able to add a line that looks like a remedy. */

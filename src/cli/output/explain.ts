@@ -1,4 +1,6 @@
 /** Explanations and forecasts as text. */
+
+import { endInWait } from '../../legacy/answers.ts';
 import { asSentence } from '../../lib/text.ts';
 import type {
   ApiTaskOutput,
@@ -41,7 +43,7 @@ function taskLines(task: TaskExplanation, now: number): string[] {
   const where = task.Hostname === '' ? '' : ` on ${task.Hostname}`;
   const since = task.Since > 0 ? ` for ${humanDuration(Math.max(0, now - task.Since)).toLowerCase()}` : '';
   const lines = [`${task.Name} (${shortId(task.ID)}): ${task.State}${where}${since}, desired ${task.DesiredState}`];
-  const ended = /^nothing: (.*)/s.exec(task.WaitsFor)?.[1];
+  const ended = task.Ended ?? endInWait(task.WaitsFor);
   if (ended !== undefined) lines.push(`  Ended: ${ended.replace(': task: ', ': ')}`);
   else if (task.WaitsFor !== '') lines.push(`  Waits for: ${task.WaitsFor}${until(task.Until, now)}`);
   if (task.Placement !== undefined) lines.push(`  Why there: ${task.Placement}`);

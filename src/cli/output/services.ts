@@ -11,7 +11,7 @@ import { serviceProgress } from '../../tasks/progress.ts';
 import type { Context } from '../context.ts';
 import { type Column, printList } from './table.ts';
 import { imageWithoutDigest, naturally, shortId } from './text.ts';
-import { printDataWarnings } from './warnings.ts';
+import { printProblems } from './warnings.ts';
 
 export interface ServiceListOptions {
   readonly format?: string;
@@ -26,7 +26,7 @@ export function printServices(ctx: Context, services: readonly ApiService[], opt
   }
   const update = sorted.some(updateText) ? [column('Update', 'UPDATE', updateText)] : [];
   printList(ctx, [...columnsAt(ctx.clock.now()), ...update], sorted, { format: options.format });
-  if (options.format === undefined) printDataWarnings(ctx, sorted);
+  if (options.format === undefined) printProblems(ctx, sorted);
 }
 
 const column = (field: string, header: string, value: (service: ApiService) => unknown): Column<ApiService> => ({
@@ -61,6 +61,7 @@ function replicasText(service: ApiService, now: number): string {
   if (service.Schedule !== undefined) return `${running}/${desired} (${scheduleText(service.Schedule, now)})`;
   const { done, total } = serviceProgress(service.Spec, { running, desired, completed });
   if (isJobSpec(service.Spec)) return `${running}/${desired} (${done}/${total} completed)`;
+  if (service.ServiceStatus?.Outcome === 'succeeded') return `${running}/${desired} (completed)`;
   const max = service.Spec.TaskTemplate.Placement?.MaxReplicas ?? 0;
   return `${running}/${desired}${max > 0 ? ` (max ${max} per node)` : ''}`;
 }

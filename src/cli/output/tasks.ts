@@ -10,7 +10,7 @@ import { outputLines } from './explain.ts';
 import { type Column, printList } from './table.ts';
 import { imageWithoutDigest, naturally, shortId } from './text.ts';
 import { ago } from './time.ts';
-import { printDataWarnings } from './warnings.ts';
+import { printProblems } from './warnings.ts';
 
 export interface TaskListOptions {
   readonly format?: string;
@@ -58,7 +58,7 @@ export async function printTasks(
   if (options.format !== undefined) return;
   if (!options.trunc) await printFailures(ctx, rows);
   const shown = new Set(tasks.map(({ ServiceID }) => ServiceID));
-  printDataWarnings(
+  printProblems(
     ctx,
     referents.services.filter(({ ID }) => shown.has(ID)),
   );

@@ -1,5 +1,8 @@
 import type { ApiInfo, ApiService } from '../../client/index.ts';
-import { printableLines } from '../../lib/text.ts';
+import { problemsIn } from '../../legacy/answers.ts';
+import { printable, printableLines } from '../../lib/text.ts';
+import type { Problem } from '../../model/problem.ts';
+import { stepText } from '../../model/problem.ts';
 import type { Context } from '../context.ts';
 
 export function printWarnings(ctx: Context, { Warnings }: { readonly Warnings?: readonly string[] | null }): void {
@@ -7,15 +10,13 @@ export function printWarnings(ctx: Context, { Warnings }: { readonly Warnings?: 
 }
 
 /** `services` must come from a list with `status`. */
-export function printDataWarnings(ctx: Context, services: readonly ApiService[]): void {
-  printWarnings(ctx, {
-    Warnings: services.flatMap(({ Spec, Stopped }) => (Stopped ? `service ${Spec.Name} is stopped` : [])),
-  });
-  for (const { Spec, Schedule, ServiceStatus } of services) {
-    if (Schedule?.Problem) printWarnings(ctx, { Warnings: [`job ${Spec.Name}: ${Schedule.Problem.Message}`] });
-    const { DataWaits = [], DataCopies = [] } = ServiceStatus?.TsCluster ?? {};
-    printWarnings(ctx, { Warnings: [...DataWaits, ...DataCopies] });
-  }
+export function printProblems(ctx: Context, services: readonly ApiService[]): void {
+  // A network's problem is that of all its services.
+  printWarnings(ctx, { Warnings: [...new Set(services.flatMap(problemsIn).map(problemLine))] });
+}
+
+export function problemLine({ text, remedy: [first] }: Problem): string {
+  return printable(first === undefined ? text : `${text}; see "${stepText(first)}"`);
 }
 
 /**

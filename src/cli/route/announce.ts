@@ -1,16 +1,15 @@
 /** Tells the URLs of services that a command has just written. */
-import { sleep } from '../../lib/clock.ts';
 import { isKind } from '../../lib/errors.ts';
-import { problemsOf } from '../../live/routes.ts';
+import { routeWarnings } from '../../live/routes.ts';
 import type { ApiRoute, ApiRoutes } from '../../model/messages/routes.ts';
 import { routesOf } from '../../model/routing.ts';
 import type { ServiceSpec } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { printWarnings } from '../output/warnings.ts';
+import { hasEndedBy, timeLimit, waitUntil } from '../waiting.ts';
 
 const certificateWaitMs = 60_000;
-const pollMs = 500;
 
 interface Options {
   /** Default: standard error, because scripts read a service's id from standard output. */
@@ -32,26 +31,29 @@ export async function announceRoutes(
 ): Promise<void> {
   const names = specs.filter((spec) => routesOf(spec).length > 0).map(({ Name }) => Name);
   if (names.length === 0) return void (await waitForTasks?.());
-  const endsAt = ctx.clock.monotonic() + ((options.timeout ?? 0) / 1e6 || Number.POSITIVE_INFINITY);
+  const { endsAt } = timeLimit(ctx, options.timeout);
   const say = (line: string) => options.quiet === true || (options.output ?? ctx.stderr).write(`${line}\n`);
   let seen = await read(ctx, names);
   const isOrdering = seen.Routes.some(({ TLS, Pending }) => TLS === 'auto' && Pending);
   if (waitForTasks !== undefined) {
     if (!(await waitForTasks())) return;
-    const until = Math.min(endsAt, ctx.clock.monotonic() + certificateWaitMs);
-    const isOpen = () => seen.isUnknown === true || seen.Routes.some(({ Pending }) => Pending);
-    seen = await read(ctx, names);
-    if (isOpen()) say('Waiting for certificates');
-    while (isOpen() && ctx.clock.monotonic() < until) {
-      await sleep(ctx.clock, pollMs);
+    const limit = { timeout: 0, endsAt: Math.min(endsAt, ctx.clock.monotonic() + certificateWaitMs) };
+    const look = async () => {
       seen = await read(ctx, names);
+      return seen.isUnknown !== true && !seen.Routes.some(({ Pending }) => Pending);
+    };
+    if (!(await look())) {
+      say('Waiting for certificates');
+      await waitUntil(ctx, { see: 'tscluster route ls', limit, pollMs: 500 }, look).catch((error: unknown) => {
+        if (hasEndedBy(error, 'interrupt')) throw error;
+      });
     }
   }
   const { Routes, Acme, Warnings, Proxies = [] } = seen;
   if (isOrdering && Acme !== undefined)
     say(`Ordering from ${Acme.Directory} accepts that CA's terms${Acme.Terms === undefined ? '' : `: ${Acme.Terms}`}`);
   for (const route of Routes) say(`${route.Service}: ${route.URL}${noteOn(route)}`);
-  printWarnings(ctx, { Warnings: [...Warnings, ...problemsOf(Routes)] });
+  printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(Routes)] });
   if (Proxies.length > 0 && Routes.some(({ TLS, Pending }) => TLS === 'auto' && Pending))
     say(`The proxy nodes are ${Proxies.map(({ Name, Addr }) => `${Name} (${Addr})`).join(', ')}`);
 }

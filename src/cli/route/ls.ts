@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { answersText, certificateText, problemsOf, targetText, tasksText } from '../../live/routes.ts';
+import { answersText, certificateText, routeWarnings, targetText, tasksText } from '../../live/routes.ts';
 import type { ApiRoute } from '../../model/messages/routes.ts';
 import type { Context } from '../context.ts';
 import { formatHelp } from '../options.ts';
@@ -15,7 +15,7 @@ export function define(command: Command, ctx: Context): void {
       const { Routes, Warnings } = await (await ctx.client()).routes.list({ answers: true });
       const sorted = Routes.toSorted((a, b) => naturally(a.URL, b.URL));
       printList(ctx, columns(ctx.clock.now()), sorted, options);
-      if (options.format === undefined) printWarnings(ctx, { Warnings: [...Warnings, ...problemsOf(sorted)] });
+      if (options.format === undefined) printWarnings(ctx, { Warnings: [...Warnings, ...routeWarnings(sorted)] });
     });
 }
 

@@ -4,13 +4,13 @@
  */
 
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
+import { hasGivenUp } from '../../legacy/answers.ts';
 import { isJobSpec } from '../../model/job.ts';
-import type { ServiceSpec } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { isOneShot, serviceProgress } from '../../tasks/progress.ts';
 import { currentTask, isGlobal, type Slot, slotOf, slotsOf } from '../../tasks/slot.ts';
 import { isLost, isWanted, type TaskFacts } from '../../tasks/task.ts';
-import { naturally, shortId } from '../output/text.ts';
+import { ellipsis, naturally, shortId } from '../output/text.ts';
 import { readNode, readTask } from '../read-task.ts';
 
 export interface SlotProgress {
@@ -69,8 +69,7 @@ export function progressOf(
     : `overall progress: ${isEmpty ? 'waiting for new tasks' : `${action}${done} out of ${total} tasks`}`;
   const ends = job || (mustComplete && isOneShot(Spec));
   const isWorking = ends && running > 0;
-  const isGivenUp =
-    mayGiveUp(Spec) && (isGlobal({ spec: Spec }) || current.length < total || job) && last.some(hasFailed);
+  const isGivenUp = hasGivenUp(service, last);
   return {
     header,
     slots: show(current, total, job ? 0 : 1),
@@ -82,15 +81,6 @@ export function progressOf(
     isWorking,
     isGivenUp,
   };
-}
-
-export function mayGiveUp({ TaskTemplate: { RestartPolicy: policy } }: ServiceSpec): boolean {
-  return policy?.Condition === 'none' || (policy?.MaxAttempts ?? 0) > 0;
-}
-
-/** A successor is written together with the `shutdown` of the task that it follows. */
-function hasFailed({ desired, status: { state } }: Current): boolean {
-  return desired === TaskState.shutdown && (state === TaskState.failed || state === TaskState.rejected);
 }
 
 /** Tasks on lost nodes do not count. */
@@ -118,5 +108,5 @@ function show(tasks: readonly Current[], total: number, first: 0 | 1): readonly 
 
 function slotText(task: ApiTask): string {
   const error = (task.Status.Err ?? '').replaceAll('\n', ' ');
-  return error === '' ? task.Status.State : [...error].slice(0, errorWidth).join('');
+  return error === '' ? task.Status.State : ellipsis(error, errorWidth);
 }

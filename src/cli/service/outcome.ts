@@ -1,6 +1,7 @@
 /** Decides, from one look at a service after another, what became of a change. No I/O. */
 
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
+import { waitsForDependency } from '../../legacy/answers.ts';
 import { plural } from '../../lib/text.ts';
 import { scheduleText } from '../../live/schedule.ts';
 import { safeUpdateConfig } from '../../model/data-folders.ts';
@@ -32,12 +33,6 @@ export interface Look {
   readonly date: number;
 }
 
-/** During an update the leader enforces the same deadline. Its verdict should come first. */
-const leaderSlackMs = 10_000;
-
-/** A failure that the first look finds may be that of an earlier attempt, about to be replaced. */
-const reactionMs = 5_000;
-
 const onItsNode = ['assigned', 'accepted', 'preparing', 'ready', 'starting', 'running'];
 
 export class Outcome {
@@ -55,7 +50,6 @@ export class Outcome {
   #mostDone = -1;
   #progressAt = 0;
   #workedAt = 0;
-  #doubtsUntil = 0;
 
   constructor(target: Target, all: readonly Outcome[], hasDeadline: boolean) {
     this.target = target;
@@ -66,6 +60,13 @@ export class Outcome {
 
   get name(): string {
     return this.asked?.Name ?? this.target.ref;
+  }
+
+  /** The failed service that has kept its new tasks from starting. */
+  get blocker(): Outcome | undefined {
+    return this.progress?.hasBegun
+      ? undefined
+      : this.#dependencies().find(({ verdict }) => typeof verdict === 'object');
   }
 
   fail(failure: string): void {
@@ -86,8 +87,6 @@ export class Outcome {
     this.progress = progress;
     const isOther = !sameTaskSpec(this.asked.TaskTemplate, service.Spec.TaskTemplate);
     const news = this.#noteRollback(service, isOther);
-    if (!progress.isGivenUp) this.#doubtsUntil = 0;
-    else if (isFirst || service.ServiceStatus?.Held) this.#doubtsUntil = look.now + reactionMs;
     const failure = this.#failure(look, progress, isOther);
     if (failure !== undefined) this.fail(failure);
     else if (this.#rollback === undefined) news.push(...this.#verify(look, progress, isFirst));
@@ -106,7 +105,7 @@ export class Outcome {
     return [`rollback: ${status.Message ?? ''}`];
   }
 
-  #failure({ service, tasks, now }: Look, progress: Progress, isOther: boolean): string | undefined {
+  #failure({ service, tasks }: Look, progress: Progress, isOther: boolean): string | undefined {
     if (service.Stopped || service.Schedule) return undefined;
     const { State = '', Message = '' } = service.UpdateStatus ?? {};
     if (State.endsWith('paused') && this.target.staysPaused !== true) {
@@ -115,17 +114,16 @@ export class Outcome {
     if (this.#rollback !== undefined) return State === 'rollback_started' ? undefined : '';
     if (isOther) return 'another change has replaced this one';
     const held = service.ServiceStatus?.Held;
-    if (held?.HasFailed && !progress.converged && this.#needsNewCode(tasks, held.Message)) return held.Message;
+    if (held?.HasFailed && !progress.converged && this.#needsNewCode(tasks)) return held.Message;
     if (progress.converged || isUpdating(service)) return undefined;
-    if (progress.isGivenUp && now >= this.#doubtsUntil)
-      return 'a task has failed, and its restart policy allows no further attempt';
-    const blocker = this.#dependencies().find(({ verdict }) => typeof verdict === 'object');
-    return blocker && !progress.hasBegun ? `it waits for ${blocker.name}, which has failed` : undefined;
+    if (progress.isGivenUp) return 'a task has failed, and its restart policy allows no further attempt';
+    const blocker = this.blocker;
+    return blocker && `it waits for ${blocker.name}, which has failed`;
   }
 
   /** Scaling makes do with the old code, unless a task says that it is held. */
-  #needsNewCode(tasks: readonly ApiTask[], hold: string): boolean {
-    return !this.target.staysPaused || tasks.some(({ Status }) => Status.State === 'pending' && Status.Err === hold);
+  #needsNewCode(tasks: readonly ApiTask[]): boolean {
+    return !this.target.staysPaused || tasks.some(waitsForDependency);
   }
 
   /** The same tasks must run for the monitor period. */
@@ -177,9 +175,10 @@ export class Outcome {
     if (progress.isWorking) this.#workedAt = now;
     if (progress.isWorking || !this.#hasDeadline) return;
     const deadlineMs = ownLabels.progressDeadline.read(service.Spec.Labels);
-    const { monitorMs, delayMs } = configOf(service);
-    const slackMs = monitorMs + (isUpdating(service) ? delayMs + leaderSlackMs : 0);
-    if (now - this.#progressAt <= deadlineMs + slackMs) return;
+    const { monitorMs, delayMs, failureAction } = configOf(service);
+    // The leader enforces the deadline, and knows when it does not count, as during a volume's move.
+    if (isUpdating(service) && failureAction !== 'continue' && service.ServiceStatus?.Held === undefined) return;
+    if (now - this.#progressAt <= deadlineMs + monitorMs + (isUpdating(service) ? delayMs : 0)) return;
     this.fail(
       `no progress within the progress deadline of ${formatDuration(deadlineMs * 1e6)}; the cluster keeps trying`,
     );

@@ -5,20 +5,15 @@
 
 import type { Command } from 'commander';
 import type { ApiService, Client } from '../../client/index.ts';
-import { deadline } from '../../lib/clock.ts';
 import { isKind } from '../../lib/errors.ts';
-import { formatDuration } from '../../model/values/duration.ts';
 import { migrationsOf } from '../../tasks/migration.ts';
+import { hasRestartLimit } from '../../tasks/outcome.ts';
 import type { Context } from '../context.ts';
-import { CliError, exitCodes } from '../failure.ts';
-import { duration } from '../options.ts';
+import { exitCodes } from '../failure.ts';
 import { Display } from '../output/display.ts';
-import { OutageTolerance, Waker } from '../waiting.ts';
-import { aftermath } from './aftermath.ts';
+import { hasEndedBy, timeLimit, timeoutOption, timeoutText, waitUntil } from '../waiting.ts';
+import { failureReport } from './failure-report.ts';
 import { Outcome, type Target } from './outcome.ts';
-
-const pollMs = 200;
-const outagePollMs = 1_000;
 
 export interface WaitOptions {
   readonly quiet?: boolean | undefined;
@@ -29,11 +24,7 @@ export interface WaitOptions {
 }
 
 export function addTimeoutOption(command: Command): void {
-  command.option(
-    '--timeout <duration>',
-    'Fail after waiting this long (default: the progress deadline without progress, 0 = no limit)',
-    duration,
-  );
+  command.addOption(timeoutOption('the progress deadline without progress'));
 }
 
 /** Waits for all together. False: not all of them run; the exit code is set, the reason printed. */
@@ -48,54 +39,44 @@ export async function waitForServices(
     all.push(new Outcome(typeof target === 'string' ? { ref: target } : target, all, options.timeout === undefined));
   }
   const named = options.named ?? all.length > 1;
-  const waker = new Waker(ctx, client, 'service');
-  await watch(ctx, all, waker, { ...options, named }).finally(() => waker.stop());
-  // Dependencies come first in a stack. The cause of the other failures belongs in the last lines.
-  for (const { verdict, name, service } of all.toReversed()) {
+  await watch(ctx, all, { ...options, named });
+  // The root cause belongs in the last lines. A service that waited for it only says what it runs.
+  const blocked = all.filter(({ blocker }) => blocker !== undefined);
+  for (const { verdict, name, service, blocker } of new Set([...blocked.toReversed(), ...all.toReversed()])) {
     if (typeof verdict !== 'object') continue;
     ctx.fail(exitCodes.failure);
-    ctx.stderr.write(`${named ? `${name}: ` : ''}Error: ${verdict.failure}\n`);
+    const first = `${named ? `${name}: ` : ''}Error: ${verdict.failure}`;
     // The verdict stands, also if the service or the managers are gone by now.
-    const lines = service === undefined ? [] : await aftermath(client, service).catch(() => []);
-    for (const line of lines) ctx.stderr.write(`${line}\n`);
+    const lines = service === undefined ? [first] : await failureReport(client, service, first).catch(() => [first]);
+    for (const line of blocker === undefined ? lines : lines.slice(0, 2)) ctx.stderr.write(`${line}\n`);
   }
   return all.every(({ verdict }) => verdict === 'done');
 }
 
-async function watch(ctx: Context, all: readonly Outcome[], waker: Waker, options: WaitOptions): Promise<void> {
-  const { timeout = 0, named = false } = options;
-  const display = new Display(ctx, options.quiet === true);
-  const tolerance = new OutageTolerance(ctx, display);
-  const endsAt = ctx.clock.monotonic() + (timeout / 1e6 || Number.POSITIVE_INFINITY);
+async function watch(
+  ctx: Context,
+  all: readonly Outcome[],
+  { timeout, quiet, named = false }: WaitOptions,
+): Promise<void> {
+  const display = new Display(ctx, quiet === true);
+  const limit = timeLimit(ctx, timeout);
   const open = () => all.filter(({ verdict }) => verdict === undefined);
-  while (open().length > 0) {
-    const news = await tolerance.read(() => waker.unlessInterrupted(answered(ctx, endsAt, lookAt(ctx, open(), named))));
+  const see = `tscluster service ps ${all.map(({ target }) => target.ref).join(' ')}`;
+  if (all.length === 0) return;
+  await waitUntil(ctx, { see, limit, display, wakesOn: 'service' }, async () => {
+    const news = await lookAt(ctx, open(), named);
     display.show(
       all.flatMap((one) => linesOf(one, named)),
       !named,
     );
-    for (const line of news ?? []) display.say(line);
-    if (ctx.clock.monotonic() >= endsAt) {
-      for (const one of open())
-        one.fail(`not done within the timeout of ${formatDuration(timeout)}; the cluster keeps trying`);
-    }
-    if (open().length === 0 || (await waker.wait(news === undefined ? outagePollMs : pollMs))) continue;
-    const refs = open().map(({ target }) => target.ref);
-    display.say(
-      `Operation continuing in background.\nUse \`tscluster service ps ${refs.join(' ')}\` to check progress.`,
-    );
-    return ctx.fail(exitCodes.interrupted);
-  }
-}
-
-const lastAnswerMs = 10_000;
-
-/** A manager that falls silent must not prolong the wait by the minutes that a request may take. */
-function answered<T>({ clock }: Context, endsAt: number, look: Promise<T>): Promise<T> {
-  if (!Number.isFinite(endsAt)) return look;
-  const silence = () =>
-    new CliError('Error: the change is stored, but the timeout has passed and the manager does not answer');
-  return deadline(clock, endsAt - clock.monotonic() + lastAnswerMs, look, silence);
+    for (const line of news) display.say(line);
+    return open().length === 0;
+  }).catch((error: unknown) => {
+    // The failures so far are still reported.
+    if (hasEndedBy(error, 'interrupt')) return ctx.fail(exitCodes.interrupted);
+    if (!hasEndedBy(error, 'timeout')) throw error;
+    for (const one of open()) one.fail(`${timeoutText(limit)}; the cluster keeps trying`);
+  });
 }
 
 /** Returns what is new. */
@@ -105,10 +86,14 @@ async function lookAt(ctx: Context, open: readonly Outcome[], named: boolean): P
   const news: string[] = [];
   for (const one of open) {
     try {
-      const service = await withHold(client, await client.services.inspect(one.target.ref));
+      const service = await withStatus(client, one.target.ref);
       const versions = one.target.staysPaused || service.Stopped ? {} : { '_up-to-date': ['true'] };
       const tasks = await client.tasks.list({ service: [service.ID], ...versions });
-      const lines = one.see({ service, tasks, nodes, now: ctx.clock.monotonic(), date: ctx.clock.now() });
+      // A task that has failed since the status was read would be in neither count.
+      const latest =
+        service.ServiceStatus && hasRestartLimit(service.Spec) ? await withStatus(client, service.ID) : service;
+      if (latest.Version.Index !== service.Version.Index) continue;
+      const lines = one.see({ service: latest, tasks, nodes, now: ctx.clock.monotonic(), date: ctx.clock.now() });
       news.push(...lines.map((line) => (named ? `${one.name}: ${line}` : line)));
     } catch (error) {
       if (!isKind(error, 'not_found')) throw error;
@@ -118,9 +103,10 @@ async function lookAt(ctx: Context, open: readonly Outcome[], named: boolean): P
   return news;
 }
 
-/** Only a list says whether a service waits for a migration. */
-export async function withHold(client: Client, service: ApiService): Promise<ApiService> {
-  if (migrationsOf(service.Spec.Labels).length === 0) return service;
+export async function withStatus(client: Client, ref: string): Promise<ApiService> {
+  const service = await client.services.inspect(ref, { status: true });
+  if (service.ServiceStatus !== undefined || migrationsOf(service.Spec.Labels).length === 0) return service;
+  // An older manager says only in a list whether a service waits for a migration.
   return (await client.services.list({ id: [service.ID] }, { status: true }))[0] ?? service;
 }
 

@@ -6,12 +6,11 @@ import { TaskState } from '../../model/task-state.ts';
 import { showContainerLogs } from '../container/logs.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
-import { CliError } from '../failure.ts';
+import { CliError, exitCodes } from '../failure.ts';
 import { tasksOfRun } from '../output/runs.ts';
 import { readTask } from '../read-task.ts';
-import { OutageTolerance } from '../waiting.ts';
+import { WaitEnded, waitUntil } from '../waiting.ts';
 
-const pollMs = 250;
 const nodePollMs = 2_000;
 
 /** Shows the output of its tasks, one after the other, and exits with the run's code. */
@@ -23,31 +22,20 @@ export async function runJob(ctx: Context, { ID, Spec }: ApiService): Promise<vo
     showWhileUp(ctx, id, nodeId).catch((error: unknown) => say(`lacks output: ${describeError(error)}`));
   const seen = new Set<string>();
   const isNew = (text = '') => text !== '' && !seen.has(text) && Boolean(seen.add(text));
-  const tolerance = new OutageTolerance(ctx);
-  const look = async () => ({
-    job: await client.services.inspect(ID),
-    tasks: await client.tasks.list({ service: [ID] }),
-  });
-  for (; ; await sleep(ctx.clock, pollMs)) {
-    const found = await tolerance.read(look);
-    if (found === undefined) continue;
-    const run = found.job.Schedule?.Runs.find((one) => one.Iteration === Iteration);
-    for (const task of tasksOfRun(found.tasks, { Iteration })) {
+  await waitUntil(ctx, { see: `tscluster service ps ${Spec.Name}` }, async () => {
+    const run = (await client.services.inspect(ID)).Schedule?.Runs.find((one) => one.Iteration === Iteration);
+    for (const task of tasksOfRun(await client.tasks.list({ service: [ID] }), { Iteration })) {
       const { Err } = task.Status;
       const container = task.Status.ContainerStatus?.ContainerID ?? '';
       if (readTask(task).status.state < TaskState.running) {
         if (isNew(Err)) say(`waits: ${Err}`);
-      } else if (isNew(container) && (await show(container, task.NodeID)) === false) {
-        say('goes on');
-        return ctx.fail(130);
-      }
+      } else if (isNew(container) && (await show(container, task.NodeID)) === false)
+        throw new WaitEnded('interrupt', '');
     }
-    if (run?.Outcome === 'succeeded') return;
-    if (run?.Outcome !== 'running') {
-      say(`${run?.Outcome ?? 'is gone'}${run?.Reason ? `: ${run.Reason}` : ''}`);
-      return ctx.fail(run?.ExitCode ?? 1);
-    }
-  }
+    if (run?.Outcome === 'running' || run?.Outcome === 'succeeded') return run.Outcome === 'succeeded';
+    say(`${run?.Outcome ?? 'is gone'}${run?.Reason ? `: ${run.Reason}` : ''}`);
+    throw new CliError('', run?.ExitCode ?? exitCodes.failure);
+  });
 }
 
 /** A log waits for a lost node to return, but the run goes on elsewhere. False: the user left. */

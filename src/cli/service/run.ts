@@ -1,11 +1,12 @@
 import type { Command } from 'commander';
-import { sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { isKind } from '../../lib/errors.ts';
 import { printable } from '../../lib/text.ts';
 import { checkTerminal, execute } from '../container/exec.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { Display } from '../output/display.ts';
+import { waitUntil } from '../waiting.ts';
 import { runJob } from './run-job.ts';
 
 interface Options {
@@ -58,7 +59,9 @@ async function startingTask(ctx: Context, serviceId: string): Promise<string> {
   const { tasks } = await ctx.client();
   let reason = '';
   const failure = () => new CliError(`Error: the command did not start: ${reason || 'its task was removed'}`);
-  for (;;) {
+  // The command is not started in the background, so there is nothing to say of that.
+  const wait = { see: 'tscluster ps', display: new Display(ctx, true), pollMs };
+  return waitUntil(ctx, wait, async () => {
     const [task] = await tasks.list({ service: [serviceId] }).catch((error: unknown) => {
       throw isKind(error, 'not_found') ? failure() : error;
     });
@@ -68,6 +71,6 @@ async function startingTask(ctx: Context, serviceId: string): Promise<string> {
     if (isNews) reason = printable(Err);
     if (!comingStates.includes(State)) throw failure();
     if (isNews) ctx.stderr.write(`waiting: ${reason}\n`);
-    await sleep(ctx.clock, pollMs);
-  }
+    return undefined;
+  });
 }

@@ -8,7 +8,7 @@ import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import type { Target as WaitTarget } from './outcome.ts';
-import { addTimeoutOption, type WaitOptions, waitForServices, withHold } from './progress.ts';
+import { addTimeoutOption, type WaitOptions, waitForServices, withStatus } from './progress.ts';
 
 interface Options extends WaitOptions {
   readonly detach?: boolean;
@@ -72,7 +72,7 @@ interface Scaled {
 /** Tries again after a conflict. */
 async function scaleOne(client: Client, target: Target): Promise<Scaled> {
   for (let attempt = 1; ; attempt++) {
-    const service = await withHold(client, await client.services.inspect(target.name));
+    const service = await withStatus(client, target.name);
     const refusal = whatDecides(service.Spec);
     if (refusal !== undefined) throw invalid(refusal);
     const spec = { ...service.Spec, Mode: scaledMode(service.Spec.Mode, target.count) };

@@ -1,9 +1,8 @@
 /** Carries out the operations of a deploy, one request each. */
 
 import type { ApiService, Client } from '../../client/index.ts';
-import { sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
-import { ClusterError, detailsOf, isKind } from '../../lib/errors.ts';
+import { ClusterError, isKind } from '../../lib/errors.ts';
 import { sameService } from '../../model/equal.ts';
 import { hasSchedule, isJobSpec } from '../../model/job.ts';
 import { type DeployStep, removedNamesMax, type SecretChange } from '../../model/service.ts';
@@ -15,6 +14,7 @@ import type { Context } from '../context.ts';
 import { causeText } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
 import type { Target } from '../service/outcome.ts';
+import { hasEndedBy, retryWhile, timeLimit } from '../waiting.ts';
 import { type Deploy, readReferenced } from './plan.ts';
 import { changedRouteSecrets } from './route-secrets.ts';
 
@@ -157,25 +157,12 @@ export async function during<T>(ctx: Context, one: Operation, act: () => Promise
   const [, verb] = verbs[one.action];
   if (one.kind !== 'service' || !one.isInterim) announce(ctx, one);
   try {
-    return await oncePortsAreFree(ctx, act);
+    // The leader frees a port a moment after its service has given it up.
+    return await retryWhile(ctx, 'port_in_use', { see: 'tscluster service ls', limit: timeLimit(ctx, 10e9) }, act);
   } catch (error) {
+    if (hasEndedBy(error, 'interrupt')) throw error;
     throw new CliError(
       `failed to ${verb} ${one.kind} ${one.name}: ${causeText(error)}\nThe steps before this one are done. The same command again does the rest.`,
     );
-  }
-}
-
-const portTriesMax = 100;
-const portRetryMs = 100;
-
-/** The leader frees a port a moment after its service has given it up. */
-async function oncePortsAreFree<T>(ctx: Context, act: () => Promise<T>): Promise<T> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await act();
-    } catch (error) {
-      if (detailsOf(error).code !== 'port_in_use' || attempt >= portTriesMax) throw error;
-    }
-    await sleep(ctx.clock, portRetryMs);
   }
 }

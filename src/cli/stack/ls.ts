@@ -6,7 +6,7 @@ import type { Context } from '../context.ts';
 import { formatHelp } from '../options.ts';
 import { type Column, printList } from '../output/table.ts';
 import { naturally } from '../output/text.ts';
-import { printDataWarnings } from '../output/warnings.ts';
+import { printProblems } from '../output/warnings.ts';
 
 interface Row {
   readonly name: string;
@@ -41,6 +41,6 @@ export function define(command: Command, ctx: Context): void {
         rows.sort((a, b) => naturally(a.name, b.name)),
         options,
       );
-      if (options.format === undefined) printDataWarnings(ctx, services);
+      if (options.format === undefined) printProblems(ctx, services);
     });
 }

@@ -23,9 +23,10 @@ import {
   requestOf,
   withData,
 } from '../../stack/operations.ts';
+import { hasRestartLimit } from '../../tasks/outcome.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { mayGiveUp, progressOf } from '../service/converge.ts';
+import { progressOf } from '../service/converge.ts';
 import { registryAuth } from '../service/registry-auth.ts';
 import { addFileOption, type FileOptions } from './load.ts';
 
@@ -77,7 +78,7 @@ export async function planDeploy(
   const ofStack = { label: [`${stackLabel}=${stack}`] };
   const [external, services, known] = await Promise.all([
     externalNetworks(client, plan),
-    client.services.list(ofStack),
+    client.services.list(ofStack, { status: true }),
     readReferenced(client),
   ]);
   // Only the leader can compare the content of a secret.
@@ -143,7 +144,7 @@ async function ended(
   ofStack: Filters,
 ): Promise<Pick<Present, 'failed' | 'succeeded'>> {
   const suspects = services.filter(
-    ({ Spec, Stopped }) => !Stopped && !hasSchedule(Spec.Labels) && (mayGiveUp(Spec) || isJobSpec(Spec)),
+    ({ Spec, Stopped }) => !Stopped && !hasSchedule(Spec.Labels) && (hasRestartLimit(Spec) || isJobSpec(Spec)),
   );
   if (suspects.length === 0) return { failed: [], succeeded: [] };
   const [nodes, all] = await Promise.all([

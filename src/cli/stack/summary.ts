@@ -1,8 +1,11 @@
 /** The operations of a deploy, for people and as JSON. Neither has a secret's content. Pure. */
 
-import { defined } from '../../lib/defined.ts';
+import { problemsIn } from '../../legacy/answers.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import { printable } from '../../lib/text.ts';
 import type { Forecast } from '../../model/messages/explain.ts';
+import type { Problem } from '../../model/problem.ts';
+import { isFault } from '../../model/problem.ts';
 import { changeText, type FieldChange } from '../../model/spec-diff.ts';
 import type { PlannedMount } from '../../stack/convert.ts';
 import type { Operation } from '../../stack/operations.ts';
@@ -17,11 +20,13 @@ export interface Entry {
   readonly Mounts?: readonly PlannedMount[];
   readonly Tasks?: Forecast;
   readonly Warnings: readonly string[];
+  readonly Problems?: readonly Problem[];
 }
 
 export function summaryOf({ operations, checked, byHand, mounts }: Deploy): readonly Entry[] {
   const shown = operations.filter((one) => !(one.kind === 'service' && one.isInterim));
-  return shown.map(({ kind, name, action, changes, note }) => {
+  return shown.map((operation) => {
+    const { kind, name, action, changes, note } = operation;
     const result = kind === 'service' ? checked.services?.findLast((one) => one.name === name) : undefined;
     const edits = (kind === 'service' && byHand?.get(name)) || [];
     const users = shown.filter((one) => one.changes.some(({ Field }) => Field === `${kind}s.${name}`));
@@ -41,18 +46,26 @@ export function summaryOf({ operations, checked, byHand, mounts }: Deploy): read
         Mounts: kind === 'service' ? mounts?.get(name) : undefined,
       }),
       Warnings: result?.warnings ?? [],
+      ...nonEmpty({ Problems: remainingProblems(operation) }),
     };
   });
+}
+
+/** "Unchanged" must not read as "well". */
+function remainingProblems(one: Operation): readonly Problem[] {
+  const isKept = one.kind === 'service' && one.action === 'unchanged';
+  return isKept && one.existing !== undefined ? problemsIn(one.existing).filter(isFault) : [];
 }
 
 const signs = { new: '+', changed: '~', removed: '-', unchanged: ' ' } as const;
 
 export function summaryText(entries: readonly Entry[]): string {
-  const lines = entries.flatMap(({ Kind, Name, Action, Changes, Note, Tasks, Mounts = [] }) => [
+  const lines = entries.flatMap(({ Kind, Name, Action, Changes, Note, Tasks, Mounts = [], Problems = [] }) => [
     `${signs[Action]} ${Kind} ${Name}: ${Action}${Note === undefined ? '' : ` (${Note})`}`,
     ...Changes.map((change) => `    ${changeText(change)}${change.ByHand ? ' (undoes a change made by hand)' : ''}`),
     ...Mounts.map((mount) => `    ${mount.Source} at ${mount.Target}: ${mount.Note}`),
     ...(Tasks === undefined ? [] : taskLines(Tasks)),
+    ...Problems.map(({ text }) => `    problem now: ${text}`),
   ]);
   const counts = Object.keys(signs).map(
     (action) => `${entries.filter(({ Action }) => Action === action).length} ${action}`,

@@ -2,12 +2,14 @@
  * A scripted Docker-compatible server on a unix socket, and a world around one command line. For
  * tests.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createClient } from '../../client/index.ts';
 import type { Clock } from '../../lib/clock.ts';
+import { realClock } from '../../lib/real.ts';
 import type { World } from '../context.ts';
 import { run } from '../run.ts';
 
@@ -155,6 +157,8 @@ export function leapingClock(startMs: number): Clock {
     now: () => startMs,
     monotonic: () => elapsedMs,
     timer(delayMs, act) {
+      // This is the limit for an answer, which a leap would always overtake.
+      if (delayMs >= 10_000) return realClock.timer(delayMs, act);
       const handle = setImmediate(() => {
         elapsedMs += delayMs;
         act();

@@ -73,8 +73,8 @@ export function redraw(before: readonly string[], after: readonly string[]): str
   return changes && `${esc}[?2026h${changes}${esc}[?2026l`;
 }
 
-function headOf(view: View, { state, usage, warnings }: Data, { width, height }: TerminalSize): Line[] {
-  const { level, text } = health(state, warnings);
+function headOf(view: View, { state, usage }: Data, { width, height }: TerminalSize): Line[] {
+  const { level, text } = health(state);
   const missing = Object.keys(usage?.unreported ?? {}).length;
   const notes = [view.filter && `filter: ${view.filter}`, missing > 0 && `no usage from ${plural(missing, 'node')}`];
   const title: Line = [[pathOf(view, state), ...notes].filter(Boolean).join('  ·  '), 'heading'];

@@ -32,7 +32,6 @@ class Session {
   #state = emptyState;
   #usage: ClusterUsage | undefined;
   #usageError = '';
-  #warnings: readonly string[] = [];
   #usageReader = new AbortController();
   #notice = '';
   #drawn: readonly string[] = [];
@@ -53,7 +52,7 @@ class Session {
     const cancelResize = terminal.onResize(() => this.#draw([]));
     try {
       this.#show();
-      await Promise.race([this.#readKeys(), this.#readState(), this.#readWarnings()]);
+      await Promise.race([this.#readKeys(), this.#readState()]);
     } finally {
       this.#hide();
       cancelResize();
@@ -81,16 +80,6 @@ class Session {
     for await (const state of watchCluster(this.#client, this.#ctx.clock, this.#ended.signal)) {
       this.#state = state;
       this.#draw();
-    }
-  }
-
-  async #readWarnings(): Promise<void> {
-    const { signal } = this.#ended;
-    while (!signal.aborted) {
-      // The state says when the manager is away.
-      this.#warnings = (await this.#client.info().catch(() => undefined))?.Warnings ?? [];
-      this.#draw();
-      await sleep(this.#ctx.clock, usageStepMs, signal).catch(() => {});
     }
   }
 
@@ -153,7 +142,7 @@ class Session {
   }
 
   #data(): Data {
-    return { state: this.#state, usage: this.#usage, warnings: this.#warnings, now: this.#ctx.clock.now() };
+    return { state: this.#state, usage: this.#usage, now: this.#ctx.clock.now() };
   }
 
   /** `shown`: the lines that the terminal has. */

@@ -12,8 +12,6 @@ import type { Subject, View } from './view.ts';
 export interface Data {
   readonly state: ClusterState;
   readonly usage: ClusterUsage | undefined;
-  /** Those of `info`. */
-  readonly warnings: readonly string[];
   readonly now: number;
 }
 

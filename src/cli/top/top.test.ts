@@ -39,7 +39,6 @@ function cluster() {
   const client = Object.assign(source, {
     usage,
     logs,
-    info: async () => ({ Warnings: ['node n1: the disk of /var is 95% full'] }),
     containers: { createExec },
     address: { kind: 'unix' },
     close: () => {},
@@ -145,6 +144,10 @@ test('a figure that does not fit is left out', async () => {
 
 test('all is not well while the cluster warns of something', async () => {
   const { press, source } = await start();
+  source.clusterProblems = [
+    { code: 'disk-full', level: 'warning', subject: { kind: 'node' }, text: 'node n1: the disk of /var is 95% full' },
+  ];
+  source.put('node', apiNode('n1'));
   await press('');
   source.put('service', apiService('db', 1, 1));
   expect(await press('')).toContain('Node n1: the disk of /var is 95% full');

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { printable } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
-import { duration } from '../options.ts';
+import { timeoutOption } from '../waiting.ts';
 import { followMove } from './follow.ts';
 
 interface Options {
@@ -17,7 +17,7 @@ export function define(command: Command, ctx: Context): void {
     .argument('<node>')
     .option('-d, --detach', 'Exit at once instead of waiting for the move to end')
     .option('--dry-run', 'Show what would move, and change nothing')
-    .option('--timeout <duration>', 'Fail after waiting this long (default: no limit)', duration)
+    .addOption(timeoutOption('0'))
     .action(async (name: string, node: string, { detach, dryRun, timeout = 0 }: Options) => {
       const move = await (await ctx.client()).volumes.move(name, { node, dryRun });
       if (dryRun) ctx.stdout.write('Dry run, nothing was changed.\n');

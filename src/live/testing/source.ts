@@ -1,6 +1,8 @@
 /** A cluster in memory, as far as `watchCluster` reads it. */
+
 import type { ApiEvent, ApiNode, ApiObject, ApiService, ApiTask, Filters } from '../../client/index.ts';
 import { Signal } from '../../lib/signal.ts';
+import type { Problem } from '../../model/problem.ts';
 import type { ClusterSource } from '../watch.ts';
 
 const time = '2026-01-01T00:00:00Z';
@@ -66,6 +68,12 @@ export class MemorySource implements ClusterSource {
     }
   }
 
+  /** Beside those that the services have. */
+  clusterProblems: readonly Problem[] = [];
+  problems = async () => [
+    ...this.clusterProblems,
+    ...[...this.tables.service.values()].flatMap((one) => one.ServiceStatus?.Problems ?? []),
+  ];
   nodes = { list: (filters?: Filters) => this.#list('node', filters) };
   services = { list: (filters?: Filters) => this.#list('service', filters) };
   tasks = { list: (filters?: Filters) => this.#list('task', filters) };

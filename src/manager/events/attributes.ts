@@ -98,8 +98,10 @@ function certificateAttributes({ before, after }: TableEvent<'certificate'>): At
   const { issued, error } = after;
   if (issued !== undefined) {
     const until = new Date(issued.notAfter).toISOString();
-    if (after.isExpiring && !before?.isExpiring) reason(attributes, `expires at ${until}, and is not renewed yet`);
-    else if (issued.chainPem !== before?.issued?.chainPem)
+    if (after.isExpiring && !before?.isExpiring) {
+      attributes['expiring'] = 'true';
+      reason(attributes, `expires at ${until}, and is not renewed yet`);
+    } else if (issued.chainPem !== before?.issued?.chainPem)
       reason(attributes, `issued by ${issued.issuer}, valid until ${until}`);
   }
   const unreached = before?.unreached?.reason === undefined ? after.unreached?.reason : undefined;

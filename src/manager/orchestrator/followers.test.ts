@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { TaskState } from '../../model/task-state.ts';
-import { explainService } from '../../scheduler/index.ts';
+import { explainService } from '../../problems/explain.ts';
 import { nginx, rests, type World, worldOf } from './testing/world.ts';
 
 const where = (...Constraints: string[]) => nginx({ Placement: { Constraints } });

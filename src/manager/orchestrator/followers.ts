@@ -4,6 +4,7 @@ import type { ChangeEvent, ClusterView } from '../../model/view.ts';
 import { canTakeData, fitsElsewhere } from '../../scheduler/index.ts';
 import { acceptsLeave } from '../../tasks/leave.ts';
 import { followedBy, hasNeighbours, mayFollow } from '../../tasks/neighbours.ts';
+import { mayMove } from '../../tasks/restarts.ts';
 import { isRunningOn } from '../../tasks/task.ts';
 import { isSettled } from '../../tasks/up-to-date.ts';
 import { ownsVolume } from '../../tasks/volumes.ts';
@@ -11,7 +12,6 @@ import { CommitLoop, type Step } from '../store/commit-loop.ts';
 import { askToLeave } from '../store/leave.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
 import type { OrchestratorOptions } from './options.ts';
-import { mayMove } from './restart-policy.ts';
 
 /**
  * The next task to evict. One moves at a time, and only if a node has room for it: a task in the

@@ -1,10 +1,10 @@
 /** Bounds the output of failed tasks in the store, which every manager has in memory. */
 import type { Task } from '../../model/objects.ts';
 import type { ChangeEvent } from '../../model/view.ts';
+import { endOf } from '../../tasks/restarts.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import type { Transaction } from '../store/port.ts';
 import type { OrchestratorOptions } from './options.ts';
-import { endOf } from './restart-policy.ts';
 
 /** At most 4 MiB together. */
 export const outputsMax = 256;

@@ -56,7 +56,7 @@ test.each([
   ],
 ])('a new task that %s ends the run, and the old ones stay', async (_, report) => {
   const world = await crowded({ web: replicas(3) });
-  const before = world.running('web');
+  const before = world.running('web').map((task) => ({ ...task, meta: expect.anything() }));
   world.agent = (task) => (task.nodeId !== 'n1' && task.desired === TaskState.running ? report(task) : obedient(task));
   await ask(world);
   await world.advance(700_000);

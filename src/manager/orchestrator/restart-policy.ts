@@ -8,7 +8,7 @@
 import { effectiveRestartPolicy } from '../../model/defaults.ts';
 import type { Task } from '../../model/objects.ts';
 import { TaskState } from '../../model/task-state.ts';
-import { crashLoopRestarts, restartPolicyOf } from '../../tasks/restarts.ts';
+import { crashLoopRestarts, endOf, restartPolicyOf } from '../../tasks/restarts.ts';
 
 /** After this many quick failures in a row, each restart doubles the delay. */
 const failuresBeforeBackOff = 3;
@@ -20,34 +20,6 @@ const backOffLeastMs = 1_000;
  */
 const healthyRunMs = 10_000;
 const failuresMax = 30;
-
-/** Whether a task that ended by itself gets a successor. The answer for a task never changes. */
-export function shouldRestart(task: Task): boolean {
-  const policy = restartPolicyOf(task);
-  if (policy.condition === 'none') return false;
-  const onlyFailures = policy.condition === 'on-failure' || task.jobIteration !== undefined;
-  if (onlyFailures && task.status.state === TaskState.complete) return false;
-  if (policy.maxAttempts === 0) return true;
-  // The leader recorded the end and the restarts, so no agent's clock matters, and no later write
-  // changes the answer.
-  const end = endOf(task);
-  const counted =
-    policy.windowMs === 0 ? task.restarts : task.restarts.filter((at) => at > end - policy.windowMs && at < end);
-  return counted.length < policy.maxAttempts;
-}
-
-/** When the task terminated. Falls back to the time of its last write. */
-export function endOf(task: Task): number {
-  return task.endedAt ?? task.meta.updatedAt;
-}
-
-/**
- * Whether a task that lost its node (down, drained, removed) gets a successor elsewhere. That does
- * not count as a restart.
- */
-export function mayMove(task: Task): boolean {
-  return effectiveRestartPolicy(task.spec.RestartPolicy).condition !== 'none';
-}
 
 /**
  * When the task's successor may start. A delay counts from the task's own `notBefore` at the

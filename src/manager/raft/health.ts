@@ -79,7 +79,10 @@ export class Health implements ManagerHealth {
   explain(error: unknown): unknown {
     const reason = isKind(error, 'deadline') ? this.problem() || this.#slowFollowers() : '';
     if (reason === '') return error;
-    return new ClusterError('deadline', `${reason} The change may have been made.`, { cause: error });
+    return new ClusterError('deadline', `${reason} The change may have been made.`, {
+      cause: error,
+      details: { code: 'manager_disk' },
+    });
   }
 
   #slowFollowers(): string {

@@ -78,3 +78,23 @@ test('what a clock that was ahead has stamped counts from now on, and what is ri
   await settleStamps(store, clock.now());
   expect(view.version).toBe(version);
 });
+
+test('the deadline of a drain and the wait for a migration do not last as long as a clock was ahead', async () => {
+  const clock = new VirtualClock();
+  const store = createStore({ proposer: null, now: () => clock.now() });
+  const [now, late] = [clock.now(), clock.now() + 24 * hourMs];
+  await store.transact((tx) => {
+    tx.create('task', task('t1', { moveBegunAt: late, restarts: [1, late], leave: { reason: 'drain', since: late } }));
+    const spec = { Name: 's', Labels: {}, TaskTemplate: { ContainerSpec: { Image: 'i' } }, Mode: {} };
+    tx.create('service', {
+      id: 's',
+      spec,
+      specVersion: 1,
+      revisedAt: late,
+      jobStatus: { iteration: 1, lastExecution: late },
+    });
+  });
+  await settleStamps(store, now);
+  expect(store.view.get('task', 't1')).toMatchObject({ moveBegunAt: now, restarts: [1, now], leave: { since: now } });
+  expect(store.view.get('service', 's')).toMatchObject({ revisedAt: now, jobStatus: { lastExecution: now } });
+});

@@ -4,7 +4,8 @@
  */
 
 import type { ClaimState } from '../claim.ts';
-import type { Deployed } from '../service.ts';
+import type { Problem } from '../problem.ts';
+import type { Deployed, ServiceOutcome } from '../service.ts';
 import type {
   ClusterSpec,
   ConfigSpec,
@@ -16,6 +17,7 @@ import type {
   ServiceSpec,
   TaskSpec,
 } from '../spec.ts';
+import type { WaitReason } from '../task.ts';
 import type { ApiTaskOutput } from './explain.ts';
 import type { ApiSchedule } from './schedule.ts';
 
@@ -41,6 +43,10 @@ export interface ApiService extends ApiObject {
     readonly RunningTasks: number;
     readonly DesiredTasks: number;
     readonly CompletedTasks: number;
+    /** A tscluster extension. Absent: the manager is of an earlier release. */
+    readonly Outcome?: ServiceOutcome;
+    /** A tscluster extension: its part of the list of problems. Absent: it has none. */
+    readonly Problems?: readonly Problem[];
     /** A tscluster extension: the new spec waits for a migration. */
     readonly Held?: { readonly Message: string; readonly HasFailed: boolean };
     /** A tscluster extension: a warning that one node has all replicas, although another fits. */
@@ -85,6 +91,8 @@ export interface ApiTask extends ApiObject {
     readonly State: string;
     readonly Message?: string;
     readonly Err?: string;
+    /** A tscluster extension: what keeps it from getting a node. */
+    readonly WaitsFor?: WaitReason['code'];
     readonly Output?: ApiTaskOutput;
     readonly ContainerStatus?: {
       readonly ContainerID?: string;
@@ -230,6 +238,8 @@ export interface PrunedImages {
 
 export interface ApiVolumes {
   readonly Volumes?: readonly ApiVolume[] | null;
+  /** A tscluster extension: those of the warnings that only tell of a move. */
+  readonly Moves?: readonly string[];
   readonly Warnings?: readonly string[] | null;
 }
 

@@ -1,7 +1,8 @@
 /**
  * What `tscluster doctor` asks of nodes, and what it answers. Nodes only measure. The manager makes
- * findings of that (`api/doctor/report.ts`).
+ * problems of that (`problems/measured.ts`).
  */
+import type { Check, Problem } from '../problem.ts';
 
 /** Each node sends packets to each other one of its group. A larger cluster has several groups. */
 export const groupNodesMax = 16;
@@ -61,20 +62,6 @@ export interface ProbeResult {
   readonly ports: readonly { readonly port: number; readonly isAnswered: boolean }[];
 }
 
-export type Check =
-  | 'quorum'
-  | 'nodes'
-  | 'certificates'
-  | 'routes'
-  | 'clock'
-  | 'disk'
-  | 'sync'
-  | 'firewall'
-  | 'names'
-  | 'overlay'
-  | 'encrypted'
-  | 'ports';
-
 export interface Finding {
   readonly check: Check;
   /** The hostname. Absent: it concerns the cluster. */
@@ -86,7 +73,10 @@ export interface Finding {
 
 /** The answer of `GET /tscluster/doctor`. */
 export interface DoctorReport {
+  /** The problems other than advice. */
   readonly findings: readonly Finding[];
+  /** Absent: the manager is of an earlier release. */
+  readonly problems?: readonly Problem[];
   /** In words. */
   readonly checked: readonly string[];
   /** In words, each with its reason. */

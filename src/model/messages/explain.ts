@@ -33,6 +33,8 @@ export interface TaskExplanation {
   readonly Hostname: string;
   /** What the task waits for, or how it ended. Empty: it runs. */
   readonly WaitsFor: string;
+  /** How it ended, if it has. */
+  readonly Ended?: string;
   /** When the wait ends by itself, if it does. */
   readonly Until?: number;
   /** Why the task is on its node. Absent: it has no node. */

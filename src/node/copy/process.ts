@@ -12,6 +12,7 @@ import { pipeline } from 'node:stream/promises';
 import { ClusterError, invalid, messageOf, toClusterError } from '../../lib/errors.ts';
 import { toByteString, toBytes } from '../../lib/tar.ts';
 import type { PathStat } from '../../model/messages/node-stream.ts';
+import { noSuchFile } from '../../model/messages/node-stream.ts';
 import type { CopyJob } from '../../worker/containerd/copy-root.ts';
 import { uncompressed } from '../../worker/system/uncompressed.ts';
 import { cannot, hasCode } from './failure.ts';
@@ -64,7 +65,7 @@ function statOf(path: string, followsLink: boolean): PathStat {
     const linkTarget = stats.isSymbolicLink() ? toBytes(resolved(path)).toString() : '';
     return { mode: stats.mode, size: stats.size, changedAt: Math.floor(stats.mtimeMs), linkTarget };
   } catch (error) {
-    if (hasCode(error, 'ENOENT', 'ENOTDIR')) throw new ClusterError('not_found', 'no such file');
+    if (hasCode(error, 'ENOENT', 'ENOTDIR')) throw new ClusterError('not_found', noSuchFile);
     throw cannot('read', path, error);
   }
 }

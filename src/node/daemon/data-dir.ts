@@ -2,12 +2,12 @@
 
 import { join } from 'node:path';
 import { DirectoryLocked, nodeFileSystem } from 'raft-ts/wal';
-import { convertFiles } from '../../legacy/files.ts';
 import { writeAtomically } from '../../lib/atomic-file.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { refuseNewer } from '../../lib/newer-file.ts';
 import { realRandom } from '../../lib/real.ts';
 import { readJson } from '../../worker/system/files.ts';
+import { convertFiles } from '../legacy/files.ts';
 
 /**
  * The format of all files in the directory, kept in its file `format`. It rises when an earlier

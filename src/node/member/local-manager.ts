@@ -5,7 +5,6 @@
 
 import { join } from 'node:path';
 import { GrpcTransport, raftService } from 'raft-ts/grpc';
-import { removeKeyFiles } from '../../legacy/files.ts';
 import { type Clock, deadline, sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
@@ -36,6 +35,7 @@ import type { Group, IssuedCertificate, Route } from '../../rpc/port.ts';
 import { raftDialer } from '../../rpc/raft-socket.ts';
 import { RpcServer } from '../../rpc/server.ts';
 import { messageBytesMax } from '../../rpc/services.ts';
+import { removeKeyFiles } from '../legacy/files.ts';
 import { recordRecovery } from '../recovery/recovery.ts';
 import { eventFiles } from './event-files.ts';
 

@@ -103,7 +103,7 @@ export class ManagerRole implements ProblemSource {
 
   problems(): readonly NetworkProblem[] {
     const message = this.#manager?.backend.problem() ?? '';
-    return message === '' ? [] : [{ message }];
+    return message === '' ? [] : [{ kind: 'manager', message }];
   }
 
   get desired(): NodeRole | undefined {

@@ -32,6 +32,7 @@ import type { Examiner } from '../executor/examiner.ts';
 import type { Executor, ProblemSource } from '../executor/port.ts';
 import type { NetworkStateDriver } from '../network/network-driver.ts';
 import { AssignmentInbox } from './assignments.ts';
+import { FailingRoutes } from './failing-routes.ts';
 import { Halt } from './halt.ts';
 import { ImageCollector } from './image-collector.ts';
 import { ManagerStreams } from './manager-streams.ts';
@@ -131,6 +132,7 @@ class NodeAgent implements Agent {
   readonly #released: SessionAnswers;
   readonly #streams: ManagerStreams;
   readonly #usage: UsageHistory | undefined;
+  readonly #routes: FailingRoutes | undefined;
   readonly #networks: NodeNetworks;
   readonly #leases: TaskLeases;
   readonly #tasks: NodeTasks;
@@ -188,7 +190,11 @@ class NodeAgent implements Agent {
     const { images, forwarding } = executor;
     this.#images = images && new ImageCollector({ images, tasks: this.#tasks, clock, log, send });
     this.#copies = executor.blobs && new SpareCopies({ blobs: executor.blobs, clock, log, send });
-    const others = [this.#images, forwarding, options.managerProblems].filter((source) => source !== undefined);
+    const sites = () => this.#networks.latest?.state.sites?.values() ?? [];
+    this.#routes = options.network?.routeAnswers && new FailingRoutes({ clock, sites, answers: routeAnswers });
+    const others = [this.#routes, this.#images, forwarding, options.managerProblems].filter(
+      (source) => source !== undefined,
+    );
     this.#networks = new NodeNetworks({ driver: options.network, others, clock, log, send });
     this.#session = new ManagerSession({
       dialer,
@@ -317,6 +323,7 @@ class NodeAgent implements Agent {
     this.#usage?.stop();
     this.#stopWatching?.();
     this.#images?.stop();
+    this.#routes?.stop();
     this.#copies?.stop();
     await this.#bounded(this.#session.stop());
     await this.#reporter.stop();
@@ -340,6 +347,7 @@ class NodeAgent implements Agent {
     this.#leases.ask();
     this.#volumes.again();
     this.#images?.start();
+    this.#routes?.start();
     this.#options.log.debug('registered with the managers');
   }
 

@@ -70,7 +70,9 @@ test('without a leader nothing goes; the node warns until there is space', async
   const node = nodeWith({ a: weekMs }, 7);
   node.hasLeader = false;
   expect(await node.leftAfter(1)).toEqual(['a']);
-  expect(node.collector.problems()).toEqual([{ message: expect.stringContaining('the disk of /data is 93% full') }]);
+  expect(node.collector.problems()).toEqual([
+    { kind: 'disk', message: expect.stringContaining('the disk of /data is 93% full') },
+  ]);
   node.hasLeader = true;
   expect(await node.leftAfter(60_000)).toEqual([]);
   expect(node.collector.problems()).toEqual([]);

@@ -56,7 +56,7 @@ export class ImageCollector implements ProblemSource {
   }
 
   problems(): readonly NetworkProblem[] {
-    return this.#warnings.map((message) => ({ message }));
+    return this.#warnings.map((message) => ({ kind: 'disk', message }));
   }
 
   /** As of the last check. */

@@ -1,7 +1,7 @@
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import type { ContainerStatus, TaskStatus } from '../../model/objects.ts';
-import type { TaskOutput } from '../../model/task.ts';
+import type { ExitReason, TaskOutput } from '../../model/task.ts';
 import { isTerminal, TaskState } from '../../model/task-state.ts';
 import type { Controller } from '../executor/port.ts';
 import { advance } from './task-step.ts';
@@ -22,6 +22,7 @@ interface Details {
   /** When it happened, ms since the epoch; default: now. */
   readonly at?: number;
   readonly exitCode?: number;
+  readonly exitReason?: ExitReason;
 }
 
 /** The observed status of one task. Its state is monotonic, and terminal states are final. */
@@ -55,9 +56,9 @@ export class ObservedStatus {
   }
 
   /** Like `reach`, but refreshes the container status from the executor. */
-  async reachWithContainer(state: TaskState, { message, err = '', at, exitCode }: Details): Promise<void> {
+  async reachWithContainer(state: TaskState, { message, err = '', at, ...exit }: Details): Promise<void> {
     const known = (await this.#container()) ?? this.#current.container;
-    const container = known === undefined || exitCode === undefined ? known : { ...known, exitCode };
+    const container = known && { ...known, ...exit };
     const output = state === TaskState.failed ? await this.#options.lastOutput() : undefined;
     const now = this.#options.clock.now();
     const ports = isTerminal(state) ? [] : this.#options.controller.ports();

@@ -8,6 +8,7 @@ import { assert } from '../../lib/assert.ts';
 import { Backoff } from '../../lib/backoff.ts';
 import { type Clock, sleep } from '../../lib/clock.ts';
 import { deferred } from '../../lib/deferred.ts';
+import { defined } from '../../lib/defined.ts';
 import { messageOf, toClusterError } from '../../lib/errors.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Semaphore } from '../../lib/semaphore.ts';
@@ -15,6 +16,7 @@ import { Signal } from '../../lib/signal.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import type { TaskStatus } from '../../model/objects.ts';
 import type { TaskOutput } from '../../model/task.ts';
+import { exitReasons } from '../../model/task.ts';
 import { type DesiredState, isTerminal, TaskState } from '../../model/task-state.ts';
 import { isWanted } from '../../tasks/task.ts';
 import { outcome } from '../executor/outcome.ts';
@@ -257,7 +259,13 @@ export class TaskManager {
 
   async #ended(exit: Exit): Promise<void> {
     const { state, message, err } = outcome(exit);
-    await this.#status.reachWithContainer(state, { message, err, at: exit.at, exitCode: exit.exitCode });
+    await this.#status.reachWithContainer(state, {
+      message,
+      err,
+      at: exit.at,
+      exitCode: exit.exitCode,
+      ...defined({ exitReason: exitReasons.find((known) => known === exit.reason) }),
+    });
   }
 
   async #shutdown(): Promise<void> {

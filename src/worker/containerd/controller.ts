@@ -12,6 +12,7 @@ import { isOneOff } from '../../model/one-off.ts';
 import { hostAccess } from '../../model/rules/host.ts';
 import { taskRules } from '../../model/rules/service.ts';
 import type { PortConfig } from '../../model/spec.ts';
+import type { ExitReason } from '../../model/task.ts';
 import { logLimits } from '../../model/values/log-options.ts';
 import { hostPortsOf } from '../../model/values/ports.ts';
 import { signalNumber } from '../../model/values/signal.ts';
@@ -294,7 +295,7 @@ export class ContainerController implements Controller {
     this.#waiting = undefined;
     const end = await waiting;
     const exitCode = end?.exitStatus ?? lostExitCode;
-    const unhealthy = this.#health.isUnhealthy ? 'unhealthy container' : undefined;
+    const unhealthy: ExitReason | undefined = this.#health.isUnhealthy ? 'unhealthy container' : undefined;
     const reason = end === undefined ? lostReason : (unhealthy ?? killedBy(exitCode, this.#record));
     const at = end?.at ?? this.#context.clock.now();
     const exit = { exitCode, at, pid: this.#pid, ...defined({ reason }) };
@@ -364,7 +365,7 @@ async function waitProcess({ runtime, clock, log }: ExecutorContext, task: strin
   }
 }
 
-function killedBy(exitCode: number, record: ContainerRecord | undefined): string | undefined {
+function killedBy(exitCode: number, record: ContainerRecord | undefined): ExitReason | undefined {
   if (exitCode !== lostExitCode || record === undefined) return undefined;
   return outOfMemory(record.cgroupsPath) ? 'out of memory' : undefined;
 }

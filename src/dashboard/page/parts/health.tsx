@@ -1,27 +1,27 @@
 /** The head of the overview: the cluster in a sentence, and what is wrong with it. */
+
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { asSentence, plural } from '../../../lib/text.ts';
-import { health, quorumText } from '../../../live/health.ts';
+import { allProblems, health, problemStatus, quorumText } from '../../../live/health.ts';
 import type { ClusterState } from '../../../live/state.ts';
-import { type Trouble, troublesOf } from '../../../live/trouble.ts';
-import type { Finding } from '../../../model/messages/doctor.ts';
+import { isFault, type Problem, stepText, withMeasured } from '../../../model/problem.ts';
 import { linkTo } from '../format.ts';
 import { useAbout, useCall, useTick } from '../hooks.ts';
 import { Ago, Badge } from './basics.tsx';
 
-const troublesStep = 6;
+const problemsStep = 6;
 
 /** Read-only access may not run `doctor`. */
 export function Health({ state }: { state: ClusterState }) {
-  return useAbout()?.canChange ? <Examined state={state} /> : <Troubles state={state} findings={[]} />;
+  return useAbout()?.canChange ? <Examined state={state} /> : <Problems state={state} measured={[]} />;
 }
 
 function Examined({ state }: { state: ClusterState }) {
   const [not, setNot] = useState('');
   const { data, error } = useCall('doctor', { not }, useTick(60_000));
   return (
-    <Troubles state={state} findings={data?.findings ?? []}>
+    <Problems state={state} measured={data?.problems ?? []}>
       {data === undefined || `${data.at}` === not ? (
         `Doctor ${error === undefined ? 'is checking…' : `could not check: ${error}`}`
       ) : (
@@ -32,24 +32,25 @@ function Examined({ state }: { state: ClusterState }) {
           </button>
         </>
       )}
-    </Troubles>
+    </Problems>
   );
 }
 
-function Troubles({
+function Problems({
   state,
-  findings,
+  measured,
   children,
 }: {
   state: ClusterState;
-  findings: readonly Finding[];
+  measured: readonly Problem[];
   children?: ComponentChildren;
 }) {
-  const [shown, setShown] = useState(troublesStep);
-  const troubles = troublesOf(state, findings, useAbout()?.warnings ?? []);
+  const [shown, setShown] = useState(problemsStep);
+  const problems = withMeasured(allProblems(state), measured);
+  const faults = problems.filter(isFault);
   const running = [...state.services.values()].reduce((sum, service) => sum + service.running, 0);
-  const [isLive, level] = [state.error === '', troubles[0]?.level];
-  const text = `${plural(troubles.length, 'problem')} ${troubles.length === 1 ? 'needs' : 'need'} attention.`;
+  const [isLive, level] = [state.error === '', faults[0] && problemStatus(faults[0]).level];
+  const text = `${plural(faults.length, 'problem')} ${faults.length === 1 ? 'needs' : 'need'} attention.`;
   return (
     <>
       <header class="health">
@@ -63,12 +64,12 @@ function Troubles({
         </div>
         <p class="muted">{isLive && children}</p>
       </header>
-      {level && (
+      {problems.length > 0 && (
         <section class="troubles" aria-label="Problems">
-          <ol>{troubles.slice(0, shown).map(item)}</ol>
-          {troubles.length > shown && (
-            <button type="button" onClick={() => setShown(troubles.length)}>
-              Show {troubles.length - shown} more
+          <ol>{problems.slice(0, shown).map(item)}</ol>
+          {problems.length > shown && (
+            <button type="button" onClick={() => setShown(problems.length)}>
+              Show {problems.length - shown} more
             </button>
           )}
         </section>
@@ -77,19 +78,21 @@ function Troubles({
   );
 }
 
-function item({ subject, reason, remedy, ...status }: Trouble) {
-  const href = subject === undefined ? '#/nodes' : linkTo('mode' in subject ? 'service' : 'node', subject.id);
+function item(problem: Problem) {
+  const { subject, text, remedy } = problem;
+  const status = problemStatus(problem);
+  const href = subject.kind === 'cluster' ? '#/nodes' : linkTo(subject.kind, subject.id);
   return (
     <li class={`notice ${status.level}`}>
       <div>
         <a class="name" href={href}>
-          {subject?.name ?? 'Cluster'}
+          {subject.name}
         </a>
         <Badge status={status} />
       </div>
       <div>
-        <p>{subject && reason.startsWith(subject.name) ? reason : asSentence(reason)}</p>
-        {remedy.map((line) => (
+        <p>{asSentence(text)}</p>
+        {remedy.map(stepText).map((line) => (
           <code key={line}>{line}</code>
         ))}
       </div>

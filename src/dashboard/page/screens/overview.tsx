@@ -155,7 +155,7 @@ function ServiceList({ services }: Pick<ClusterState, 'services'>) {
         <a class="name" href={linkTo('service', id)}>
           {name}
         </a>
-        {(status.level !== 'ok' || status.text !== 'Running') && <Badge status={status} />}
+        {(status.level !== 'ok' || service.update?.state === 'rollback_completed') && <Badge status={status} />}
         {!service.schedule && <span class="muted">{replicasText(service)}</span>}
       </li>
     );

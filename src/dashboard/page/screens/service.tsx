@@ -1,6 +1,6 @@
 import { groupBy } from '../../../lib/group-by.ts';
 import { capitalize } from '../../../lib/text.ts';
-import { isTrouble, replicasText, serviceStatus } from '../../../live/health.ts';
+import { isTrouble, problemStatus, replicasText, serviceStatus } from '../../../live/health.ts';
 import { scheduleText } from '../../../live/schedule.ts';
 import { hasEnded, hasFailed } from '../../../live/select.ts';
 import type { ClusterState, ServiceRow, TaskRow } from '../../../live/state.ts';
@@ -118,21 +118,21 @@ function Rollout({ service: { update, desired }, upToDate }: { service: ServiceR
 
 function Pending({
   state,
-  explanation: { Findings, Tasks },
+  explanation: { ID: serviceId, Tasks },
 }: {
   state: ClusterState;
   explanation: ServiceExplanation;
 }) {
-  const findings = Findings.filter((text) => !text.startsWith('update ')); // the rollout shows these
+  const problems = state.services.get(serviceId)?.problems ?? [];
   const waiting = Tasks.filter(({ ID, WaitsFor }) => {
     const task = state.tasks.get(ID);
     return WaitsFor !== '' && task !== undefined && !hasEnded(task);
   });
   return (
     <>
-      {findings.length > 0 && (
-        <Section title="Findings">
-          <Notes notes={findings.map((text) => ({ level: 'warning', text }))} />
+      {problems.length > 0 && (
+        <Section title="Problems">
+          <Notes notes={problems.map((one) => ({ ...problemStatus(one), text: one.text }))} />
         </Section>
       )}
       {waiting.length > 0 && (

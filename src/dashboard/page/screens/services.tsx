@@ -78,7 +78,7 @@ function sum(services: readonly ServiceRow[], key: 'running' | 'desired'): numbe
 
 function stackStatus(services: readonly ServiceRow[]): Status {
   const [worst] = services.map(serviceStatus).sort((a, b) => severity[b.level] - severity[a.level]);
-  if (worst?.text === 'Down' && sum(services, 'running') > 0) return { level: 'critical', text: 'Partly down' };
+  if (worst?.level === 'critical' && sum(services, 'running') > 0) return { level: 'critical', text: 'Partly down' };
   if (worst?.level === 'ok' && services.some(({ stopped }) => stopped))
     return { level: 'idle', text: 'Partly stopped' };
   if (worst?.level === 'ok') return { level: 'ok', text: 'Running' };

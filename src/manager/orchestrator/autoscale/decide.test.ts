@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
-import { nginx, worldOf } from '../testing/world.ts';
+import { TaskState } from '../../../model/task-state.ts';
+import { nginx, obedient, worldOf } from '../testing/world.ts';
 import { decideScaling, loadOf } from './decide.ts';
 
 const range = { min: 2, max: 10, cpu: 70 };
@@ -23,7 +24,7 @@ test.each([
   expect(decide(percents).replicas).toBe(replicas);
 });
 
-test.each(['updating', 'paused', 'rollback_started'])('nothing changes while an update is %s', (state) => {
+test.each(['updating', 'rollback_started'])('nothing changes while an update is %s', (state) => {
   const service = { ...four, updateStatus: { state } };
   expect([0, 900].map((percent) => decide(all(percent), { service }).replicas)).toEqual([4, 4]);
 });
@@ -44,4 +45,33 @@ test('new tasks are not measured, and replicas without room do not prevent a ste
   expect(decide(load().percents, load()).replicas).toBe(2);
   await world.node('n1', { state: 'down' });
   expect(decide(load().percents, load()).replicas).toBe(4);
+});
+
+const scaled = { Labels: { 'tscluster.autoscale': 'max=3,cpu=50' } };
+const reserving = (image: string) => nginx({ Resources: { Reservations: { NanoCPUs: 1e6 } } }, image);
+
+test.each([
+  [0.012, [1200]],
+  [0, []],
+])('a slot whose tasks keep failing before they are warm, at %d cores, counts as %j', async (cpus, percents) => {
+  const world = await worldOf(1);
+  await world.spec('web', { ...scaled, TaskTemplate: reserving('x:1') });
+  const load = () => loadOf(world.get('web'), world.store.view, { now: world.clock.time, cpusOf: () => cpus });
+  for (let crash = 0; crash < 3; crash++) {
+    expect(load().percents).toEqual([]);
+    await world.report(world.running('web')[0].id, TaskState.failed);
+    await world.advance(28_000);
+  }
+  expect(load().percents).toEqual(percents);
+});
+
+test('during a pause it steps up with the spec that runs, and never down', async () => {
+  const service = { ...four, updateStatus: { state: 'paused' } };
+  expect([0, 900].map((percent) => decide(all(percent), { service }).replicas)).toEqual([4, 10]);
+  const world = await worldOf(1);
+  await world.spec('web', { ...scaled, TaskTemplate: reserving('x:1') });
+  world.agent = (task) => (task.spec.ContainerSpec.Image === 'x:2' ? TaskState.rejected : obedient(task));
+  await world.spec('web', { TaskTemplate: reserving('x:2') });
+  await world.spec('web', { Mode: { Replicated: { Replicas: 3 } } });
+  expect(world.running('web').map(({ spec }) => spec.ContainerSpec.Image)).toEqual(['x:1', 'x:1', 'x:1']);
 });

@@ -14,6 +14,7 @@ test.each<[string, Node | undefined, typeof assigned | typeof running, typeof re
   ['of a removed node is history', undefined, assigned, shutdown],
 ])('a task %s', (_, where, state, desired) => {
   const made = pendingTask('t1', 'web');
-  const task = { ...made, nodeId: 'n1', status: { ...made.status, state } };
+  const leave = where?.spec.Availability === 'drain' ? { reason: 'drain', since: 0 } : undefined;
+  const task = { ...made, leave, nodeId: 'n1', status: { ...made.status, state } };
   expect(stop(task, { nodeOf: () => where })).toEqual(desire(task, desired));
 });

@@ -83,7 +83,7 @@ describe('a drain', () => {
     ['a host port', { Mode: { Replicated: { Replicas: 1 } }, EndpointSpec: { Ports: [hostPort()] } }],
   ] as const)('starts the successor of a task with %s first', async (_, spec) => {
     const { on, drain } = await crowded(spec, () => TaskState.ready);
-    const before = on('n1');
+    const before = on('n1').map(({ meta, ...task }) => ({ ...task, leave: { reason: 'drain' } }));
     await drain();
     expect([on('n1'), on('n2')]).toMatchObject([before, [{ desired: TaskState.running }]]);
   });

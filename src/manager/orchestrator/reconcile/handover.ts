@@ -14,10 +14,11 @@ import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused, isUpdating, updateConfigOf } from '../../../model/update.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
 import { failedMoveOf } from '../../../tasks/moves.ts';
+import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { slotOf } from '../../../tasks/slot.ts';
 import { awaitsMove, endedByItself, isLiveOn, isLost, isWanted, waitOf } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
-import { failuresAfter, mayMove, restartDueAt, restartsAfter, shouldRestart } from '../restart-policy.ts';
+import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts';
 import type { Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
 

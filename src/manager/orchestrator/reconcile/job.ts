@@ -8,8 +8,8 @@
 import { assert } from '../../../lib/assert.ts';
 import type { Task } from '../../../model/objects.ts';
 import { TaskState } from '../../../model/task-state.ts';
-import { endedByItself, isKept, isWanted } from '../../../tasks/task.ts';
-import { mayMove, shouldRestart } from '../restart-policy.ts';
+import { slotOutcome } from '../../../tasks/outcome.ts';
+import { isKept } from '../../../tasks/task.ts';
 import type { Intent } from './slot.ts';
 
 export interface JobSlot {
@@ -31,14 +31,10 @@ export function jobSlotOf(tasks: readonly Task[], iteration: number | undefined)
   if (current.length === 0) return { state: 'free', intent: hasOutdated ? 'pause' : undefined };
   const isDone = current.some((task) => task.status.state === TaskState.complete);
   const isSettled = isDone && current.length === 1 && !hasOutdated;
-  return { state: isDone || isOutOfAttempts(current) ? 'over' : 'active', intent: isSettled ? undefined : 'keep' };
-}
-
-/** Whether the restart policy allows no further attempt in this slot. */
-function isOutOfAttempts(tasks: readonly Task[]): boolean {
-  const last = tasks.at(-1);
-  if (last === undefined || tasks.some((task) => isWanted(task) && !endedByItself(task))) return false;
-  return endedByItself(last) ? !shouldRestart(last) : !mayMove(last);
+  return {
+    state: isDone || slotOutcome(current) !== 'open' ? 'over' : 'active',
+    intent: isSettled ? undefined : 'keep',
+  };
 }
 
 export class JobProgress {

@@ -4,9 +4,9 @@ import type { Task } from '../../../model/objects.ts';
 import { isOneOff } from '../../../model/one-off.ts';
 import { TaskState } from '../../../model/task-state.ts';
 import { leaveRuleOf } from '../../../tasks/leave.ts';
+import { mayMove } from '../../../tasks/restarts.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { isSettled } from '../../../tasks/up-to-date.ts';
-import { mayMove } from '../restart-policy.ts';
 import { type Action, type Creation, canStay, desire, type SlotContext, type SlotDecision } from './action.ts';
 import { moveOrder } from './replacement.ts';
 

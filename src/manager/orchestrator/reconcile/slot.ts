@@ -16,11 +16,13 @@ import type { DesiredState } from '../../../model/task-state.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
 import { isPaused } from '../../../model/update.ts';
 import { leavingSince } from '../../../tasks/leave.ts';
+import { slotOutcome, startsAfresh } from '../../../tasks/outcome.ts';
+import { mayMove, shouldRestart } from '../../../tasks/restarts.ts';
 import { isJob } from '../../../tasks/slot.ts';
 import { endedByItself, isKept, isLost, isPending, isWanted, mayRunOn } from '../../../tasks/task.ts';
 import { isOutdated, isSettled } from '../../../tasks/up-to-date.ts';
 import { ownsVolume } from '../../../tasks/volumes.ts';
-import { failuresAfter, mayMove, restartDueAt, restartsAfter, shouldRestart } from '../restart-policy.ts';
+import { failuresAfter, restartDueAt, restartsAfter } from '../restart-policy.ts';
 import type { Action, Creation, SlotContext, SlotDecision } from './action.ts';
 import { canStay, desire, stop } from './action.ts';
 import { decideHandover } from './handover.ts';
@@ -168,22 +170,13 @@ function stopsBy({ stopAskedAt, spec, serviceLabels }: Task, now: number): numbe
 function fillEmptySlot(kept: readonly Task[], context: SlotContext): readonly Action[] {
   const last = kept.at(-1);
   // No earlier task decides what the next one may do.
-  if (last === undefined || startsAfresh(last, context.service)) {
+  if (last === undefined || startsAfresh(last, context.service.startVersion)) {
     const like = templateTaskOf(context.view, context.service)?.id;
     return [{ kind: 'create', desired: goalOf(context.service), restarts: [], ...defined({ like }) }];
   }
-  // The restart policy has given the slot up.
-  if (endedByItself(last) && !shouldRestart(last)) return [];
-  // A global task that was stopped because of its node is recreated whatever the restart policy.
-  if (!mayMove(last) && last.pinned !== true) return [];
+  // It has completed, or the restart policy has given it up.
+  if (slotOutcome(kept) !== 'open') return [];
   return [successor(last, context, mayRunOn(last, context.nodeOf(last.nodeId)) ? { after: last } : {})];
-}
-
-/** `service start` overrules the restart policy, but repeats no work that has come to its end. */
-function startsAfresh(last: Task, service: Service): boolean {
-  if (last.specVersion >= (service.startVersion ?? 0)) return false;
-  if (isJob(service)) return !endedByItself(last);
-  return last.status.state !== TaskState.complete || shouldRestart(last);
 }
 
 /**

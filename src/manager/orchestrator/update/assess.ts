@@ -2,9 +2,9 @@
 import { defined } from '../../../lib/defined.ts';
 import type { Node, Service, Task } from '../../../model/objects.ts';
 import { isTerminal, TaskState } from '../../../model/task-state.ts';
+import { endOf } from '../../../tasks/restarts.ts';
 import { currentTask } from '../../../tasks/slot.ts';
 import { awaitsMove, endedByItself, isKept, isLiveOn, isLost, isWanted } from '../../../tasks/task.ts';
-import { endOf } from '../restart-policy.ts';
 
 /** This many exits in one slot during an update are a crash loop, however long each task ran. */
 export const crashesMax = 3;

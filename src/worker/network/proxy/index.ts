@@ -105,7 +105,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
       const pids = await this.#pids();
       this.isBehind = pids.length > 0;
       this.#pid = pids.find((pid) => pid === this.#pid);
-      return [{ message: proxyProblemPrefix + messageOf(error) }];
+      return [{ kind: 'proxy', message: proxyProblemPrefix + messageOf(error) }];
     }
   }
 
@@ -149,7 +149,7 @@ export class ProxyPart implements DriverPart, RouteProxy {
   #problems(): readonly NetworkProblem[] {
     const refused = [...this.#refused].map(([host, why]) => `HAProxy refuses the certificate of ${host}: ${why}`);
     const all = this.#failure === undefined ? refused : [this.#failure, ...refused];
-    return all.map((message) => ({ message: proxyProblemPrefix + message }));
+    return all.map((message) => ({ kind: 'proxy', message: proxyProblemPrefix + message }));
   }
 
   /** Undefined: this host has no file system in memory. */

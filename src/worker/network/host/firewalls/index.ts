@@ -2,6 +2,7 @@
  * Coexistence with other firewalls. Our `accept` cannot override a `drop` in another table. So we
  * admit our own traffic to the firewalls that we know, and report what is still dropped.
  */
+
 import { messageOf } from '../../../../lib/errors.ts';
 import type { Log } from '../../../../lib/log.ts';
 import { SerialQueue } from '../../../../lib/serial-queue.ts';
@@ -12,7 +13,7 @@ import { tableName } from '../../kernel/names.ts';
 import { entries, field, text } from '../../kernel/table.ts';
 import { type Command, firewalldAdditions, iptablesChanges, richRule, trustLinks, zonesWithEsp } from './admit.ts';
 import { type Iptables, parseIptables } from './iptables.ts';
-import { blocksOf, messageFor, type Need, ownerOf } from './needs.ts';
+import { blocksOf, type Need, ownerOf, reportOf } from './needs.ts';
 import { parseNft } from './nft.ts';
 import type { Ruleset } from './rules.ts';
 
@@ -92,7 +93,7 @@ export class Firewalls {
       await this.#run(changes);
       if (changes.length > 0) observed = await this.#read(programs);
       this.#observed = observed;
-      this.#problems = blocksOf(observed.rulesets, needs).map((block) => ({ message: messageFor(block) }));
+      this.#problems = blocksOf(observed.rulesets, needs).map(reportOf);
     } catch (error) {
       this.#problems = [
         { message: `firewall: its rules cannot be read, and may cut containers off: ${messageOf(error)}` },

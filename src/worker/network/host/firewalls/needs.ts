@@ -1,7 +1,9 @@
 /** What a node needs of the host's firewall, and the commands that grant it. Pure. */
 
+import { defined } from '../../../../lib/defined.ts';
 import { encryptedPort, type NetworkState, type SelfRecord } from '../../../../model/network.ts';
-import { proxyPorts, routesBlocked } from '../../../../model/proxy.ts';
+import type { NetworkProblem } from '../../../../model/node.ts';
+import { proxyPorts } from '../../../../model/proxy.ts';
 import { canonicalAddress } from '../../../../model/values/ip.ts';
 import type { Underlay } from '../../kernel/read.ts';
 import { dnsPort, gatewayAddress, ingressLink, linkPrefix } from '../names.ts';
@@ -22,6 +24,7 @@ export interface Opening {
 export interface Need {
   /** The traffic, and what fails without it. */
   readonly what: string;
+  readonly traffic?: NetworkProblem['traffic'];
   /**
    * `links`: traffic of our own links, which our table filters; `encrypted`: traffic that the
    * kernel authenticates; `port`: whom to admit is the administrator's choice, so we never do.
@@ -53,6 +56,7 @@ function linkNeeds({ gatewaySubnet }: SelfRecord, { device = 'lo', uplink = devi
   return [
     {
       ...own,
+      traffic: 'names',
       what: 'the DNS queries of containers, so they resolve no names',
       hook: 'input',
       openings: (['udp', 'tcp'] as const).map((protocol) => ({
@@ -65,6 +69,7 @@ function linkNeeds({ gatewaySubnet }: SelfRecord, { device = 'lo', uplink = devi
     },
     {
       ...own,
+      traffic: 'forwarding',
       what: 'what this host forwards for containers, so published ports or their way out fail',
       hook: 'forward',
       openings: [
@@ -88,7 +93,8 @@ function routeNeeds({ sites }: NetworkState, { device = 'lo', uplink = device }:
   const hasTls = [...sites.values()].some(({ routes }) => routes.some(({ secure }) => secure));
   return [proxyPorts.http, ...(hasTls ? [proxyPorts.https] : [])].map((port) => ({
     ...({ kind: 'port', family: 'ipv4', hook: 'input' } as const),
-    what: `tcp/${port}, ${routesBlocked}`,
+    traffic: 'routes',
+    what: `tcp/${port}, so clients cannot reach the routes on this node`,
     openings: [{ name: 'routes', protocol: 'tcp', port }],
     packets: [[device, uplink].map((from) => ({ ...first, family: 'ipv4', protocol: 'tcp', from, port: `${port}` }))],
   }));
@@ -102,13 +108,13 @@ function nodeNeeds(self: SelfRecord, state: NetworkState, underlay: Underlay): r
   const target = isLocal ? { target: canonicalAddress(self.underlay) } : {};
   const packet = ({ protocol = '', port }: { readonly protocol?: string; readonly port?: number }) =>
     ({ ...first, family, protocol, from: device, ...(port === undefined ? {} : { port: `${port}` }) }) as const;
-  const fromPeers = (kind: Need['kind'], what: string, openings: readonly Opening[]): Need => {
+  const fromPeers = (traffic: 'overlay' | 'encrypted', what: string, openings: readonly Opening[]): Need => {
     const packets = openings.flatMap((one) => sources.map((source) => [{ ...packet(one), ...source, ...target }]));
-    return { what, kind, family, hook: 'input', openings, packets };
+    return { what, traffic, kind: traffic === 'overlay' ? 'port' : traffic, family, hook: 'input', openings, packets };
   };
   const { dataPathPort, managerPort } = self;
   const needs = [
-    fromPeers('port', `udp/${dataPathPort}, so networks and published ports do not work between nodes`, [
+    fromPeers('overlay', `udp/${dataPathPort}, so networks and published ports do not work between nodes`, [
       { name: 'data path', protocol: 'udp', port: dataPathPort },
     ]),
   ];
@@ -156,6 +162,15 @@ export const zoneChain = /^(?:filter_)?IN_(?!policy_|allow-host-ipv6)([\w-]+)$/;
 export function ownerOf({ table, chains }: Ruleset): 'firewalld' | 'ufw' | undefined {
   if (table === 'inet firewalld' || chains.has('INPUT_ZONES')) return 'firewalld';
   return chains.has('ufw-user-input') || chains.has('ufw6-user-input') ? 'ufw' : undefined;
+}
+
+export function reportOf(block: Block): NetworkProblem {
+  return {
+    kind: 'firewall',
+    ...defined({ traffic: block.need.traffic }),
+    commands: commandsFor(block),
+    message: messageFor(block),
+  };
 }
 
 export function messageFor(block: Block): string {

@@ -5,8 +5,8 @@ import type { NodeFit, PlannedTask, TaskExplanation } from '../model/messages/ex
 import type { Service, Task } from '../model/objects.ts';
 import type { NodeSpec, ServiceSpec } from '../model/spec.ts';
 import { TaskState } from '../model/task-state.ts';
+import { forecast } from '../scheduler/forecast.ts';
 import { explainService, explainTask } from './explain.ts';
-import { forecast } from './forecast.ts';
 
 async function worldOf(...nodes: readonly Partial<NodeSpec>[]): Promise<World> {
   const world = new World();
@@ -184,7 +184,7 @@ describe('explain: a task that waits for addresses', () => {
     await world.service('first', 1, nginx(), port);
     await world.service('web', 1, nginx(), port);
     const why = "port '80' is already in use by service 'first' (first) as an ingress port";
-    expect(explain(world).Findings).toEqual([`some addresses or ports are missing: ${why}`]);
+    expect(explain(world).Findings).toEqual([`service web: some addresses or ports are missing: ${why}`]);
     const [task] = explain(world).Tasks;
     expect(task).toMatchObject({ State: 'new', WaitsFor: `its addresses: ${why}` });
     expect(task?.Nodes).toBeUndefined();
@@ -226,7 +226,7 @@ describe('explain: other states', () => {
     const [task] = explain(world).Tasks as [TaskExplanation];
     expect(task.WaitsFor).toBe('the end of its restart delay (5 failures in a row)');
     expect(task.Until).toBe(world.clock.time + 4_000);
-    expect(explain(world).Findings).toEqual(['1 task failed several times in a row and waits longer each time']);
+    expect(explain(world).Findings).toEqual(['web.1 keeps failing']);
   });
 
   test('a slot that the restart policy gave up says so, with the error', async () => {
@@ -236,7 +236,7 @@ describe('explain: other states', () => {
     await world.settle();
     const { Findings, Tasks, Running, Desired } = explain(world);
     expect([Running, Desired]).toEqual([1, 2]);
-    expect(Findings).toEqual(['1 slot not restarted, as the restart policy says (none)']);
+    expect(Findings).toEqual(['web.1 is not restarted, as the restart policy says (none)']);
     expect(Tasks[0]?.WaitsFor).toBe('nothing: it failed: reported');
   });
 
@@ -249,7 +249,7 @@ describe('explain: other states', () => {
       await world.advance(10_000);
     }
     expect(explain(world).Findings).toEqual([
-      '1 slot not restarted, as the restart policy says (any, at most 2 attempts)',
+      'web.1 is not restarted, as the restart policy says (any, at most 2 attempts)',
     ]);
   });
 
@@ -273,7 +273,7 @@ describe('explain: other states', () => {
       'node n1 to come back, or else to be replaced',
       world.clock.time + 30_000,
     ]);
-    expect(explain(world).Findings).toEqual(['1 task on nodes that are down']);
+    expect(explain(world).Findings).toEqual(['web.1 is on node n1, which is down']);
   });
 
   test('an agent that does not move is named', async () => {
@@ -294,7 +294,7 @@ describe('explain: other states', () => {
   test('a global service without any node says so', async () => {
     const world = await worldOf({ Availability: 'pause' });
     await world.spec('web', { Mode: { Global: {} } });
-    expect(explain(world).Findings).toEqual(['no node is ready, active and within the constraints']);
+    expect(explain(world).Findings).toEqual(['service web: no node is ready, active and within the constraints']);
   });
 });
 

@@ -3,36 +3,35 @@
  * answer. It scans all nodes and tasks: do not call it from a control loop. Pure.
  */
 
+import { reportsOf } from '../legacy/reports.ts';
 import { defined } from '../lib/defined.ts';
-import { plural } from '../lib/text.ts';
-import { isBetweenRuns } from '../model/job.ts';
 import type { NodeFit, ServiceExplanation, TaskExplanation } from '../model/messages/explain.ts';
-import { encryptionOf, needsAllocation, networksOf } from '../model/network.ts';
+import { encryptionOf, needsAllocation } from '../model/network.ts';
 import type { Node, Service, Task } from '../model/objects.ts';
 import { ownLabels } from '../model/service-labels.ts';
-import { isStopped } from '../model/stopped.ts';
 import { isTerminal, stateName, TaskState } from '../model/task-state.ts';
-import { constraintsMatch } from '../model/values/constraint.ts';
+import { isUpdating } from '../model/update.ts';
 import type { ClusterView } from '../model/view.ts';
+import { ClusterIndex } from '../scheduler/cluster-index.ts';
+import type { FitContext } from '../scheduler/node-fit.ts';
+import { nodeFitOf, nodeFits } from '../scheduler/node-fit.ts';
+import { groupKey } from '../scheduler/node-info.ts';
+import { wayHome } from '../scheduler/volume-affinity.ts';
+import { whyThere } from '../scheduler/why-there.ts';
 import { imageOriginOf } from '../tasks/cluster-images.ts';
 import { countTasks } from '../tasks/count.ts';
-import { dataNotes } from '../tasks/data-notes.ts';
 import { preferredFolder } from '../tasks/home.ts';
 import { imaginedTask } from '../tasks/imagined.ts';
 import { holdOf } from '../tasks/migration.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
-import { hasNeighbours } from '../tasks/neighbours.ts';
+import { slotOutcome } from '../tasks/outcome.ts';
 import { outputField } from '../tasks/output.ts';
-import { restartPolicyOf } from '../tasks/restarts.ts';
-import { currentTask, isGlobal, slotOf, slotsOf, tasksInSlot } from '../tasks/slot.ts';
+import { currentTask, isGlobal, slotOf, tasksInSlot } from '../tasks/slot.ts';
 import { isOnNode, isPending, isRunningOn, isWanted } from '../tasks/task.ts';
 import { userOf } from '../tasks/volume-users.ts';
-import { ClusterIndex } from './cluster-index.ts';
-import type { FitContext } from './node-fit.ts';
-import { nodeFitOf, nodeFits } from './node-fit.ts';
-import { groupKey, isReady } from './node-info.ts';
-import { wayHome } from './volume-affinity.ts';
-import { whyThere } from './why-there.ts';
+import type { Found } from './facts.ts';
+import { reportedProblems } from './nodes.ts';
+import { currentSlots, serviceProblems } from './services.ts';
 
 /** The most tasks in one answer. Running tasks are omitted first. */
 const tasksMax = 200;
@@ -43,7 +42,7 @@ const nodesMax = 200;
 
 export function explainService(view: ClusterView, service: Service, now: number): ServiceExplanation {
   const index = ClusterIndex.of(view.list('node'), view.list('task'), now);
-  const current = currentTasks(view, service);
+  const current = currentSlots(view, service).flatMap((slot) => currentTask(slot.tasks) ?? []);
   const troubled = current.filter((task) => !isFine(view, task));
   const fine = current.filter((task) => isFine(view, task));
   const shown = [...troubled, ...fine].slice(0, tasksMax);
@@ -55,6 +54,7 @@ export function explainService(view: ClusterView, service: Service, now: number)
     return explain(task, { view, index, now, withNodes: isFirst || task.pinned === true, withOutput: task === failed });
   });
   const { running, desired, completed } = countTasks(view, service);
+  const problems = [...serviceProblems(view, now)(service), ...problemsAround(view, service)];
   return {
     ID: service.id,
     Name: service.spec.Name,
@@ -62,7 +62,7 @@ export function explainService(view: ClusterView, service: Service, now: number)
     Running: running,
     Desired: desired,
     Completed: completed,
-    Findings: findings(view, service, { current, troubled, desired }),
+    Findings: [...problems.map(({ text }) => text), ...progressOf(view, service, current.length === 0 && desired > 0)],
     Tasks: tasks,
     More: current.length - shown.length,
     ...(failed === undefined || shown.includes(failed)
@@ -135,7 +135,7 @@ function explain(task: Task, context: Context): TaskExplanation {
     NodeID: task.nodeId,
     Hostname: node === undefined ? '' : hostnameOf(node),
     WaitsFor: text,
-    ...defined({ Until: until }),
+    ...defined({ Until: until, Ended: isTerminal(task.status.state) ? ended(task) : undefined }),
     ...(isOnNode(task) ? { Placement: `${data}${whyThere(task, context)}` } : {}),
     ...(context.withNodes && isPending(task) ? { Nodes: nodesFor(task, context) } : {}),
   };
@@ -156,7 +156,7 @@ interface Wait {
 
 function waitsFor(task: Task, node: Node | undefined, { view, index, now }: Context): Wait {
   const { state, err } = task.status;
-  if (isTerminal(state)) return { text: ended(task) };
+  if (isTerminal(state)) return { text: `nothing: ${ended(task)}` };
   if (!isWanted(task)) return { text: 'its container to stop' };
   if (state === TaskState.new) return { text: `its addresses: ${err || 'they are being allocated'}` };
   if (state < TaskState.assigned) {
@@ -205,20 +205,14 @@ function held(task: Task, view: ClusterView, now: number): Wait {
 
 function ended(task: Task): string {
   const { state, err, message } = task.status;
-  if (state === TaskState.complete) return 'nothing: it completed';
+  if (state === TaskState.complete) return 'it completed';
   const why = err || message;
   const given = state !== TaskState.shutdown && isWanted(task) ? ', to be replaced' : '';
-  return `nothing: it was ${stateName(state)}${given}${why === '' ? '' : `: ${why}`}`.replace('was failed', 'failed');
-}
-
-/** One task for each slot. */
-function currentTasks(view: ClusterView, service: Service): readonly Task[] {
-  const own = [...view.tasksOfService(service.id)].filter((task) => task.jobIteration === service.jobStatus?.iteration);
-  return slotsOf(own, (id) => view.get('node', id)).flatMap(({ tasks }) => currentTask(tasks) ?? []);
+  return `it ${state === TaskState.failed ? '' : 'was '}${stateName(state)}${given}${why === '' ? '' : `: ${why}`}`;
 }
 
 function isFine(view: ClusterView, task: Task): boolean {
-  if (task.status.state === TaskState.complete) return task.jobIteration !== undefined;
+  if (task.status.state === TaskState.complete) return slotOutcome([task]) === 'succeeded';
   return isRunningOn(task, view.get('node', task.nodeId));
 }
 
@@ -228,74 +222,19 @@ function modeOf({ spec: { Mode } }: Service): string {
   return Mode.GlobalJob === undefined ? 'replicated' : 'global job';
 }
 
-interface Facts {
-  readonly current: readonly Task[];
-  readonly troubled: readonly Task[];
-  readonly desired: number;
-}
-
-function findings(view: ClusterView, service: Service, { current, troubled, desired }: Facts): readonly string[] {
-  if (isStopped(service)) return [`it is stopped until "tscluster service start ${service.spec.Name}"`];
+/** The work under way, which is no problem. `isEmpty`: it should have tasks, and has none. */
+function* progressOf(view: ClusterView, service: Service, isEmpty: boolean): Iterable<string> {
   const hold = holdOf(view, service);
-  const found = hold === undefined ? [] : [`its new tasks wait: ${hold.text}`];
-  const { updateStatus } = service;
-  if (updateStatus !== undefined && !updateStatus.state.endsWith('completed')) {
-    found.push(`update ${updateStatus.state}: ${updateStatus.message}`);
-  }
-  const givenUp = troubled.filter(
-    (task) => isTerminal(task.status.state) && !isWanted(task) && !isOnIneligibleNode(task, service, view),
-  );
-  if (givenUp.length > 0) found.push(givenUpText(service, givenUp));
-  const looping = troubled.filter((task) => (task.failures ?? 0) > 1 && isWanted(task));
-  if (looping.length > 0) {
-    const wait = looping.length === 1 ? 'waits' : 'wait';
-    found.push(`${plural(looping.length, 'task')} failed several times in a row and ${wait} longer each time`);
-  }
-  const lost = current.filter((task) => isWanted(task) && view.get('node', task.nodeId)?.status.state === 'down');
-  if (lost.length > 0) found.push(`${plural(lost.length, 'task')} on nodes that are down`);
-  const moved = current.filter((task) => task.dataWarning !== undefined).slice(0, tasksMax);
-  found.push(...moved.map((task) => `${displayName(task, undefined)} ${task.dataWarning}`));
-  const { waits, copies } = dataNotes(view, service);
-  found.push(...waits, ...copies);
-  if (service.endpointError !== undefined) found.push(`some addresses or ports are missing: ${service.endpointError}`);
-  if (current.length === 0 && desired > 0) found.push('no task has been created yet: is there a leader?');
-  if (current.length === 0 && isGlobal(service) && !isBetweenRuns(service)) {
-    found.push('no node is ready, active and within the constraints');
-  }
-  return [...found, ...networkFindings(view, service)];
+  if (hold?.hasFailed === false) yield `its new tasks wait: ${hold.text}`;
+  if (isUpdating(service)) yield `update ${service.updateStatus?.state}: ${service.updateStatus?.message}`;
+  if (isEmpty) yield 'no task has been created yet: is there a leader?';
 }
 
-/** Whether this is a global task whose node is no longer eligible. */
-function isOnIneligibleNode(task: Task, { spec }: Service, view: ClusterView): boolean {
-  if (task.pinned !== true) return false;
-  if (!hasNeighbours(view, spec, task.nodeId)) return true;
-  const node = view.get('node', task.nodeId);
-  return node === undefined || !isReady(node) || !constraintsMatch(spec.TaskTemplate.Placement?.Constraints, node);
-}
+const nodeProblemsMax = 20;
 
-const networkFindingsMax = 20;
-
-/** Allocation errors of the service's networks, and related network problems reported by nodes. */
-function networkFindings(view: ClusterView, service: Service): readonly string[] {
-  const ids = networksOf(service.spec.TaskTemplate);
-  const found = ids.flatMap((id) => {
-    const network = view.get('network', id);
-    return network?.allocationError === undefined ? [] : [`network ${network.spec.Name}: ${network.allocationError}`];
-  });
-  const isExposed = needsAllocation(service.spec.TaskTemplate, service.spec.EndpointSpec);
-  for (const node of view.list('node')) {
-    for (const { serviceId, networkId, message } of node.networkProblems ?? []) {
-      const ofNode = serviceId === undefined && networkId === undefined && isExposed;
-      const ofNetwork = serviceId === undefined && networkId !== undefined && ids.includes(networkId);
-      if (serviceId === service.id || ofNetwork || ofNode) found.push(`node ${hostnameOf(node)}: ${message}`);
-    }
-  }
-  const [shown, more] = [found.slice(0, networkFindingsMax), found.length - networkFindingsMax];
-  return more > 0 ? [...shown, `and ${more} more of this kind`] : shown;
-}
-
-function givenUpText({ spec }: Service, tasks: readonly Task[]): string {
-  const { condition, maxAttempts } = restartPolicyOf({ spec: spec.TaskTemplate, serviceLabels: spec.Labels });
-  const why = maxAttempts > 0 && condition !== 'none' ? `${condition}, at most ${maxAttempts} attempts` : condition;
-  return `${plural(tasks.length, 'slot')} not restarted, as the restart policy says (${why})`;
+/** A service with networks or ports may suffer from any node's problem, such as a firewall. */
+function problemsAround(view: ClusterView, { spec }: Service): readonly Found[] {
+  if (!needsAllocation(spec.TaskTemplate, spec.EndpointSpec)) return [];
+  const nodes = [...view.list('node')].filter(({ status }) => status.state !== 'down');
+  return nodes.flatMap((node) => [...reportedProblems(hostnameOf(node), reportsOf(node))]).slice(0, nodeProblemsMax);
 }

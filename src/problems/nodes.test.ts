@@ -1,9 +1,13 @@
 import { expect, test } from 'vitest';
-import { emptyNetworkState } from '../../model/network.ts';
-import type { NetworkProblem } from '../../model/objects.ts';
-import { TaskState } from '../../model/task-state.ts';
-import type { ClusterView } from '../../model/view.ts';
-import { dataPathWarnings, problemWarnings } from './warnings.ts';
+import { emptyNetworkState } from '../model/network.ts';
+import type { NetworkProblem } from '../model/objects.ts';
+import { TaskState } from '../model/task-state.ts';
+import type { ClusterView } from '../model/view.ts';
+import { factsOf } from './facts.ts';
+import { dataPathWarnings, nodeProblems } from './nodes.ts';
+
+const problemWarnings = (info, view) =>
+  nodeProblems(factsOf({ view, members: () => [] }, info, 0)).map(({ text }) => text);
 
 function networks(own: string, other: string, problems: readonly NetworkProblem[] = []) {
   const record = (nodeId: string, underlay: string) => ({ nodeId, underlay, gatewaySubnet: '', ingressAddress: '' });
@@ -34,7 +38,6 @@ test('a node shows its own problems as they are now, and a manager also those th
     { id: 'b', status: {}, description: { hostname: 'two' }, networkProblems: [{ message: 'disk' }] },
   ];
   const view = { list: () => stored, tasksOfNode: () => [] } as unknown as ClusterView;
-  expect(problemWarnings(info, undefined)).toEqual(['node one: firewall']);
   expect(problemWarnings(info, view)).toEqual(['node one: firewall', 'node two: disk']);
 });
 

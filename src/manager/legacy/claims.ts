@@ -3,30 +3,30 @@
  * the last uses that nodes report. It stops no task, and leaves each slot with the files it had.
  */
 
-import { defined } from '../lib/defined.ts';
-import { ClusterError } from '../lib/errors.ts';
-import { nextStamp, putClaim, transferClaim } from '../manager/store/claims.ts';
-import { CommitLoop, type CommitLoopOptions } from '../manager/store/commit-loop.ts';
-import type { LeaderLoop, Store, Transaction } from '../manager/store/port.ts';
-import type { Claim, ClaimState } from '../model/claim.ts';
-import { claimSlotsMax, claimsKind, latestOf } from '../model/claim.ts';
-import { isJobSpec } from '../model/job.ts';
-import { isFirstRelease, kindsReadBy } from '../model/kinds.ts';
-import type { Node, Task } from '../model/objects.ts';
-import { isOneOff } from '../model/one-off.ts';
-import { ownLabels } from '../model/service-labels.ts';
-import { TaskState } from '../model/task-state.ts';
-import type { ClusterView } from '../model/view.ts';
-import type { KnownVolume, VolumeUse } from '../model/volume.ts';
-import { importUser, knownVolumesMax, usesOf } from '../model/volume.ts';
-import type { Folder } from '../tasks/claims.ts';
-import { folderOn, foldersOf, hasFiles, mainLineage } from '../tasks/claims.ts';
-import { activeMoveOf, copyOn, usesAny } from '../tasks/moves.ts';
-import { parseSlot } from '../tasks/name.ts';
-import { isKept, isLive, isPending, isRunningOn } from '../tasks/task.ts';
-import type { VolumeUser } from '../tasks/volume-users.ts';
-import { isWritingOwner, userOf } from '../tasks/volume-users.ts';
-import { hasNamedVolume } from '../tasks/volumes.ts';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import type { Claim, ClaimState } from '../../model/claim.ts';
+import { claimSlotsMax, claimsKind, latestOf } from '../../model/claim.ts';
+import { isJobSpec } from '../../model/job.ts';
+import { isFirstRelease, kindsReadBy } from '../../model/kinds.ts';
+import type { Node, Task } from '../../model/objects.ts';
+import { isOneOff } from '../../model/one-off.ts';
+import { ownLabels } from '../../model/service-labels.ts';
+import { TaskState } from '../../model/task-state.ts';
+import type { ClusterView } from '../../model/view.ts';
+import type { KnownVolume, VolumeUse } from '../../model/volume.ts';
+import { importUser, knownVolumesMax, usesOf } from '../../model/volume.ts';
+import type { Folder } from '../../tasks/claims.ts';
+import { folderOn, foldersOf, hasFiles, mainLineage } from '../../tasks/claims.ts';
+import { activeMoveOf, copyOn, usesAny } from '../../tasks/moves.ts';
+import { parseSlot } from '../../tasks/name.ts';
+import { isKept, isLive, isPending, isRunningOn } from '../../tasks/task.ts';
+import type { VolumeUser } from '../../tasks/volume-users.ts';
+import { isWritingOwner, userOf } from '../../tasks/volume-users.ts';
+import { hasNamedVolume } from '../../tasks/volumes.ts';
+import { nextStamp, putClaim, transferClaim } from '../store/claims.ts';
+import { CommitLoop, type CommitLoopOptions } from '../store/commit-loop.ts';
+import type { LeaderLoop, Store, Transaction } from '../store/port.ts';
 
 /** Until it has a generation: when the folder was last used, as far as the store knew. */
 type Derived = Claim & { readonly usedAt?: number };

@@ -2,8 +2,8 @@
  * Finds the causes of lost packets. It goes from the bottom up, and judges a path only where what
  * it needs works. Pure.
  */
-import type { Finding, NetworkFacts, Path, ProbeResult, Traffic } from '../../model/messages/doctor.ts';
-import { encryptedPort } from '../../model/network.ts';
+import type { Finding, NetworkFacts, Path, ProbeResult, Traffic } from '../model/messages/doctor.ts';
+import { encryptedPort } from '../model/network.ts';
 import { admitCommands, type Examined, namesOf, on, restart } from './facts.ts';
 
 type Probed = Examined & { readonly network: NetworkFacts; readonly probed: ProbeResult };

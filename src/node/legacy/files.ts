@@ -7,11 +7,11 @@
 import { existsSync } from 'node:fs';
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeAtomically } from '../lib/atomic-file.ts';
-import { ClusterError, messageOf } from '../lib/errors.ts';
-import type { Random } from '../lib/random.ts';
-import { createSealer, type DataKey, newDataKey } from '../pki/sealer.ts';
-import { readJson } from '../worker/system/files.ts';
+import { writeAtomically } from '../../lib/atomic-file.ts';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
+import type { Random } from '../../lib/random.ts';
+import { createSealer, type DataKey, newDataKey } from '../../pki/sealer.ts';
+import { readJson } from '../../worker/system/files.ts';
 
 /** Leaves a file that it does not recognise to that file's reader. */
 export async function convertFiles(dataDir: string, random: Random): Promise<void> {

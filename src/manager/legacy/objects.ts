@@ -1,8 +1,9 @@
 /** Converts the objects that leaders of earlier releases wrote. */
-import type { Store } from '../manager/store/port.ts';
-import { isFirstRelease } from '../model/kinds.ts';
-import type { Task } from '../model/objects.ts';
-import { acceptsLeave } from '../tasks/leave.ts';
+
+import { isFirstRelease } from '../../model/kinds.ts';
+import type { Task } from '../../model/objects.ts';
+import { acceptsLeave } from '../../tasks/leave.ts';
+import type { Store } from '../store/port.ts';
 
 /** A new leader calls this before it acts. If it is interrupted, the next leader finds the same. */
 export async function convertObjects(store: Store): Promise<void> {

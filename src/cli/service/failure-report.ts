@@ -1,0 +1,62 @@
+/** The last lines about a change that failed: what runs now, and what the failed task wrote. */
+import type { ApiRevision, ApiService, ApiTask, Client } from '../../client/index.ts';
+import { problemsIn } from '../../legacy/answers.ts';
+import { plural, printable } from '../../lib/text.ts';
+import { effectiveRestartPolicy } from '../../model/defaults.ts';
+import { sameTaskSpec } from '../../model/equal.ts';
+import { isJobSpec } from '../../model/job.ts';
+import { outputLines } from '../output/explain.ts';
+import { imageWithoutDigest, shortId } from '../output/text.ts';
+
+/** The verdict, what runs now, and the cause. */
+export async function failureReport(client: Client, service: ApiService, verdict: string): Promise<readonly string[]> {
+  const [tasks, history] = await Promise.all([
+    client.tasks.list({ service: [service.ID] }),
+    client.services.history(service.ID),
+  ]);
+  const lines = [`${service.Spec.Name} ${runningText(tasks, history)}`];
+  // After a rollback, the change that failed is the revision before.
+  const tried = history[service.UpdateStatus?.State === 'rollback_completed' ? 1 : 0];
+  const own = tasks
+    .filter(({ Spec }) => tried === undefined || sameTaskSpec(Spec, tried.Spec.TaskTemplate))
+    .sort((one, other) => Date.parse(one.CreatedAt) - Date.parse(other.CreatedAt));
+  const cause =
+    own.findLast(({ Status }) => ['failed', 'rejected'].includes(Status.State)) ??
+    own.findLast(({ Status }) => Status.State === 'complete' && !isJobSpec(service.Spec)) ??
+    own.findLast(({ Status }) => Status.State !== 'running');
+  if (service.TsCluster?.EndpointError) lines.push(service.TsCluster.EndpointError);
+  const held = problemsIn(service).find(({ code }) => code === 'migration-failed');
+  if (held !== undefined)
+    lines.push(
+      'Fix the migration and deploy again, or take this change back:',
+      ...held.remedy.map(({ run }) => `  ${run}`),
+    );
+  if (cause === undefined || held !== undefined) return [verdict, ...lines.map(printable)];
+  const task = await client.tasks.inspect(cause.ID);
+  lines.push(`Task ${shortId(cause.ID)}: ${task.Status.State}${causeText(task)}`);
+  // The message of an update quotes the task's error, which belongs at the end.
+  return [verdict.replace(`: ${task.Status.Err}`, ''), ...lines.map(printable), ...outputLines(task.Status.Output)];
+}
+
+function causeText({ Spec, JobIteration, Status: { State, Err = '' } }: ApiTask): string {
+  if (State === 'complete' && JobIteration === undefined) {
+    const { condition } = effectiveRestartPolicy(Spec.RestartPolicy);
+    const once = 'for a command that runs once, use the mode replicated-job';
+    return condition === 'any'
+      ? `: its command ended with 0, and the restart policy "any" starts it again; ${once}, or restart: "no"`
+      : `: its command ended with 0, which fails an update whatever the restart policy; ${once}`;
+  }
+  return Err === '' ? '' : `: ${Err.replace(/^task: /, '')}`;
+}
+
+function runningText(tasks: readonly ApiTask[], history: readonly ApiRevision[]): string {
+  const counts = new Map<string, number>();
+  for (const { Spec, Status, DesiredState } of tasks) {
+    if (Status.State !== 'running' || DesiredState !== 'running') continue;
+    const number = history.find((one) => sameTaskSpec(one.Spec.TaskTemplate, Spec))?.Revision;
+    const text = `${number === undefined ? 'an old revision' : `revision ${number}`} (${imageWithoutDigest(Spec.ContainerSpec.Image)})`;
+    counts.set(text, (counts.get(text) ?? 0) + 1);
+  }
+  if (counts.size === 0) return `is at revision ${history[0]?.Revision}, and no task runs`;
+  return `now runs ${[...counts].map(([text, count]) => `${text} in ${plural(count, 'task')}`).join(' and ')}`;
+}

@@ -1,0 +1,20 @@
+/** The list of problems, for alerts. Texts change, so they are no label. */
+
+import { groupBy } from '../lib/group-by.ts';
+import type { Problem } from '../model/problem.ts';
+import { gauge, type Sample } from './text.ts';
+
+const seriesMax = 1_000;
+
+export function problemMetrics(problems: readonly Problem[]): string {
+  const labels = problems.map(({ code, level, subject }) => ({
+    code,
+    level,
+    kind: subject.kind,
+    subject: subject.name,
+  }));
+  const samples = [...groupBy(labels, (one) => JSON.stringify(one)).values()].map(
+    (same): Sample => [{ ...same[0] }, same.length],
+  );
+  return gauge('tscluster_problems', 'Problems that "tscluster doctor" explains.', samples.slice(0, seriesMax));
+}

@@ -1,0 +1,68 @@
+/** Something that is wrong with the cluster. `problems/` finds these, and every view shows them. */
+
+export interface Problem {
+  /** Its kind, in lower case with hyphens. Programs go by this, and never by the text. */
+  readonly code: string;
+  readonly subject: Subject;
+  /** `critical`: something is down. `advice` changes no exit code, and calls nobody. */
+  readonly level: 'critical' | 'warning' | 'advice';
+  /** The heading under which `doctor` shows it. */
+  readonly check: Check;
+  /** It names the subject, and may quote untrusted text. */
+  readonly text: string;
+  /** Commands, in order. Empty: the text says what to do. */
+  readonly remedy: readonly RemedyStep[];
+  /** Only `doctor` finds it, by measuring on the nodes. */
+  readonly isMeasured?: true;
+}
+
+export interface Subject {
+  readonly kind: 'cluster' | 'node' | 'service';
+  readonly id: string;
+  readonly name: string;
+}
+
+export interface RemedyStep {
+  /** A hostname. Absent: wherever the user runs commands. */
+  readonly on?: string;
+  readonly run: string;
+}
+
+export type Check =
+  | 'quorum'
+  | 'nodes'
+  | 'certificates'
+  | 'services'
+  | 'volumes'
+  | 'routes'
+  | 'clock'
+  | 'disk'
+  | 'sync'
+  | 'firewall'
+  | 'names'
+  | 'overlay'
+  | 'encrypted'
+  | 'ports';
+
+export const wholeCluster: Subject = { kind: 'cluster', id: '', name: 'cluster' };
+
+export function isFault({ level }: Problem): boolean {
+  return level !== 'advice';
+}
+
+export function worstFirst(problems: readonly Problem[]): readonly Problem[] {
+  const levels = ['critical', 'warning', 'advice'];
+  return problems.toSorted((one, other) => levels.indexOf(one.level) - levels.indexOf(other.level));
+}
+
+/** A rule that a node has found in its firewall is told once, with the packets that it drops. */
+export function withMeasured(stored: readonly Problem[], measured: readonly Problem[]): readonly Problem[] {
+  const advised = new Set(measured.flatMap(({ remedy }) => remedy.map(stepText)));
+  const isTold = ({ check, remedy }: Problem) =>
+    check === 'firewall' && remedy.length > 0 && remedy.every((step) => advised.has(stepText(step)));
+  return worstFirst([...stored.filter((one) => !isTold(one)), ...measured]);
+}
+
+export function stepText({ on, run }: RemedyStep): string {
+  return on === undefined ? run : `${on}# ${run}`;
+}

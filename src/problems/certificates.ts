@@ -1,0 +1,52 @@
+/** The certificates of the cluster and its nodes that are near their end. Pure. */
+
+import type { Problem } from '../model/problem.ts';
+import { wholeCluster } from '../model/problem.ts';
+import { validityOf } from '../pki/renewal.ts';
+import { about, type ClusterFacts, type Examined, type Found, nodeSubject, on, restart } from './facts.ts';
+import { middleClock } from './measured.ts';
+
+/**
+ * Nodes renew before only this fraction of the lifetime remains, unless they are off or cannot
+ * reach a manager.
+ */
+const overduePart = 1 / 5;
+/** Warn earlier for the root, because a user has to rotate it. */
+const rootPart = 1 / 3;
+const rootMsMax = 365 * 24 * 3600_000;
+
+export function certificateProblems(facts: ClusterFacts): readonly Problem[] {
+  // The clock of the manager that asks may be the wrong one.
+  const now = facts.now + (middleClock(facts.nodes)?.aheadMs ?? 0);
+  return [
+    ...about(wholeCluster, ofRoot(facts, now)),
+    ...facts.nodes.flatMap((one) => about(nodeSubject(one), ofNode(one, now))),
+  ];
+}
+
+function* ofRoot({ view, manager }: ClusterFacts, now: number): Iterable<Found> {
+  const pem = view.cluster()?.rootCa.certPem;
+  if (pem === undefined) return;
+  const { from, until } = validityOf(pem);
+  if (until - now > Math.min(rootMsMax, (until - from) * rootPart)) return;
+  const text = `the root certificate of the cluster expires on ${day(until)}: replace it before then with "tscluster ca --rotate"`;
+  yield { code: 'root-expiring', check: 'certificates', text, remedy: on(manager, 'tscluster ca --rotate') };
+}
+
+function* ofNode({ node, name }: Examined, now: number): Iterable<Found> {
+  if (node.description?.certificate === undefined) return;
+  const { validFrom, expiresAt } = node.description.certificate;
+  if (expiresAt - now > (expiresAt - validFrom) * overduePart) return;
+  yield {
+    code: 'certificate-expiring',
+    // That a node is down is its fault already. This only says how long it may stay so.
+    level: node.status.state === 'down' ? 'advice' : 'warning',
+    check: 'certificates',
+    text: `the certificate of node ${name} expires on ${day(expiresAt)} and was not renewed: start the node, and check that it can reach a manager; long after that day it needs "tscluster node readmit ${node.id}"`,
+    remedy: on(name, restart),
+  };
+}
+
+function day(ms: number): string {
+  return new Date(ms).toISOString().slice(0, 10);
+}

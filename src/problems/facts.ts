@@ -1,0 +1,111 @@
+/** What problems are found in, and the words that several finders share. */
+
+import { reportsOf } from '../legacy/reports.ts';
+import { compareStrings } from '../lib/compare.ts';
+import type { ManagerBackend, NodeInfo, RaftMemberInfo } from '../model/messages/control.ts';
+import type { Finding, NodeFacts, ProbeResult, Traffic } from '../model/messages/doctor.ts';
+import type { NetworkProblem } from '../model/node.ts';
+import type { Node, Service } from '../model/objects.ts';
+import type { Problem, Subject } from '../model/problem.ts';
+import type { ClusterView } from '../model/view.ts';
+import { hostnameOf } from '../tasks/name.ts';
+import type { SlotTasks } from '../tasks/slot.ts';
+
+export interface ClusterFacts {
+  readonly view: ClusterView;
+  readonly now: number;
+  /** The hostname of the manager that was asked. */
+  readonly manager: string;
+  readonly members: readonly RaftMemberInfo[];
+  /** What that manager knows of itself, and the store does not. */
+  readonly own?: OwnFacts;
+  /** All nodes. Only `doctor` adds measurements. */
+  readonly nodes: readonly Examined[];
+}
+
+export type OwnFacts = Pick<NodeInfo, 'nodeId' | 'hostname' | 'warnings' | 'runtime' | 'dataPathAddr' | 'networks'>;
+
+export function factsOf(backend: ManagerBackend, own: OwnFacts, now: number): ClusterFacts {
+  const { view } = backend;
+  const nodes = [...view.list('node')]
+    // A node knows its own reports before the store has them, as when its disk hangs.
+    .map((node) =>
+      node.id === own.nodeId && own.networks ? { ...node, networkProblems: own.networks.problems } : node,
+    )
+    .map((node) => ({ node, name: hostnameOf(node) }))
+    .sort((one, other) => compareStrings(one.name, other.name));
+  return { view, now, manager: own.hostname, members: backend.members(), own, nodes };
+}
+
+/** A problem whose subject the caller knows. By default it is a warning. */
+export type Found = Pick<Problem, 'code' | 'check' | 'text'> & Partial<Pick<Problem, 'level' | 'remedy'>>;
+
+export function about(subject: Subject, found: Iterable<Found>): readonly Problem[] {
+  return Array.from(found, (one) => ({ level: 'warning', remedy: [], ...one, subject }));
+}
+
+export function nodeSubject({ node, name }: Examined): Subject {
+  return { kind: 'node', id: node.id, name };
+}
+
+export interface Examined extends NodeFacts {
+  readonly node: Node;
+  readonly name: string;
+  /** Why it has not answered everything. Absent: it has, or it was not asked. */
+  readonly failure?: { readonly isTooOld: boolean; readonly message: string };
+  /** How far its clock is ahead of this manager's, give or take `errorMs`. */
+  readonly clock?: { readonly aheadMs: number; readonly errorMs: number };
+  readonly probed?: ProbeResult;
+}
+
+export function on(name: string, ...commands: readonly string[]): Finding['remedy'] {
+  return commands.map((run) => ({ on: name, run }));
+}
+
+/** The daemon then reads its host again and repairs it. No container stops. */
+export const restart = 'systemctl restart tscluster';
+
+export const prune = 'tscluster image prune --force';
+/** No command fixes a disk that fails. This one shows why it does. */
+export const kernelLog = 'dmesg --level=err,crit,warn';
+/** Every change waits for such a write on most managers. On a worker only its own tasks wait. */
+export const syncLimitMs = { manager: 100, worker: 1_000 };
+
+export function isSilent({ node, failure }: Examined): boolean {
+  return node.status.state === 'down' || failure !== undefined;
+}
+
+export function isShortOfSpace({ node }: Examined): boolean {
+  return reportsOf(node).some(({ kind }) => kind === 'disk');
+}
+
+export function namesOf(nodes: readonly Pick<Examined, 'name'>[]): string {
+  return new Intl.ListFormat('en-GB').format(nodes.map(({ name }) => name));
+}
+
+/** Those for the rule that the node has found itself, or else those for all of its firewall. */
+export function admitCommands({ node, network }: Examined, traffic: Traffic): readonly string[] {
+  const reported = reportsOf(node).flatMap((report) => (report.traffic === traffic && report.commands) || []);
+  return reported.length > 0 ? [...new Set(reported)] : (network?.admit[traffic] ?? []);
+}
+
+export function hasLeader({ members }: ClusterFacts): boolean {
+  return members.some(({ leader }) => leader);
+}
+
+export interface ServiceFacts {
+  readonly view: ClusterView;
+  readonly now: number;
+  readonly service: Service;
+  /** For a job, those of its current run. */
+  readonly slots: readonly SlotTasks[];
+  /** None of its tasks runs. */
+  readonly isDown: boolean;
+  /** What nodes that are up report of it and of its networks. */
+  readonly reports: readonly (NetworkProblem & { readonly host: string })[];
+}
+
+/** `tscluster service VERB NAME` for each verb. */
+export function serviceCommands({ spec }: Service, ...verbs: readonly string[]): Problem['remedy'] {
+  return verbs.map((verb) => ({ run: `tscluster service ${verb} ${spec.Name}` }));
+}

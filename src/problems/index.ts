@@ -1,0 +1,40 @@
+/**
+ * The one list of what is wrong. `ls`, `ps`, `info`, `explain`, plans, `doctor`, `top`, the
+ * dashboard and the metrics show parts of it, and judge nothing themselves.
+ *
+ * To add a kind, yield it in the file of its subject. No view needs to know its code. Work that is
+ * merely under way is no problem, and what follows from another problem is left out. Pure.
+ */
+
+import type { Service } from '../model/objects.ts';
+import type { Problem } from '../model/problem.ts';
+import { wholeCluster, withMeasured, worstFirst } from '../model/problem.ts';
+import { certificateProblems } from './certificates.ts';
+import { about, type ClusterFacts, hasLeader } from './facts.ts';
+import { managerProblems, noLeader } from './managers.ts';
+import { measuredProblems } from './measured.ts';
+import { nodeProblems, ownProblems } from './nodes.ts';
+import { proxyProblems } from './routes.ts';
+import { serviceProblems } from './services.ts';
+
+/** The worst come first. `services`: those to judge, by default all. */
+export function problemsOf(
+  facts: ClusterFacts,
+  services: Iterable<Service> = facts.view.list('service'),
+): readonly Problem[] {
+  const { view, now, own } = facts;
+  const known = [...certificateProblems(facts), ...(own === undefined ? [] : ownProblems(own))];
+  // The store may be out of date, except for what this node has reported itself.
+  if (!hasLeader(facts)) {
+    const nodes = facts.nodes.filter(({ node }) => node.id === own?.nodeId);
+    return worstFirst([...about(wholeCluster, [noLeader(facts)]), ...nodeProblems({ ...facts, nodes }), ...known]);
+  }
+  const stored = [
+    ...managerProblems(facts),
+    ...nodeProblems(facts),
+    ...known,
+    ...about(wholeCluster, proxyProblems(view)),
+    ...[...services].flatMap(serviceProblems(view, now)),
+  ];
+  return withMeasured(stored, measuredProblems(facts));
+}

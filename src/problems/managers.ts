@@ -1,0 +1,88 @@
+/** Problems of the managers as a group. Pure. */
+
+import type { Finding } from '../model/messages/doctor.ts';
+import type { Problem } from '../model/problem.ts';
+import { wholeCluster } from '../model/problem.ts';
+import {
+  about,
+  type ClusterFacts,
+  type Examined,
+  type Found,
+  isShortOfSpace,
+  isSilent,
+  nodeSubject,
+  on,
+  syncLimitMs,
+} from './facts.ts';
+
+export function managerProblems(facts: ClusterFacts): readonly Problem[] {
+  const cutOff = facts.nodes.filter((one) => isCutOff(one, facts.members));
+  return [
+    ...cutOff.flatMap((one) => about(nodeSubject(one), [unreachableManager(one, facts)])),
+    ...about(wholeCluster, twoManagers(facts)),
+  ];
+}
+
+export function noLeader({ nodes, members, manager }: ClusterFacts): Found {
+  const others = members
+    .map(({ nodeId }) => nodes.find(({ node }) => node.id === nodeId)?.name ?? nodeId)
+    .filter((name) => name !== manager);
+  return {
+    code: 'no-leader',
+    level: 'critical',
+    check: 'quorum',
+    text: `${manager} knows no leader, so nothing can be changed: ${Math.floor(members.length / 2) + 1} of the ${members.length} managers have to run and reach each other. Start the others. If they are lost for good, "tscluster recover" shows the way on`,
+    remedy: [...others.flatMap((name) => on(name, 'systemctl start tscluster')), ...on(manager, 'tscluster recover')],
+  };
+}
+
+function unreachableManager(one: Examined, facts: ClusterFacts): Found {
+  const addr = facts.members.find(({ nodeId }) => nodeId === one.node.id)?.addr;
+  const text = `manager ${one.name} runs, but the other managers do not reach it at ${addr}: open that TCP port, or ${replaceIt}`;
+  return { code: 'manager-unreachable', check: 'quorum', text, remedy: replacement(one, facts) };
+}
+
+function* twoManagers(facts: ClusterFacts): Iterable<Found> {
+  const { members, manager } = facts;
+  const {
+    unfit,
+    spares: [third],
+  } = candidatesOf(facts);
+  // The remedy for an unfit manager would contradict this one.
+  if (members.length !== 2 || unfit.length > 0) return;
+  const follower = members.find(({ leader }) => !leader);
+  const command = third === undefined ? `demote ${follower?.nodeId}` : `promote ${third.node.id}`;
+  const text = 'with two managers, nothing can be changed once either of them is lost: add a third one, or demote one';
+  yield { code: 'two-managers', check: 'quorum', text, remedy: on(manager, `tscluster node ${command}`) };
+}
+
+function isCutOff(one: Examined, members: ClusterFacts['members']): boolean {
+  return (
+    !isSilent(one) &&
+    members.some(({ nodeId, reachability }) => nodeId === one.node.id && reachability === 'unreachable')
+  );
+}
+
+/** The managers that should give up their role, and the workers that could take it. */
+function candidatesOf({ nodes, members }: ClusterFacts) {
+  const isSlow = ({ syncMs = 0 }: Examined) => syncMs > syncLimitMs.manager;
+  const isFit = (one: Examined) =>
+    !isSilent(one) && !isSlow(one) && one.diskError === undefined && !isShortOfSpace(one);
+  const unfit = nodes.filter((one) => isCutOff(one, members) || (one.node.role === 'manager' && isSlow(one)));
+  return { unfit, spares: nodes.filter((one) => one.node.role === 'worker' && isFit(one) && !unfit.includes(one)) };
+}
+
+export const replaceIt =
+  'add another manager, and demote this one once "tscluster node ls" shows that one as Reachable';
+
+/** A successor comes first: the only manager cannot be demoted, and three must not become two. */
+export function replacement(one: Examined, facts: ClusterFacts): Finding['remedy'] {
+  const { unfit, spares } = candidatesOf(facts);
+  const spare = spares[unfit.indexOf(one)];
+  const leader = facts.members.find((member) => member.leader);
+  const successor =
+    spare === undefined
+      ? on('NEW_HOST', `tscluster join --token MANAGER_TOKEN ${leader?.addr}`)
+      : on(facts.manager, `tscluster node promote ${spare.node.id}`);
+  return [...successor, ...on(facts.manager, `tscluster node demote ${one.node.id}`)];
+}

@@ -1,0 +1,109 @@
+/** Problems of single nodes: what the managers see of them, and what they report. Pure. */
+
+import { reportsOf } from '../legacy/reports.ts';
+import { kindsReadBy } from '../model/kinds.ts';
+import type { NetworkProblem } from '../model/node.ts';
+import type { Node } from '../model/objects.ts';
+import type { Problem } from '../model/problem.ts';
+import { wholeCluster } from '../model/problem.ts';
+import { routesOf } from '../model/routing.ts';
+import { scopeOf } from '../model/values/ip.ts';
+import type { ClusterView } from '../model/view.ts';
+import { hostnameOf } from '../tasks/name.ts';
+import { isOnNode } from '../tasks/task.ts';
+import type { OwnFacts } from './facts.ts';
+import {
+  about,
+  type ClusterFacts,
+  type Examined,
+  type Found,
+  kernelLog,
+  nodeSubject,
+  on,
+  prune,
+  restart,
+} from './facts.ts';
+
+export function nodeProblems(facts: ClusterFacts): readonly Problem[] {
+  return [
+    ...facts.nodes.flatMap((one) => about(nodeSubject(one), ofNode(one, facts))),
+    ...about(wholeCluster, braked(facts)),
+  ];
+}
+
+function* ofNode({ node, name }: Examined, { view, manager, own }: ClusterFacts): Iterable<Found> {
+  if (node.readmission?.askedAt !== undefined) {
+    const remedy = on(manager, `tscluster node readmit ${node.id}`);
+    yield {
+      code: 'node-down',
+      level: 'critical',
+      check: 'nodes',
+      text: `the certificate of ${name} has expired`,
+      remedy,
+    };
+  } else if (node.status.state === 'down') {
+    const removal = `${node.role === 'manager' ? 'demote it and ' : ''}remove it with "tscluster node rm ${node.id}"`;
+    const hasData = node.volumes?.some(({ mark }) => mark === undefined) === true;
+    const loss = hasData ? '. That gives up its volumes, which "tscluster volume ls" lists' : '';
+    const text = `node ${name} is down. If it is gone for good, ${removal}${loss}`;
+    yield { code: 'node-down', level: 'critical', check: 'nodes', text, remedy: on(name, 'systemctl start tscluster') };
+  } else yield* unrouted(node, view);
+  // The reports of a node that is down are out of date, unless it is this one.
+  if (node.status.state !== 'down' || node.id === own?.nodeId) yield* reportedProblems(name, reportsOf(node));
+}
+
+/** What concerns a service or a network is a problem of the services. */
+export function* reportedProblems(name: string, reports: readonly NetworkProblem[]): Iterable<Found> {
+  for (const { kind, serviceId, networkId, commands = [], message } of reports) {
+    if (serviceId !== undefined || networkId !== undefined) continue;
+    const text = `node ${name}: ${message}`;
+    if (kind === 'manager') yield { code: 'manager-disk', check: 'disk', text, remedy: on(name, kernelLog) };
+    else if (kind === 'disk') yield { code: 'disk-full', check: 'disk', text, remedy: [{ run: prune }] };
+    else if (kind === 'firewall') yield { code: 'firewall', check: 'firewall', text, remedy: on(name, ...commands) };
+    else yield { code: 'node-fault', check: 'nodes', text, remedy: on(name, restart) };
+  }
+}
+
+/** A version that knows no certificates knows no routes either, and admits no proxy. */
+function* unrouted(node: Node, view: ClusterView): Iterable<Found> {
+  if (kindsReadBy(node).includes('certificate')) return;
+  const services = [...view.tasksOfNode(node.id)]
+    .filter(isOnNode)
+    .flatMap((task) => view.get('service', task.serviceId) ?? []);
+  if (!services.some(({ spec }) => routesOf(spec).length > 0)) return;
+  const text = `node ${hostnameOf(node)}: routes do not reach its tasks, because its version knows none: upgrade it`;
+  yield { code: 'node-outdated', check: 'routes', text };
+}
+
+function* braked({ nodes }: ClusterFacts): Iterable<Found> {
+  const count = nodes.filter(({ node }) => node.status.braked === true).length;
+  if (count === 0) return;
+  const text = `many nodes fell silent together, so the tasks of ${count} of them are not replaced yet: check the network of the managers; to replace the tasks of a node now, drain it`;
+  yield { code: 'failover-braked', level: 'critical', check: 'nodes', text };
+}
+
+/** What a daemon knows of its own set-up. It cannot tell whether any of it does harm. */
+export function ownProblems(own: OwnFacts): readonly Problem[] {
+  const texts = [...own.warnings, ...dataPathWarnings(own), ...(own.runtime.warnings ?? [])];
+  const found = texts.map((text): Found => ({ code: 'set-up', level: 'advice', check: 'nodes', text }));
+  return about({ kind: 'node', id: own.nodeId, name: own.hostname }, found);
+}
+
+/** Why the traffic between containers may not arrive, or not take the way that the user chose. */
+export function dataPathWarnings({
+  dataPathAddr,
+  networks,
+}: Pick<OwnFacts, 'dataPathAddr' | 'networks'>): readonly string[] {
+  if (networks?.state.self === undefined) return [];
+  const own = networks.state.self.underlay;
+  if (dataPathAddr !== undefined && dataPathAddr !== own)
+    return [
+      `traffic between containers uses ${own} instead of the data path address ${dataPathAddr}: the leader's version does not know data paths, so upgrade all managers`,
+    ];
+  // A node behind NAT joins and looks healthy, because it dials the managers. Overlays then fail.
+  const far = [...networks.state.peers.values()].find(({ underlay }) => scopeOf(underlay) === 'public');
+  if (far === undefined || scopeOf(own) !== 'private') return [];
+  return [
+    `traffic between containers uses the private address ${own} on this node, and the public address ${far.underlay} on another: overlay networks and published ports need UDP between the two in both directions; behind 1:1 NAT, run the join command here with the public address as --data-path-addr; behind other NAT, connect the nodes with a VPN`,
+  ];
+}

@@ -1,0 +1,55 @@
+/** Problems of routes, their certificates and their proxies. Pure. */
+
+import { proxiesWithoutAccessRules } from '../model/kinds.ts';
+import { routeProblem } from '../model/route-status.ts';
+import { hasAccessRules } from '../model/routes.ts';
+import { clusterRoutes, proxyNodes, routesOf, servedCertificate } from '../model/routing.ts';
+import type { ClusterView } from '../model/view.ts';
+import { missingIssuer } from '../pki/chain.ts';
+import type { ServiceFacts } from './facts.ts';
+import { type Found } from './facts.ts';
+
+const list = [{ run: 'tscluster route ls' }];
+
+/** Those that belong to no single service. */
+export function* proxyProblems(view: ClusterView): Iterable<Found> {
+  if (clusterRoutes(view).length === 0) return;
+  if (proxyNodes(view).length === 0) {
+    const text = 'no node serves routes: none matches --route-nodes of "tscluster update"';
+    yield { code: 'no-proxy', level: 'critical', check: 'routes', text, remedy: list };
+  }
+  for (const text of olderProxyWarnings(view)) yield { code: 'proxy-outdated', check: 'routes', text, remedy: list };
+  for (const text of chainWarnings(view)) yield { code: 'chain-incomplete', level: 'advice', check: 'routes', text };
+}
+
+export function* routeProblems({ view, service, reports, isDown }: ServiceFacts): Iterable<Found> {
+  const found = routesOf(service.spec).flatMap((route) => routeProblem(view, { service, route }) ?? []);
+  // The routes of a host share the problem of its certificate.
+  for (const [text, isUrgent] of new Map(found.map((one) => [one.text, one.isUrgent])))
+    yield { code: isUrgent ? 'route-fault' : 'renewal-failing', check: 'routes', text, remedy: list };
+  // Without a task the proxy can only answer 503.
+  if (isDown) return;
+  const remedy = [{ run: 'tscluster route logs --status 5xx' }, { run: `tscluster service logs ${service.spec.Name}` }];
+  for (const text of new Set(reports.flatMap(({ kind, message }) => (kind === 'answers' ? message : []))))
+    yield { code: 'route-failing', check: 'routes', text, remedy };
+}
+
+/** Such a node became a proxy, or was put back, after the route was accepted. */
+function olderProxyWarnings(view: ClusterView): readonly string[] {
+  if (!clusterRoutes(view).some(({ route }) => hasAccessRules(route))) return [];
+  return proxiesWithoutAccessRules(view).map(
+    (name) =>
+      `proxy node ${name} lets nobody into routes with "allow", and ignores "strip_auth": upgrade tscluster on it`,
+  );
+}
+
+/** No fault: the clients of a private CA may have the missing certificate. */
+function chainWarnings(view: ClusterView): readonly string[] {
+  const bySecret = new Map(clusterRoutes(view).map(({ route }) => [route.certificate, route]));
+  return [...bySecret].flatMap(([secret, route]) => {
+    const issued = secret === undefined ? undefined : servedCertificate(view, route);
+    const missing = issued && missingIssuer(issued);
+    if (missing === undefined) return [];
+    return `the chain in secret ${secret} lacks the certificate of ${missing}: add it, unless it is a root that clients trust`;
+  });
+}

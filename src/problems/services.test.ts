@@ -1,0 +1,121 @@
+import { expect, test } from 'vitest';
+import { nginx, obedient, type World, worldOf } from '../manager/orchestrator/testing/world.ts';
+import { TaskState } from '../model/task-state.ts';
+import { forecast } from '../scheduler/index.ts';
+import { serviceOutcome } from '../tasks/outcome.ts';
+import { serviceProblems } from './services.ts';
+
+const problems = (world: World) => serviceProblems(world.store.view, world.clock.time)(world.get('web'));
+const codes = (world: World) => problems(world).map(({ level, code }) => `${level} ${code}`);
+const end = async (world: World, state, thenMs = 0) => {
+  await world.report(world.running('web')[0].id, state);
+  await world.advance(thenMs);
+};
+
+test('a first deploy, an update, scaling and a drain are at no moment a fault', async () => {
+  const world = await worldOf(3);
+  const seen = new Set<string>();
+  world.check = () => world.get('web') && codes(world).forEach((code) => seen.add(code));
+  await world.service('web', 2);
+  await world.service('web', 3, nginx({}, 'nginx:2'));
+  await world.advance(60_000);
+  await world.node('n1', { Availability: 'drain' });
+  await world.advance(60_000);
+  expect([world.running('web').length, [...seen]]).toEqual([3, []]);
+});
+
+test('a task that crashes every 45 s is a problem also while it runs, until one lasts', async () => {
+  const world = await worldOf(1);
+  await world.service('web', 1);
+  await end(world, TaskState.failed, 50_000);
+  await end(world, TaskState.failed, 50_000);
+  expect(codes(world)).toEqual([]);
+  await end(world, TaskState.failed, 50_000);
+  expect(problems(world)).toMatchObject([
+    { code: 'crash-loop', level: 'warning', remedy: [{ run: 'tscluster service logs web' }] },
+  ]);
+  await world.advance(60_000);
+  expect(codes(world)).toEqual([]);
+});
+
+test('a worker that exits with 0 to renew itself is no problem', async () => {
+  const world = await worldOf(1);
+  await world.service('web', 1);
+  for (let round = 0; round < 4; round++) await end(world, TaskState.complete, 50_000);
+  expect(codes(world)).toEqual([]);
+});
+
+test('a task that never gets healthy is a problem after the progress deadline', async () => {
+  const world = await worldOf(1);
+  world.agent = () => TaskState.starting;
+  await world.service('web', 1);
+  await world.advance(590_000);
+  expect(codes(world)).toEqual([]);
+  await world.advance(20_000);
+  expect(codes(world)).toEqual(['critical not-starting']);
+});
+
+test('a release that was rolled back is a problem for a day, unless a user did that', async () => {
+  const world = await worldOf(1);
+  await world.spec('web', { UpdateConfig: { Parallelism: 1, FailureAction: 'rollback' } });
+  world.agent = (task) => (task.spec.ContainerSpec.Image === 'bad' ? TaskState.rejected : obedient(task));
+  await world.spec('web', { TaskTemplate: nginx({}, 'bad') });
+  await world.advance(60_000);
+  expect(codes(world)).toEqual(['warning rolled-back']);
+  await world.advance(24 * 3600_000);
+  expect(codes(world)).toEqual([]);
+  await world.spec('web', { TaskTemplate: nginx({}, 'good') });
+  await world.rollback('web');
+  await world.advance(60_000);
+  expect([world.get('web').updateStatus.state, codes(world)]).toEqual(['rollback_completed', []]);
+});
+
+test.each([
+  [{ Condition: 'none' }, 'complete', 'succeeded', []],
+  [{ Condition: 'none' }, 'failed', 'failed', ['critical given-up']],
+  [{ Condition: 'on-failure' }, 'complete', 'succeeded', []],
+  [{ Condition: 'on-failure', MaxAttempts: 1 }, 'failed', 'open', ['critical restarting']],
+])('with %j, a task that is %s makes the service %s', async (RestartPolicy, state, outcome, expected) => {
+  const world = await worldOf(1);
+  await world.service('web', 1, nginx({ RestartPolicy }));
+  await end(world, TaskState[state]);
+  expect([serviceOutcome(world.store.view, world.get('web')), codes(world)]).toEqual([outcome, expected]);
+});
+
+const members = {
+  ContainerSpec: { Image: 'etcd', Mounts: [{ Type: 'volume', Source: 'data{{.Task.Slot}}', Target: '/d' }] },
+};
+
+test('members with a volume each that share a host get advice once another host is free', async () => {
+  const world = await worldOf(2);
+  await world.service('web', 3, members);
+  expect(codes(world)).toEqual([]);
+  await world.node('n3');
+  expect(problems(world)).toMatchObject([
+    { code: 'shared-host', level: 'advice', text: expect.stringMatching(/volume move data\d n3$/) },
+  ]);
+});
+
+test('a plan is sure of a node only for a constraint or a volume', async () => {
+  const world = await worldOf(2);
+  await world.service('web', 1, members);
+  const service = world.get('web');
+  const mayDiffer = (TaskTemplate) =>
+    forecast(world.store.view, { service, spec: { ...service.spec, TaskTemplate }, now: 0 }).Created[0].MayDiffer;
+  const pinned = nginx({ Placement: { Constraints: ['node.id==n2'] } });
+  expect([nginx(), pinned, { ...members, ForceUpdate: 1 }].map(mayDiffer)).toEqual([true, undefined, undefined]);
+});
+
+test('what all nodes report of a service is told once, and a failing route only while a task runs', async () => {
+  const world = await worldOf(2);
+  await world.service('web', 1);
+  const networkProblems = [
+    { serviceId: 'web', message: 'port 80 is taken' },
+    { serviceId: 'web', kind: 'answers', message: 'a.test fails' },
+  ];
+  for (const id of ['n1', 'n2'])
+    await world.store.transact((tx) => tx.update('node', { ...tx.get('node', id), networkProblems }));
+  expect(problems(world).map(({ text }) => text)).toEqual(['nodes n1 and n2: port 80 is taken', 'a.test fails']);
+  await end(world, TaskState.failed);
+  expect(codes(world)).toEqual(['critical restarting', 'warning node-fault']);
+});

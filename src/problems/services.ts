@@ -1,0 +1,168 @@
+/** Problems of a service as a whole: its releases, schedule, networks and volumes. Pure. */
+
+import { reportsOf } from '../legacy/reports.ts';
+import { groupBy } from '../lib/group-by.ts';
+import { listed } from '../lib/listed.ts';
+import { isBetweenRuns } from '../model/job.ts';
+import { networksOf } from '../model/network.ts';
+import type { Service } from '../model/objects.ts';
+import type { Problem } from '../model/problem.ts';
+import { worstFirst } from '../model/problem.ts';
+import { runProblemOf } from '../model/runs.ts';
+import { isStopped } from '../model/stopped.ts';
+import { isPaused } from '../model/update.ts';
+import { constraintsMatch } from '../model/values/constraint.ts';
+import type { ClusterView } from '../model/view.ts';
+import { crowding, isReady } from '../scheduler/index.ts';
+import { dataWaitOf, otherCopies, presentOwners, sharedHostTexts } from '../tasks/data-notes.ts';
+import { homesOf } from '../tasks/home.ts';
+import { holdOf, migrationsOf } from '../tasks/migration.ts';
+import { moveOf, moveText } from '../tasks/moves.ts';
+import { displayName, hostnameOf } from '../tasks/name.ts';
+import type { SlotTasks } from '../tasks/slot.ts';
+import { currentTask, isGlobal, slotsOf } from '../tasks/slot.ts';
+import { isWanted } from '../tasks/task.ts';
+import type { ServiceFacts } from './facts.ts';
+import { about, type Found, serviceCommands } from './facts.ts';
+import { routeProblems } from './routes.ts';
+import { taskProblems } from './tasks.ts';
+
+/** After this the old release counts as accepted. A new deploy ends the problem sooner. */
+const rollbackShownMs = 24 * 3600_000;
+/** The most problems of one kind for a service. */
+const ofKindMax = 10;
+
+/** The function holds for this version of the view. It costs what the service has in tasks. */
+export function serviceProblems(view: ClusterView, now: number): (service: Service) => readonly Problem[] {
+  const all = [...view.list('node')]
+    .filter(({ status }) => status.state !== 'down')
+    .flatMap((node) => reportsOf(node).map((report) => ({ ...report, host: hostnameOf(node) })));
+  const byObject = groupBy(all, ({ serviceId, networkId }) => serviceId ?? networkId ?? '');
+  return (service) => {
+    const { id, spec } = service;
+    const slots = currentSlots(view, service);
+    const reports = [id, ...networksOf(spec.TaskTemplate)].flatMap((key) => byObject.get(key) ?? []);
+    const facts = { view, now, service, slots, reports, isDown: !slots.some(({ running }) => running) };
+    const finders = isStopped(service)
+      ? [stopped, ofVolumes, routeProblems]
+      : [ofRelease, ofSchedule, ofVolumes, taskProblems, ofNetworks, routeProblems, ofPlacement];
+    return worstFirst(finders.flatMap((find) => about({ kind: 'service', id, name: spec.Name }, find(facts))));
+  };
+}
+
+export function currentSlots(view: ClusterView, { id, jobStatus }: Service): readonly SlotTasks[] {
+  const tasks = [...view.tasksOfService(id)].filter((task) => task.jobIteration === jobStatus?.iteration);
+  return slotsOf(tasks, (nodeId) => view.get('node', nodeId));
+}
+
+function* stopped({ service }: ServiceFacts): Iterable<Found> {
+  const { Name } = service.spec;
+  yield {
+    code: 'stopped',
+    level: 'advice',
+    check: 'services',
+    text: `service ${Name} is stopped until "tscluster service start ${Name}"`,
+  };
+}
+
+function* ofRelease({ view, now, service, isDown }: ServiceFacts): Iterable<Found> {
+  const { spec, previousSpec, updateStatus } = service;
+  const { state, message, completedAt = now } = updateStatus ?? {};
+  const back = previousSpec === undefined ? [] : serviceCommands(service, 'rollback');
+  const hold = holdOf(view, service);
+  if (hold?.hasFailed) {
+    const logs = migrationsOf(spec.Labels).map((name) => ({ run: `tscluster service logs ${name}` }));
+    const text = `the new tasks of ${spec.Name} wait: ${hold.text}`;
+    const level = isDown ? 'critical' : 'warning';
+    yield { code: 'migration-failed', level, check: 'services', text, remedy: [...logs, ...back] };
+  }
+  if (isPaused(service)) {
+    const remedy = [...serviceCommands(service, 'logs'), ...(state === 'paused' ? back : [])];
+    const code = state === 'paused' ? 'update-paused' : 'rollback-paused';
+    yield { code, check: 'services', text: `service ${spec.Name}: ${message}`, remedy };
+  }
+  // A rollback that a user asked for keeps the spec that it left, and is no news.
+  if (state === 'rollback_completed' && previousSpec === undefined && now - completedAt < rollbackShownMs) {
+    const text = `the last update of ${spec.Name} failed and was rolled back, so the release before it runs`;
+    yield { code: 'rolled-back', check: 'services', text, remedy: serviceCommands(service, 'explain') };
+  }
+}
+
+function* ofSchedule({ service }: ServiceFacts): Iterable<Found> {
+  const run = service.jobStatus?.schedule && runProblemOf(service.jobStatus.schedule);
+  if (run === undefined) return;
+  const text = `job ${service.spec.Name}: ${run.Message}`;
+  yield { code: `run-${run.Outcome}`, check: 'services', text, remedy: serviceCommands(service, 'logs', 'run') };
+}
+
+function* ofVolumes({ view, service, slots, isDown }: ServiceFacts): Iterable<Found> {
+  const users = presentOwners(view, service);
+  const waits = users.flatMap((user): Found | [] => {
+    const wait = dataWaitOf(view, user);
+    const level = isDown ? 'critical' : 'warning';
+    if (wait !== undefined)
+      return { code: 'volume-unavailable', level, check: 'volumes', text: `${user.slot} is ${wait.text}` };
+    const move =
+      view.count('move') === 0
+        ? undefined
+        : homesOf(view, user)
+            .map((home) => moveOf(view, home))
+            .find(Boolean);
+    if (move === undefined) return [];
+    return {
+      code: 'volume-moving',
+      level: 'advice',
+      check: 'volumes',
+      text: `${user.slot} is ${moveText(view, move)}`,
+    };
+  });
+  yield* waits.slice(0, ofKindMax);
+  const emptied = slots.flatMap(({ tasks }) => currentTask(tasks) ?? []).filter(({ dataWarning }) => dataWarning);
+  // Its owner has allowed that, and nothing can undo it but the other copy.
+  for (const task of emptied.slice(0, ofKindMax))
+    yield {
+      code: 'started-empty',
+      level: 'advice',
+      check: 'volumes',
+      text: `${displayName(task, undefined)} ${task.dataWarning}`,
+    };
+  const copies = users.flatMap((user) => otherCopies(view, user));
+  for (const { text } of copies.slice(0, ofKindMax)) yield { code: 'second-copy', check: 'volumes', text };
+  for (const text of sharedHostTexts(view, users).slice(0, ofKindMax))
+    yield { code: 'shared-host', level: 'advice', check: 'volumes', text };
+}
+
+function* ofNetworks({ view, service, reports }: ServiceFacts): Iterable<Found> {
+  const { spec, endpointError } = service;
+  if (endpointError !== undefined) {
+    const text = `service ${spec.Name}: some addresses or ports are missing: ${endpointError}`;
+    yield { code: 'endpoint-missing', check: 'ports', text };
+  }
+  for (const id of networksOf(spec.TaskTemplate)) {
+    const { spec: network, allocationError } = view.get('network', id) ?? {};
+    if (allocationError !== undefined)
+      yield { code: 'network-fault', check: 'overlay', text: `network ${network?.Name}: ${allocationError}` };
+  }
+  // A port that is taken everywhere is one problem.
+  const byMessage = groupBy(
+    reports.filter(({ kind }) => kind !== 'answers'),
+    ({ message }) => message,
+  );
+  for (const [message, same] of [...byMessage].slice(0, ofKindMax)) {
+    const text = `${same.length === 1 ? 'node' : 'nodes'} ${listed(same.map(({ host }) => host))}: ${message}`;
+    yield { code: 'node-fault', check: 'nodes', text };
+  }
+}
+
+function* ofPlacement({ view, service, slots }: ServiceFacts): Iterable<Found> {
+  const { Name, TaskTemplate } = service.spec;
+  const crowded = crowding(view, service);
+  if (crowded !== undefined) yield { code: 'crowded', level: 'advice', check: 'services', text: crowded };
+  if (!isGlobal(service) || isBetweenRuns(service) || slots.some(({ tasks }) => tasks.some(isWanted))) return;
+  if (
+    [...view.list('node')].some((node) => isReady(node) && constraintsMatch(TaskTemplate.Placement?.Constraints, node))
+  )
+    return;
+  const text = `service ${Name}: no node is ready, active and within the constraints`;
+  yield { code: 'no-node', check: 'services', text, remedy: serviceCommands(service, 'explain') };
+}

@@ -1,0 +1,125 @@
+/** Why slots of a service have no working task. Slots with one cause make one problem. Pure. */
+
+import { groupBy } from '../lib/group-by.ts';
+import { isBetweenRuns } from '../model/job.ts';
+import type { Service, Task } from '../model/objects.ts';
+import { isOneOff } from '../model/one-off.ts';
+import { ownLabels } from '../model/service-labels.ts';
+import { stateName, TaskState } from '../model/task-state.ts';
+import { constraintsMatch } from '../model/values/constraint.ts';
+import type { ClusterView } from '../model/view.ts';
+import { isReady } from '../scheduler/index.ts';
+import { dataWaitOf } from '../tasks/data-notes.ts';
+import { holdOf } from '../tasks/migration.ts';
+import { hostOf } from '../tasks/moves.ts';
+import { displayName } from '../tasks/name.ts';
+import { hasNeighbours } from '../tasks/neighbours.ts';
+import { givenUpTasks } from '../tasks/outcome.ts';
+import { keepsCrashing, restartPolicyOf } from '../tasks/restarts.ts';
+import { currentTask } from '../tasks/slot.ts';
+import { endedByItself, isLost, isOnNode, isWanted, waitOf } from '../tasks/task.ts';
+import { userOf } from '../tasks/volume-users.ts';
+import type { ServiceFacts } from './facts.ts';
+import { type Found, serviceCommands } from './facts.ts';
+
+/** A node's excuse, such as a pull that is tried again, is a problem once it has lasted this long. */
+const errorPatienceMs = 30_000;
+
+interface SlotProblem {
+  readonly code: string;
+  /** It follows the name of the task. */
+  readonly text: string;
+  /** The subcommand of `service` that shows more. */
+  readonly verb: string;
+}
+
+export function* taskProblems(facts: ServiceFacts): Iterable<Found> {
+  const { view, service, slots, isDown } = facts;
+  // The last run of a scheduled job is judged as a whole.
+  if (isBetweenRuns(service)) return;
+  const givenUp = new Set(givenUpTasks(view, service));
+  const found = slots.flatMap(({ tasks }) => {
+    const task = tasks.find((one) => givenUp.has(one)) ?? currentTask(tasks);
+    const problem = task && (givenUp.has(task) ? ofGivenUp(task, facts) : ofSlot(task, tasks, facts));
+    return task === undefined || problem === undefined ? [] : { ...problem, task };
+  });
+  for (const [first, ...others] of groupBy(found, ({ code }) => code).values()) {
+    if (first === undefined) continue;
+    const { code, task, text, verb } = first;
+    const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
+    yield {
+      code,
+      level: isDown ? 'critical' : 'warning',
+      check: 'services',
+      text: `${displayName(task, view.get('node', task.nodeId))}${more} ${text}`,
+      remedy: serviceCommands(service, verb),
+    };
+  }
+}
+
+function ofGivenUp(task: Task, { view, service }: ServiceFacts): SlotProblem | undefined {
+  if (isOnIneligibleNode(task, service, view) || isOneOff(task.serviceLabels)) return undefined;
+  const { condition, maxAttempts } = restartPolicyOf(task);
+  const policy = maxAttempts > 0 && condition !== 'none' ? `${condition}, at most ${maxAttempts} attempts` : condition;
+  return {
+    code: 'given-up',
+    text: `is not restarted, as the restart policy says (${policy})${causeOf(task)}`,
+    verb: 'logs',
+  };
+}
+
+/** `task`: the current one of the slot's `tasks`. The first case that applies decides. */
+function ofSlot(task: Task, tasks: readonly Task[], facts: ServiceFacts): SlotProblem | undefined {
+  const { view, now } = facts;
+  // It has completed, or was taken off a node of a global service.
+  if (!isWanted(task) || task.status.state === TaskState.complete) return undefined;
+  const node = view.get('node', task.nodeId);
+  if (isLost(task, node)) return ofLost(task, facts);
+  const wait = waitOf(task)?.code;
+  // The problems of volumes tell these.
+  if (wait === 'volume' || wait === 'move') return undefined;
+  // The service's own problem tells this.
+  if (wait === 'addresses' && facts.service.endpointError !== undefined) return undefined;
+  // Nothing changes until the user or another task makes room.
+  if (wait === 'node' || wait === 'addresses')
+    return { code: 'no-node', text: `is pending: ${task.status.err}`, verb: 'explain' };
+  const ended = tasks.findLast(endedByItself);
+  const verb = ended?.status.state === TaskState.rejected ? 'explain' : 'logs';
+  // It may be running at this moment, and look well in every count.
+  if (keepsCrashing(task, now)) return { code: 'crash-loop', text: `keeps failing${causeOf(ended)}`, verb };
+  if (task.status.state === TaskState.running) return undefined;
+  // The next attempt has yet to show whether that was the last failure.
+  if (task === ended || (task.failures ?? 0) > 0)
+    return { code: 'restarting', text: `has failed and is restarted${causeOf(ended)}`, verb };
+  return ofUnstarted(task, facts);
+}
+
+function ofLost(task: Task, { view }: ServiceFacts): SlotProblem | undefined {
+  const user = userOf(view, task);
+  // The node's own problem says it all for a global task, and that of the volume says more.
+  if (task.pinned === true || (user !== undefined && dataWaitOf(view, user) !== undefined)) return undefined;
+  return { code: 'node-lost', text: `is on node ${hostOf(view, task.nodeId)}, which is down`, verb: 'explain' };
+}
+
+function ofUnstarted(task: Task, { view, now, service }: ServiceFacts): SlotProblem | undefined {
+  const { state, err } = task.status;
+  const hasError = err !== '' && isOnNode(task);
+  // Each step of a start is a write. An error is none, though its text may change with each try.
+  const waitedMs = now - Math.max(hasError ? task.meta.createdAt : task.meta.updatedAt, task.notBefore ?? 0);
+  const limitMs = hasError ? errorPatienceMs : ownLabels.progressDeadline.read(service.spec.Labels);
+  // A migration may run for any time, and has a problem of its own if it fails.
+  if (waitedMs <= limitMs || holdOf(view, service) !== undefined) return undefined;
+  return { code: 'not-starting', text: `does not start: ${err || `it is still ${stateName(state)}`}`, verb: 'explain' };
+}
+
+function causeOf(task: Task | undefined): string {
+  return task?.status.err ? `: ${task.status.err}` : '';
+}
+
+/** Whether this is a global task whose node is no longer eligible. */
+function isOnIneligibleNode(task: Task, { spec }: Service, view: ClusterView): boolean {
+  if (task.pinned !== true) return false;
+  if (!hasNeighbours(view, spec, task.nodeId)) return true;
+  const node = view.get('node', task.nodeId);
+  return node === undefined || !isReady(node) || !constraintsMatch(spec.TaskTemplate.Placement?.Constraints, node);
+}
