@@ -71,7 +71,7 @@ function hangChecker(world: World, host: ManagerHost): () => boolean {
     if (process.raft.isLeader() && term > termAtHang) world.fail(`${host.name} was elected while its disk hangs`);
     if (process.raft.isLeader() && waits(since.othersSound, handOverLimitMs))
       world.fail(`${host.name} keeps the lead while its disk hangs`);
-    if (waits(since.awake, namingLimitMs) && !process.raft.health.problem().includes('waits for its disk'))
+    if (waits(since.awake, namingLimitMs) && !/waits for its disk/i.test(process.raft.health.problem()))
       world.fail(`${host.name} does not say that its disk hangs`);
     return false;
   };
