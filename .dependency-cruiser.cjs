@@ -44,7 +44,11 @@ module.exports = {
       ['problems', 'legacy', 'scheduler', 'tasks', 'model', 'lib', 'rpc', 'pki'],
       'sees the cluster through its backends, never the store',
     ),
-    only('metrics', ['problems', 'legacy', 'worker/agent/agent.ts', 'worker/executor', 'tasks', 'model', 'lib'], 'only reads, through ports'),
+    only(
+      'metrics',
+      ['problems', 'legacy', 'worker/agent/agent.ts', 'worker/executor', 'tasks', 'model', 'lib'],
+      'only reads, through ports',
+    ),
     only('worker', ['legacy/asking.ts', 'pki', 'rpc', 'tasks', 'model', 'lib'], 'shares only words with the manager'),
     only('worker/system', ['lib'], "the worker's lowest layer"),
     only(

@@ -22,7 +22,9 @@ import { userOf } from '../tasks/volume-users.ts';
 import type { ServiceFacts } from './facts.ts';
 import { type Found, serviceCommands } from './facts.ts';
 
-/** A node's excuse, such as a pull that is tried again, is a problem once it has lasted this long. */
+/**
+ * A node's excuse, such as a pull that is tried again, is a problem once it has lasted this long.
+ */
 const errorPatienceMs = 30_000;
 
 interface SlotProblem {

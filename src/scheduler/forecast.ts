@@ -83,7 +83,9 @@ export function forecast(
   };
 }
 
-/** Ties are broken by the service's id, and load by the order of placement. A plan knows neither. */
+/**
+ * Ties are broken by the service's id, and load by the order of placement. A plan knows neither.
+ */
 function fitsSeveral(view: ClusterView, task: Task): boolean {
   if (task.pinned === true) return false;
   const filters = filtersFor(task).filter(({ name }) => name !== 'neighbours');

@@ -117,7 +117,9 @@ function holdBy(view: ClusterView, job: Service | undefined, dependant: Service,
   return completion === 'failed' ? never('has failed') : { text, hasFailed: false };
 }
 
-/** Whether `spec` is a change by hand to what the dependant was rolled back to after the job's run. */
+/**
+ * Whether `spec` is a change by hand to what the dependant was rolled back to after the job's run.
+ */
 function isOfEarlierRelease(view: ClusterView, job: Service, dependant: Service, spec: TaskSpec): boolean {
   const revisions = [...revisionsOf(view, dependant.id), currentRevision(dependant)];
   const at = revisions.findLastIndex(({ isRollback }) => isRollback);

@@ -55,7 +55,9 @@ export function completionOf(view: ClusterView, service: Service): ServiceOutcom
   return givenUpTasks(view, service).length > 0 ? 'failed' : 'open';
 }
 
-/** The last task of each slot that gets no further one of the current spec, and has not succeeded. */
+/**
+ * The last task of each slot that gets no further one of the current spec, and has not succeeded.
+ */
 export function givenUpTasks(view: ClusterView, service: Service): readonly Task[] {
   if (!hasRestartLimit(service.spec)) return [];
   return countedSlots(view, service).flatMap(({ current, earlier }) => {

@@ -39,7 +39,9 @@ export function hasNamedVolume({ ContainerSpec }: TaskSpec): boolean {
   return ContainerSpec.Mounts?.some(isNamedVolume) === true;
 }
 
-/** One of its named volumes has no driver or options in the mount, so may be a folder of its node. */
+/**
+ * One of its named volumes has no driver or options in the mount, so may be a folder of its node.
+ */
 export function mayHaveLocalVolume({ ContainerSpec }: TaskSpec): boolean {
   return ContainerSpec.Mounts?.some((mount) => isNamedVolume(mount) && !isDefined(mount)) === true;
 }

@@ -38,9 +38,16 @@ export async function largeDashboard() {
     source.put('service', { ...apiService('app7', 50, 50), Endpoint: { Ports } });
     usage.nodes = { n6: rates };
     const remedy = [{ on: 'n7', run: 'ufw allow 4789/udp' }];
-    const about = (name: string) => ({ kind: 'node', id: name, name });
+    const about = (name: string) => ({ kind: 'node', id: name, name }) as const;
     source.clusterProblems = [
-      { code: 'node-down', level: 'critical', subject: about('n99'), text: 'node n99 is down', remedy: [] },
+      {
+        code: 'node-down',
+        check: 'nodes',
+        level: 'critical',
+        subject: about('n99'),
+        text: 'node n99 is down',
+        remedy: [],
+      },
     ];
     findings.push({
       code: 'firewall',

@@ -176,7 +176,8 @@ export class Outcome {
     if (progress.isWorking || !this.#hasDeadline) return;
     const deadlineMs = ownLabels.progressDeadline.read(service.Spec.Labels);
     const { monitorMs, delayMs, failureAction } = configOf(service);
-    // The leader enforces the deadline, and knows when it does not count, as during a volume's move.
+    // The leader enforces the deadline, and knows when it does not count, as during a volume's
+    // move.
     if (isUpdating(service) && failureAction !== 'continue' && service.ServiceStatus?.Held === undefined) return;
     if (now - this.#progressAt <= deadlineMs + monitorMs + (isUpdating(service) ? delayMs : 0)) return;
     this.fail(

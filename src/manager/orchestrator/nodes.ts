@@ -116,7 +116,9 @@ export class NodesLoop extends CommitLoop {
     return this.#nodes.size > 0;
   }
 
-  /** Marks the task's node if that node is gone, or the task has missed its drain or the end of it. */
+  /**
+   * Marks the task's node if that node is gone, or the task has missed its drain or the end of it.
+   */
   #markStray(task: Task): void {
     if (task.nodeId === '') return;
     const node = this.#options.store.view.get('node', task.nodeId);

@@ -259,5 +259,8 @@ export const processesMax = 1_000;
 /** Results of a health check that a node keeps, as Docker does. */
 export const healthResultsMax = 5;
 
-/** The whole message of the error for a path that a container lacks. Managers of all releases go by it. */
+/**
+ * The whole message of the error for a path that a container lacks. Managers of all releases go by
+ * it.
+ */
 export const noSuchFile = 'no such file';
