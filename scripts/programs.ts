@@ -19,7 +19,7 @@ import { installTraefik } from '../test/support/traefik.ts';
 const links = fileURLToPath(new URL('../.cache/path', import.meta.url));
 const systemFolders = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 const withPeers = process.argv.includes('peer');
-const wanted = programs.filter(({ use }) => !['peer', 'guests', 'apps'].includes(use) || process.argv.includes(use));
+const wanted = programs.filter(({ use }) => !['peer', 'guests', 'arm64', 'apps'].includes(use) || process.argv.includes(use));
 
 function say(text: string): void {
   process.stderr.write(`setup: ${text}\n`);

@@ -2,16 +2,24 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { version } from '../../src/lib/installation.ts';
 import { projectDir } from '../e2e/hosts.ts';
 
 const cache = join(projectDir, '.cache/hosts');
 
 /** What `root.sh` makes. */
 export const rootDir = join(cache, 'root');
+/** What `root-arm64.sh` makes. */
+export const arm64Dir = join(cache, 'arm64');
 /** The packages, and for each guest its console, its journal and the commands that it ran. */
 export const runDir = join(cache, 'last-run');
-export const debs = { current: join(runDir, 'current.deb'), previous: join(cache, 'previous/tscluster.deb') };
-export type Deb = keyof typeof debs;
+/** The packages of the releases that have some, by commit. */
+export const oldDebs = {
+  '3f7fa91': join(cache, '3f7fa91/tscluster.deb'),
+  d540bd71: join(cache, 'd540bd71/tscluster.deb'),
+};
+export type Release = keyof typeof oldDebs;
+export const debName = (arch: string) => `tscluster_${version}_${arch}.deb`;
 
 export function empty(folder: string): void {
   rmSync(folder, { recursive: true, force: true });

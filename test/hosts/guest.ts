@@ -5,20 +5,21 @@ import { appendFileSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'vitest';
-import { version } from '../../src/lib/installation.ts';
 import { appearance, execute, type Host, must, type Result } from '../e2e/hosts.ts';
-import { cached, type Deb, rootDir, runDir } from './files.ts';
+import { cached, debName, type Release, rootDir, runDir } from './files.ts';
 import { lab, macOf, outside, registry } from './lab.ts';
 
 /** Only ends what hangs. An emulated CPU is at least ten times slower than a real one. */
 const hangMs = 1_200_000;
 
 const qemu = 'qemu-system-x86_64';
-const debFile = `./tscluster_${version}_amd64.deb`;
+const debFile = `./${debName('amd64')}`;
 const election = /does not have a leader|not the leader|the connection to the node broke|node \S+ does not answer/;
 const drives = ['disk', 'swap'];
 const firewalls = { ufw: 'ufw allow 22/tcp; ufw --force enable', firewalld: 'systemctl enable --now firewalld' };
 export type Firewall = keyof typeof firewalls;
+/** What a new guest has: nothing, the packages that tscluster needs, or also a release of it. */
+export type Content = 'bare' | 'dependencies' | Release;
 /** The one setting that the guide does not have: Docker Hub is out of reach. */
 const useMirror = `printf '[Service]\\nEnvironment=TSCLUSTER_REGISTRY_MIRRORS=${registry}\\n' |
   install -D -m 644 /dev/stdin /etc/systemd/system/tscluster.service.d/mirror.conf`;
@@ -57,16 +58,20 @@ export class Guest {
   }
 
   /**
-   * A new machine with this firewall enabled, and the package in root's home. A boot takes a minute
-   * or two, so it wakes from a snapshot of the first one.
+   * A new machine whose firewall is enabled, and opened by these commands. A boot takes a minute or
+   * two, so it wakes from a snapshot of the first one.
    */
-  async create(firewall: Firewall, deb: Deb = 'current'): Promise<void> {
-    const snapshot = join(rootDir, `${this.name}-${firewall}`);
-    const script = `${firewalls[firewall]}\n${useMirror}`;
+  async create(firewall: Firewall, opening: readonly string[], content: Content): Promise<void> {
+    const snapshot = join(rootDir, `${this.name}-${firewall}-${content}`);
+    const disk = join(rootDir, content === 'bare' ? 'bare' : 'disk');
+    const release = ['bare', 'dependencies'].includes(content)
+      ? []
+      : [`curl -fsS -o old.deb http://${outside.name}/${content}`, 'apt-get install ./old.deb'];
+    const script = [firewalls[firewall], ...opening, useMirror, ...release].join('\n');
     const inputs = [await must(qemu, ['--version']), ...this.#qemuArgs(), script];
     mkdirSync(this.#host.dir);
     await cached(snapshot, inputs, async () => {
-      await must('qemu-img', ['create', '-f', 'qcow2', '-F', 'raw', '-b', join(rootDir, 'disk'), this.#file('disk')]);
+      await must('qemu-img', ['create', '-f', 'qcow2', '-F', 'raw', '-b', disk, this.#file('disk')]);
       await must('qemu-img', ['create', '-f', 'qcow2', this.#file('swap'), '256M']);
       await this.powerOn();
       await this.sh(script);
@@ -77,11 +82,11 @@ export class Guest {
     });
     await must('cp', [...drives.map((name) => join(snapshot, name)), this.#host.dir]);
     await this.powerOn(['-loadvm', 'booted']);
-    await this.copyPackage(deb);
   }
 
-  async copyPackage(deb: Deb): Promise<void> {
-    await this.sh(`curl -fsS -o ${debFile} http://${outside.name}/${deb}`);
+  /** Puts today's package into root's home. */
+  async copyPackage(): Promise<void> {
+    await this.sh(`curl -fsS -o ${debFile} http://${outside.name}/amd64`);
   }
 
   /** Installs the package in root's home over the installed one. */

@@ -3,8 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { projectDir } from '../e2e/hosts.ts';
 import { blocksOf, commandsOf, missingLines } from '../support/markdown.ts';
-import type { Deb } from './files.ts';
-import { eventually, type Firewall, type Guest } from './guest.ts';
+import { type Content, eventually, type Firewall, type Guest } from './guest.ts';
 
 export interface Step {
   /** Undefined for a step on each machine. */
@@ -38,13 +37,16 @@ export function stepsOf(heading: string): readonly Step[] {
   });
 }
 
-/** Creates the guest, opens its firewall and installs the package, as the manual says. */
-export async function setUp(guest: Guest, firewall: Firewall, deb?: Deb): Promise<void> {
+/** Creates the guest, and opens its firewall for the cluster and its routes as the manual says. */
+export async function setUp(guest: Guest, firewall: Firewall, content: Content): Promise<void> {
   const program = { ufw: 'ufw', firewalld: 'firewall-cmd' }[firewall];
   const opening = blocksOf(read('firewalls')).find(({ text }) => text.startsWith(program));
   if (opening === undefined) throw new Error(`docs/firewalls.md has no commands for ${firewall}`);
-  await guest.create(firewall, deb);
-  for (const { line } of [...commandsOf(opening), ...stepsOf('Install')]) await guest.sh(line);
+  const routes = {
+    ufw: 'ufw allow 80,443/tcp',
+    firewalld: 'firewall-cmd --permanent --add-service=http --add-service=https',
+  }[firewall];
+  await guest.create(firewall, [routes, ...commandsOf(opening).map(({ line }) => line)], content);
 }
 
 export class Reader {

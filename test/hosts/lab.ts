@@ -5,12 +5,13 @@
 import { spawn } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { join } from 'node:path';
 import { Hosts, must } from '../e2e/hosts.ts';
 import { serveLocalImages, serveWhoami } from '../e2e/images.ts';
-import { debs } from './files.ts';
+import { debName, oldDebs, runDir } from './files.ts';
 
 /** Never brought up: it gives each guest an address, a folder and a command line. */
-export const lab = new Hosts({ prefix: 'tsvm', network: '192.0.2', count: 5 });
+export const lab = new Hosts({ prefix: 'tsvm', network: '192.0.2', count: 7 });
 export const registry = `http://${lab.outside}:5000`;
 /** Guests reach it by their default route. It also serves the packages. */
 export const outside = { name: 'www.example.org', address: '198.51.100.1', page: 'outside' };
@@ -35,6 +36,7 @@ export async function setup(): Promise<() => void> {
     `--dhcp-range=${lab.options.network}.0,static,infinite`,
     ...lab.hosts.map(({ index, address }) => `--dhcp-host=${macOf(index)},${address},infinite`),
   ]);
+  const debs = { ...oldDebs, amd64: join(runDir, debName('amd64')), arm64: join(runDir, debName('arm64')) };
   const web = createServer(({ url }, response) => {
     const deb = Object.entries(debs).find(([name]) => url === `/${name}`);
     response.end(deb === undefined ? outside.page : readFileSync(deb[1]));

@@ -9,10 +9,8 @@ import { messageOf } from '../../src/lib/errors.ts';
 import { hostPrograms } from '../../src/worker/system/programs.ts';
 import { projectDir } from '../e2e/hosts.ts';
 import { buildPrevious, hasPreviousCommit } from '../e2e/previous-version.ts';
-import { cached, debs, empty, rootDir, runDir } from './files.ts';
+import { arm64Dir, cached, empty, oldDebs, rootDir, runDir } from './files.ts';
 
-/** The last release that has packages. */
-const packagedCommit = '3f7fa91162dec287e94640ea2c9b6639a22c7d83';
 const log = join(runDir, 'prepare.log');
 const epochS = Math.floor(Date.now() / 1000);
 
@@ -23,9 +21,9 @@ function run(program: string, args: readonly string[], cwd = projectDir): void {
     throw new Error(`${program} ${args.join(' ')} failed: see ${log}`);
 }
 
-async function packagePrevious(): Promise<void> {
-  const work = join(dirname(debs.previous), 'work');
-  const checkout = dirname(dirname(await buildPrevious(work, packagedCommit)));
+async function packageRelease(commit: string, deb: string): Promise<void> {
+  const work = join(dirname(deb), 'work');
+  const checkout = dirname(dirname(await buildPrevious(work, commit)));
   // Packaging reads the licences of npm packages by their paths.
   const modules = readdirSync(join(projectDir, 'node_modules')).filter((name) => name !== 'raft-ts');
   for (const path of ['.cache', ...modules.map((name) => `node_modules/${name}`)])
@@ -33,19 +31,24 @@ async function packagePrevious(): Promise<void> {
   for (const script of [['scripts/page.ts'], ['scripts/package/main.ts', '--arch', 'amd64', '--fast']])
     run(process.execPath, ['-C', 'source', '--import', 'tsx', ...script], checkout);
   const release = join(checkout, 'release');
-  renameSync(join(release, readdirSync(release).find((name) => name.endsWith('.deb')) ?? ''), debs.previous);
+  renameSync(join(release, readdirSync(release).find((name) => name.endsWith('.deb')) ?? ''), deb);
   rmSync(work, { recursive: true });
+}
+
+async function prepare(arch: string, folder: string, scriptName: string): Promise<void> {
+  const script = join(projectDir, 'test/hosts', scriptName);
+  const packages = [...new Set(hostPrograms.map((program) => program.package))].sort();
+  await cached(folder, [readFileSync(script, 'utf8'), ...packages], () => run('bash', [script, folder, ...packages]));
+  await writeDeb({ bundles: await bundles(), runtime: fetchRuntime(arch), epochS }, { folder: runDir, fast: true });
 }
 
 async function main(): Promise<void> {
   if (process.arch !== 'x64') throw new Error("it needs amd64, because the guests run this machine's programs");
   empty(runDir);
-  const script = join(projectDir, 'test/hosts/root.sh');
-  const packages = [...new Set(hostPrograms.map((program) => program.package))].sort();
-  await cached(rootDir, [readFileSync(script, 'utf8'), ...packages], () => run('bash', [script, rootDir, ...packages]));
-  const content = { bundles: await bundles(), runtime: fetchRuntime('amd64'), epochS };
-  renameSync(await writeDeb(content, { folder: runDir, fast: true }), debs.current);
-  if (hasPreviousCommit(packagedCommit)) await cached(dirname(debs.previous), [packagedCommit], packagePrevious);
+  await prepare('amd64', rootDir, 'root.sh');
+  if (process.env['GUESTS'] === 'arm64') await prepare('arm64', arm64Dir, 'root-arm64.sh');
+  for (const [commit, deb] of Object.entries(oldDebs))
+    if (hasPreviousCommit(commit)) await cached(dirname(deb), [commit], () => packageRelease(commit, deb));
   console.error(`test:hosts: the guests' logs are in ${runDir}`);
 }
 

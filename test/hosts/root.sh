@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# root.sh FOLDER PACKAGE...: builds a Debian 13 server with these packages but without tscluster.
-# FOLDER then has its disk, kernel and initrd, and the key that root logs in with.
+# root.sh FOLDER PACKAGE...: builds a Debian 13 server without tscluster. FOLDER then has its kernel,
+# its initrd, the keys to log in with, and two disks: `disk` has these packages, and `bare` only a
+# mirror of them, which apt has not read yet.
 set -euo pipefail
 PATH=/usr/sbin:/usr/bin:/sbin:/bin
 cd "$1"
@@ -20,7 +21,12 @@ chroot root bash -euc '
   export DEBIAN_FRONTEND=noninteractive LC_ALL=C
   get() { eatmydata apt-get -qy --no-install-recommends -o Dpkg::Options::=--force-confold "$@"; }
   get install linux-image-amd64 linux-sysctl-defaults systemd systemd-sysv udev dbus zstd \
-    openssh-server ca-certificates curl procps iptables ufw firewalld "$@"
+    openssh-server ca-certificates curl procps iptables ufw firewalld sudo apparmor
+  get clean
+  get install --download-only "$@"
+  mkdir /var/mirror
+  mv /var/cache/apt/archives/*.deb /var/mirror
+  useradd --create-home --shell /bin/bash --password "*" debian
   # Last, because it replaces resolv.conf.
   get install systemd-resolved
   get clean
@@ -31,7 +37,12 @@ chroot root bash -euc '
     e2scrub_all.timer e2scrub_reap.service serial-getty@ttyS0.service getty@tty1.service \
     getty-static.service
 ' bash "$@"
-rm -r root/usr/sbin/policy-rc.d root/var/lib/apt/lists/*
+rm -r root/var/lib/apt/lists/*
+for deb in root/var/mirror/*.deb; do
+  dpkg-deb --field "$deb"
+  printf 'Filename: %s\nSize: %s\nSHA256: %.64s\n\n' "${deb##*/}" "$(stat -c %s "$deb")" "$(sha256sum "$deb")"
+done >root/var/mirror/Packages
+echo 'deb [trusted=yes] file:/var/mirror ./' >root/etc/apt/sources.list
 touch root/etc/.updated root/var/.updated
 # A hundred profiles of desktop programs would take minutes to compile.
 find root/etc/apparmor.d -maxdepth 1 -type f ! -name crun ! -name runc -delete
@@ -39,8 +50,13 @@ mkdir -p root/etc/systemd/system.conf.d
 printf '[Manager]\nDefaultTimeoutStartSec=600\nDefaultDeviceTimeoutSec=600\n' \
   >root/etc/systemd/system.conf.d/slow.conf
 
-ssh-keygen -q -t ed25519 -N '' -C guest -f key
+# The tests look into a guest with `key`. For the user's key root is locked, as cloud-init does it.
+for key in key laptop-key; do ssh-keygen -q -t ed25519 -N '' -C guest -f $key; done
 install -D -m 600 key.pub root/root/.ssh/authorized_keys
+echo "restrict,command=\"echo Please login as the user debian.; exit 142\" $(cat laptop-key.pub)" \
+  >>root/root/.ssh/authorized_keys
+install -D -m 644 laptop-key.pub root/home/debian/.ssh/authorized_keys
+echo 'debian ALL=(ALL) NOPASSWD:ALL' >root/etc/sudoers.d/debian
 printf 'UsePAM no\nKexAlgorithms curve25519-sha256\n' >root/etc/ssh/sshd_config.d/quick.conf
 
 # The kernel's command line names a guest, DHCP gives its address, and it makes its own id.
@@ -53,5 +69,14 @@ printf '/dev/vda / ext4 defaults 0 0\n/dev/vdb none swap x-systemd.makefs 0 0\n'
 
 cp root/boot/vmlinuz-* kernel
 cp root/boot/initrd.img-* initrd
+mv root/usr/sbin/policy-rc.d .
+mke2fs -q -t ext4 -d root bare 20G
+mv policy-rc.d root/usr/sbin
+chroot root sh -ec '
+  mount -rt proc proc /proc
+  trap "umount /proc" EXIT
+  DEBIAN_FRONTEND=noninteractive eatmydata apt-get install -qy /var/mirror/*.deb'
+rm root/usr/sbin/policy-rc.d
+touch root/etc/.updated root/var/.updated
 mke2fs -q -t ext4 -d root disk 20G
 rm -rf root

@@ -20,7 +20,7 @@ export interface Program {
    * tests and benchmarks compare with; `systemd`: started only on hosts that systemd runs;
    * `firewall`: started only on hosts that have it, and never installed for the daemon;
    * `guests`: only `npm run test:hosts` starts it; `apps`: only `npm run test:apps`;
-   * `lint`: only `npm run lint`.
+   * `arm64`: only `npm run test:arm64`; `lint`: only `npm run lint`.
    */
   readonly use:
     | 'runtime'
@@ -31,6 +31,7 @@ export interface Program {
     | 'test'
     | 'peer'
     | 'guests'
+    | 'arm64'
     | 'apps'
     | 'lint';
   /** What does not work without it. */
@@ -48,6 +49,7 @@ const noNetworks = 'no container has a network';
 const noContainers = 'no container runs';
 const cutOff = "the host's firewall cuts containers off";
 const noGuests = 'there are no virtual machines to test on';
+const noSsh = 'tests cannot log in to hosts';
 const noImages = 'there are no images to test with';
 
 export const programs: readonly Program[] = [
@@ -113,6 +115,8 @@ export const programs: readonly Program[] = [
   { name: 'git', package: 'git', use: 'test', without: 'the rules about this repository are not checked' },
   { name: 'shellcheck', package: 'shellcheck', use: 'lint', without: 'shell scripts are not linted' },
   { name: 'debootstrap', package: 'debootstrap', use: 'peer', without: 'nothing is tried with Debian 13' },
+  { name: 'ssh', package: 'openssh-client', use: 'test', without: noSsh },
+  { name: 'ssh-keygen', package: 'openssh-client', use: 'test', without: noSsh },
   { name: 'zsh', package: 'zsh', use: 'peer', without: 'its completion is not tried' },
   { name: 'fish', package: 'fish', use: 'peer', without: 'its completion is not tried' },
   { name: 'mandoc', package: 'mandoc', use: 'peer', without: 'the man pages are not checked' },
@@ -151,8 +155,7 @@ export const programs: readonly Program[] = [
   { name: 'qemu-system-x86_64', package: 'qemu-system-x86', use: 'guests', without: noGuests },
   { name: 'qemu-img', package: 'qemu-utils', use: 'guests', without: noGuests },
   { name: 'dnsmasq', package: 'dnsmasq-base', use: 'guests', without: noGuests },
-  { name: 'ssh', package: 'openssh-client', use: 'guests', without: noGuests },
-  { name: 'ssh-keygen', package: 'openssh-client', use: 'guests', without: noGuests },
+  { name: 'qemu-system-aarch64', package: 'qemu-system-arm', use: 'arm64', without: noGuests },
 ];
 
 /** The path of a program; undefined where `PATH` has none. */
