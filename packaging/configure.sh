@@ -2,6 +2,9 @@
 # Runs after each installation and upgrade, of the Debian package and of the archive.
 set -e
 
+# Its members may use the daemon's socket. Root can do without it.
+getent group tscluster >/dev/null || groupadd --system tscluster || true
+
 # Not a conffile: "tscluster join" writes to it, and dpkg would then ask questions at upgrades.
 [ -e /etc/tscluster/daemon.env ] ||
   install -D -m 600 @PREFIX@/lib/tscluster/daemon.env /etc/tscluster/daemon.env

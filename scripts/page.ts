@@ -24,6 +24,8 @@ for (const name of await readdir(outdir)) {
   if (/-\w{8}\.js$/.test(name) && !built.includes(join(outdir, name))) await rm(join(outdir, name));
 }
 
+await writeFile(installedPath('dist/page-inputs.json'), JSON.stringify(Object.keys(metafile.inputs)));
+
 const packages = Object.keys(metafile.inputs).flatMap(
   (path) => /node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(path)?.[1] ?? [],
 );

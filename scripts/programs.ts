@@ -19,7 +19,9 @@ import { installTraefik } from '../test/support/traefik.ts';
 const links = fileURLToPath(new URL('../.cache/path', import.meta.url));
 const systemFolders = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 const withPeers = process.argv.includes('peer');
-const wanted = programs.filter(({ use }) => !['peer', 'guests', 'arm64', 'apps'].includes(use) || process.argv.includes(use));
+const wanted = programs.filter(
+  ({ use }) => !['peer', 'guests', 'arm64', 'apps'].includes(use) || process.argv.includes(use),
+);
 
 function say(text: string): void {
   process.stderr.write(`setup: ${text}\n`);
@@ -34,6 +36,12 @@ function install(packages: readonly string[]): void {
   const policy = '/usr/sbin/policy-rc.d';
   const isOurs = !existsSync(policy);
   if (isOurs) writeFileSync(policy, '#!/bin/sh\nexit 101\n', { mode: 0o755 });
+  if (packages.includes('openssh-server')) {
+    // Otherwise this machine would accept logins from its next boot on.
+    mkdirSync('/etc/ssh', { recursive: true });
+    writeFileSync('/etc/ssh/sshd_not_to_be_run', '');
+    say('sshd is only for test hosts: /etc/ssh/sshd_not_to_be_run keeps its service off');
+  }
   const apt = (...args: string[]) =>
     spawnSync('apt-get', args, { encoding: 'utf8', env: { ...process.env, DEBIAN_FRONTEND: 'noninteractive' } });
   try {

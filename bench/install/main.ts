@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { version } from '../../src/lib/installation.ts';
+import { versionNumber } from '../../src/lib/installation.ts';
 import { hostPrograms } from '../../src/worker/system/programs.ts';
 import { page } from '../../test/e2e/cluster.ts';
 import { Hosts, projectDir, until } from '../../test/e2e/hosts.ts';
@@ -23,7 +23,7 @@ const dependencies = ['ca-certificates', ...hostPrograms.flatMap((one) => (one.w
 const prepared = prepareRoot(positionals[0], dependencies);
 if (values.prepare) process.exit();
 
-const name = `/root/tscluster_${version}_${process.arch === 'x64' ? 'amd64' : process.arch}`;
+const name = `/root/tscluster_${versionNumber}_${process.arch === 'x64' ? 'amd64' : process.arch}`;
 const way = values.archive
   ? {
       install: `${aptInstall} ${dependencies}; tar -xf ${name}.tar.gz -C /root; ${name}/install.sh`,

@@ -62,10 +62,14 @@ function asAscii(code: string): string {
   return code.replace(/[\u0080-\uffff]/g, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
-/** The licences of the npm packages that these files belong to. */
-export function licences(inputs: readonly string[]): string {
+/** The folders of the npm packages that these files belong to. */
+export function packageFolders(inputs: readonly string[]): readonly string[] {
   const folders = new Set(inputs.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []));
-  return [...folders].sort().map(installedPath).map(licenceOf).join('\n');
+  return [...folders].sort().map(installedPath);
+}
+
+export function licences(inputs: readonly string[]): string {
+  return packageFolders(inputs).map(licenceOf).join('\n');
 }
 
 function licenceOf(folder: string): string {

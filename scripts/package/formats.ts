@@ -4,7 +4,7 @@ import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { version } from '../../src/lib/installation.ts';
+import { version, versionNumber } from '../../src/lib/installation.ts';
 import { hostPrograms, installCommand } from '../../src/worker/system/programs.ts';
 import {
   type Content,
@@ -27,7 +27,7 @@ export interface Output {
 /** Returns the path of the file. */
 export async function writeDeb(content: Content, { folder, fast }: Output): Promise<string> {
   const { arch } = content.runtime;
-  const file = join(folder, `tscluster_${version}_${arch}.deb`);
+  const file = join(folder, `tscluster_${versionNumber}_${arch}.deb`);
   const files = await tree('/usr', content);
   const sums = Object.entries(files).map(
     ([name, data]) => `${createHash('md5').update(data).digest('hex')}  usr/${name}\n`,
@@ -37,7 +37,7 @@ export async function writeDeb(content: Content, { folder, fast }: Output): Prom
   pack(content, ['dpkg-deb', '--root-owner-group', ...compression, '--build', '.', file], (stage) => {
     writeTree(join(stage, 'usr'), files);
     writeFiles(join(stage, 'DEBIAN'), {
-      control: control(arch, files),
+      control: control(content, files),
       md5sums: sums.sort().join(''),
       ...Object.fromEntries(scripts),
     });
@@ -48,7 +48,7 @@ export async function writeDeb(content: Content, { folder, fast }: Output): Prom
 /** Returns the path of the file. It uses gzip, because minimal systems have no xz. */
 export async function writeArchive(content: Content, { folder, fast }: Output): Promise<string> {
   const { arch } = content.runtime;
-  const name = `tscluster_${version}_${arch}`;
+  const name = `tscluster_${versionNumber}_${arch}`;
   const file = join(folder, `${name}.tar.gz`);
   const prefix = '/usr/local';
   const installer = template('install.sh', {
@@ -88,16 +88,18 @@ function pack({ epochS }: Content, [program = '', ...args]: readonly string[], f
   }
 }
 
-function control(arch: string, files: Files): string {
+function control({ runtime: { arch }, epochS }: Content, files: Files): string {
   const bytes = Object.values(files).reduce((sum, data) => sum + Buffer.byteLength(data), 0);
   const [depends, recommends] = [new Set<string>(), new Set<string>()];
-  for (const { package: name, use, where, isRecommended } of hostPrograms) {
+  for (const { package: name, use, where, isRecommended, versionMin } of hostPrograms) {
     // Docker's own package brings containerd and runc. A host that has it keeps it.
     const list = where === undefined && isRecommended !== true ? depends : recommends;
-    list.add(use === 'runtime' ? `${name} | containerd.io` : name);
+    const wanted = versionMin === undefined ? name : `${name} (>= ${versionMin})`;
+    list.add(use === 'runtime' ? `${wanted} | containerd.io` : wanted);
   }
   return template('debian/control', {
-    VERSION: version.replace('-', '~'), // sorts 1.0.0-rc1 before 1.0.0
+    // apt sorts 1.0.0~rc1 before 1.0.0, and the builds of one number by the time of their commits.
+    VERSION: version.replaceAll('-', '~').replace('+', `+${epochS}.`),
     ARCH: arch,
     KIB: String(Math.ceil(bytes / 1024)),
     DEPENDS: [...depends].join(', '),

@@ -1,15 +1,16 @@
 /**
- * `npm run package [-- --arch amd64] [--fast]`: writes the packages and their checksums to
- * `release/`.
+ * `npm run package [-- --arch amd64] [--fast]`: makes a release in `release/`: the packages for
+ * hosts and for npm, the list of what they bundle, and checksums.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { mkdirSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../src/lib/errors.ts';
-import { installedPath } from '../../src/lib/installation.ts';
+import { installedPath, versionNumber } from '../../src/lib/installation.ts';
 import { bundles } from './bundle.ts';
 import { writeArchive, writeDeb } from './formats.ts';
+import { billOfMaterials, sealRelease } from './release.ts';
 import { architectures, fetchRuntime } from './runtime.ts';
 
 function commitTimeS(): number {
@@ -28,20 +29,19 @@ async function main(): Promise<void> {
       fast: { type: 'boolean', default: false },
     },
   }).values;
+  if (process.platform !== 'linux') throw new Error('it needs dpkg-deb and GNU tar: run it on Debian or Ubuntu');
   const runtimes = arch.map(fetchRuntime);
   const common = { bundles: await bundles(), epochS: commitTimeS() };
   const folder = installedPath('release');
   rmSync(folder, { recursive: true, force: true });
   mkdirSync(folder);
-  const names: string[] = [];
-  for (const runtime of runtimes) {
-    for (const write of [writeDeb, writeArchive]) {
-      const file = await write({ ...common, runtime }, { folder, fast });
-      names.push(basename(file));
-      console.log(`release/${basename(file)}  ${(statSync(file).size / 1e6).toFixed(1)} MB`);
-    }
-  }
-  writeFileSync(join(folder, 'SHA256SUMS'), execFileSync('sha256sum', names, { cwd: folder }));
+  for (const runtime of runtimes)
+    for (const write of [writeDeb, writeArchive]) await write({ ...common, runtime }, { folder, fast });
+  execFileSync('npm', ['pack', '--loglevel=error', '--pack-destination', folder], { cwd: installedPath('') });
+  writeFileSync(join(folder, `tscluster_${versionNumber}.cdx.json`), billOfMaterials(common.bundles));
+  sealRelease(folder);
+  for (const name of readdirSync(folder))
+    console.log(`release/${name}  ${(statSync(join(folder, name)).size / 1e6).toFixed(1)} MB`);
 }
 
 await main().catch((error: unknown) => {

@@ -98,6 +98,16 @@ export const topVerbs: readonly TopVerb[] = [
     load: () => import('./container/port.ts'),
   },
   {
+    name: 'install',
+    group: 'Cluster',
+    summary: 'Found, extend or upgrade a cluster over SSH',
+    examples: [
+      'tscluster install --package release ssh://admin@host1 ssh://admin@host2 ssh://admin@host3',
+      'tscluster -H ssh://admin@host1 install --package release --role worker ssh://admin@host4',
+    ],
+    load: () => import('./install/install.ts'),
+  },
+  {
     name: 'init',
     group: 'Cluster',
     summary: 'Make this node the first manager of a new cluster',

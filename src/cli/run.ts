@@ -164,7 +164,8 @@ class Session {
   }
 
   async #connect(endpoint: Endpoint): Promise<Client> {
-    const client = await this.#world.createClient(endpoint);
+    const onLoginOutput = (text: string) => this.#world.stderr.write(text);
+    const client = await this.#world.createClient({ ...endpoint, onLoginOutput });
     const { address } = client;
     if (address.kind === 'tcp' && address.tls === undefined && !/^(localhost|127\.[\d.]+|::1)$/.test(address.host)) {
       this.#world.stderr.write(

@@ -22,6 +22,7 @@ export interface SshAddress {
   readonly port: number | undefined;
   /** Of the socket on that host. */
   readonly path: string;
+  readonly onLoginOutput?: Endpoint['onLoginOutput'];
 }
 
 /** PEM: the root for the daemon's certificate, and the client's own certificate and key. */
@@ -34,6 +35,8 @@ export interface TlsFiles {
 export interface Endpoint {
   readonly host: string;
   readonly tls?: TlsFiles;
+  /** Gets what ssh prints while it logs in, such as an address at which to sign in. */
+  readonly onLoginOutput?: ((text: string) => void) | undefined;
 }
 
 export const defaultHost = `unix://${defaultSocket}`;

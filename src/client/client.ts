@@ -51,6 +51,7 @@ export type ClientOptions = { readonly socketPath: string } | Endpoint;
 export function createClient(options: ClientOptions): Client {
   if ('socketPath' in options) return new Client({ kind: 'unix', path: options.socketPath });
   const address = parseAddress(options.host);
+  if (address.kind === 'ssh') return new Client({ ...address, onLoginOutput: options.onLoginOutput });
   return new Client(address.kind === 'tcp' ? { ...address, tls: options.tls } : address);
 }
 

@@ -1,20 +1,18 @@
 /**
- * `ssh://`: one ssh process forwards a private local socket to the daemon's. So a command logs in
+ * `ssh://`: one ssh process joins a private local socket to the daemon's. So a command logs in
  * once, however many connections it opens, and the daemon may have any version.
  */
-import { spawn } from 'node:child_process';
 import { mkdtempSync } from 'node:fs';
-import type { Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { socketGroup } from '../model/api-socket.ts';
 import { formatAddress, type SshAddress } from './address.ts';
 import { ConnectionError } from './errors.ts';
+import { type Login, logIn, readyLine, shellWord } from './ssh-login.ts';
+import { relayProgram, serveRelay } from './ssh-relay.ts';
 
-const connectLimitS = 30;
-const outputCharsMax = 2_000;
-const ready = 'tscluster-ready';
-/** The shell outlives a killed client, and removes the socket's folder. */
-const wrapper = `folder=$1; shift; trap 'rm -rf "$folder"' EXIT; trap : HUP INT TERM; ssh "$@"`;
+/** The exit code on a host where the user may use the socket, but no Node.js is found. */
+const noRelay = 69;
 
 interface Tunnel {
   readonly socketPath: Promise<string>;
@@ -42,50 +40,54 @@ export function forwardedSocket(address: SshAddress, closed: AbortSignal): Promi
 }
 
 function open(address: SshAddress): Tunnel {
-  const folder = mkdtempSync(join(tmpdir(), 'tscluster-ssh-'));
-  const path = join(folder, 'api.sock');
-  const child = spawn('/bin/sh', ['-c', wrapper, 'sh', folder, ...sshArgs(address, path)]);
+  let login: Login | undefined;
   const end = () => {
     if (tunnels.get(address) === tunnel) tunnels.delete(address);
-    child.stdin.destroy();
+    login?.input.destroy();
   };
-  const socketPath = new Promise<string>((resolve, reject) => {
-    let [stdout, stderr] = ['', ''];
-    const fail = (reason: string) => {
-      end();
+  const connect = async (way: 'relay' | 'forwarding'): Promise<string> => {
+    const folder = mkdtempSync(join(tmpdir(), 'tscluster-ssh-'));
+    const path = join(folder, 'api.sock');
+    // Both scripts end with our end of the pipe, also if this process is killed.
+    login =
+      way === 'relay'
+        ? logIn(address, relayScript(address), { folder })
+        : logIn(address, `echo ${readyLine}; exec cat`, { folder, forward: `${path}:${address.path}` });
+    const output = await login.output;
+    if (output === undefined) {
+      const { code, reason } = await login.ended;
+      if (way === 'relay' && code === noRelay && tunnel.users.size > 0) return connect('forwarding');
       const message = `Cannot connect to the tscluster daemon at ${formatAddress(address)}: ${reason}`;
-      reject(new ConnectionError(message, { sent: false }));
-    };
-    child.stderr.on('data', (chunk: Buffer) => {
-      stderr = `${stderr}${chunk.toString()}`.slice(-outputCharsMax);
-    });
-    child.stdout.on('data', (chunk: Buffer) => {
-      stdout = `${stdout}${chunk.toString()}`.slice(-outputCharsMax);
-      if (!stdout.includes(ready)) return;
-      // Like an idle connection, an idle tunnel keeps no program alive.
-      for (const handle of [child, child.stdout as Socket, child.stderr as Socket]) handle.unref();
-      resolve(path);
-    });
-    child.once('error', (error) => fail(error.message));
-    child.once('close', (code) => fail(reasonOf(address, code, stderr.replaceAll('\r', '').trim())));
-  });
-  const tunnel: Tunnel = { socketPath, users: new Set(), end };
+      throw new ConnectionError(message, { sent: false });
+    }
+    const stop = way === 'relay' ? await serveRelay(path, output, login.input) : undefined;
+    void login.ended.then(end).then(stop);
+    // Like an idle connection, an idle tunnel keeps no program alive.
+    login.unref();
+    return path;
+  };
+  const tunnel: Tunnel = { socketPath: connect('relay'), users: new Set(), end };
+  tunnel.socketPath.catch(end);
   return tunnel;
 }
 
-function sshArgs({ login, port, path }: SshAddress, localPath: string): readonly string[] {
-  // A shared connection (ControlPath) would keep the forwarding after this program has ended.
-  const options = [`ConnectTimeout=${connectLimitS}`, 'ServerAliveInterval=15', 'ControlPath=none'];
-  return [
-    ...['-T', ...options.map((option) => `-o${option}`), '-L', `${localPath}:${path}`],
-    ...(port === undefined ? [] : ['-p', String(port)]),
-    // `cat` ends with our end of the pipe, also if this process is killed, and ssh ends with it.
-    ...['--', login.replace(/[[\]]/g, ''), `test -w ${path} && echo ${ready} && exec cat`],
-  ];
-}
-
-function reasonOf({ path }: SshAddress, code: number | null, stderr: string): string {
-  if (code === 127) return `${stderr}. Install OpenSSH's client.`;
-  if (code === 1) return `${path} is missing there, or this user may not use it. Start the daemon, or log in as root.`;
-  return stderr || 'ssh ended without a message. Check that ssh alone gives you a shell there.';
+/** Runs the relay on the Node.js of a package or of the host, with sudo only if that is needed. */
+function relayScript({ path }: SshAddress): string {
+  return `socket=${shellWord(path)} sudo=
+fail() { echo "$1"; exit 1; }
+missing="$socket is missing there. Start the daemon, or set the host up with: tscluster install"
+if [ ! -w "$socket" ]; then
+  folder=\${socket%/*}
+  if [ ! -e "$socket" ] && { [ -x "$folder" ] || [ ! -e "$folder" ]; }; then fail "$missing"; fi
+  sudo='sudo -n'
+  $sudo true </dev/null 2>/dev/null ||
+    fail "$(id -un) may use neither $socket nor sudo without a password. As root there, run: usermod -aG ${socketGroup} $(id -un)"
+fi
+for node in /usr/local/lib/tscluster/node /usr/lib/tscluster/node "$(command -v node)"; do
+  case $("$node" --version 2>/dev/null) in
+    v[2-9][0-9].*) exec $sudo "$node" -e ${shellWord(relayProgram)} "$socket" ;;
+  esac
+done
+[ -z "$sudo" ] || fail "Access by sudo needs the package there, or Node.js 20 or newer on the PATH."
+exit ${noRelay}`;
 }

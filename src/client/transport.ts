@@ -10,6 +10,7 @@ import { defined } from '../lib/defined.ts';
 import { decodeDetails, detailsHeader } from '../lib/error-details.ts';
 import { messageOf } from '../lib/errors.ts';
 import { isPackaged } from '../lib/installation.ts';
+import { socketGroup } from '../model/api-socket.ts';
 import { errorTrailer } from '../model/messages/api-types.ts';
 import { userHeader, userPattern } from '../model/messages/event.ts';
 import { type Address, formatAddress, type SshAddress } from './address.ts';
@@ -228,7 +229,7 @@ function notRunning(address: Address, cause: unknown): ConnectionError {
   const code = typeof cause === 'object' && cause !== null && 'code' in cause ? cause.code : undefined;
   if (code === 'EACCES' || code === 'EPERM') {
     return new ConnectionError(
-      `permission denied while trying to connect to the tscluster daemon at ${where}. Run this command as root.`,
+      `permission denied while trying to connect to the tscluster daemon at ${where}. Run this command as root, or as a member of the group ${socketGroup}.`,
       { sent: false, cause },
     );
   }
@@ -240,7 +241,7 @@ function notRunning(address: Address, cause: unknown): ConnectionError {
 }
 
 function brokenConnection(address: Address, cause: unknown): ConnectionError {
-  const advice = address.kind === 'ssh' ? '. Check that the daemon runs, and that sshd allows forwarding.' : '';
+  const advice = address.kind === 'ssh' ? '. Check that the daemon runs.' : '';
   return new ConnectionError(
     `The connection to the tscluster daemon at ${formatAddress(address)} broke: ${messageOf(cause)}${advice}`,
     { sent: true, cause },

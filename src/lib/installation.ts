@@ -2,7 +2,7 @@
  * Where this program's own files are. It runs from the sources, from `dist`, or bundled in a
  * package. A bundle has no files for its modules, so only this one may use `import.meta`.
  */
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
 /**
@@ -13,11 +13,22 @@ export function installedPath(path: string): string {
   return fileURLToPath(new URL(`../../${path}`, import.meta.url));
 }
 
-export const { version, isPackaged = false } = JSON.parse(readFileSync(installedPath('package.json'), 'utf8')) as {
+const manifest = JSON.parse(readFileSync(installedPath('package.json'), 'utf8')) as {
   readonly version: string;
   /** Set by `npm run package`. */
   readonly isPackaged?: boolean;
 };
+
+export const { isPackaged = false } = manifest;
+
+/** A checkout's build writes this file. A package has the commit in its manifest's version. */
+const commitFile = installedPath('dist/commit');
+const commit = existsSync(commitFile) ? readFileSync(commitFile, 'utf8') : '';
+
+/** Such as `0.2.0+1a2b3c4d`. A build outside of git has no commit. */
+export const version = commit === '' ? manifest.version : `${manifest.version}+${commit}`;
+/** Without the commit, as in the names of packages. */
+export const versionNumber = version.replace(/\+.*/, '');
 
 /** The arguments with which Node.js runs `tscluster`, in the directory `installedPath('')`. */
 export const mainArgs: readonly string[] = import.meta.url.endsWith('.ts')

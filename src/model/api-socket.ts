@@ -1,6 +1,8 @@
 import type { Mount } from './spec.ts';
 
 export const defaultSocket = '/run/tscluster/tscluster.sock';
+/** Its members may use the socket, which makes them as powerful as root. */
+export const socketGroup = 'tscluster';
 export const defaultDataDir = '/var/lib/tscluster';
 
 /** With a Docker Engine on the node such a mount works, and shows nothing of the cluster. */

@@ -100,6 +100,11 @@ describe.skipIf(lacksDebian13())('nodes on unusual hosts', () => {
     expect(await sh(behindNat.netns, 'ip link show ing0')).toContain('mtu 1350');
   });
 
+  test('give routing rules the protocol that systemd-networkd leaves alone', async () => {
+    const rules = await sh(first.netns, 'ip -d -N rule | grep ^545');
+    expect(rules.match(/proto \d+/g)).toEqual(Array(5).fill('proto 2'));
+  });
+
   const ovn = `ip route add blackhole 192.0.2.0/24 proto 84; ip route add 198.51.100.0/24 via 192.168.8.1 proto 84
     ip route add unreachable default table 77 proto 84; ip rule add pref 900 lookup 78 protocol 84`;
   let ofOvn = '';
@@ -117,7 +122,7 @@ describe.skipIf(lacksDebian13())('nodes on unusual hosts', () => {
       ip rule add pref 5451 to 172.28.1.0/24 lookup main protocol 84
       for at in 2 3 9; do ip rule add pref 5452 fwmark 0x5450000$at lookup $((0x5450000$at)) protocol 84; done
       ip route add 172.28.9.0/24 via 10.255.0.9 dev ing0 onlink proto 84
-      while ip rule delete protocol 116 2>/dev/null; do :; done`,
+      for pref in 5450 5451 5452 5452 5453; do ip rule delete pref $pref protocol 2; done`,
     );
     expect(await listing(116)).toBe('');
     const client = spawn('nsenter', [

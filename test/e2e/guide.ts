@@ -150,7 +150,7 @@ export class Guide {
   /** Replaces the names, addresses and paths of the pages by those of the test hosts. */
   #localize(text: string, host: Host): string {
     return text
-      .replaceAll('ssh://root@host1', `unix://${this.#hosts.host(1).socket}`) // they have no sshd
+      .replace(/ssh:\/\/\w+@host1/g, `unix://${this.#hosts.host(1).socket}`) // they have no sshd
       .replace(/\bhost(\d)/g, 'n$1')
       .replaceAll('192.0.2.', `${this.#hosts.options.network}.`)
       .replaceAll('MANAGER_TOKEN', this.#tokens.manager)

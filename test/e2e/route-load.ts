@@ -17,8 +17,13 @@ export async function askRoute(address: string, host: string, agent: Agent | fal
   }
 }
 
-/** Asks each address with and without keep-alive while `work` runs. */
-export async function underLoad(addresses: readonly string[], host: string, work: () => Promise<unknown>) {
+/** Asks each address with and without keep-alive while `work` runs. Emulated hosts need a `slowdown`. */
+export async function underLoad(
+  addresses: readonly string[],
+  host: string,
+  work: () => Promise<unknown>,
+  slowdown = 1,
+) {
   const result = { sent: 0, lost: [] as string[] };
   const done = new AbortController();
   const lane = async (address: string, keepAlive: boolean) => {
@@ -27,7 +32,7 @@ export async function underLoad(addresses: readonly string[], host: string, work
       const answer = await askRoute(address, host, agent);
       result.sent += 1;
       if (!answer.startsWith('200 ')) result.lost.push(`${address}: ${answer}`);
-      await pause(keepAlive ? 10 : 50);
+      await pause(slowdown * (keepAlive ? 10 : 50));
     }
     agent.destroy();
   };

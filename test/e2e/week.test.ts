@@ -49,7 +49,7 @@ async function serveRepository(hosts: Hosts): Promise<string> {
   return `rest:http://${address}/shop`;
 }
 
-/** The README's three managers, a spare host and a laptop. Pebble is their CA and DNS. */
+/** The guide's three managers, a spare host and a laptop. Pebble is their CA and DNS. */
 async function setUp(hosts: Hosts): Promise<{ guide: Guide; laptop: Laptop }> {
   await serveImages(hosts);
   const manager = hosts.host(1);
@@ -71,7 +71,7 @@ async function setUp(hosts: Hosts): Promise<{ guide: Guide; laptop: Laptop }> {
     writeFiles(host.dir, { 'daemon.env': `${settings.join('\n')}\n` });
   }
   await Promise.all(hosts.hosts.map((host) => guide.start(host)));
-  await guide.follow(blocksIn('README.md', 'Install it'));
+  await guide.follow(blocksIn('docs/first-cluster.md', 'Form the cluster'));
 
   // On a slow machine, automatic rebalancing would begin in the middle of some step.
   await manager.ok([...beCalm, '--rebalance', 'off']);
@@ -147,7 +147,7 @@ test.skipIf(lacksPrograms)('the first week works as it is written', async () => 
     (await Promise.all(managers.map((host) => containers(hosts, host)))).flatMap((one) => [...one]).sort();
   await eventually(processes).toHaveLength(5);
   const before = await processes();
-  const [prepare, upgrade] = blocksIn('docs/upgrade.md', 'Steps');
+  const [prepare, upgrade] = blocksIn('docs/upgrade.md', 'By hand');
   await guide.follow([prepare]);
   for (const name of ['host2', 'host3', 'host1']) {
     await guide.follow([{ ...upgrade, text: upgrade.text.replace('host2', name) }]);

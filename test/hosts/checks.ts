@@ -4,12 +4,24 @@ import { running } from '../e2e/cluster.ts';
 import { must } from '../e2e/hosts.ts';
 import { eventually, type Guest } from './guest.ts';
 import { outside } from './lab.ts';
+import { onLaptop } from './laptop.ts';
 
 /**
  * An emulated CPU can miss three heartbeats. With this, the longest grace period, a node is also
  * down only because it said so.
  */
 export const bePatient = ['update', '--node-grace', '10m'];
+
+/**
+ * Runs `install` on the laptop. Its `doctor` has time limits that a starved guest can miss, so after
+ * a fault the same command has to end without one.
+ */
+export async function install(guests: readonly Guest[]): Promise<void> {
+  const args = `install --package release ${guests.map(({ name }) => `ssh://debian@${name}`).join(' ')}`;
+  const { code, stdout } = await onLaptop(args);
+  expect(stdout).toContain('Checked:');
+  if (code !== 0) await eventually(async () => expect(await onLaptop(args)).toMatchObject({ code: 0 }));
+}
 
 /** Creates a service of one task, unless the flags say otherwise, and waits until it runs. */
 export async function create(guest: Guest, name: string, args: readonly string[]): Promise<void> {

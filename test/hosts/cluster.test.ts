@@ -1,12 +1,13 @@
 /**
- * The guide on two guests with ufw and a third with firewalld, and what befalls a cluster afterwards.
- * Each test builds the cluster as far as it needs it, so that it also runs alone.
+ * The README and the guide on two guests with ufw and a third with firewalld, and what befalls a
+ * cluster afterwards. Each test builds the cluster as far as it needs it, so that it also runs alone.
  */
 
 import { createServer } from 'node:http';
 import { afterAll, expect, test } from 'vitest';
+import { version } from '../../src/lib/installation.ts';
 import { nodeTable, running } from '../e2e/cluster.ts';
-import { askRoute } from '../e2e/route-load.ts';
+import { must } from '../e2e/hosts.ts';
 import {
   bePatient,
   converged,
@@ -15,12 +16,14 @@ import {
   expectNoWarning,
   expectWayOut,
   inside,
+  install,
   nodesOf,
   pids,
 } from './checks.ts';
 import { eventually, Guest } from './guest.ts';
-import { Reader, type Step, setUp, stepsOf } from './guide.ts';
+import { Reader, setUp, stepsOf } from './guide.ts';
 import { outside } from './lab.ts';
+import { onLaptop } from './laptop.ts';
 
 const [host1, host2, host3] = [new Guest(1), new Guest(2), new Guest(3)];
 const two = [host1, host2];
@@ -32,22 +35,29 @@ function once<T>(work: () => Promise<T>): () => Promise<T> {
   return () => (done ??= work());
 }
 
-function needsThird({ host, shown = '' }: Step): boolean {
-  return `${host} ${shown}`.includes('host3');
-}
+const installed = once(async () => {
+  await Promise.all(three.map((guest) => setUp(guest, guest === host3 ? 'firewalld' : 'ufw', 'bare')));
+  for (const guest of three) await guest.sh('! command -v containerd haproxy tscluster');
+  await Promise.all([install(three), eventually(() => host1.ok(bePatient))]);
+});
 
-const twoNodes = once(async () => {
-  await Promise.all(two.map((guest) => setUp(guest, 'ufw')));
-  const steps = stepsOf('Form the cluster').filter((step) => !needsThird(step));
-  await reader.follow(steps.slice(0, 1));
-  await host1.ok(bePatient);
-  await reader.follow([...steps.slice(1), ...stepsOf('Run a service')]);
+/** No public CA is in reach, so the cluster's own signs. */
+const shop = {
+  'compose.yaml': 'services:\n  web:\n    build: .\n    x-routes: ["shop.example.com:80,tls=internal"]\n',
+  Dockerfile: 'FROM docker.io/library/busybox\nCOPY index.html /\nSTOPSIGNAL SIGKILL\nCMD ["httpd", "-f"]\n',
+  'index.html': 'Built from a folder',
+};
+
+const deployed = once(async () => {
+  await installed();
+  const { code, stdout } = await onLaptop('-H ssh://debian@host1 stack deploy --build shop', shop);
+  expect(code, stdout).toBe(0);
+  return stdout;
 });
 
 const threeNodes = once(async () => {
-  await twoNodes();
-  await setUp(host3, 'firewalld');
-  await reader.follow(stepsOf('Form the cluster').filter(needsThird));
+  await installed();
+  await reader.follow(stepsOf('Run a service'));
 });
 
 async function allReady(guests: readonly Guest[]): Promise<void> {
@@ -77,60 +87,93 @@ async function expectOverlay(name: string, flags: readonly string[]): Promise<vo
 
 afterAll(() => Promise.all(three.map((guest) => guest.destroy())));
 
-test('two guests form a cluster and run a service as the guide says, and both answer its port', async () => {
-  await twoNodes();
-  expect(new Set(await nodesOf(host1, 'web'))).toEqual(new Set(['host1', 'host2']));
-  await expectNginx(two, 8080);
+async function expectShop(): Promise<void> {
+  const root = await host1.ok(['route', 'ca']);
+  const script = 'curl -fsS -m 60 --cacert <(cat) --connect-to "::$0:" https://shop.example.com/';
+  for (const { address } of three)
+    expect(await eventually(() => must('bash', ['-c', script, address], root))).toBe(shop['index.html']);
+}
+
+test('two commands on the laptop take three bare guests to an answer over HTTPS', async () => {
+  expect(await deployed()).toContain('https://shop.example.com');
+  await expectShop();
+  await allReady(three);
+  expect(await host1.ok(['node', 'ls', '--format', '{{.EngineVersion}}'])).toBe(`${version}\n`.repeat(3));
+});
+
+test('root is locked, and the group lets a user in who has no sudo', async () => {
+  await installed();
+  expect((await onLaptop('-H ssh://root@host2 version')).stdout).toContain('Please login as the user debian.');
+  await host2.sh('rm /etc/sudoers.d/debian');
+  const advice = /usermod .*/.exec((await onLaptop('-H ssh://debian@host2 version')).stdout);
+  await host2.sh(advice?.[0] ?? 'false');
+  expect(await onLaptop('-H ssh://debian@host2 version')).toMatchObject({ code: 0 });
+});
+
+test('a service runs as the guide says, and all guests answer its port', async () => {
+  await threeNodes();
+  expect(await nodesOf(host1, 'web')).toEqual(['host1', 'host2', 'host3']);
+  await expectNginx(three, 8080);
   await expectNoWarning(host1);
   for (const guest of two) expect(await guest.sh('ufw status verbose')).toMatch(/: active.*deny \(incoming\)/s);
 });
 
+test('a restart of systemd-networkd deletes no rule, and loses no request', async () => {
+  await threeNodes();
+  await expectNginx([host1], 8080);
+  const rules = await host2.sh('ip rule');
+  // When this rule has gone, networkd has cleaned up.
+  const restart = host2.sh(`ip rule add pref 900 lookup 900 protocol 116; systemctl restart systemd-networkd
+    while [ -n "$(ip rule show pref 900)" ]; do sleep 1; done; ip rule`);
+  const done = new AbortController();
+  const ask = async () => {
+    for (let after = 0; after < 12; after += Number(done.signal.aborted))
+      await must('curl', ['-fsS', '-m', '30', `http://${host1.address}:8080/`]);
+  };
+  const [left] = await Promise.all([restart.finally(() => done.abort()), ask()]);
+  expect(left).toBe(rules);
+});
+
+test('udev leaves the hardware addresses of links as they were made', async () => {
+  await threeNodes();
+  expect(await host1.sh('cat /sys/class/net/{ing0,tscg*}/address')).toMatch(/^(02:42:.*\n){2,}$/);
+});
+
 test('containers reach each other and the outside by name', async () => {
-  await twoNodes();
+  await threeNodes();
   await expectOverlay('plain', []);
 });
 
 test('an encrypted network works without a further rule in ufw', async () => {
-  await twoNodes();
+  await threeNodes();
   await expectOverlay('sealed', ['--opt', 'encrypted']);
 });
 
-/** The processes of `web` on the first two guests. */
+/** The processes of `web`. */
 async function webPids(): Promise<readonly string[]> {
   const tasks = await running(host1, 'web');
-  const all = (await Promise.all(two.map(pids))).flat();
+  const all = (await Promise.all(three.map(pids))).flat();
   const found = all.filter((line) => tasks.some(({ id }) => line.includes(id)));
   expect(found).toHaveLength(3);
   return found;
 }
 
-test('a restart of the daemons changes nothing', async () => {
-  await twoNodes();
-  const before = await webPids();
+test('a restart of daemons changes nothing, and the proxy outlives it', async () => {
+  await deployed();
+  await threeNodes();
+  await expectShop();
+  const processes = async () => [await webPids(), await host2.sh('pgrep -u 65534 -x haproxy')];
+  const before = await processes();
   for (const guest of two) await guest.sh('systemctl restart tscluster');
-  await allReady(two);
-  await expectNginx(two, 8080);
-  expect(await webPids()).toEqual(before);
-  await expectNoWarning(host1);
-});
-
-test('a route answers once ufw admits it, and its proxy outlives a restart of the unit', async () => {
-  await twoNodes();
-  for (const guest of two) await guest.sh('ufw allow 80,443/tcp');
-  await host1.ok(['service', 'update', '--detach', '--route-add', 'web.test:80,tls=internal', 'web']);
-  // nginx signs its refusal of the POST.
-  for (const { address } of two)
-    await eventually(async () => expect(await askRoute(address, 'web.test')).toContain('nginx'));
-  const before = await host2.sh('pgrep -u 65534 -x haproxy');
-  await host2.sh('systemctl restart tscluster');
-  await allReady(two);
-  expect(await host2.sh('pgrep -u 65534 -x haproxy')).toBe(before);
-  await expectNoWarning(host1);
-  await host1.ok(['service', 'update', '--detach', '--route-rm', 'web.test', 'web']);
+  await allReady(three);
+  await expectNginx(three, 8080);
+  expect(await processes()).toEqual(before);
+  await eventually(() => expectNoWarning(host1));
+  await host1.ok(['service', 'rm', 'shop_web']);
 });
 
 test("a volume moves within the unit's restrictions, and needs no rule in ufw", async () => {
-  await twoNodes();
+  await threeNodes();
   const here = 'node.hostname==host1';
   const flags = ['--init', '--constraint', here, '--mount', 'source=notes,target=/data'];
   await create(host1, 'notes', [...flags, 'busybox', 'sleep', '86400']);
@@ -145,7 +188,7 @@ test("a volume moves within the unit's restrictions, and needs no rule in ufw", 
 });
 
 test("an export freezes its task through systemd's cgroups, and another guest imports it", async () => {
-  await twoNodes();
+  await threeNodes();
   const on = (host, volume) => [
     '--init',
     '--constraint',
@@ -172,16 +215,6 @@ test("an export freezes its task through systemd's cgroups, and another guest im
   for (const volume of ['saved', 'copy']) await eventually(() => host1.ok(['volume', 'rm', volume]));
 });
 
-test('a third guest joins and answers the port, and nothing else changes', async () => {
-  await twoNodes();
-  const before = await webPids();
-  await threeNodes();
-  await allReady(three);
-  await expectNginx(three, 8080);
-  expect(await webPids()).toEqual(before);
-  await expectNoWarning(host1);
-});
-
 test('a task on the third guest has its port and its way out, also after firewalld reloads', async () => {
   await threeNodes();
   await create(host1, 'late', ['--constraint', 'node.hostname==host3', '--publish', '8090:80', 'nginx']);
@@ -200,7 +233,7 @@ test("the guide's stack runs", async () => {
 
 test('doctor finds nothing', async () => {
   await threeNodes();
-  expect(await host1.cli(['doctor'])).toMatchObject({ code: 0 });
+  await eventually(async () => expect(await host1.cli(['doctor'])).toMatchObject({ code: 0 }));
 });
 
 /**
@@ -261,8 +294,6 @@ test('after a reboot the guest runs tasks and answers ports again', async () => 
 
 test('a guest loses its power, its tasks run on the others, and it rejoins', async () => {
   await threeNodes();
-  // The reboot above has moved a task there, unless this test runs alone.
-  if (!(await nodesOf(host1, 'web')).includes('host3')) await host1.ok(['service', 'update', '--force', 'web']);
   expect(await nodesOf(host1, 'web')).toContain('host3');
   await host1.ok(['update', '--node-grace', '30s']);
   const steps = stepsOf('Lose a machine');

@@ -1,18 +1,14 @@
 /** Containers under systemd, cgroups v2, AppArmor and crun, on one guest. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { running } from '../e2e/cluster.ts';
-import { bePatient, create, inside, mountSocket, pids, pingSocket } from './checks.ts';
+import { create, inside, mountSocket, pids, pingSocket } from './checks.ts';
 import { eventually, Guest } from './guest.ts';
-import { setUp } from './guide.ts';
+import { foundAlone } from './guide.ts';
 
 const guest = new Guest(4);
 const idle = ['busybox', 'sleep', '86400'];
 
-beforeAll(async () => {
-  await setUp(guest, 'ufw');
-  await guest.ok(['init', '--advertise-addr', guest.address]);
-  await guest.ok(bePatient);
-});
+beforeAll(() => foundAlone(guest));
 afterAll(() => guest.destroy());
 
 describe('a container with a memory limit', () => {

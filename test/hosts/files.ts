@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { version } from '../../src/lib/installation.ts';
+import { versionNumber } from '../../src/lib/installation.ts';
 import { projectDir } from '../e2e/hosts.ts';
 
 const cache = join(projectDir, '.cache/hosts');
@@ -19,7 +19,7 @@ export const oldDebs = {
   d540bd71: join(cache, 'd540bd71/tscluster.deb'),
 };
 export type Release = keyof typeof oldDebs;
-export const debName = (arch: string) => `tscluster_${version}_${arch}.deb`;
+export const debName = (arch: string) => `tscluster_${versionNumber}_${arch}.deb`;
 
 export function empty(folder: string): void {
   rmSync(folder, { recursive: true, force: true });

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { projectDir } from '../e2e/hosts.ts';
 import { blocksOf, commandsOf, missingLines } from '../support/markdown.ts';
+import { bePatient } from './checks.ts';
 import { type Content, eventually, type Firewall, type Guest } from './guest.ts';
 
 export interface Step {
@@ -49,9 +50,17 @@ export async function setUp(guest: Guest, firewall: Firewall, content: Content):
   await guest.create(firewall, [routes, ...commandsOf(opening).map(({ line }) => line)], content);
 }
 
+/** A cluster of one guest, whose package is installed by hand. */
+export async function foundAlone(guest: Guest): Promise<void> {
+  await setUp(guest, 'ufw', 'dependencies');
+  await guest.copyPackage();
+  for (const { line } of stepsOf('Install')) await guest.sh(line);
+  await guest.ok(['init', '--advertise-addr', guest.address]);
+  await guest.ok(bePatient);
+}
+
 export class Reader {
   readonly #guests: readonly Guest[];
-  #managerToken = '';
 
   constructor(guests: readonly Guest[]) {
     this.#guests = guests;
@@ -69,10 +78,9 @@ export class Reader {
   }
 
   async #type(guest: Guest, { line, input, shown = '' }: Step): Promise<void> {
-    const { code, stdout, stderr } = await guest.run(line.replace('MANAGER_TOKEN', this.#managerToken), input);
+    const { code, stdout, stderr } = await guest.run(line, input);
     const missing = missingLines(shown, stdout + stderr);
     if (code !== 0 || missing.length > 0)
       throw new Error(`${guest.name}# ${line}\n${stdout}${stderr}exit code ${code}, missing: ${missing.join('\n')}`);
-    this.#managerToken ||= /add a manager.*?(SWMTKN\S+)/s.exec(stdout)?.[1] ?? '';
   }
 }

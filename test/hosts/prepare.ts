@@ -4,6 +4,7 @@ import { openSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync } 
 import { dirname, join } from 'node:path';
 import { bundles } from '../../scripts/package/bundle.ts';
 import { writeDeb } from '../../scripts/package/formats.ts';
+import { sealRelease } from '../../scripts/package/release.ts';
 import { fetchRuntime } from '../../scripts/package/runtime.ts';
 import { messageOf } from '../../src/lib/errors.ts';
 import { hostPrograms } from '../../src/worker/system/programs.ts';
@@ -47,6 +48,7 @@ async function main(): Promise<void> {
   empty(runDir);
   await prepare('amd64', rootDir, 'root.sh');
   if (process.env['GUESTS'] === 'arm64') await prepare('arm64', arm64Dir, 'root-arm64.sh');
+  sealRelease(runDir);
   for (const [commit, deb] of Object.entries(oldDebs))
     if (hasPreviousCommit(commit)) await cached(dirname(deb), [commit], () => packageRelease(commit, deb));
   console.error(`test:hosts: the guests' logs are in ${runDir}`);

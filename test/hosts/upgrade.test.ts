@@ -1,39 +1,67 @@
-/** A guest that runs the last release gets today's package. */
+/** `install` upgrades two managers of d540bd71 under load, and their worker of 3f7fa91. */
 import { existsSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { bePatient, create, expectNginx, expectNoWarning, expectWayOut, inside, pids } from './checks.ts';
-import { debs } from './files.ts';
+import { version } from '../../src/lib/installation.ts';
+import { askRoute, underLoad } from '../e2e/route-load.ts';
+import { bePatient, create, expectNginx, expectNoWarning, expectWayOut, inside, install, pids } from './checks.ts';
+import { oldDebs } from './files.ts';
 import { eventually, Guest } from './guest.ts';
 import { setUp } from './guide.ts';
 
-describe.skipIf(!existsSync(debs.previous))('after an upgrade from the last release', () => {
-  const guest = new Guest(5);
+describe.skipIf(!Object.values(oldDebs).every(existsSync))('after an upgrade from earlier releases', () => {
+  const guests = [new Guest(5), new Guest(6), new Guest(7)];
+  const [guest, second, worker] = guests;
+  const allPids = async () => (await Promise.all(guests.map(pids))).flat();
   let before: readonly string[];
+  let load: Awaited<ReturnType<typeof underLoad>>;
+
+  async function join(other: Guest, role: string): Promise<void> {
+    await other.ok(['join', '--token', (await guest.ok(['join-token', '-q', role])).trim(), guest.address]);
+  }
 
   beforeAll(async () => {
-    await setUp(guest, 'ufw', 'previous');
+    await Promise.all(guests.map((one) => setUp(one, 'ufw', one === worker ? '3f7fa91' : 'd540bd71')));
     await guest.ok(['init', '--advertise-addr', guest.address]);
     await guest.ok(bePatient);
-    await create(guest, 'web', ['--publish', '8080:80', 'nginx']);
+    await join(worker, 'worker');
+    const onWorker = ['--constraint', 'node.role==worker'];
+    const onManagers = ['--mode', 'global', '--constraint', 'node.role==manager'];
+    await create(guest, 'web', [...onWorker, '--publish', '8080:80', 'nginx']);
     await create(guest, 'db', [
+      ...onWorker,
       ...['--security-opt', 'no-new-privileges', '--mount', 'type=bind,source=/srv,target=/srv'],
       ...['--stop-signal', 'SIGINT', '--stop-grace-period', '1m', 'busybox', 'sh', '-c'],
       `trap 'echo got INT >/srv/log; exit' INT; sleep 86400 & wait`,
     ]);
-    before = await pids(guest);
-    await guest.copyPackage('current');
-    await guest.reinstall();
-    await eventually(() => inside(guest, 'web.1', 'true'));
+    await create(guest, 'site', [...onManagers, '--route', 'site.test:80,tls=internal', 'whoami']);
+    await join(second, 'manager');
+    await eventually(async () => expect(await allPids()).toHaveLength(4));
+    const addresses = [guest.address, second.address];
+    // Each proxy reaches both tasks.
+    for (const address of addresses) {
+      await eventually(async () => {
+        const answers = await Promise.all([1, 2, 3, 4].map(() => askRoute(address, 'site.test')));
+        expect([...new Set(answers)]).toEqual(Array(2).fill(expect.stringMatching(/^200 /)));
+      });
+    }
+    before = await allPids();
+    load = await underLoad(addresses, 'site.test', () => install(guests), 20);
   });
-  afterAll(() => guest.destroy());
+  afterAll(() => Promise.all(guests.map((one) => one.destroy())));
 
-  test('the same processes run', async () => {
-    expect(before).toHaveLength(2);
-    expect(await pids(guest)).toEqual(before);
+  test('all nodes have this version, and the same processes run', async () => {
+    expect(await guest.ok(['node', 'ls', '--format', '{{.EngineVersion}}'])).toBe(`${version}\n`.repeat(3));
+    expect(await allPids()).toEqual(before);
+  });
+
+  test('no request was lost', async ({ annotate }) => {
+    await annotate(`${load.sent} requests`);
+    expect(load.lost).toEqual([]);
+    expect(load.sent).toBeGreaterThan(100);
   });
 
   test('ports, names and the way out work under ufw, and no warning stays', async () => {
-    await expectNginx([guest], 8080);
+    await expectNginx(guests, 8080);
     await eventually(() => expectWayOut(guest, 'web.1'));
     await eventually(() => expectNoWarning(guest));
   });
@@ -43,8 +71,8 @@ describe.skipIf(!existsSync(debs.previous))('after an upgrade from the last rele
   });
 
   test('the first poweroff stops an old container by its own signal', async () => {
-    await guest.shutDown('poweroff');
-    await guest.powerOn();
-    expect(await guest.sh('cat /srv/log')).toBe('got INT\n');
+    await worker.shutDown('poweroff');
+    await worker.powerOn();
+    expect(await worker.sh('cat /srv/log')).toBe('got INT\n');
   });
 });

@@ -7,9 +7,9 @@ export default defineConfig({
   resolve: { conditions },
   ssr: { resolve: { conditions } },
   test: {
-    include: ['test/hosts/*.test.ts'],
+    include: [`test/hosts/${process.env['GUESTS'] === 'arm64' ? 'arm64' : '!(arm64)'}.test.ts`],
     globalSetup: 'test/hosts/lab.ts',
-    // One for the cluster, and one for the files with a single guest.
+    // One for the cluster, and one for the other files.
     maxWorkers: 2,
     cache: false,
     testTimeout: hangMs,

@@ -130,8 +130,7 @@ describe('stack deploy', () => {
   });
 
   test('--build works through ssh://', async () => {
-    const forward = 'while [ "$1" != -- ]; do [ "$1" != -L ] || ln -s $(echo "$2" | tr : "\\n" | tac); shift; done';
-    write('bin/ssh', `#!/bin/sh\n${forward}; exec sh -c "$3"`);
+    write('bin/ssh', '#!/bin/sh\nfor last; do :; done; exec sh -c "$last"');
     vi.stubEnv('PATH', `${dir}/bin:${process.env['PATH']}`);
     onTestFinished(() => void vi.unstubAllEnvs());
     prepare(['far'.repeat(1_000_000)]);

@@ -7,13 +7,13 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { writeFiles } from '../../scripts/package/tree.ts';
-import { installedPath, version } from '../../src/lib/installation.ts';
+import { installedPath, versionNumber } from '../../src/lib/installation.ts';
 import { execute, until } from '../e2e/hosts.ts';
 import { blocksOf } from '../support/markdown.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'npm-'));
 const clone = join(dir, 'clone');
-const packed = join(dir, `tscluster-${version}.tgz`);
+const packed = join(dir, `tscluster-${versionNumber}.tgz`);
 const env = { ...process.env, NODE_OPTIONS: '', TMPDIR: dir, NODE_COMPILE_CACHE: join(dir, 'cache') };
 const example = blocksOf(readFileSync(installedPath('docs/remote-access.md'), 'utf8')).find(
   ({ kind }) => kind === 'js',
@@ -55,7 +55,7 @@ test('the package is small, also unpacked', () => {
 
 test.each([
   ['file', `--offline ${packed}`],
-  ['git', `--prefer-offline git+file://${clone}`],
+  ['git', `--prefer-offline --allow-git=all git+file://${clone}`],
 ])('npm install -g from %s gives a cluster, its client, the dashboard and the library', async (name, source) => {
   const [tscluster, lib] = [join(dir, name, 'bin/tscluster'), join(dir, name, 'lib')];
   await ok(dir, `npm install -g --prefix ${name} ${source}`);
@@ -67,6 +67,8 @@ test.each([
     'package.json',
   ]);
   expect(readdirSync(join(lib, 'node_modules/tscluster/dist/npm/stacks'))).toContain('backup.yml');
+  const commit = (await ok(clone, 'git rev-parse HEAD')).slice(0, 8);
+  expect(await ok(dir, `${tscluster} --version`)).toBe(`tscluster version ${versionNumber}+${commit}\n`);
 
   const host = await started(tscluster, ['dev'], /unix:\S+(?=\s)/);
   await ok(dir, `${tscluster} -H ${host} service create --replicas 3 nginx`);
@@ -75,6 +77,12 @@ test.each([
   expect((await fetch(`${page}main.js`)).status).toBe(200);
   writeFiles(lib, { 'example.mjs': example?.text ?? '' });
   expect(await ok(lib, `TSCLUSTER_HOST=${host} node example.mjs`)).toContain('cache\n');
+});
+
+test('on Windows the command says in one line to use WSL', async () => {
+  const windows = 'data:text/javascript,Object.defineProperty(process, "platform", { value: "win32" })';
+  const result = await execute(process.execPath, ['--import', windows, join(clone, 'bin/tscluster'), '--version']);
+  expect(result).toEqual({ code: 1, stdout: '', stderr: expect.stringMatching(/^.* WSL .*\n$/) });
 });
 
 test('the library has types', async () => {

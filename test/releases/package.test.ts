@@ -9,8 +9,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { bundles } from '../../scripts/package/bundle.ts';
 import { writeArchive, writeDeb } from '../../scripts/package/formats.ts';
+import { billOfMaterials } from '../../scripts/package/release.ts';
 import { writeFiles } from '../../scripts/package/tree.ts';
-import { installedPath, version } from '../../src/lib/installation.ts';
+import { installedPath, version, versionNumber } from '../../src/lib/installation.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
 import { execute, until } from '../e2e/hosts.ts';
 
@@ -69,13 +70,21 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     expect(readFileSync(`${dir}/usr/share/doc/tscluster/copyright`, 'utf8')).toMatch(/==== fastify .*\n\nMIT License/);
   });
 
+  test('come with a list of what they bundle, and of nothing else', async () => {
+    const urls = JSON.parse(billOfMaterials(await bundles())).components.map(({ purl }) =>
+      purl.replace(/@[\d.]+$/, ''),
+    );
+    expect(urls).toEqual(expect.arrayContaining(['pkg:generic/node', 'pkg:npm/%40grpc/grpc-js', 'pkg:npm/preact']));
+    expect(urls).not.toContain('pkg:npm/vitest');
+  });
+
   test('carry the stacks of the guides', () => {
     expect(readFileSync(`${dir}/usr/share/doc/tscluster/stacks/backup.yml`, 'utf8')).toContain('pg_basebackup');
   });
 
-  test('recommend HAProxy, and install without it', async () => {
-    expect(await ok('dpkg-deb', '-f', packages[0], 'Recommends')).toContain('haproxy');
-    expect(await ok('dpkg-deb', '-f', packages[0], 'Depends')).not.toContain('haproxy');
+  test('recommend crun and a fitting HAProxy, and install without them', async () => {
+    expect(await ok('dpkg-deb', '-f', packages[0], 'Recommends')).toContain('crun, haproxy (>= 2.6)');
+    expect(await ok('dpkg-deb', '-f', packages[0], 'Depends')).not.toMatch(/haproxy|crun/);
   });
 
   test('refuse to install the .deb where the archive would hide it', async () => {
@@ -88,7 +97,7 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
 
   test('run from the unpacked archive, which knows of the unit only once it is installed', async () => {
     await ok('tar', '-xf', packages[1], '-C', dir);
-    const archive = `${dir}/tscluster_${version}_amd64`;
+    const archive = `${dir}/tscluster_${versionNumber}_amd64`;
     const advice = async (program: string, ...args: string[]) =>
       (await execute(program, [...args, '-H', `${dir}/none.sock`, 'info'], { env })).stderr;
     expect(await advice(`${archive}/files/bin/tscluster`)).toContain('Start it with: tscluster daemon');

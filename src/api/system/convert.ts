@@ -21,7 +21,7 @@ export function convertVersion(info: NodeInfo, version: string) {
     Os: info.os,
     Arch: goArchitecture(info.architecture),
     KernelVersion: info.kernel,
-    GitCommit: '',
+    GitCommit: version.split('+')[1] ?? '',
     GoVersion: '',
     BuildTime: '',
   };

@@ -33,7 +33,7 @@ of their data directory. "verify" starts a manager from a backup, without a netw
     });
 }
 
-async function backup(ctx: Context, file: string): Promise<void> {
+export async function backup(ctx: Context, file: string): Promise<void> {
   const client = await ctx.client();
   await writeData(ctx, file, 'a backup', (signal) => client.swarm.backup(signal));
   if (file === '-') return;

@@ -16,11 +16,15 @@ Run it on a manager. It sends real packets between each pair of up to ${groupNod
 and changes nothing. It exits with 1 if it finds a fault, in a node or in a service. Advice is no fault.`,
     )
     .action(async ({ format }: { readonly format: string }) => {
-      const report = await (await ctx.client()).doctor();
-      ctx.stdout.write(format === 'json' ? `${JSON.stringify(report)}\n` : reportText(report));
-      const { length } = report.findings;
-      if (length > 0) throw new CliError(`${plural(length, 'fault')} found.`);
+      showReport(ctx, await (await ctx.client()).doctor(), format);
     });
+}
+
+/** Errors: a `CliError` if it has a fault. */
+export function showReport(ctx: Context, report: DoctorReport, format = 'text'): void {
+  ctx.stdout.write(format === 'json' ? `${JSON.stringify(report)}\n` : reportText(report));
+  const { length } = report.findings;
+  if (length > 0) throw new CliError(`${plural(length, 'fault')} found.`);
 }
 
 function reportText({ findings, problems = [], checked, unchecked }: DoctorReport): string {

@@ -16,6 +16,7 @@ import { version } from '../../lib/installation.ts';
 import type { Log } from '../../lib/log.ts';
 import { realClock, realRandom, terminalLog } from '../../lib/real.ts';
 import { MetricsServer } from '../../metrics/server.ts';
+import { socketGroup } from '../../model/api-socket.ts';
 import type { NodeInfo } from '../../model/messages/control.ts';
 import { parseRegistryAuth } from '../../model/registry-auth.ts';
 import { createExaminer } from '../../worker/agent/host-examiner.ts';
@@ -26,6 +27,7 @@ import { createNetworkDriver } from '../../worker/network/driver.ts';
 import type { NetworkDriver } from '../../worker/network/network-driver.ts';
 import { Outbound } from '../../worker/outbound/outbound.ts';
 import { checkPrograms } from '../../worker/system/programs.ts';
+import { run } from '../../worker/system/run.ts';
 import { type DaemonOptions, optionWarnings } from '../daemon-options.ts';
 import { ClusterNode } from '../member/cluster-node.ts';
 import { explainDisk } from '../recovery/disk-errors.ts';
@@ -156,6 +158,8 @@ async function serve(options: DaemonOptions, { node, api, meter, network, parts,
     parts.add(await listenOptionally(options.metricsAddr, metrics, optional));
   }
   await listen(api, options.socket);
+  // Without that group, which packages create, the socket stays root's.
+  await run('chgrp', ['--', socketGroup, options.socket]).catch(() => {});
   log.info('ready', { socket: options.socket, state: node.info().state });
   await notifyReady(log);
 }

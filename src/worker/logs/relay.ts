@@ -22,14 +22,15 @@ const endPollMs = 10;
  * The shim passes the pipes as descriptors 3 and 4, and waits until 5 is closed. After the exit it
  * sends SIGTERM, when the pipes may still hold output. Each `dd` copies at most 1 MiB, and writes
  * what it has read at once. If the disk is full, the second `dd` keeps the container running,
- * until there is room for the line that counts the loss.
+ * until there is room for the line that counts the loss. Without `notrunc`, the `dd` of Rust's
+ * coreutils empties the file when it has nothing to write.
  */
 const script = `trap '' HUP INT TERM
 exec 5>&-
 copy() {
   size=
   while :; do
-    if dd bs=4096 count=256 >&6; then
+    if dd bs=4096 count=256 conv=notrunc >&6; then
       before=$size
       size=$(stat -L -c %s /proc/self/fd/6)
       [ "$size" != "$before" ] || return

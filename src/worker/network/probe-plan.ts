@@ -52,7 +52,7 @@ export function wiringScript(plan: ProbePlan, pid: number): string {
   const tunnels: readonly Path[] = plan.isEncrypted ? ['overlay', 'encrypted'] : ['overlay'];
   const inside = `nsenter --net=/proc/${pid}/ns/net`;
   const host = [
-    `link add ${probeLink} type veth peer name ${containerLink} netns ${pid}`,
+    `link add ${probeLink} address ${macOf(gateway)} type veth peer name ${containerLink} netns ${pid}`,
     ...tunnels.map((path) => {
       const port = path === 'encrypted' ? encryptedPort(self) : self.dataPathPort;
       const vxlan = vxlanIdentity({ id: probeVni, port, ...sourceOf(underlay) });

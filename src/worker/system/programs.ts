@@ -40,6 +40,7 @@ export interface Program {
   readonly where?: string;
   /** The package installs without it. */
   readonly isRecommended?: true;
+  readonly versionMin?: string;
 }
 
 /** Init binaries for `--init`. Static ones come first, because they run in any image. */
@@ -55,7 +56,13 @@ const noImages = 'there are no images to test with';
 export const programs: readonly Program[] = [
   { name: 'containerd', package: 'containerd', use: 'runtime', without: noContainers },
   { name: 'runc', package: 'runc', use: 'runtime', without: noContainers },
-  { name: 'crun', package: 'crun', use: 'optional', without: 'runc starts the containers, which takes longer' },
+  {
+    name: 'crun',
+    package: 'crun',
+    use: 'optional',
+    without: 'runc starts the containers, which takes longer',
+    isRecommended: true,
+  },
   { name: 'ip', package: 'iproute2', use: 'daemon', without: noNetworks },
   { name: 'bridge', package: 'iproute2', use: 'daemon', without: noNetworks },
   {
@@ -72,7 +79,14 @@ export const programs: readonly Program[] = [
     without: 'connections to tasks that have ended hang until they time out',
   },
   { name: 'modprobe', package: 'kmod', use: 'optional', without: 'virtual IPs of services may not work' },
-  { name: 'haproxy', package: 'haproxy', use: 'optional', without: 'this node serves no routes', isRecommended: true },
+  {
+    name: 'haproxy',
+    package: 'haproxy',
+    use: 'optional',
+    without: 'this node serves no routes',
+    isRecommended: true,
+    versionMin: '2.6',
+  },
   { name: 'rsync', package: 'rsync', use: 'optional', without: 'no volume moves to or from this node' },
   {
     name: 'tini-static',
@@ -117,6 +131,8 @@ export const programs: readonly Program[] = [
   { name: 'debootstrap', package: 'debootstrap', use: 'peer', without: 'nothing is tried with Debian 13' },
   { name: 'ssh', package: 'openssh-client', use: 'test', without: noSsh },
   { name: 'ssh-keygen', package: 'openssh-client', use: 'test', without: noSsh },
+  { name: 'sshd', package: 'openssh-server', use: 'peer', without: noSsh },
+  { name: 'sudo', package: 'sudo', use: 'peer', without: noSsh },
   { name: 'zsh', package: 'zsh', use: 'peer', without: 'its completion is not tried' },
   { name: 'fish', package: 'fish', use: 'peer', without: 'its completion is not tried' },
   { name: 'mandoc', package: 'mandoc', use: 'peer', without: 'the man pages are not checked' },

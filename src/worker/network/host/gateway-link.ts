@@ -4,6 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import type { NetworkState } from '../../../model/network.ts';
+import { macOf } from '../../../model/values/ip.ts';
 import { fed, type Kernel, settingLines } from '../kernel/kernel.ts';
 import { hash8 } from '../kernel/names.ts';
 import { isVacant, netnsPath } from '../kernel/netns.ts';
@@ -45,7 +46,8 @@ export function isInternal({ attachments }: SandboxRecord, { networks }: Network
 
 /** The state of a gateway link in the host's namespace. */
 export function linkState({ name, netns, address, gateway, alias }: GatewayLink, mtu: number): NamespaceState {
-  const add = `mtu ${mtu} type veth peer name ${containerLink} mtu ${mtu} netns ${netns}`;
+  // udev would replace a random address, after the container may have learnt it.
+  const add = `address ${macOf(gateway)} mtu ${mtu} type veth peer name ${containerLink} mtu ${mtu} netns ${netns}`;
   const peer = { netns, device: containerLink };
   const attributes = new Map([
     ['mtu', `${mtu}`],

@@ -53,12 +53,13 @@ export async function removeHost(kernel: Kernel, observed: NamespaceState): Prom
 /** Creates the missing links. Returns error messages by link name. */
 async function makeMissing(
   kernel: Kernel,
-  { links, ingress, mtu }: HostPlan,
+  { links, ingress, mtu, state }: HostPlan,
   missing: ReadonlySet<string>,
 ): Promise<ReadonlyMap<string, string>> {
   const failed = new Map<string, string>();
   if (missing.has(ingressLink)) {
-    await addVxlan(kernel, undefined, { name: ingressLink, ...ingress }).catch(async (error: unknown) => {
+    const mac = state.links.get(ingressLink)?.attributes.get('address');
+    await addVxlan(kernel, undefined, { name: ingressLink, mac, ...ingress }).catch(async (error: unknown) => {
       const isThere = await kernel.read('ip', ['link', 'show', 'dev', ingressLink]).then(Boolean, () => false);
       const reason = isThere
         ? `this host has a device ${ingressLink} that is not of the cluster: rename it`

@@ -3,10 +3,14 @@ import { createHash } from 'node:crypto';
 
 /** Our table in each nftables family. */
 export const tableName = 'tsc';
-/** Our routes and routing rules have this `protocol`. The kernel reserves no number for us. */
+/** Our routes have this `protocol`. The kernel reserves no number for us. */
 export const routeProtocol = '116';
 /** Earlier versions used 84, which has since become OVN's. */
 export const routeProtocols = [routeProtocol, '84'];
+/** `kernel`. When systemd-networkd starts, it deletes the routing rules of all other protocols. */
+export const ruleProtocol = '2';
+/** Earlier versions gave rules the protocol of their routes. */
+export const ruleProtocols = [ruleProtocol, ...routeProtocols];
 /** Our addresses on a loopback device have this label. */
 export const loopbackLabel = 'lo:tsc';
 

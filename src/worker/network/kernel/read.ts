@@ -5,7 +5,7 @@
 import { defined } from '../../../lib/defined.ts';
 import { canonicalAddress } from '../../../model/values/ip.ts';
 import { type Kernel, type Netns, type Settings, within } from './kernel.ts';
-import { loopbackLabel, routeProtocols } from './names.ts';
+import { loopbackLabel, routeProtocols, ruleProtocols } from './names.ts';
 import {
   addressEntry,
   anyIpv6,
@@ -116,13 +116,14 @@ export async function readRoutes(
 ): Promise<{ readonly entries: Entries; readonly foreign: readonly RouteJson[] }> {
   const [all, rules] = await Promise.all([
     readList<RouteJson>(kernel, undefined, 'ip', ['-4', 'route', 'show', 'table', 'all']),
-    readList<RuleJson>(kernel, undefined, 'ip', ['-4', 'rule', 'show']),
+    // Only the details show the protocol `kernel`.
+    readList<RuleJson>(kernel, undefined, 'ip', ['-4', '-d', 'rule', 'show']),
   ]);
   const isOurRoute = ({ protocol, type, dev = '', table }: RouteJson) =>
     routeProtocols.includes(`${protocol}`) &&
     (type === undefined ? ours.isLink(dev) : `${type}` === unreachableType && table === undefined);
   const isOurRule = ({ protocol, priority }: RuleJson) =>
-    routeProtocols.includes(`${protocol}`) && ours.preferences.includes(Number(priority));
+    ruleProtocols.includes(`${protocol}`) && ours.preferences.includes(Number(priority));
   return {
     entries: new Map([...all.filter(isOurRoute).map(routeOf), ...rules.filter(isOurRule).map(ruleOf)]),
     foreign: all.filter((route) => !isOurRoute(route)),

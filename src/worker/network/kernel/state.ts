@@ -5,7 +5,7 @@
  */
 import { canonicalAddress } from '../../../model/values/ip.ts';
 import type { Settings } from './kernel.ts';
-import { routeProtocol } from './names.ts';
+import { routeProtocol, ruleProtocol } from './names.ts';
 
 export interface Link {
   /** The link's immutable configuration. If it differs, the link is recreated. */
@@ -80,7 +80,7 @@ export function routeEntry(to: string, way: string, protocol = routeProtocol): E
   return [`route ${to} proto ${protocol}`, way];
 }
 
-export function ruleEntry(rule: string, protocol = routeProtocol): Entry {
+export function ruleEntry(rule: string, protocol = ruleProtocol): Entry {
   return [`rule ${rule} protocol ${protocol}`, ''];
 }
 

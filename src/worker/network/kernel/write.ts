@@ -19,12 +19,14 @@ export function deleteLinks(kernel: Kernel, netns: Netns, names: readonly string
 export async function addVxlan(
   kernel: Kernel,
   netns: Netns,
-  { name, ...device }: Vxlan & { readonly name: string },
+  { name, mac, ...device }: Vxlan & { readonly name: string; readonly mac?: string | undefined },
 ): Promise<void> {
   const where = netns === undefined ? [] : ['netns', netns];
+  // udev replaces the random address of a new link, and may overwrite one that is set meanwhile.
+  const address = mac === undefined ? [] : ['address', mac];
   const type = [...vxlanIdentity(device).split(' '), ...(device.local === anyIpv6 ? ['local', anyIpv6] : [])];
   try {
-    await kernel.change('ip', ['link', 'add', name, ...where, 'type', ...type]);
+    await kernel.change('ip', ['link', 'add', name, ...where, ...address, 'type', ...type]);
   } catch (cause) {
     if (!/exists/.test(messageOf(cause))) throw cause;
     const message = `VXLAN id ${device.id} on port ${device.port} is in use on this node; if another program (such as Docker's swarm mode) has it, choose another --data-path-port at init`;

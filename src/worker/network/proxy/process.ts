@@ -36,7 +36,10 @@ export async function startProxy(setup: ProxySetup, start: Start): Promise<void>
   const { config, socket } = pathsIn(setup.dir);
   const [, major, minor] = /version (\d+)\.(\d+)/.exec(await run(program, ['-v'])) ?? [];
   if (Number(major) * 100 + Number(minor) < 206)
-    throw new ClusterError('failed_precondition', `HAProxy ${major}.${minor} is too old: install 2.6 or newer`);
+    throw new ClusterError(
+      'failed_precondition',
+      `HAProxy ${major}.${minor} is too old: install 2.6 or newer, which Debian 12 and Ubuntu 24.04 have. For older systems, see https://haproxy.debian.net`,
+    );
   try {
     await writeFiles(setup, start);
     const handOver = replaces === undefined ? [] : ['-x', socket, '-sf', `${replaces}`];

@@ -1,0 +1,92 @@
+/**
+ * `tscluster install` brings each named host to one version in one cluster. It keeps no record:
+ * each run reads the hosts and does what is missing. It never changes a firewall, the role of a
+ * member, or a host that was not named.
+ */
+import { resolve } from 'node:path';
+import { type Command, Option } from 'commander';
+import { formatAddress, parseAddress, type SshAddress } from '../../client/address.ts';
+import type { Client } from '../../client/index.ts';
+import { sleep } from '../../lib/clock.ts';
+import { invalid } from '../../lib/errors.ts';
+import { SerialQueue } from '../../lib/serial-queue.ts';
+import { quote } from '../../lib/text.ts';
+import { showReport } from '../cluster/doctor.ts';
+import type { Context } from '../context.ts';
+import { collectList } from '../options.ts';
+import { Host } from './host.ts';
+import { patiently } from './patience.ts';
+import type { Role } from './plan.ts';
+import { readRelease } from './release.ts';
+import { Rollout } from './rollout.ts';
+import { survey } from './survey.ts';
+
+interface Options {
+  readonly package: string;
+  readonly role?: Role;
+  readonly advertiseAddr?: readonly string[];
+}
+
+/** A node is ready a moment before all others have their routes to it. */
+const settleMs = 5_000;
+
+export function define(command: Command, ctx: Context): void {
+  const roleHelp = 'Role of the hosts that join (default: managers if that makes three, else workers)';
+  command
+    .usage('--package DIR [OPTIONS] ssh://HOST [ssh://HOST...]')
+    .argument('<hosts...>')
+    .option('--advertise-addr <addr>', 'Which address of a new host the others use (interface|ip|cidr)', collectList)
+    .requiredOption('--package <dir>', 'Folder of a release, as "npm run package" writes it')
+    .addOption(new Option('--role <role>', roleHelp).choices(['manager', 'worker']))
+    .addHelpText(
+      'after',
+      `
+Hosts need apt-get, systemd, and root or sudo without a password. The cluster is that of -H, --context
+or TSCLUSTER_HOST, else that of the named hosts, else a new one. All hosts are checked before one is
+changed, and "doctor" runs last. If a run breaks off, the same command completes it.`,
+    )
+    .action(async (urls: readonly string[], options: Options) => {
+      const logins = new SerialQueue();
+      const hosts = urls.map((url) => new Host(sshAddress(ctx, url), logins));
+      const release = await readRelease(resolve(ctx.cwd, options.package));
+      const goal = { release, role: options.role, advertise: options.advertiseAddr ?? [] };
+      try {
+        const found = await survey(ctx, hosts, { goal, given: await givenManager(ctx, command, hosts) });
+        const manager = await new Rollout(ctx, goal, found).run();
+        await patiently(ctx.clock, () => listOthers(ctx, manager, hosts));
+        await examine(ctx, manager);
+      } finally {
+        for (const { client } of hosts) client.close();
+      }
+    });
+}
+
+function sshAddress(ctx: Context, url: string): SshAddress {
+  const address = url.startsWith('ssh://') ? parseAddress(url) : undefined;
+  if (address?.kind !== 'ssh') throw invalid(`${quote(url)} is not an SSH address: use ssh://[user@]host[:port]`);
+  return { ...address, onLoginOutput: (text) => ctx.stderr.write(text) };
+}
+
+/** No host joins a cluster only because this machine has a daemon or a current Docker context. */
+async function givenManager(ctx: Context, command: Command, hosts: readonly Host[]): Promise<Client | undefined> {
+  const { host, context } = command.optsWithGlobals<{ readonly host?: string; readonly context?: string }>();
+  if (!(host ?? context ?? ctx.env['TSCLUSTER_HOST'])) return undefined;
+  const client = await ctx.client();
+  // One of the named hosts may have no daemon yet.
+  return hosts.some(({ address }) => formatAddress(address) === formatAddress(client.address)) ? undefined : client;
+}
+
+async function listOthers(ctx: Context, manager: Client, hosts: readonly Host[]): Promise<void> {
+  const named = await Promise.all(hosts.map(async ({ client }) => (await client.info()).Swarm.NodeID));
+  for (const { ID, Description } of await manager.nodes.list()) {
+    const version = Description.Engine?.EngineVersion || 'its version';
+    if (!named.includes(ID)) ctx.stderr.write(`${Description.Hostname ?? ID}: not named, keeps ${version}\n`);
+  }
+}
+
+async function examine(ctx: Context, manager: Client): Promise<void> {
+  ctx.stderr.write('All named hosts are in the cluster. Running "tscluster doctor".\n');
+  const ask = () => patiently(ctx.clock, () => manager.doctor());
+  const first = await ask();
+  showReport(ctx, first.findings.length === 0 ? first : await sleep(ctx.clock, settleMs).then(ask));
+}

@@ -1,0 +1,63 @@
+import { expect, test } from 'vitest';
+import { addressOf, clusterObstacles, hostObstacle, isCurrent, nextRole, upgradeRank } from './plan.ts';
+import { parseFacts } from './scripts.ts';
+
+const release = { version: '0.2.0+bbbb', packages: new Map([['amd64', {}]]) };
+const factsOf = (lines: string) => parseFacts(`${lines}\nhostname a\narch amd64\nsystemd\naddress 192.0.2.1 eth0`);
+const member = (NodeID: string) => ({ ServerVersion: release.version, Swarm: { NodeID, LocalNodeState: 'active' } });
+
+test.each([
+  ['address 172.17.0.1 docker0\naddress 2001:db8::1 eth0', [], '192.0.2.1'],
+  ['address 10.0.0.1 eth1', [], undefined],
+  ['address 10.0.0.1 eth1', ['eth0'], '192.0.2.1'],
+  ['address 10.0.0.1 eth1', ['10.0.0.0/8'], '10.0.0.1'],
+  ['address 2001:db8::1 eth0', ['2001:db8::/32'], '2001:db8::1'],
+  ['', ['192.0.2.2', '192.0.2.1'], '192.0.2.1'],
+  ['', ['eth7'], undefined],
+  ['address 10.0.0.1 eth1\nadvertise 203.0.113.1', [], ''],
+])('a host that also has %j, given %j, advertises %j', (lines, advertise, address) => {
+  expect(addressOf(factsOf(lines), advertise)).toBe(address);
+});
+
+test.each([
+  ['arch ', undefined, 'needs apt-get'],
+  ['archive', undefined, 'not from the .deb'],
+  ['', member('a'), 'not from the .deb'],
+  ['package installed\nversion 0.10.0+aaaa', member('a'), 'newer than 0.2.0'],
+  ['package installed\nversion 0.2.0+cccc', member('a'), 'none'],
+  ['package half-configured', undefined, 'none'],
+])('the obstacle of a host with %j', (lines, info, text) => {
+  expect(hostObstacle({ facts: factsOf(lines), info }, { release, advertise: [] }) ?? 'none').toContain(text);
+});
+
+test('a package that is not configured, or whose daemon is the old one, is not current', () => {
+  const current = (status, info) =>
+    isCurrent({ facts: factsOf(`package ${status}\nversion 0.2.0+bbbb`), info }, release);
+  expect(current('installed', member('a'))).toBe(true);
+  expect(current('unpacked', member('a'))).toBe(false);
+  expect(current('installed', { ServerVersion: '0.2.0+aaaa' })).toBe(false);
+});
+
+test('a worker alone founds no cluster, and a new host takes no name of a node', () => {
+  const host = { name: 'h', facts: factsOf('') };
+  expect(clusterObstacles([{ ...host, info: member('a') }], []).join()).toContain('also name a manager');
+  expect(clusterObstacles([host], [{ ID: 'x', Description: { Hostname: 'a' } }]).join()).toContain('that of node x');
+});
+
+test.each([
+  [1, 1, 'worker'],
+  [1, 2, 'manager'],
+  [2, 1, 'manager'],
+  [3, 5, 'worker'],
+])('with %i managers, the next of %i hosts is a %s', (managers, waiting, role) => {
+  expect(nextRole(managers, waiting)).toBe(role);
+});
+
+test('the leader is upgraded after the other managers, and before the workers', () => {
+  const nodes = [
+    { ID: 'worker', Spec: { Role: 'worker' } },
+    { ID: 'leader', Spec: { Role: 'manager' }, ManagerStatus: { Leader: true } },
+    { ID: 'follower', Spec: { Role: 'manager' }, ManagerStatus: {} },
+  ];
+  expect(nodes.map(({ ID }) => upgradeRank({ info: member(ID) }, nodes))).toEqual([2, 1, 0]);
+});

@@ -1,0 +1,139 @@
+/** What keeps `install` from beginning, and what each new host becomes. Pure. */
+import type { ApiInfo, ApiNode } from '../../client/index.ts';
+import { contains, parseBlock } from '../../model/values/ip.ts';
+import { naturally } from '../output/text.ts';
+import type { Release } from './release.ts';
+import type { Facts } from './scripts.ts';
+
+export type Role = 'manager' | 'worker';
+
+export interface Seen {
+  readonly name: string;
+  readonly facts: Facts;
+  /** Undefined: no daemon answers. */
+  readonly info: ApiInfo | undefined;
+}
+
+export interface Goal {
+  readonly release: Release;
+  /** The interfaces, addresses and networks of `--advertise-addr`. */
+  readonly advertise: readonly string[];
+  readonly role: Role | undefined;
+}
+
+export function isMember({ info }: Seen): boolean {
+  return info !== undefined && info.Swarm.LocalNodeState !== 'inactive';
+}
+
+export function isCurrent({ facts, info }: Seen, { version }: Release): boolean {
+  return facts.installed === version && info?.ServerVersion === version;
+}
+
+export function isManager({ Spec }: ApiNode): boolean {
+  return Spec.Role === 'manager';
+}
+
+/** Why this host cannot get the release, in whatever cluster. */
+export function hostObstacle(seen: Seen, { release, advertise }: Goal): string | undefined {
+  const { facts, info } = seen;
+  if (facts.arch === '' || !facts.hasSystemd) return 'it needs apt-get and systemd: install the archive there by hand';
+  if (facts.hasArchive || (info !== undefined && !facts.hasPackage))
+    return 'its tscluster is not from the .deb: upgrade it in the way that it was installed';
+  if (!release.packages.has(facts.arch))
+    return `it is ${facts.arch}, and --package has only ${[...release.packages.keys()].join(' and ')}`;
+  const version = facts.installed || (info?.ServerVersion ?? '');
+  if (naturally(numberOf(version), numberOf(release.version)) > 0)
+    return `it has ${version}, which is newer than ${release.version}: give a newer --package`;
+  if (info === undefined && facts.hasIdentity)
+    return 'it has the data of a cluster, but no daemon answers to say of which: start it (systemctl start tscluster)';
+  if (isMember(seen) || addressOf(facts, advertise) !== undefined) return undefined;
+  const list = facts.addresses.map(({ name, address }) => (name === '' ? address : `${address} (${name})`));
+  return `choose its address for the other nodes with --advertise-addr: it has ${list.join(', ') || 'none'}`;
+}
+
+function numberOf(version: string): string {
+  return version.replace(/[+-].*/, '');
+}
+
+/** Bridges for local containers and guests lead to no other host. */
+const localLink = /^(lo|docker\w+|br-[0-9a-f]{12}|(podman|virbr|lxcbr|lxdbr|cni)\d+)$/;
+
+/** The address to advertise. Empty: the host's settings have one. Undefined: the user must say. */
+export function addressOf({ addresses, hasOwnAddress }: Facts, advertise: readonly string[]): string | undefined {
+  if (hasOwnAddress) return '';
+  const fitting = addresses.filter(({ name, address }) => {
+    if (advertise.length === 0) return !localLink.test(name);
+    const blocks = advertise.flatMap((text) => parseBlock(text) ?? []);
+    return advertise.includes(name) || advertise.includes(address) || blocks.some((one) => contains(one, address));
+  });
+  const ipv4 = fitting.filter(({ address }) => !address.includes(':'));
+  const [first, ...others] = ipv4.length > 0 ? ipv4 : fitting;
+  return others.length === 0 || advertise.length > 0 ? first?.address : undefined;
+}
+
+/** Why these hosts cannot be in one cluster with `nodes`, which is empty if there is none yet. */
+export function clusterObstacles(hosts: readonly Seen[], nodes: readonly ApiNode[]): readonly string[] {
+  return hosts.flatMap((host) => {
+    const obstacle = isMember(host) ? memberObstacle(host, hosts, nodes) : nameObstacle(host, hosts, nodes);
+    return obstacle === undefined ? [] : `${host.name}: ${obstacle}`;
+  });
+}
+
+function memberObstacle(host: Seen, hosts: readonly Seen[], nodes: readonly ApiNode[]): string | undefined {
+  const id = host.info?.Swarm.NodeID;
+  if (nodes.length === 0) return 'it is in a cluster: also name a manager of that cluster, or give one with -H';
+  if (!nodes.some(({ ID }) => ID === id))
+    return 'it is in another cluster, or was removed from this one: leave it out, or run "tscluster leave" there';
+  const first = hosts.find(({ info }) => info?.Swarm.NodeID === id);
+  return first === host ? undefined : `it is the same node as ${first?.name}: name it once`;
+}
+
+function nameObstacle(host: Seen, hosts: readonly Seen[], nodes: readonly ApiNode[]): string | undefined {
+  const { hostname } = host.facts;
+  const rename = 'give it another (hostnamectl set-hostname NAME)';
+  const first = hosts.find(({ facts }) => facts.hostname === hostname);
+  if (first !== host) return `its hostname ${hostname} is also that of ${first?.name}: ${rename}`;
+  const node = nodes.find(({ Description }) => Description.Hostname === hostname);
+  return node && `its hostname ${hostname} is that of node ${node.ID}: ${rename}, or remove that node if it is gone`;
+}
+
+/** Why no manager may restart or join now. */
+export function quorumObstacles(nodes: readonly ApiNode[]): readonly string[] {
+  const away = nodes.filter((node) => isManager(node) && node.ManagerStatus?.Reachability !== 'reachable');
+  if (away.length === 0 && !nodes.some(({ ManagerStatus }) => ManagerStatus?.Leader === true))
+    return ['the managers have no leader: see "tscluster doctor"'];
+  return away.map(
+    ({ ID, Description }) => `manager ${Description.Hostname ?? ID} is unreachable: start it, or demote it`,
+  );
+}
+
+/**
+ * The role of the next of `waiting` new hosts. Two managers fail more often than one, so a second
+ * joins only if a third follows.
+ */
+export function nextRole(managers: number, waiting: number): Role {
+  return managers < 3 && managers + waiting >= 3 ? 'manager' : 'worker';
+}
+
+/** Followers, the leader, workers: the cluster then changes its leader only once. */
+export function upgradeRank({ info }: Seen, nodes: readonly ApiNode[]): number {
+  const node = nodes.find(({ ID }) => ID === info?.Swarm.NodeID);
+  if (node === undefined || !isManager(node)) return 2;
+  return node.ManagerStatus?.Leader === true ? 1 : 0;
+}
+
+/** What admits the nodes at these addresses to a host. */
+export function firewallCommands({ firewall }: Facts, peers: readonly string[], udpPort: number): readonly string[] {
+  const rules = peers.flatMap((peer) => [
+    { peer, port: 2377, protocol: 'tcp' },
+    { peer, port: udpPort, protocol: 'udp' },
+  ]);
+  if (firewall === 'ufw')
+    return rules.map(({ peer, port, protocol }) => `ufw allow from ${peer} to any port ${port} proto ${protocol}`);
+  if (firewall !== 'firewalld') return [];
+  const added = rules.map(({ peer, port, protocol }) => {
+    const source = `family=${peer.includes(':') ? 'ipv6' : 'ipv4'} source address=${peer}`;
+    return `firewall-cmd --permanent --add-rich-rule='rule ${source} port port=${port} protocol=${protocol} accept'`;
+  });
+  return [...added, 'firewall-cmd --reload'];
+}

@@ -1,0 +1,58 @@
+/** The folder that `npm run package` writes. */
+import { createHash } from 'node:crypto';
+import { createReadStream } from 'node:fs';
+import { join } from 'node:path';
+import { invalid, messageOf } from '../../lib/errors.ts';
+import { codeOf, fileError, readUserFile } from '../../lib/user-file.ts';
+
+export interface Package {
+  readonly path: string;
+  readonly sha256: string;
+}
+
+export interface Release {
+  /** With its commit, as a daemon reports it. */
+  readonly version: string;
+  /** By Debian's name of the architecture. */
+  readonly packages: ReadonlyMap<string, Package>;
+}
+
+const advice = '--package takes the folder that "npm run package" writes';
+
+/** Packages may be left out of a copy. Errors: `invalid` for a damaged one, or another folder. */
+export async function readRelease(folder: string): Promise<Release> {
+  const version = await readText(join(folder, 'VERSION'));
+  const number = /^(\d+\.\d+\.\d+[\w.-]*)(\+[\w.-]+)?$/.exec(version)?.[1];
+  if (number === undefined) throw invalid(`${join(folder, 'VERSION')} has no version: ${advice}`);
+  const sums = await readText(join(folder, 'SHA256SUMS'));
+  const packages = new Map<string, Package>();
+  for (const [, sha256 = '', name = '', arch = ''] of sums.matchAll(/([0-9a-f]{64})[ \t*]+(\S+_(\w+)\.deb)\s*$/gm)) {
+    if (name !== `tscluster_${number}_${arch}.deb`) continue;
+    const path = join(folder, name);
+    const digest = await digestOf(path);
+    if (digest === undefined) continue;
+    if (digest !== sha256) throw invalid(`${path} does not match SHA256SUMS: copy or build it again`);
+    packages.set(arch, { path, sha256 });
+  }
+  if (packages.size === 0) throw invalid(`${folder} has no .deb of ${number} that SHA256SUMS lists: ${advice}`);
+  return { version, packages };
+}
+
+async function readText(path: string): Promise<string> {
+  try {
+    return (await readUserFile(path, 'a file of settings')).toString().trim();
+  } catch (error) {
+    throw invalid(`${messageOf(error)}: ${advice}`);
+  }
+}
+
+async function digestOf(path: string): Promise<string | undefined> {
+  const hash = createHash('sha256');
+  try {
+    for await (const chunk of createReadStream(path)) hash.update(chunk as Buffer);
+  } catch (error) {
+    if (codeOf(error) === 'ENOENT') return undefined;
+    throw fileError(path, error);
+  }
+  return hash.digest('hex');
+}

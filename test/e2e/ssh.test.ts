@@ -1,0 +1,201 @@
+/** `ssh://` and `install` against real sshd. Each test of `install` continues the one before. */
+import { chownSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { sealRelease } from '../../scripts/package/release.ts';
+import { writeFiles } from '../../scripts/package/tree.ts';
+import { version, versionNumber } from '../../src/lib/installation.ts';
+import { beCalm, containerMap, nodeTable } from './cluster.ts';
+import { type Host, Hosts, type Result } from './hosts.ts';
+import { serveLocalImages } from './images.ts';
+import { buildPrevious, hasPreviousCommit, previousVersion, releases } from './previous-version.ts';
+import { groupId, lacksSshd, SshHosts } from './ssh-hosts.ts';
+
+const isSkipped = lacksSshd || !hasPreviousCommit(releases[2]);
+let hosts: Hosts;
+let ssh: SshHosts;
+let n1: Host, n2: Host, n3: Host, n4: Host, n5: Host;
+let oldProgram: string;
+let restarted: string[] = [];
+
+const startOld = (host: Host) => host.startEngine(process.execPath, [oldProgram, 'daemon', ...host.daemonFlags]);
+const roles = async (host: Host) => (await nodeTable(host)).map(({ manager }) => (manager ? 'manager' : 'worker'));
+const install = (folder: string, ...named: Host[]) =>
+  `tscluster install --package ${folder} ${named.map((host) => ssh.url(host)).join(' ')}`;
+
+async function restart(host: Host): Promise<void> {
+  restarted.push(host.name);
+  await host.stop();
+  await host.start();
+}
+
+/** On a busy machine `doctor` may find the disk slow, and nothing else. */
+function expectDone({ code, stdout, stderr }: Result): void {
+  expect(stdout, stderr).toContain('Checked:');
+  const faults = stdout.match(/^\[.*/gm) ?? [];
+  expect(faults.filter((line) => !line.startsWith('[disk'))).toEqual([]);
+  expect(code).toBe(faults.length === 0 ? 0 : 1);
+}
+
+async function expectFailure(line: string, text: string | RegExp, input?: string): Promise<void> {
+  const { code, stderr } = await ssh.run(line, input);
+  expect(stderr).toMatch(text);
+  expect(code).toBe(1);
+}
+
+beforeAll(async () => {
+  if (isSkipped) return;
+  hosts = await Hosts.up({ prefix: 'tssh', network: '10.205.51', count: 5 });
+  [n1, n2, n3, n4, n5] = hosts.hosts;
+  await serveLocalImages(hosts);
+  oldProgram = await buildPrevious(hosts.dir, releases[2]);
+  writeFiles(hosts.dir, {
+    [`new/tscluster_${versionNumber}_amd64.deb`]: version,
+    [`old/tscluster_${previousVersion}_amd64.deb`]: previousVersion,
+  });
+  for (const name of ['new', 'old']) sealRelease(join(hosts.dir, name));
+  writeFiles(hosts.dir, { 'old/VERSION': previousVersion });
+  ssh = new SshHosts(hosts);
+  await ssh.start();
+});
+afterAll(() => hosts?.down());
+afterEach(() => {
+  ssh.configure('');
+  ssh.restart = restart;
+  restarted = [];
+});
+
+describe.skipIf(isSkipped)('install on bare hosts', () => {
+  test('names the obstacles of all hosts, and changes none', async () => {
+    writeFiles(n2.dir, { arch: 'riscv64' });
+    await n3.run('ip', ['address', 'add', '10.205.52.3/24', 'dev', 'eth0']);
+    await expectFailure(
+      `${install('old', n1, n2, n3)} ${ssh.url(n4, 'root')} ${ssh.url(n5, 'member')}`,
+      /n2: it is riscv64.*\n.*n3: .*--advertise-addr.*10.205.52.3.*\n.*n4: Please login as.*\n.*n5: member may not use sudo/,
+    );
+    writeFiles(n2.dir, { arch: 'amd64' });
+    await expectFailure(install('old', n1, n1), 'its hostname n1 is also that of n1');
+    ssh.configure('UserKnownHostsFile /dev/null');
+    await expectFailure(install('old', n1), 'n1: Host key verification failed');
+    expect(existsSync(join(n1.dir, 'installed'))).toBe(false);
+  });
+
+  test('prints the commands for a firewall in the way, and then makes three managers', async () => {
+    const line = `${install('old', n1, n2, n3)} --advertise-addr 10.205.51.0/24`;
+    const wall = 'table ip wall { chain in { type filter hook input priority 0; iif eth0 tcp dport 2377 reject; }; }';
+    ssh.restart = startOld;
+    await n1.run('nft', [wall]);
+    await expectFailure(line, `n1# ufw allow from ${n2.address} to any port 2377 proto tcp`);
+    expect(await n1.run('nft', ['delete table ip wall'])).toMatchObject({ code: 0 });
+    await n1.ok(beCalm);
+    expectDone(await ssh.run(line));
+    expect(await roles(n1)).toEqual(['manager', 'manager', 'manager']);
+  });
+
+  test('gives two hosts one manager, and changes nothing in a second run', async () => {
+    expect((await ssh.run(install('new', n4, n5))).stderr).toContain('n5: ready, a worker');
+    await n4.ok(beCalm);
+    expectDone(await ssh.run(install('new', n4, n5)));
+    expect(await roles(n4)).toEqual(['manager', 'worker']);
+    expect(restarted.sort()).toEqual(['n4', 'n5']);
+  });
+
+  test('refuses a member of another cluster, and an older version', async () => {
+    await expectFailure(install('new', n1, n5), 'n5: it is in another cluster');
+    await expectFailure(install('old', n4), `n4: it has ${version}, which is newer`);
+    await n5.ok(['leave']);
+    await n4.stop();
+    await expectFailure(install('new', n4), 'n4: it has the data of a cluster');
+    expect(restarted).toEqual([]);
+  });
+});
+
+describe.skipIf(isSkipped)('ssh:// to a daemon of d540bd71', () => {
+  const ask = (user: string) => `tscluster -H ${ssh.url(n1, user)} info --format {{.ServerVersion}}`;
+  const answered = { code: 0, stdout: `${previousVersion}\n` };
+  beforeAll(() => chownSync(n1.socket, 0, groupId));
+
+  test.each([
+    ['sudo, without forwarding', 'admin'],
+    ['the group, without forwarding', 'member'],
+    ['forwarding, where no Node.js is found', 'plain'],
+  ])('gets in by %s, whatever RemoteCommand says', async (_, user) => {
+    ssh.configure('RemoteCommand bash -l\nRequestTTY force');
+    expect(await ssh.run(ask(user))).toEqual({ ...answered, stderr: '' });
+  });
+
+  test("shows the host's answer to root, and the way in to a user without rights", async () => {
+    await expectFailure(ask('root'), 'Please login as the user admin.');
+    await expectFailure(ask('guest'), 'usermod -aG tscluster guest');
+  });
+
+  test('opens and uses a shared connection', async () => {
+    const shared = `ControlMaster auto\nControlPersist 10m\nControlPath ${hosts.dir}/shared`;
+    ssh.configure(shared);
+    expect(await ssh.run(ask('admin'))).toMatchObject(answered);
+    ssh.configure(`${shared}\nPubkeyAuthentication no`);
+    expect(await ssh.run(ask('admin'))).toMatchObject(answered);
+    await ssh.run('ssh -O exit admin@n1');
+  });
+
+  test('shows a prompt while the login waits for it', async () => {
+    const proxy = '#!/bin/sh\necho Sign in >&2; until grep -q Sign shown; do sleep 0.1; done; exec busybox nc "$@"';
+    writeFiles(hosts.dir, { proxy });
+    ssh.configure(`ProxyCommand ${hosts.dir}/proxy %h %p`);
+    expect(await ssh.run(`${ask('admin')} 2>shown`)).toMatchObject(answered);
+  });
+
+  test('carries megabytes into a container and back, with the end of the input', async () => {
+    await n1.ok(['service', 'create', '-q', '--name', 'web', '--update-monitor', '1ms', 'nginx']);
+    const exec = `tscluster -H ${ssh.url(n1)} exec -i web.1 cat`;
+    const result = await ssh.run(`head -c 12M /dev/urandom >data; ${exec} <data | cmp - data`);
+    expect(result).toEqual({ code: 0, stdout: '', stderr: '' });
+  });
+});
+
+describe.skipIf(isSkipped)('install on a cluster of d540bd71 with autolock', () => {
+  let key: string;
+  const upgrade = () => install('new', n1, n2, n3);
+
+  test('does not begin while a manager is unreachable, or with a wrong key', async () => {
+    await n3.stop();
+    await expect.poll(async () => (await nodeTable(n1)).map(({ manager }) => manager)).toContain('Unreachable');
+    await expectFailure(install('new', n1, n2), 'manager n3 is unreachable');
+    await startOld(n3);
+    await n1.ok(['update', '--autolock']);
+    key = await n1.ok(['unlock-key', '-q']);
+    await expectFailure(upgrade(), 'that is not the unlock key', 'SWMKEY-1-wrong\n');
+    expect(restarted).toEqual([]);
+  });
+
+  test("takes a backup, and stops at the first failure with that host's journal", async () => {
+    ssh.restart = (host) => (restarted.push(host.name), Promise.reject(new Error('No space left on device')));
+    await expectFailure(upgrade(), /The journal of (n\d) ends with:\n.+Error: \1: apt-get failed.*No space left/s, key);
+    expect(restarted).toHaveLength(1);
+    const backup = readdirSync(hosts.dir).find((name) => name.endsWith('.backup'));
+    expect(await n1.ok(['backup', 'verify', join(hosts.dir, backup)])).toContain('1 service');
+  });
+
+  test('completes an interrupted upgrade, and no container restarts', async () => {
+    const before = await containerMap(hosts);
+    const pidFile = join(hosts.dir, 'pid');
+    ssh.restart = (host) => {
+      if (existsSync(pidFile)) process.kill(Number(readFileSync(pidFile, 'utf8')), 'SIGINT');
+      rmSync(pidFile, { force: true });
+      return restart(host);
+    };
+    expect((await ssh.run(`echo $$ >pid; ${upgrade()}`, key)).code).not.toBe(0);
+    expectDone(await ssh.run(upgrade(), key));
+    expect(restarted.sort()).toEqual(['n1', 'n2', 'n3']);
+    expect(await n1.ok(['node', 'ls', '--format', '{{.EngineVersion}}'])).toBe(`${version}\n`.repeat(3));
+    expect(await containerMap(hosts)).toBe(before);
+  });
+
+  test('adds a host to the cluster of -H, and lists the nodes that were not named', async () => {
+    const result = await ssh.run(`tscluster -H ${ssh.url(n1)} install --package new --role worker ${ssh.url(n5)}`);
+    expectDone(result);
+    expect(result.stderr).toContain(`n2: not named, keeps ${version}`);
+    expect(result.stdout + result.stderr).not.toContain('SWMTKN');
+    expect(await roles(n1)).toEqual(['manager', 'manager', 'manager', 'worker']);
+  });
+});
