@@ -3,9 +3,9 @@
  * HTTP/2, so it has flow control of its own and can be half closed.
  */
 import { once } from 'node:events';
-import { connect, constants } from 'node:http2';
-import { createServer } from 'node:net';
-import { Duplex, type Readable, type Writable } from 'node:stream';
+import { type ClientHttp2Session, connect, constants } from 'node:http2';
+import { createConnection, createServer, type Socket } from 'node:net';
+import type { Readable, Writable } from 'node:stream';
 import { readyLine } from './ssh-login.ts';
 
 /** As large as OpenSSH's own window. A smaller one would slow a distant host's uploads. */
@@ -33,22 +33,37 @@ server.emit("connection", require("stream").Duplex.from({ readable: process.stdi
 
 /** Passes the connections of a local socket to the host's end. Returns a function that ends all. */
 export async function serveRelay(path: string, readable: Readable, writable: Writable): Promise<() => void> {
-  const createConnection = () => Duplex.from({ readable, writable });
-  const session = connect('http://localhost', { ...sessionOptions, createConnection });
+  const server = createServer({ allowHalfOpen: true });
+  await once(server.listen(path), 'listening');
+  // The session gets a real socket: on any other stream, Node.js crashes if it ends during a write.
+  const near = createConnection(path);
+  const [far] = (await once(server, 'connection')) as [Socket];
+  const session = connect('http://localhost', { ...sessionOptions, createConnection: () => near });
   session.on('connect', () => session.destroyed || session.setLocalWindowSize(4 * windowBytes));
-  session.on('error', () => {}); // each connection breaks, and reports that
   session.on('close', () => writable.destroy());
-  const server = createServer({ allowHalfOpen: true }, (socket) => {
-    if (session.closed || session.destroyed) return void socket.destroy();
-    const stream = session.request({ ':method': 'POST' });
-    // The other end of this socket keeps the program alive while it is in use.
-    socket.unref().on('error', () => stream.resume().close(constants.NGHTTP2_CANCEL));
-    stream.on('error', () => socket.destroy()).on('close', () => socket.resume().end());
-    socket.pipe(stream).pipe(socket);
-  });
-  await once(server.listen(path).unref(), 'listening');
+  // Each connection breaks, and reports that.
+  for (const part of [session, far]) part.on('error', () => {});
+  // A session does not read while it writes, so two of them can wait for each other. This end
+  // therefore takes all that arrives, which the session's window limits.
+  readable.on('data', (chunk: Buffer) => far.write(chunk)).resume();
+  far.pipe(writable);
+  server.on('connection', (socket) => carry(session, socket));
+  for (const handle of [server, near, far]) handle.unref();
   return () => {
     server.close();
     session.destroy();
+    far.destroy();
   };
+}
+
+function carry(session: ClientHttp2Session, socket: Socket): void {
+  if (session.closed || session.destroyed) {
+    socket.destroy();
+    return;
+  }
+  const stream = session.request({ ':method': 'POST' });
+  // The other end of this socket keeps the program alive while it is in use.
+  socket.unref().on('error', () => stream.resume().close(constants.NGHTTP2_CANCEL));
+  stream.on('error', () => socket.destroy()).on('close', () => socket.resume().end());
+  socket.pipe(stream).pipe(socket);
 }

@@ -72,6 +72,14 @@ test('a stream that nobody reads holds up no other, and its end reaches the daem
   await expect.poll(() => isClosed).toBe(true);
 });
 
+test('large uploads and downloads pass each other', async () => {
+  const { client, server } = await setUp(standIn);
+  const text = 'a'.repeat(4 * 2 ** 20);
+  server.removeAllListeners('request').on('request', (request, response) => request.pipe(response));
+  const echoes = await Promise.all([1, 2, 3, 4].map(() => client.checkPlan(text)));
+  expect(echoes.filter((echo) => echo === text).length).toBe(4);
+});
+
 test.each([
   ['Permission denied (publickey).', 'echo "Permission denied (publickey)." >&2; exit 255'],
   ["needs OpenSSH's client", 'exit 127'],

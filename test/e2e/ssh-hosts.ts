@@ -24,7 +24,7 @@ function systemFiles(host: Host, hosts: Hosts): Record<string, string> {
   return {
     'etc/passwd': `root:*:0:0::/:/bin/sh\nsshd:*:4199:65534::/:/bin/false\n${accounts}`,
     'etc/group': `root:x:0:\ntscluster:x:${groupId}:member,plain\n`,
-    'etc/shadow': '',
+    'etc/shadow': 'root:*:::::::\n',
     'etc/hosts': `127.0.0.1 localhost ${host.name}\n`,
     'etc/sudoers':
       'Defaults !fqdn, !pam_acct_mgmt, !pam_session, secure_path=/run/bin:/usr/bin\nadmin ALL=NOPASSWD:ALL\n',
