@@ -197,11 +197,11 @@ test("an export freezes its task through systemd's cgroups, and another guest im
     `source=${volume},target=/data`,
   ];
   await create(host1, 'saved', [...on('host1', 'saved'), 'busybox', 'sleep', '86400']);
-  // More than all buffers hold, so that the export waits for its reader.
+  // More than all buffers hold, and too sparse for a snapshot: the pause waits for the reader.
   const sum = await inside(
     host1,
     'saved.1',
-    'cd /data; dd if=/dev/urandom of=a bs=1M count=16; chown 12:34 a; md5sum a',
+    'cd /data; dd if=/dev/urandom of=a bs=1M count=16; truncate -s 2G holes; chown 12:34 a; md5sum a',
   );
   const frozen = "grep -rqs --include=cgroup.events 'frozen 1' /sys/fs/cgroup";
   await host1.sh(
