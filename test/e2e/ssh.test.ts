@@ -85,7 +85,7 @@ describe.skipIf(isSkipped)('install on bare hosts', () => {
     const wall = 'table ip wall { chain in { type filter hook input priority 0; iif eth0 tcp dport 2377 reject; }; }';
     ssh.restart = startOld;
     await n1.run('nft', [wall]);
-    await expectFailure(line, `n1# ufw allow from ${n2.address} to any port 2377 proto tcp`);
+    await expectFailure(line, /n2: trying again.*n1# ufw allow from 10.205.51.2 to any port 2377 proto tcp/s);
     expect(await n1.run('nft', ['delete table ip wall'])).toMatchObject({ code: 0 });
     await n1.ok(beCalm);
     expectDone(await ssh.run(line));

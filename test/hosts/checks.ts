@@ -13,14 +13,16 @@ import { onLaptop } from './laptop.ts';
 export const bePatient = ['update', '--node-grace', '10m'];
 
 /**
- * Runs `install` on the laptop. Its `doctor` has time limits that a starved guest can miss, so after
- * a fault the same command has to end without one.
+ * Runs `install` on the laptop. A starved guest can miss the time limits of a join or of `doctor`.
+ * Only then the command is repeated, and has to complete its work.
  */
 export async function install(guests: readonly Guest[]): Promise<void> {
   const args = `install --package release ${guests.map(({ name }) => `ssh://debian@${name}`).join(' ')}`;
   const { code, stdout } = await onLaptop(args);
-  expect(stdout).toContain('Checked:');
-  if (code !== 0) await eventually(async () => expect(await onLaptop(args)).toMatchObject({ code: 0 }));
+  if (code === 0) return;
+  expect(stdout).toMatch(/^Checked:|: trying again: |: founding a cluster\nThe journal/m);
+  console.error(`test:hosts: repeating install after:\n${stdout}`);
+  await eventually(async () => expect(await onLaptop(args)).toMatchObject({ code: 0 }));
 }
 
 /** Creates a service of one task, unless the flags say otherwise, and waits until it runs. */

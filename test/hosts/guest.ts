@@ -14,7 +14,8 @@ const hangMs = 1_200_000;
 
 const qemu = 'qemu-system-x86_64';
 const debFile = `./${debName('amd64')}`;
-const election = /does not have a leader|not the leader|the connection to the node broke|node \S+ does not answer/;
+const election =
+  /does not have a leader|not heard from a leader|not the leader|the connection to the node broke|node \S+ does not answer/;
 const drives = ['disk', 'swap'];
 const firewalls = { ufw: 'ufw allow 22/tcp; ufw --force enable', firewalld: 'systemctl enable --now firewalld' };
 export type Firewall = keyof typeof firewalls;

@@ -9,8 +9,8 @@ export default defineConfig({
   test: {
     include: [`test/hosts/${process.env['GUESTS'] === 'arm64' ? 'arm64' : '!(arm64)'}.test.ts`],
     globalSetup: 'test/hosts/lab.ts',
-    // One for the cluster, and one for the other files.
-    maxWorkers: 2,
+    // Three guests fill two cores. More of them miss each other's heartbeats.
+    maxWorkers: 1,
     cache: false,
     testTimeout: hangMs,
     hookTimeout: hangMs,

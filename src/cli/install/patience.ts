@@ -12,6 +12,10 @@ export function notYet(reason: string): ClusterError {
   return new ClusterError('unavailable', reason);
 }
 
+export function mayPass(error: unknown): boolean {
+  return isKind(error, 'unavailable') || isKind(error, 'deadline');
+}
+
 /** Repeats `ask` while its error may pass. At the limit it throws the last one. */
 export async function patiently<T>(clock: Clock, ask: () => Promise<T>, limitMs = stepLimitMs): Promise<T> {
   const endsAt = clock.monotonic() + limitMs;
@@ -19,8 +23,7 @@ export async function patiently<T>(clock: Clock, ask: () => Promise<T>, limitMs 
     try {
       return await ask();
     } catch (error) {
-      const mayPass = isKind(error, 'unavailable') || isKind(error, 'deadline');
-      if (!mayPass || clock.monotonic() > endsAt) throw error;
+      if (!mayPass(error) || clock.monotonic() > endsAt) throw error;
     }
     await sleep(clock, pauseMs);
   }

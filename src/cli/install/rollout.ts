@@ -1,11 +1,11 @@
 /** The second half of `install`: upgrades the members, then adds the new hosts. */
-import type { Client } from '../../client/index.ts';
+import type { Client, JoinBody } from '../../client/index.ts';
 import { assert } from '../../lib/assert.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { backup } from '../cluster/backup.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
-import { notYet, patiently, steadyNodes } from './patience.ts';
+import { mayPass, notYet, patiently, steadyNodes } from './patience.ts';
 import {
   addressOf,
   firewallCommands,
@@ -21,6 +21,7 @@ import type { Survey, Target } from './survey.ts';
 
 /** New hosts run no tasks yet, so several may install at once. */
 const parallelMax = 5;
+const joinAttemptsMax = 3;
 
 export class Rollout {
   readonly #ctx: Context;
@@ -139,7 +140,7 @@ export class Rollout {
     const addresses = nodes.flatMap(({ ManagerStatus }) => ManagerStatus?.Addr ?? []);
     this.#say(target, `joining ${addresses[0]} as a ${role}`);
     try {
-      await target.host.client.swarm.join({
+      await this.#attemptJoin(target, {
         ...this.#nodeSettings(target),
         RemoteAddrs: addresses,
         JoinToken: (role === 'manager' ? JoinTokens?.Manager : JoinTokens?.Worker) ?? '',
@@ -148,6 +149,18 @@ export class Rollout {
       const members = nodes.flatMap(({ Status }) => Status.Addr ?? []);
       const advice = this.#firewallAdvice(members, Swarm.Cluster?.DataPathPort || 4789);
       throw new Error(`${messageOf(cause)}\n${advice}`, { cause });
+    }
+  }
+
+  /** A daemon undoes a join that takes too long, as it may on a host that has just booted. */
+  async #attemptJoin(target: Target, body: JoinBody): Promise<void> {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await target.host.client.swarm.join(body);
+      } catch (error) {
+        if (!mayPass(error) || attempt === joinAttemptsMax) throw error;
+        this.#say(target, `trying again: ${messageOf(error)}`);
+      }
     }
   }
 

@@ -217,6 +217,15 @@ describe('a task log', () => {
     expect(await texts(log, { stdout: false })).toEqual(['no newline']);
   });
 
+  test('a relay that gets no output keeps what an earlier one wrote', async () => {
+    const log = open();
+    await relayed(log, 'first\n', '');
+    await relayed(log, '', '');
+    expect(statSync(join(directory, 'stdout')).size).toBe(6);
+    await log.finish();
+    expect(await texts(log)).toEqual(['first\n']);
+  });
+
   test('a relay behind named pipes copies until its last writer has gone', async () => {
     const log = open();
     const outputs = await log.outputs(false);
