@@ -30,7 +30,8 @@ export function launchBrowser(flags: readonly string[] = []): Promise<Browser> {
  */
 export async function newPage(browser: Browser, errors: string[] = []): Promise<Page> {
   const page = await browser.newPage({ viewport: { width: 1280, height: 720 } });
-  page.setDefaultTimeout(hangMs);
+  // Below the limit of a test, so that a failure says what the page lacked.
+  page.setDefaultTimeout(100_000);
   page.on('pageerror', (error) => errors.push(error.message));
   page.on('console', (message) => /Content.Security.Policy/.test(message.text()) && errors.push(message.text()));
   return page;
