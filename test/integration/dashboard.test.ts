@@ -105,7 +105,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await sees(dialog(), 'must be a whole number');
     expect(await dialog().getByRole('button', { name: 'Scale' }).isDisabled()).toBe(true);
     await dialog().getByLabel('Replicas').fill('10');
-    await sees(dialog(), /Starts 2 new tasks on n\d/);
+    await sees(dialog(), 'Starts 2 new tasks.');
     await host.ok(['service', 'scale', '-d', 'shop_api=9']);
     await click(dialog(), 'button', 'Scale');
     await sees(dialog(), 'has changed since the preview');
@@ -267,7 +267,7 @@ describe.skipIf(!hasBrowser())('the dashboard', () => {
     await ok('service create -d --name upgrade --mode replicated-job --restart-condition none busybox sh -c', 'exit 4');
     await click(page, 'link', 'Overview');
     const problems = region(page, 'Problems');
-    for (const text of [/mailer.1: .*exit.*3/, 'tscluster service logs mailer', /^Failed$/, 'shop_data'])
+    for (const text of [/mailer.1 has failed.*exit.*3/, 'tscluster service logs mailer', /^Given up$/, 'shop_data'])
       await sees(problems, text);
     await click(problems, 'link', 'upgrade');
     await sees(page.getByRole('status'), 'Failed');
