@@ -723,6 +723,7 @@ secrets:
     expect(await daemon.run(['stack', 'rm', '--detach=false', 'app'], { onInterrupt })).toEqual({
       ...removed,
       code: 130,
+      stderr: expect.stringContaining('Use `tscluster stack ps app` to check progress.'),
     });
     expect((await daemon.run(['stack', 'rm', '--detach=false', '--timeout', '1s', 'app'])).code).toBe(1);
   });

@@ -24,7 +24,7 @@ export function missingForContainers(): string | undefined {
   if (right !== undefined) return right;
   const missing = programs.filter(
     (program) =>
-      !['peer', 'guests', 'apps', 'lint'].includes(program.use) &&
+      !['peer', 'guests', 'arm64', 'apps', 'lint'].includes(program.use) &&
       isNeeded(program) &&
       findProgram(program.name) === undefined,
   );
