@@ -19,13 +19,15 @@ import { homesOf } from '../tasks/home.ts';
 import { holdOf, migrationsOf } from '../tasks/migration.ts';
 import { moveOf, moveText } from '../tasks/moves.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
+import { slotOutcome } from '../tasks/outcome.ts';
+import { restartPolicyOf } from '../tasks/restarts.ts';
 import type { SlotTasks } from '../tasks/slot.ts';
 import { currentTask, isGlobal, slotsOf } from '../tasks/slot.ts';
 import { isWanted } from '../tasks/task.ts';
 import type { ServiceFacts } from './facts.ts';
 import { about, type Found, serviceCommands } from './facts.ts';
 import { routeProblems } from './routes.ts';
-import { taskProblems } from './tasks.ts';
+import { notRestartedText, taskProblems } from './tasks.ts';
 
 /** After this the old release counts as accepted. A new deploy ends the problem sooner. */
 const rollbackShownMs = 24 * 3600_000;
@@ -88,10 +90,13 @@ function* ofRelease({ view, now, service, isDown }: ServiceFacts): Iterable<Foun
   }
 }
 
-function* ofSchedule({ service }: ServiceFacts): Iterable<Found> {
+function* ofSchedule({ service, slots }: ServiceFacts): Iterable<Found> {
   const run = service.jobStatus?.schedule && runProblemOf(service.jobStatus.schedule);
   if (run === undefined) return;
-  const text = `job ${service.spec.Name}: ${run.Message}`;
+  // A run has a limit of attempts even if its user has set none.
+  const last = slots.find(({ tasks }) => slotOutcome(tasks, service.startVersion) === 'failed')?.tasks.at(-1);
+  const limit = last !== undefined && restartPolicyOf(last).maxAttempts > 0 ? `; it ${notRestartedText(last)}` : '';
+  const text = `job ${service.spec.Name}: ${run.Message}${limit}`;
   yield { code: `run-${run.Outcome}`, check: 'services', text, remedy: serviceCommands(service, 'logs', 'run') };
 }
 

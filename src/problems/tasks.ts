@@ -61,13 +61,13 @@ export function* taskProblems(facts: ServiceFacts): Iterable<Found> {
 
 function ofGivenUp(task: Task, { view, service }: ServiceFacts): SlotProblem | undefined {
   if (isOnIneligibleNode(task, service, view) || isOneOff(task.serviceLabels)) return undefined;
+  return { code: 'given-up', text: `${notRestartedText(task)}${causeOf(task)}`, verb: 'logs' };
+}
+
+export function notRestartedText(task: Task): string {
   const { condition, maxAttempts } = restartPolicyOf(task);
   const policy = maxAttempts > 0 && condition !== 'none' ? `${condition}, at most ${maxAttempts} attempts` : condition;
-  return {
-    code: 'given-up',
-    text: `is not restarted, as the restart policy says (${policy})${causeOf(task)}`,
-    verb: 'logs',
-  };
+  return `is not restarted, as the restart policy says (${policy})`;
 }
 
 /** `task`: the current one of the slot's `tasks`. The first case that applies decides. */

@@ -8,8 +8,9 @@ import { connect } from 'node:tls';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createClient } from '../../src/client/index.ts';
 import { realClock } from '../../src/lib/real.ts';
-import { health } from '../../src/live/health.ts';
+import { allProblems } from '../../src/live/health.ts';
 import { watchCluster } from '../../src/live/watch.ts';
+import { isFault, type Problem } from '../../src/model/problem.ts';
 import { createInternalRoot, issueSite } from '../../src/pki/site.ts';
 import { buildImage, programFiles, pushImage } from '../fixtures/images.ts';
 import { startPebble } from '../support/pebble.ts';
@@ -132,14 +133,14 @@ test('a name that points elsewhere is explained everywhere, and works once it is
   const client = createClient({ socketPath: manager.socket });
   const watching = new AbortController();
   onTestFinished(() => void [watching.abort(), other.close(), client.close()]);
-  let line = '';
+  let shown: readonly Problem[] = [];
   void (async () => {
-    for await (const state of watchCluster(client, realClock, watching.signal)) line = health(state).text;
+    for await (const state of watchCluster(client, realClock, watching.signal)) shown = allProblems(state);
   })();
   await pebble.point('late.test', hosts.outside);
   const reason = `late.test points to ${hosts.outside}, where "parked" answers with status 404`;
   await manager.ok(['service', 'update', '-d', '--route-add', 'late.test:80', 'shop_web']);
-  await expect.poll(() => line).toContain(reason);
+  await expect.poll(() => shown.map(({ text }) => text).join()).toContain(reason);
   expect(await deploy('"late.test:80"', '--timeout', '5s')).toMatchObject({
     code: 0,
     stderr: expect.stringContaining(reason),
@@ -150,7 +151,7 @@ test('a name that points elsewhere is explained everywhere, and works once it is
   expect(pebble.orders()).toBe(2);
   await pebble.point('late.test', manager.address);
   await serves('https://late.test');
-  await expect.poll(() => line).toContain('All is well');
+  await expect.poll(() => shown.filter(isFault).map(({ code }) => code)).toEqual(['two-managers']);
 });
 
 test('internal and own certificates are served, and follow their secrets', async () => {
