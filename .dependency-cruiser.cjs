@@ -79,6 +79,7 @@ module.exports = {
       'the only door for writes',
     ),
     only('manager/events', ['manager/store', 'tasks', 'model', 'lib'], 'only reads commits; its files are a port'),
+    only('manager/legacy', ['manager/store', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only('manager/roles', ['manager/store', 'model', 'lib'], 'loops meet in the store'),
     only('manager/ca', ['manager/store', 'rpc', 'pki', 'model', 'lib'], 'loops meet in the store'),
     only('manager/certificates', ['manager/store', 'pki', 'model', 'lib'], 'the Internet is a port'),

@@ -45,6 +45,13 @@ test('a worker that exits with 0 to renew itself is no problem', async () => {
   expect(codes(world)).toEqual([]);
 });
 
+test('a command that keeps ending with 0 gets advice while nothing runs', async () => {
+  const world = await worldOf(1);
+  await world.service('web', 1);
+  for (const thenMs of [50_000, 50_000, 100]) await end(world, TaskState.complete, thenMs);
+  expect(codes(world)).toEqual(['advice keeps-ending']);
+});
+
 test('a task that never gets healthy is a problem after the progress deadline', async () => {
   const world = await worldOf(1);
   world.agent = () => TaskState.starting;

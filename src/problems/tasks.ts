@@ -15,7 +15,7 @@ import { hostOf } from '../tasks/moves.ts';
 import { displayName } from '../tasks/name.ts';
 import { hasNeighbours } from '../tasks/neighbours.ts';
 import { givenUpTasks } from '../tasks/outcome.ts';
-import { keepsCrashing, restartPolicyOf } from '../tasks/restarts.ts';
+import { crashLoopRestarts, keepsCrashing, restartPolicyOf } from '../tasks/restarts.ts';
 import { currentTask } from '../tasks/slot.ts';
 import { endedByItself, isLost, isOnNode, isWanted, waitOf } from '../tasks/task.ts';
 import { userOf } from '../tasks/volume-users.ts';
@@ -33,6 +33,7 @@ interface SlotProblem {
   readonly text: string;
   /** The subcommand of `service` that shows more. */
   readonly verb: string;
+  readonly level?: 'advice';
 }
 
 export function* taskProblems(facts: ServiceFacts): Iterable<Found> {
@@ -47,11 +48,11 @@ export function* taskProblems(facts: ServiceFacts): Iterable<Found> {
   });
   for (const [first, ...others] of groupBy(found, ({ code }) => code).values()) {
     if (first === undefined) continue;
-    const { code, task, text, verb } = first;
+    const { code, task, text, verb, level } = first;
     const more = others.length === 0 ? '' : ` (and ${others.length} more)`;
     yield {
       code,
-      level: isDown ? 'critical' : 'warning',
+      level: level ?? (isDown ? 'critical' : 'warning'),
       check: 'services',
       text: `${displayName(task, view.get('node', task.nodeId))}${more} ${text}`,
       remedy: serviceCommands(service, verb),
@@ -93,7 +94,15 @@ function ofSlot(task: Task, tasks: readonly Task[], facts: ServiceFacts): SlotPr
   // The next attempt has yet to show whether that was the last failure.
   if (task === ended || (task.failures ?? 0) > 0)
     return { code: 'restarting', text: `has failed and is restarted${causeOf(ended)}`, verb };
-  return ofUnstarted(task, facts);
+  return ofUnstarted(task, facts) ?? ofRepeated(task, ended);
+}
+
+/** Only advice: with a restart delay, this is how Swarm's users repeat a command. */
+function ofRepeated(task: Task, ended: Task | undefined): SlotProblem | undefined {
+  if (ended?.status.state !== TaskState.complete || task.restarts.length < crashLoopRestarts) return undefined;
+  const text =
+    'keeps ending with 0, and its restart policy starts it again; for a command that runs once, use the mode replicated-job, or restart: "no"';
+  return { code: 'keeps-ending', level: 'advice', text, verb: 'logs' };
 }
 
 function ofLost(task: Task, { view }: ServiceFacts): SlotProblem | undefined {

@@ -46,7 +46,7 @@ export async function largeDashboard() {
         level: 'critical',
         subject: about('n99'),
         text: 'node n99 is down',
-        remedy: [],
+        remedy: [{ on: 'n99', run: 'systemctl start tscluster' }],
       },
     ];
     findings.push({

@@ -44,7 +44,7 @@ function writeTls(folder: string): void {
 /** Runs `info`, and gives what the client was made for. */
 async function endpointsOf(flags: readonly string[], env: Readonly<Record<string, string>> = {}) {
   const asked: Endpoint[] = [];
-  const createClient = async (endpoint: Endpoint) => {
+  const createClient = async ({ onLoginOutput: _, ...endpoint }) => {
     asked.push(endpoint);
     throw new Error('enough');
   };

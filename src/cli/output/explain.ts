@@ -90,8 +90,6 @@ export function forecastText(forecast: Forecast): string {
         .split('\n'),
     );
   if (More > 0) lines.push(`and ${More} more`);
-  if (Created.some(({ MayDiffer }) => MayDiffer))
-    lines.push('Several nodes fit, so the tasks may get others than these.');
   const nodes = Created.find((task) => task.Nodes !== undefined)?.Nodes;
   if (nodes !== undefined) lines.push('', 'Why each node fits or not:', ...fitLines(nodes, nodeIndent.slice(4)));
   return `${lines.join('\n')}\n`;

@@ -13,6 +13,8 @@ export function showForecast(
 ): void {
   for (const warning of Warnings ?? []) ctx.stderr.write(`${warning}\n`);
   ctx.stdout.write(forecastText(forecast));
+  if (forecast.Created.some(({ MayDiffer }) => MayDiffer))
+    ctx.stderr.write('Several nodes fit, so the tasks may get others than these.\n');
   if (forecast.Created.some((task) => task.NodeID === '')) ctx.fail(1);
 }
 

@@ -3,6 +3,7 @@ import { scheduleFields } from '../../../api/services/schedule.ts';
 import { health } from '../../../live/health.ts';
 import { jobMetrics } from '../../../metrics/jobs.ts';
 import { TaskState } from '../../../model/task-state.ts';
+import { serviceProblems } from '../../../problems/services.ts';
 import { startRun } from '../../controlapi/schedule.ts';
 import { eventsOf } from '../../events/attributes.ts';
 import { nginx, obedient, rests, worldOf } from '../testing/world.ts';
@@ -32,8 +33,9 @@ async function job(settings = {}, spec = {}, schedule = '@hourly') {
     await world.start();
   };
   const line = () => {
-    const services = new Map([['job', { name: 'job', mode: 'job', schedule: shown() }]]);
-    return health({ loaded: true, error: '', nodes: new Map(), services }).text;
+    const problems = serviceProblems(world.store.view, world.clock.now())(world.get('job'));
+    const services = new Map([['job', { name: 'job', mode: 'job', schedule: shown(), problems }]]);
+    return health({ loaded: true, error: '', nodes: new Map(), services, problems: [] }).text;
   };
   const running = () =>
     world.tasks().flatMap((task) => (task.status.state === TaskState.running ? task.jobIteration : []));
@@ -92,7 +94,10 @@ test.each([
   world.agent = (task) => seen.add(task.id) && ending(TaskState.failed)(task);
   await world.advance(hour);
   expect(seen.size).toBe(attempts);
-  expect([line(), events.at(-1)]).toEqual(['Job job is failing.', 'run 1 (due 2027-01-01 01:00 UTC) failed']);
+  expect([line(), events.at(-1)]).toEqual([
+    expect.stringMatching(/^Job job: run 1 .* failed/),
+    'run 1 (due 2027-01-01 01:00 UTC) failed',
+  ]);
   expect(jobMetrics(world.store.view)).toContain('outcome="failed"} 1');
   world.agent = ending(TaskState.complete);
   await world.advance(hour);
@@ -119,7 +124,7 @@ test.each([
 ])('with %j an outage of %i ms gives %j', async (settings, ms, counts) => {
   const { world, shown, jump, line, events } = await job(settings);
   await jump(ms);
-  expect([shown().Counts, line()]).toEqual([counts, 'Job job is missing runs.']);
+  expect([shown().Counts, line()]).toEqual([counts, expect.stringMatching(/^Job job: .*missed/)]);
   expect(events[0]).toContain(`missed ${counts.missed} runs`);
   await world.advance(hour);
   expect(line()).toMatch(/^All is well/);
