@@ -211,11 +211,13 @@ describe('stack files', () => {
 
 describe('the daemon', () => {
   const daemon = (args: readonly string[], program = process.execPath) =>
-    execute(
-      'nsenter',
-      [`--net=/run/netns/${stranger.namespace}`, program, join(projectDir, 'bin/tscluster'), 'daemon', ...args],
-      { timeoutMs: 15_000 },
-    );
+    execute('nsenter', [
+      `--net=/run/netns/${stranger.namespace}`,
+      program,
+      join(projectDir, 'bin/tscluster'),
+      'daemon',
+      ...args,
+    ]);
 
   test('without containerd says so', async () => {
     const result = await daemon([
@@ -243,7 +245,7 @@ describe('the daemon', () => {
       '--socket',
       '/tmp/tsc-nobody.sock',
     ];
-    const result = await execute('setpriv', args, { timeoutMs: 15_000 });
+    const result = await execute('setpriv', args);
     expect(result.code).not.toBe(0);
     expect(result.stderr).toMatch(/root/);
   });

@@ -270,7 +270,7 @@ test.skipIf(traefik === undefined)('stacks/traefik.yml is refused beside routes,
     manager.socket,
   );
   const command = ['stack', 'deploy', '-c', file('traefik.yml', text), 'front'];
-  expect((await manager.cli(command)).stderr).toContain('service front_traefik publishes tcp/80');
+  expect((await manager.cli(command)).stderr).toContain('services.traefik.ports: tcp/80 cannot be published');
   await manager.ok(['stack', 'rm', 'shop']);
   await manager.ok(command);
   await expect.poll(() => ask('http://web.localhost')).toMatch(/^HTTP\S+ 200.*Set-Cookie: task=/s);
