@@ -21,7 +21,7 @@ test('it is clean and says what is simulated, then finds a lost node, then the l
     stderr: expect.stringContaining('text, json'),
   });
   await first.ok(['dev', 'stop', 'n3']);
-  const lost = await saying('[nodes] n3 is down');
+  const lost = await saying('[nodes] node n3 is down');
   expect(lost).toMatchObject({ code: 1, stderr: '1 fault found.\n' });
   expect(lost.stdout).toContain('\n  n3# systemctl start tscluster\n');
   await first.ok(['dev', 'stop', 'n2']);
