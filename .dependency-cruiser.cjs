@@ -64,7 +64,7 @@ module.exports = {
     ),
     only(
       'manager',
-      ['legacy', 'scheduler', 'rpc', 'pki', 'tasks', 'model', 'lib'],
+      ['legacy', 'problems', 'scheduler', 'rpc', 'pki', 'tasks', 'model', 'lib'],
       'shares only words with the worker',
     ),
     only('manager/store', ['tasks', 'model', 'lib'], 'Raft is behind the Proposer port'),
@@ -82,7 +82,8 @@ module.exports = {
     only('manager/legacy', ['manager/store', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only('manager/roles', ['manager/store', 'model', 'lib'], 'loops meet in the store'),
     only('manager/ca', ['manager/store', 'rpc', 'pki', 'model', 'lib'], 'loops meet in the store'),
-    only('manager/certificates', ['manager/store', 'pki', 'model', 'lib'], 'the Internet is a port'),
+    only('manager/notifier', ['manager/store', 'manager/(internet|consensus).ts', 'problems', 'tasks', 'model', 'lib'], 'a view of the problems'),
+only('manager/certificates', ['manager/store', 'manager/internet.ts', 'pki', 'model', 'lib'], 'the Internet is a port'),
     only(
       'manager/images',
       ['manager/store', 'manager/consensus.ts', 'rpc', 'tasks', 'model', 'lib'],

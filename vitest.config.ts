@@ -27,7 +27,7 @@ const more = {
     'test/integration/{claims,clients,crowd,dashboard,demo,volume-move,own-images}.test.ts',
   ],
   sim: [
-    'test/sim/{sim,reworded,leases,migrations,rebalance,shutdown}.test.ts',
+    'test/sim/{sim,notifications,reworded,leases,migrations,rebalance,shutdown}.test.ts',
     'test/sim/{seeds-*,moves,mutants,restores,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
   ],
   contract: [

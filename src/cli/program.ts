@@ -522,6 +522,18 @@ export const nouns: readonly Noun[] = [
     ],
   },
   {
+    name: 'notify',
+    group: 'Cluster',
+    summary: 'Try the messages about problems',
+    verbs: [
+      {
+        name: 'test',
+        summary: 'Send a test message and a ping from the leader',
+        load: () => import('./cluster/notify-test.ts'),
+      },
+    ],
+  },
+  {
     name: 'access',
     group: 'Nodes',
     summary: 'Manage access to this cluster from other machines',

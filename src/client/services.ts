@@ -1,4 +1,3 @@
-import { ClusterError, isKind } from '../lib/errors.ts';
 import { kindsOfLabels } from '../model/label-kinds.ts';
 import type { ApiRevision, ApiService } from '../model/messages/api-types.ts';
 import type { Forecast, ServiceExplanation } from '../model/messages/explain.ts';
@@ -6,6 +5,7 @@ import type { OneOffCommand } from '../model/one-off.ts';
 import type { DeployStep } from '../model/service.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import type { Verb } from '../model/stopped.ts';
+import { requireKind } from './kinds.ts';
 import { authHeader, enc, type Filters, list } from './request.ts';
 import type { Transport } from './transport.ts';
 
@@ -75,16 +75,7 @@ export class ServicesClient {
   /** Errors: `failed_precondition` if the daemon is so old that it would ignore a label. */
   async checkLabels(spec: ServiceSpec): Promise<void> {
     for (const kind of kindsOfLabels(spec)) {
-      if (this.#kinds.includes(kind)) continue;
-      this.#kinds = await this.#http.json<string[]>('GET', '/tscluster/kinds').catch((error: unknown): string[] => {
-        if (isKind(error, 'not_found')) return [];
-        throw error;
-      });
-      if (!this.#kinds.includes(kind))
-        throw new ClusterError(
-          'failed_precondition',
-          `this daemon does not know "${kind}": upgrade tscluster on all managers`,
-        );
+      if (!this.#kinds.includes(kind)) this.#kinds = await requireKind(this.#http, kind);
     }
   }
 

@@ -1,6 +1,8 @@
 import { Readable } from 'node:stream';
 import type { ApiRecovery, ApiSwarm, InitBody, JoinBody } from '../model/messages/api-types.ts';
+import { hasReceiver, notifyKind } from '../model/notify.ts';
 import type { ClusterSpec } from '../model/spec.ts';
+import { requireKind } from './kinds.ts';
 import { enc } from './request.ts';
 import { apiVersion, type Query, type Transport } from './transport.ts';
 
@@ -37,6 +39,7 @@ export class SwarmClient {
   }
 
   async update(spec: ClusterSpec, options: SwarmUpdateOptions): Promise<void> {
+    if (hasReceiver(spec.Labels)) await requireKind(this.#http, notifyKind);
     await this.#http.json('POST', '/swarm/update', { query: rotationQuery(options), body: spec });
   }
 
@@ -70,6 +73,11 @@ export class SwarmClient {
     };
     const headers = { 'Content-Type': 'application/octet-stream', 'X-Backup-Secret': enc(secret) };
     return this.#http.json('POST', '/tscluster/restore', { query, headers, upload: Readable.from([file]) });
+  }
+
+  /** Says which receivers are set. It fails unless they all accept the test. */
+  testNotify(): Promise<{ readonly Message: boolean; readonly Ping: boolean }> {
+    return this.#http.json('POST', '/tscluster/notify/test');
   }
 
   /** Empty without autolock. */

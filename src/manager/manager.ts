@@ -25,7 +25,6 @@ import { NetworkKeyRotation } from './ca/network-keys.ts';
 import { changedRoot, desiredCertificate } from './ca/rotation.ts';
 import { Rotation } from './ca/rotation-loop.ts';
 import { Certificates } from './certificates/loop.ts';
-import type { Internet } from './certificates/port.ts';
 import { type Consensus, noLeaderMessage } from './consensus.ts';
 import { createControlApi } from './controlapi/index.ts';
 import { trialOf } from './dispatcher/assignments.ts';
@@ -33,12 +32,14 @@ import { createDispatcher } from './dispatcher/index.ts';
 import { Leases } from './dispatcher/leases.ts';
 import { GroupDiscovery } from './group.ts';
 import { ManagerImages } from './images/index.ts';
+import type { Internet } from './internet.ts';
 import type { Leadership } from './leadership.ts';
 import { deriveClaims, followEarlierMoves } from './legacy/claims.ts';
 import { convertObjects } from './legacy/objects.ts';
 import { LogBroker } from './logs/index.ts';
 import { Mover } from './mover/loop.ts';
 import { NodeStreams } from './node-streams.ts';
+import { Notifier } from './notifier/index.ts';
 import { AutoscaleLoop, createOrchestrators } from './orchestrator/index.ts';
 import { PeerApi } from './peer-api.ts';
 import { createClaimsLoop } from './placement/claims-loop.ts';
@@ -57,7 +58,7 @@ export interface ManagerOptions {
   /** Absent: this manager stores no images. */
   readonly blobs?: BlobStore | undefined;
   readonly dialer: Dialer;
-  /** Absent: no certificate is ordered. */
+  /** Absent: no certificate is ordered, and no message sent. */
   readonly internet?: Internet | undefined;
   readonly clock: Clock;
   readonly random: Random;
@@ -84,6 +85,7 @@ export class Manager {
   readonly #streams: NodeStreams;
   readonly #broker: LogBroker;
   readonly #images: ManagerImages | undefined;
+  readonly #notifier: Notifier | undefined;
   #leadership: Leadership | undefined;
   #loops: readonly LeaderLoop[] = [];
   /** Whether Raft last reported this manager as the leader. */
@@ -102,7 +104,9 @@ export class Manager {
   constructor(options: ManagerOptions) {
     this.#options = options;
     const leadership = () => this.#leading();
-    const { store, clock, random } = options;
+    const { store, clock, random, internet, log } = options;
+    this.#notifier =
+      internet && new Notifier({ ...options, internet, store: attributed(store, 'leader'), log: log.part('notifier') });
     const ask = (nodeId: string, streamId: string) => this.#askForStream(nodeId, streamId);
     const released = new ReleasedAgents(store.view, random, () => options.consensus.isLeader());
     const images = options.blobs && this.#imagesOn(options.blobs);
@@ -117,6 +121,7 @@ export class Manager {
 
   start(): void {
     this.#images?.start();
+    this.#notifier?.start();
     this.#unsubscribe = this.#options.consensus.onLeadership((isLeader) => this.#follow(isLeader));
     this.#follow(this.#options.consensus.isLeader());
   }
@@ -124,6 +129,7 @@ export class Manager {
   /** Resolves when all leader loops have stopped. The caller closes the Raft member. */
   async stop(): Promise<void> {
     this.#images?.stop();
+    this.#notifier?.stop();
     this.#unsubscribe();
     this.#follow(false);
     await this.#transitions.idle();
@@ -318,20 +324,25 @@ export class Manager {
       new NetworkKeyRotation({ store: attributed(store, 'ca'), clock, random, log: log.part('rotation') }),
     ];
     const ca = new CertificateAuthority({ store: attributed(store, 'ca'), clock, random });
-    const control = createControlApi({
+    return { dispatcher, ca, control: this.#control({ dispatcher, ca }, autoscaler) };
+  }
+
+  #control({ dispatcher, ca }: Omit<Leadership, 'control'>, autoscaler: AutoscaleLoop): Leadership['control'] {
+    const { store, random, log, consensus } = this.#options;
+    return createControlApi({
       store,
       random,
       log: log.part('control'),
-      makeJoinToken: newToken,
+      makeJoinToken: (caPem) => newJoinToken(caPem, random),
       makeUnlockKey: () => newUnlockKey(random),
       signAccess: (cluster, request) => ca.signAccess(cluster, request),
       changeRoot: changedRoot,
+      notifier: this.#notifier,
       scalingOf: (id) => autoscaler.reasonOf(id),
       members: () => consensus.members(),
       sendTo: (id, message) => dispatcher.sendTo(id, message),
       ask: (id, request) => this.#streams.request(id, request),
     });
-    return { dispatcher, control, ca };
   }
 }
 

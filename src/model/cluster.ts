@@ -51,6 +51,7 @@ export interface Cluster extends StoreObject {
   /** It was founded with rebalancing as its default. */
   readonly rebalances?: true;
   readonly rebalancing?: Rebalancing;
+  readonly notified?: NotifyStatus;
   /** The last generation that a claim got. */
   readonly generation?: number;
   /** The claims of removed nodes, oldest first, until their slots have others. */
@@ -110,4 +111,25 @@ export interface ClusterNetwork {
   readonly gatewayPools: readonly string[];
   /** Each node gets one address of this block on the ingress network. */
   readonly ingressPool: string;
+}
+
+/** What a new leader has to know, so that it repeats no message. */
+export interface NotifyStatus {
+  readonly notices: Notices;
+  /** Why the last request to a receiver failed, without any part of its URL. Empty: it did not. */
+  readonly failures: { readonly notify?: string; readonly notifyPing?: string };
+}
+
+/** By code and subject. */
+export type Notices = Readonly<Record<string, Notice>>;
+
+/** The last message about one kind of problem of one subject. */
+export interface Notice {
+  /** Such as `node n2 (node-down)`, for the message about its end. */
+  readonly title: string;
+  /** Ms since the epoch. */
+  readonly at: number;
+  readonly isOver: boolean;
+  /** It has come back soon after its end. */
+  readonly isFlapping: boolean;
 }

@@ -6,6 +6,7 @@
 import { ClusterError } from '../lib/errors.ts';
 import { claimsKind } from './claim.ts';
 import { kindsOfLabels, labelKinds } from './label-kinds.ts';
+import { hasReceiver, notifyKind } from './notify.ts';
 import { type Node, type NodeDescription, tableNames } from './objects.ts';
 import { isOneOff, oneOffKind } from './one-off.ts';
 import { accessRulesKind, hasAccessRules } from './routes.ts';
@@ -33,6 +34,7 @@ export const entryKinds = new Map<string, (change: Change) => boolean>([
     accessRulesKind,
     ({ table, object }) => table === 'service' && object !== undefined && routesOf(object.spec).some(hasAccessRules),
   ],
+  [notifyKind, ({ table, object }) => table === 'cluster' && hasReceiver(object?.spec.Labels)],
   ['rebalancing', ({ table, object }) => table === 'cluster' && object?.rebalancing !== undefined],
   ['one-node label of volumes', ({ table, object }) => table === 'volume' && oneNodeLabel.read(object?.spec.Labels)],
   ...labelKinds.map(

@@ -35,6 +35,7 @@ export type Check =
   | 'services'
   | 'volumes'
   | 'routes'
+  | 'notify'
   | 'clock'
   | 'disk'
   | 'sync'

@@ -14,6 +14,9 @@ const named = (read: (text: string) => string) => (text: string, name: string) =
   within(`label ${name}`, () => read(text));
 const single = (read: (text: string) => string): LabelValue<string> => ({ form: 'text', parse: named(read) });
 
+/** The value of a setting that names a secret. */
+export const secretValue = single(secretName);
+
 export const routeSettings = {
   nodes: label('tscluster.route-nodes', list(named(constraint)), []),
   trustedProxies: label('tscluster.trusted-proxies', list(named(block)), []),
@@ -21,7 +24,7 @@ export const routeSettings = {
   acmeDirectory: label('tscluster.acme-directory', single(httpsUrl), letsEncrypt),
   acmeEmail: label('tscluster.acme-email', single(email), ''),
   /** The name of a secret with `KEY_ID:HMAC_KEY`. */
-  acmeEab: label('tscluster.acme-eab', single(secretName), ''),
+  acmeEab: label('tscluster.acme-eab', secretValue, ''),
 };
 
 /** Errors: `invalid`. */

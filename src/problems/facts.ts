@@ -23,9 +23,10 @@ export interface ClusterFacts {
   readonly nodes: readonly Examined[];
 }
 
-export type OwnFacts = Pick<NodeInfo, 'nodeId' | 'hostname' | 'warnings' | 'runtime' | 'dataPathAddr' | 'networks'>;
+export type OwnFacts = Pick<NodeInfo, 'nodeId' | 'hostname'> &
+  Partial<Pick<NodeInfo, 'warnings' | 'runtime' | 'dataPathAddr' | 'networks'>>;
 
-export function factsOf(backend: ManagerBackend, own: OwnFacts, now: number): ClusterFacts {
+export function factsOf(backend: Pick<ManagerBackend, 'view' | 'members'>, own: OwnFacts, now: number): ClusterFacts {
   const { view } = backend;
   const nodes = [...view.list('node')]
     // A node knows its own reports before the store has them, as when its disk hangs.

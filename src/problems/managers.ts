@@ -1,6 +1,7 @@
 /** Problems of the managers as a group. Pure. */
 
 import type { Finding } from '../model/messages/doctor.ts';
+import { receiverUrl } from '../model/notify.ts';
 import type { Problem } from '../model/problem.ts';
 import { wholeCluster } from '../model/problem.ts';
 import {
@@ -19,7 +20,7 @@ export function managerProblems(facts: ClusterFacts): readonly Problem[] {
   const cutOff = facts.nodes.filter((one) => isCutOff(one, facts.members));
   return [
     ...cutOff.flatMap((one) => about(nodeSubject(one), [unreachableManager(one, facts)])),
-    ...about(wholeCluster, twoManagers(facts)),
+    ...about(wholeCluster, [...twoManagers(facts), ...failingReceivers(facts)]),
   ];
 }
 
@@ -54,6 +55,20 @@ function* twoManagers(facts: ClusterFacts): Iterable<Found> {
   const command = third === undefined ? `demote ${follower?.nodeId}` : `promote ${third.node.id}`;
   const text = 'with two managers, nothing can be changed once either of them is lost: add a third one, or demote one';
   yield { code: 'two-managers', check: 'quorum', text, remedy: on(manager, `tscluster node ${command}`) };
+}
+
+function* failingReceivers({ view }: ClusterFacts): Iterable<Found> {
+  const { notify, notifyPing } = view.cluster()?.notified?.failures ?? {};
+  const remedy = [{ run: 'tscluster notify test' }];
+  if (notify && receiverUrl(view, 'notify') !== undefined)
+    yield {
+      code: 'notify-failing',
+      check: 'notify',
+      text: `messages about problems are not delivered: ${notify}`,
+      remedy,
+    };
+  if (notifyPing && receiverUrl(view, 'notifyPing') !== undefined)
+    yield { code: 'ping-failing', check: 'notify', text: `the ping is not delivered: ${notifyPing}`, remedy };
 }
 
 function isCutOff(one: Examined, members: ClusterFacts['members']): boolean {

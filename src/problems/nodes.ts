@@ -84,7 +84,7 @@ function* braked({ nodes }: ClusterFacts): Iterable<Found> {
 
 /** What a daemon knows of its own set-up. It cannot tell whether any of it does harm. */
 export function ownProblems(own: OwnFacts): readonly Problem[] {
-  const texts = [...own.warnings, ...dataPathWarnings(own), ...(own.runtime.warnings ?? [])];
+  const texts = [...(own.warnings ?? []), ...dataPathWarnings(own), ...(own.runtime?.warnings ?? [])];
   const found = texts.map((text): Found => ({ code: 'set-up', level: 'advice', check: 'nodes', text }));
   return about({ kind: 'node', id: own.nodeId, name: own.hostname }, found);
 }

@@ -53,6 +53,7 @@ test('a release and its rollback keep all data, and fail no order', async () => 
 test('a migration that fails leaves the old release serving', async () => {
   const { site } = apps;
   const before = await taskIds('orders_web');
+  apps.messages.allow(/orders_migrate/);
   const { code } = await site.tryDeploy('orders', (file) => {
     release('3')(file);
     change('migrate', { command: 'python3 absent.py' })(file);

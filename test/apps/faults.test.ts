@@ -18,6 +18,8 @@ async function without(host: Host, lost: 'link' | 'power', meanwhile?: () => Pro
   const setGrace = (command: readonly string[]) => until('a leader', () => site.manager.ok(command));
   const status = async () => (await nodeTable(site.manager)).find(({ hostname }) => hostname === host.name)?.status;
   await setGrace(beQuick);
+  // The apps fail while their databases are away.
+  apps.messages.allow(new RegExp(`(node|manager) ${host.name}\\b`), /keeps failing|is restarted|mostly with 5xx/);
   site.unreachable.add(host);
   await (lost === 'link' ? host.cut() : host.powerOff());
   try {
@@ -107,6 +109,9 @@ test('a web replica on a dead host loses its lock in the database', async () => 
   await without(host, 'power', async () => {
     await expect.poll(holder, { interval: 3_000 }).toBe('');
     await order('paid', 0, 300_000);
+    await expect
+      .poll(() => apps.messages.problems.filter((line) => line.includes(`node ${host.name} is down.`)))
+      .toHaveLength(1);
   });
   await apps.expectWhole();
 });

@@ -1,12 +1,14 @@
 /** Usage of real containers, and the files of `stacks/monitoring` in a real Prometheus. */
+
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { createClient } from '../../src/client/index.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
+import { debian13Path, lacksDebian13 } from '../support/debian13.ts';
 import { beCalm, formCluster, running } from './cluster.ts';
 import { type Host, Hosts, projectDir, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
@@ -32,6 +34,7 @@ beforeAll(async () => {
     'while :; do :; done',
   );
   await create('--name yearly --schedule @yearly busybox true');
+  await create('--name unfit --constraint node.labels.no==such busybox');
   await until('both run', async () => (await running(host, 'busy')).length === 2 || undefined);
 });
 afterAll(() => hosts?.down());
@@ -97,7 +100,35 @@ describe.skipIf(findProgram('prometheus') === undefined)('Prometheus', () => {
       ([, text = '']) => String(JSON.parse(text)).replaceAll('$__rate_interval', '1m').replaceAll('$service', 'busy'),
     );
     const alerts = [...example('alerts.yml').matchAll(/expr: (.*) [<>] \d+$/gm)].map(([, expr = '']) => expr);
-    expect([panels.length, alerts.length]).toEqual([26, 6]);
+    expect([panels.length, alerts.length]).toEqual([26, 2]);
     for (const expr of [...panels, ...alerts]) await found(expr);
   });
+});
+
+test.skipIf(lacksDebian13())('a real ntfy shows the message, and nothing shows its URL', async () => {
+  const address = `${hosts.outside}:8090`;
+  const env = { PATH: debian13Path() };
+  const ntfy = spawn('ntfy', ['serve', '--listen-http', address], { env, stdio: 'ignore' });
+  onTestFinished(() => void ntfy.kill());
+  const topic = `http://${address}/hidden-topic`;
+  const received = async () => (await fetch(`${topic}/raw?poll=1`)).text();
+  await until('ntfy', received);
+  const refusal = (text: string) => ({ code: 1, stderr: expect.stringContaining(text) });
+  expect(await host.cli(['notify', 'test'])).toMatchObject(refusal('no receiver is set'));
+
+  await host.ok(['secret', 'create', 'chat', '-'], `${topic}/no/such/page`);
+  await host.ok(['secret', 'create', 'monitor', '-'], `http://${hosts.outside}:8091/hidden-topic`);
+  await host.ok(['update', '--notify', 'chat', '--notify-ping', 'monitor']);
+  expect(await host.cli(['notify', 'test'])).toMatchObject(
+    refusal('status 404; the ping was not delivered: the connection failed (ECONNREFUSED)'),
+  );
+  const info = JSON.stringify(await host.cli(['info']));
+  expect(info).toContain('messages about problems are not delivered');
+
+  await host.ok(['secret', 'update', 'chat', '-'], `${topic}?tpl=1&m={{.text}}\n`);
+  await host.ok(['secret', 'update', 'monitor', '-'], `http://${address}/v1/health`);
+  expect(await host.ok(['notify', 'test'])).toBe('The test message was delivered.\nThe ping was delivered.\n');
+  expect(await received()).toMatch(new RegExp(`^tscluster on ${host.name}: this is a test$`, 'm'));
+  const events = await host.ok(['events', '--since', '1h', '--until', '0s']);
+  expect(info + events + readFileSync(join(host.dir, 'daemon.log'))).not.toContain('hidden-topic');
 });

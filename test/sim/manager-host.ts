@@ -5,7 +5,7 @@
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError, messageOf } from '../../src/lib/errors.ts';
 import { newNode } from '../../src/manager/ca/ca.ts';
-import type { Internet } from '../../src/manager/certificates/port.ts';
+import type { Internet } from '../../src/manager/internet.ts';
 import { Manager } from '../../src/manager/manager.ts';
 import { MembershipGuard } from '../../src/manager/raft/guard.ts';
 import { joinGroup } from '../../src/manager/raft/join.ts';

@@ -18,8 +18,8 @@ export function specOf(Name: string, volumes = ['data'], Constraints: string[] =
 export class Run {
   readonly world: World;
 
-  constructor(seed: number, withRsync = 5) {
-    this.world = new World(seed, { ...optionsOf(seed), hasOperator: false });
+  constructor(seed: number, withRsync = 5, options = {}) {
+    this.world = new World(seed, { ...optionsOf(seed), hasOperator: false, ...options });
     for (const { volumes } of this.world.agents.slice(0, withRsync)) volumes.hasRsync = true;
   }
 

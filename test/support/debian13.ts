@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 
 const folder = fileURLToPath(new URL('../../.cache/debian13', import.meta.url));
 export const debian13Root = join(folder, 'root');
-const packages = 'iproute2 nftables conntrack mount iptables ufw firewalld dbus apparmor haproxy pebble';
+const packages = 'iproute2 nftables conntrack mount iptables ufw firewalld dbus apparmor haproxy pebble ntfy';
 
 /** The programs that can stand in for the machine's. They see the machine's files. */
 const standIns = {
@@ -22,6 +22,7 @@ const standIns = {
   conntrack: 'usr/sbin',
   haproxy: 'usr/sbin',
   pebble: 'usr/bin',
+  ntfy: 'usr/bin',
   mount: 'usr/bin',
   umount: 'usr/bin',
 };

@@ -98,6 +98,7 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'POST /tscluster/nodes/:id/dry-run': 'read',
   'POST /tscluster/nodes/:id/readmit': 'full',
   'POST /tscluster/plan/paths': 'full', // shows which files the hosts have
+  'POST /tscluster/notify/test': 'full',
   'POST /tscluster/plan/check': 'full', // shows whether guessed data is that of a secret
   'GET /tscluster/problems': 'read',
   'GET /tscluster/recovery': 'full', // asks all managers

@@ -2,8 +2,10 @@ import type { FastifyInstance } from 'fastify';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { checkAddressPlan } from '../../model/address-plan.ts';
 import { type ClusterChanges, mergeClusterSpec } from '../../model/cluster-spec.ts';
+import { assertWritable } from '../../model/kinds.ts';
 import type { JoinBody } from '../../model/messages/api-types.ts';
 import type { AddressRequest, RaftMemberInfo } from '../../model/messages/control.ts';
+import { hasReceiver, notifyKind } from '../../model/notify.ts';
 import type { Cluster, ClusterNetwork } from '../../model/objects.ts';
 import { controlOf } from '../access/rights.ts';
 import { decodeBody } from '../body.ts';
@@ -60,9 +62,12 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
     const version = versionParam(request, 'swarm');
     const given = decodeBody(request.body, clusterSpec);
     const { SigningCACert: certPem = '', SigningCAKey: keyPem = '', ...caConfig } = given.CAConfig ?? {};
+    const spec = mergeClusterSpec(requireCluster(context).spec, { ...given, CAConfig: caConfig });
+    // Checked here, because an older leader would accept the labels and ignore them.
+    if (hasReceiver(spec.Labels)) assertWritable(manager(context).view, notifyKind);
     await control.call('cluster.update', {
       version,
-      spec: mergeClusterSpec(requireCluster(context).spec, { ...given, CAConfig: caConfig }),
+      spec,
       rotateWorkerToken: flag(request, 'rotateWorkerToken'),
       rotateManagerToken: flag(request, 'rotateManagerToken'),
       rotateUnlockKey: flag(request, 'rotateManagerUnlockKey'),

@@ -15,7 +15,7 @@ import { CliError } from '../failure.ts';
 import { collect, collectList, duration, uint } from '../options.ts';
 import { logDriver } from '../service/policies.ts';
 import { changeCluster } from './change.ts';
-import { addRouteFlags, withRouteSettings } from './route-flags.ts';
+import { addSettingFlags, withSettings } from './setting-flags.ts';
 import { unlockAdvice } from './unlock-key.ts';
 
 interface Options {
@@ -62,7 +62,7 @@ export function define(command: Command, ctx: Context): void {
     )
     .option('--task-history-limit <count>', 'Task history retention limit', uint)
     .action((options: Options) => update(ctx, options));
-  addRouteFlags(command);
+  addSettingFlags(command);
 }
 
 /** Settings that Docker's spec has no field for. */
@@ -98,7 +98,7 @@ function changed(spec: ClusterSpec, options: Options): ClusterSpec {
     ...(options.logDriver === undefined && options.logOpt === undefined
       ? {}
       : { TaskDefaults: taskDefaults(spec.TaskDefaults, options) }),
-    Labels: withRouteSettings(changedLabels(spec.Labels ?? {}, options), options),
+    Labels: withSettings(changedLabels(spec.Labels ?? {}, options), options),
     ...(autolock === undefined ? {} : { EncryptionConfig: { AutoLockManagers: autolock } }),
     ...(certExpiry === undefined ? {} : { CAConfig: { ...spec.CAConfig, NodeCertExpiry: certExpiry } }),
     ...(dispatcherHeartbeat === undefined ? {} : { Dispatcher: { HeartbeatPeriod: dispatcherHeartbeat } }),

@@ -1,12 +1,13 @@
 import type { Command } from 'commander';
 import type { ApiContainer, ApiContainerPort, Filters } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
+import { ellipsis } from '../../lib/text.ts';
 import type { Context } from '../context.ts';
 import { collectFilter, formatHelp, integer } from '../options.ts';
 import { labelsText } from '../output/objects.ts';
 import { type Column, printList } from '../output/table.ts';
 import { nodeName } from '../output/tasks.ts';
-import { ellipsis, shortId } from '../output/text.ts';
+import { shortId } from '../output/text.ts';
 import { ago } from '../output/time.ts';
 
 interface Options {

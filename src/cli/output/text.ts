@@ -15,12 +15,6 @@ export function naturally(a: string, b: string): number {
   return collator.compare(a, b) || compareStrings(a, b);
 }
 
-/** Cuts to `width` characters, marking the cut. */
-export function ellipsis(text: string, width: number): string {
-  const chars = [...text];
-  return chars.length <= width ? text : `${chars.slice(0, width - 1).join('')}…`;
-}
-
 /** `nginx:1.27@sha256:…` → `nginx:1.27`; without a tag, Docker shows the name alone. */
 export function imageWithoutDigest(image: string): string {
   const at = image.indexOf('@');

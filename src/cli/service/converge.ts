@@ -5,12 +5,13 @@
 
 import type { ApiNode, ApiService, ApiTask } from '../../client/index.ts';
 import { hasGivenUp } from '../../legacy/answers.ts';
+import { ellipsis } from '../../lib/text.ts';
 import { isJobSpec } from '../../model/job.ts';
 import { TaskState } from '../../model/task-state.ts';
 import { isOneShot, serviceProgress } from '../../tasks/progress.ts';
 import { currentTask, isGlobal, type Slot, slotOf, slotsOf } from '../../tasks/slot.ts';
 import { isLost, isWanted, type TaskFacts } from '../../tasks/task.ts';
-import { ellipsis, naturally, shortId } from '../output/text.ts';
+import { naturally, shortId } from '../output/text.ts';
 import { readNode, readTask } from '../read-task.ts';
 
 export interface SlotProgress {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { parseRoute } from '../../model/routes.ts';
-import { withRouteSettings } from '../cluster/route-flags.ts';
+import { withRouteSettings } from '../cluster/setting-flags.ts';
 import { withRoutes } from './route-flags.ts';
 
 const labels = { team: 'a', 'tscluster.routes': 'a.test:80 a.test/api:81' };

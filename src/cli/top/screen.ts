@@ -1,12 +1,11 @@
 /** The lines of a view, and the escape codes that draw them. Pure. Colour only repeats words. */
-import { plural, printable } from '../../lib/text.ts';
+import { ellipsis, plural, printable } from '../../lib/text.ts';
 import { binarySize, percent } from '../../live/figures.ts';
 import { health, type Level, quorumText } from '../../live/health.ts';
 import { taskName } from '../../live/select.ts';
 import type { ClusterState } from '../../live/state.ts';
 import type { TerminalSize } from '../../model/messages/node-stream.ts';
 import { type ClusterUsage, usageStepMs, usageStepsMax } from '../../model/messages/usage.ts';
-import { ellipsis } from '../output/text.ts';
 import { cellsOf, type Data, type Table, tableOf } from './table.ts';
 import { esc, selectedIndex, type View } from './view.ts';
 

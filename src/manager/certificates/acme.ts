@@ -9,7 +9,7 @@ import { printable } from '../../lib/text.ts';
 import type { Order } from '../../model/certificate.ts';
 import type { ExternalAccount } from '../../model/routing.ts';
 import { renewalId, siteRequest } from '../../pki/site.ts';
-import type { WebAnswer, WebRequest } from './port.ts';
+import type { WebAnswer, WebRequest } from '../internet.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 

@@ -6,10 +6,10 @@ import type { Random } from '../../lib/random.ts';
 import { acmeAccountId, certificateId } from '../../model/certificate.ts';
 import type { Route } from '../../model/routes.ts';
 import { changesRouting, clusterRoutes } from '../../model/routing.ts';
+import type { Internet } from '../internet.ts';
 import { CommitLoop } from '../store/commit-loop.ts';
 import type { Store } from '../store/port.ts';
 import { acmeSettings, Orders, type Step } from './orders.ts';
-import type { Internet } from './port.ts';
 import { dueChanges } from './records.ts';
 
 export interface CertificateOptions {

@@ -2,7 +2,7 @@
 import { abortable } from '../../lib/abortable.ts';
 import { messageOf } from '../../lib/errors.ts';
 import { quote } from '../../lib/text.ts';
-import type { Internet } from './port.ts';
+import type { Internet } from '../internet.ts';
 
 const token = 'tscluster-checks-this-host-before-it-orders';
 const shownMax = 8;

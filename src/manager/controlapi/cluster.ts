@@ -7,7 +7,7 @@ import { defaultClusterNetwork } from '../../model/network.ts';
 import type { Cluster } from '../../model/objects.ts';
 import { type Block, formatBlock, overlaps, parseBlock } from '../../model/values/ip.ts';
 import { type ControlApiOptions, checkVersion, type Handler } from './context.ts';
-import { checkAcmeSecret } from './routes.ts';
+import { checkSecretSettings } from './secret-settings.ts';
 
 export const updateCluster: Handler<'cluster.update'> = async (options, request) => {
   const { store, makeJoinToken, changeRoot } = options;
@@ -17,7 +17,7 @@ export const updateCluster: Handler<'cluster.update'> = async (options, request)
     if (cluster === undefined) throw new ClusterError('not_found', 'cluster not found');
     checkVersion(cluster, request.version);
     checkClusterSpec(spec, cluster.spec);
-    checkAcmeSecret(tx, spec.Labels);
+    checkSecretSettings(tx, spec.Labels ?? {});
     checkAddressPools({ ...cluster, spec });
     const tokens = cluster.rootCa.joinTokens;
     const joinTokens = {
@@ -49,6 +49,12 @@ function nextUnlockKey(
   if (rotateUnlockKey) throw invalid('cannot rotate because autolock is not turned on');
   return undefined;
 }
+
+export const testNotify: Handler<'cluster.testNotify'> = async ({ notifier }) => {
+  if (notifier === undefined)
+    throw new ClusterError('failed_precondition', 'a cluster of "tscluster dev" sends no messages');
+  return { accepted: await notifier.test() };
+};
 
 export const showUnlockKey: Handler<'cluster.unlockKey'> = async ({ store }) => ({
   unlockKey: store.view.cluster()?.unlockKey ?? '',

@@ -10,6 +10,7 @@ import type {
   RaftMemberInfo,
 } from '../../model/messages/control.ts';
 import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
+import type { Receiver } from '../../model/notify.ts';
 import type { Access, Cluster, Meta, RootCa } from '../../model/objects.ts';
 import type { Store } from '../store/port.ts';
 
@@ -34,6 +35,8 @@ export interface ControlApiOptions {
   readonly members?: () => readonly RaftMemberInfo[];
   /** The reason for the last decision of autoscaling. */
   readonly scalingOf?: (serviceId: string) => string;
+  /** Absent: this manager reaches nothing outside the cluster. */
+  readonly notifier?: { test(): Promise<readonly Receiver[]> } | undefined;
   /** False when the node has no session. Absent in tests without agents. */
   readonly sendTo?: (nodeId: string, message: ManagerMessage) => boolean;
   /**

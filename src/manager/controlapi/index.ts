@@ -12,7 +12,7 @@ import type { TableName } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { attributed } from '../store/attributed.ts';
 import { createAccess, removeAccess } from './access.ts';
-import { showUnlockKey, updateCluster } from './cluster.ts';
+import { showUnlockKey, testNotify, updateCluster } from './cluster.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { dryRunService } from './dry-run.ts';
 import { listImages, pruneImages } from './images.ts';
@@ -79,6 +79,7 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'node.remove': removeNode,
   'cluster.update': updateCluster,
   'cluster.unlockKey': showUnlockKey,
+  'cluster.testNotify': testNotify,
   'access.create': createAccess,
   'access.remove': removeAccess,
   'node.openStream': openStream,

@@ -11,14 +11,15 @@ import {
   routeAddress,
   routesMax,
 } from '../../model/routes.ts';
-import { credentialsIn, externalAccountIn, proxyPortOf, routesOf, secretText } from '../../model/routing.ts';
+import { credentialsIn, proxyPortOf, routesOf, secretText } from '../../model/routing.ts';
 import { stackLabel } from '../../model/service-labels.ts';
-import type { Labels, ServiceSpec } from '../../model/spec.ts';
+import type { ServiceSpec } from '../../model/spec.ts';
 import { isEncrypted } from '../../model/values/network-options.ts';
 import { within } from '../../model/values/parse.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { readSite } from '../../pki/site.ts';
 import type { Transaction } from '../store/port.ts';
+import { checkSettingSecretUpdate, secretNamed, settingsWith } from './secret-settings.ts';
 
 type Content = Pick<Secret, 'spec'>;
 
@@ -103,13 +104,6 @@ function checkSources(tx: Transaction, { host, tls, certificate, auth }: Route):
   if (auth !== undefined) checkPassword(secretNamed(tx, auth));
 }
 
-function secretNamed(view: ClusterView, name: string): Secret {
-  const secret = view.secretByName(name);
-  if (secret?.spec.Name !== name) throw invalid(`secret not found: ${name}`);
-  if (secret.spec.Templating !== undefined) throw invalid(`secret ${name} is a template, which only a task can expand`);
-  return secret;
-}
-
 function checkCertificate(secret: Content, now: number, host?: string): void {
   within(`secret ${secret.spec.Name}`, () => {
     const { notBefore, notAfter } = readSite(secretText(secret), host);
@@ -126,27 +120,13 @@ function checkPassword(secret: Content): void {
     throw invalid(`secret ${Name} has a hash, as htpasswd writes it: give the password itself`);
 }
 
-function checkExternalAccount(secret: Content): void {
-  if (externalAccountIn(secret) === undefined)
-    throw invalid(`secret ${secret.spec.Name} must be one line KEY_ID:HMAC_KEY`);
-}
-
-export function checkAcmeSecret(view: ClusterView, labels: Labels): void {
-  const name = routeSettings.acmeEab.read(labels);
-  if (name !== '' && !isAcmeSecret(view, name)) checkExternalAccount(secretNamed(view, name));
-}
-
-function isAcmeSecret(view: ClusterView, name: string): boolean {
-  return routeSettings.acmeEab.read(view.cluster()?.spec.Labels) === name;
-}
-
 /** A certificate may have other names now: a deploy changes the secret before the routes. */
 export function checkRouteSecretUpdate(tx: Transaction, next: Content): void {
   const { Name } = next.spec;
   const routes = [...tx.list('service')].flatMap(({ spec }) => routesOf(spec));
   if (routes.some(({ certificate }) => certificate === Name)) checkCertificate(next, tx.now);
   if (routes.some(({ auth }) => auth === Name)) checkPassword(next);
-  if (isAcmeSecret(tx, Name)) checkExternalAccount(next);
+  checkSettingSecretUpdate(tx, next);
 }
 
 export function checkRouteSecretUnused(view: ClusterView, name: string): void {
@@ -155,7 +135,7 @@ export function checkRouteSecretUnused(view: ClusterView, name: string): void {
       .filter(({ certificate, auth }) => certificate === name || auth === name)
       .map((route) => `route ${routeAddress(route)} of service ${spec.Name}`),
   );
-  const user = isAcmeSecret(view, name) ? 'the setting --acme-eab' : users[0];
+  const [user] = [...settingsWith(view, name).map(({ flag }) => `the setting ${flag}`), ...users];
   if (user !== undefined) throw new ClusterError('failed_precondition', `secret '${name}' is in use by ${user}`);
 }
 

@@ -9,6 +9,7 @@ import type { ClusterChanges } from '../cluster-spec.ts';
 import type { ImageSummary } from '../image.ts';
 import type { MoveDocument } from '../move.ts';
 import type { NetworkState } from '../network.ts';
+import type { Receiver } from '../notify.ts';
 import type { ClusterNetwork, NetworkProblem } from '../objects.ts';
 import type { OneOffCommand } from '../one-off.ts';
 import { type RebalancePlan } from '../rebalancing.ts';
@@ -168,6 +169,7 @@ export interface ControlMethods {
   };
   /** Empty without autolock. The leader answers, because a follower may have an old key. */
   'cluster.unlockKey': { request: object; response: { unlockKey: string } };
+  'cluster.testNotify': { request: object; response: { accepted: readonly Receiver[] } };
   /** Issues a client certificate for `csrPem` that grants remote API access. */
   'access.create': {
     request: { name: string; readOnly: boolean; csrPem: string };

@@ -1,4 +1,4 @@
-import type { Internet } from '../../manager/certificates/port.ts';
+import type { Internet } from '../../manager/internet.ts';
 import type { Outbound } from '../../worker/outbound/outbound.ts';
 
 const answerBytesMax = 1024 ** 2;

@@ -13,7 +13,7 @@ import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
-import type { Internet } from '../../manager/certificates/port.ts';
+import type { Internet } from '../../manager/internet.ts';
 import { openAlone } from '../../manager/raft/alone.ts';
 import { joinGroup } from '../../manager/raft/join.ts';
 import type { Store } from '../../manager/store/port.ts';

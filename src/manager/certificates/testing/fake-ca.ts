@@ -6,7 +6,7 @@ import { asn1, extension, pem, sequence } from '../../../pki/der.ts';
 import { holderOf, issue } from '../../../pki/issue.ts';
 import { createAuthority } from '../../../pki/root.ts';
 import { renewalId } from '../../../pki/site.ts';
-import type { Internet, WebAnswer, WebRequest } from '../port.ts';
+import type { Internet, WebAnswer, WebRequest } from '../../internet.ts';
 
 export const fakeDirectory = 'https://ca.test/directory';
 

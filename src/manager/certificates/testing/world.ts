@@ -12,9 +12,9 @@ import type { Labels, ServiceSpec } from '../../../model/spec.ts';
 import type { ClusterView } from '../../../model/view.ts';
 import { createControlApi } from '../../controlapi/index.ts';
 import { eventsOf } from '../../events/attributes.ts';
+import type { Internet } from '../../internet.ts';
 import { MemoryStore } from '../../store/store.ts';
 import { Certificates } from '../loop.ts';
-import type { Internet } from '../port.ts';
 
 export function routed(Name: string, routes: string, more: Partial<ServiceSpec> = {}): ServiceSpec {
   const Labels = { 'tscluster.routes': routes, ...more.Labels };

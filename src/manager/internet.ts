@@ -1,4 +1,4 @@
-/** What is outside the cluster: the CA, and the hosts of routes. */
+/** What is outside the cluster: the CA, the hosts of routes, and the receivers of messages. */
 export interface Internet {
   /** Follows no redirect. Fails if no answer came. */
   send(request: WebRequest, signal: AbortSignal): Promise<WebAnswer>;

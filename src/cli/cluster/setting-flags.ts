@@ -1,23 +1,26 @@
-/** The flags of `update` for routes. Each sets one label, and an empty value removes it. */
+/** The flags of `update` for routes and messages. Each sets one label, and an empty value removes it. */
 import type { Command } from 'commander';
+import { notifySettings } from '../../model/notify.ts';
 import { routeSettings } from '../../model/route-settings.ts';
 import type { Labels } from '../../model/spec.ts';
 import { collect } from '../options.ts';
 
-export function addRouteFlags(command: Command): void {
+export function addSettingFlags(command: Command): void {
   command
     .option('--acme-directory <url>', 'ACME directory of the CA for routes ("" = Let\'s Encrypt)')
     .option('--acme-eab <secret>', 'Secret with KEY_ID:HMAC_KEY, for a CA that needs an external account')
     .option('--acme-email <address>', 'Contact address for that CA')
+    .option('--notify <secret>', 'Secret with the URL that gets messages about problems ("" = none)')
+    .option('--notify-ping <secret>', 'Secret with the URL that the leader calls each minute ("" = none)')
     .option('--proxy-protocol', 'Whether the trusted proxies send the PROXY protocol (true|false)')
     .option('--route-nodes <constraint>', 'Nodes that serve routes and get their keys ("" = the managers)', collect)
     .option('--trusted-proxies <cidr>', 'Proxies in front of routes, whose X-Forwarded headers are kept', collect);
 }
 
-export function withRouteSettings(labels: Labels, options: object): Labels {
+export function withSettings(labels: Labels, options: object): Labels {
   const changed = new Map(Object.entries(labels));
   const { nodes, ...others } = routeSettings;
-  for (const [key, { name }] of Object.entries({ ...others, routeNodes: nodes })) {
+  for (const [key, { name }] of Object.entries({ ...others, ...notifySettings, routeNodes: nodes })) {
     const given: unknown = Reflect.get(options, key);
     const text = [given].flat().join(',');
     if (text !== '') changed.set(name, text);

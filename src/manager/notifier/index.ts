@@ -1,0 +1,195 @@
+/**
+ * Tells of problems and pings a monitor. It runs on every manager: the leader speaks for the
+ * cluster, and another one only of having no leader. Nothing in the cluster waits for it.
+ */
+
+import { Backoff } from '../../lib/backoff.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { sleep } from '../../lib/clock.ts';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
+import type { Log } from '../../lib/log.ts';
+import type { Notices, NotifyStatus } from '../../model/cluster.ts';
+import { type Receiver, receiverUrl } from '../../model/notify.ts';
+import type { Problem } from '../../model/problem.ts';
+import { wholeCluster } from '../../model/problem.ts';
+import { about, factsOf, hasLeader } from '../../problems/facts.ts';
+import { problemsOf } from '../../problems/index.ts';
+import { noLeader } from '../../problems/managers.ts';
+import { hostOf } from '../../tasks/moves.ts';
+import type { Consensus } from '../consensus.ts';
+import type { Internet } from '../internet.ts';
+import type { Store } from '../store/port.ts';
+import type { News, Untold } from './decide.ts';
+import { decideNews } from './decide.ts';
+import { type Failure, send } from './send.ts';
+import { newsText, signed } from './text.ts';
+
+const lookMs = 5_000;
+const pingMs = 60_000;
+const retry = { firstMs: 10_000, maxMs: 5 * 60_000 };
+
+export interface NotifierOptions {
+  readonly nodeId: string;
+  readonly store: Store;
+  readonly consensus: Pick<Consensus, 'isLeader' | 'members' | 'readBarrier'>;
+  readonly internet: Internet;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+export class Notifier {
+  readonly #options: NotifierOptions;
+  readonly #stopped = new AbortController();
+  readonly #backoff = new Backoff(retry);
+  /** No message goes to this URL before this monotonic time. */
+  #pause: { readonly url: string; readonly until: number } | undefined;
+  /** Without a leader nothing can be stored. */
+  #ownNotices: Notices = {};
+  #ownUntold: Untold = new Map();
+  #untold: Untold = new Map();
+  #pingAt = 0;
+
+  constructor(options: NotifierOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    void this.#repeat(() => this.#look());
+    void this.#repeat(() => this.#ping());
+  }
+
+  stop(): void {
+    this.#stopped.abort();
+  }
+
+  /** On the leader. Returns who has accepted it. Errors: `failed_precondition`. */
+  async test(): Promise<readonly Receiver[]> {
+    const { store, nodeId } = this.#options;
+    const receivers = (['notify', 'notifyPing'] as const).filter((one) => receiverUrl(store.view, one));
+    if (receivers.length === 0)
+      throw new ClusterError('failed_precondition', 'no receiver is set: use "tscluster update --notify SECRET"');
+    const text = signed(hostOf(store.view, nodeId), 'this is a test');
+    const failures = await Promise.all(receivers.map((one) => this.#send(one, one === 'notify' ? text : undefined)));
+    const refusals: string[] = [];
+    for (const [at, receiver] of receivers.entries()) {
+      await this.#record(receiver, failures[at]);
+      if (failures[at])
+        refusals.push(`the ${receiver === 'notify' ? 'message' : 'ping'} was not delivered: ${failures[at].reason}`);
+    }
+    if (refusals.length > 0) throw new ClusterError('failed_precondition', refusals.join('; '));
+    return receivers;
+  }
+
+  async #repeat(step: () => Promise<void>): Promise<void> {
+    const { clock, log } = this.#options;
+    const { signal } = this.#stopped;
+    while (!signal.aborted) {
+      try {
+        await sleep(clock, lookMs, signal);
+        await step();
+      } catch (error) {
+        // A lost lead ends a step, and the next leader goes on. Any other error is a bug.
+        if (!signal.aborted && !(error instanceof ClusterError))
+          log.error('telling of problems', { error: messageOf(error) });
+      }
+    }
+  }
+
+  async #look(): Promise<void> {
+    const { store, consensus, clock, nodeId } = this.#options;
+    const { view } = store;
+    const isSet = receiverUrl(view, 'notify') !== undefined;
+    if (!isSet || !consensus.isLeader()) this.#untold = new Map();
+    if (!isSet) return;
+    const backend = { view, members: () => consensus.members() };
+    const facts = factsOf(backend, { nodeId, hostname: hostOf(view, nodeId) }, clock.now());
+    // A message about failing messages could only arrive when it is no longer true.
+    if (consensus.isLeader()) await this.#tell(problemsOf(facts).filter(({ code }) => code !== 'notify-failing'));
+    await this.#tellOwn(hasLeader(facts) ? [] : about(wholeCluster, [noLeader(facts)]));
+  }
+
+  async #tellOwn(problems: readonly Problem[]): Promise<void> {
+    const news = this.#decide(problems, this.#ownNotices, this.#ownUntold);
+    this.#ownUntold = news.untold;
+    if (isEmpty(news) || this.#isPaused || (await this.#post(news)) !== undefined) return;
+    this.#ownNotices = news.notices;
+  }
+
+  async #tell(problems: readonly Problem[]): Promise<void> {
+    const { notices = {}, failures } = this.#options.store.view.cluster()?.notified ?? {};
+    const news = this.#decide(problems, notices, this.#untold);
+    this.#untold = news.untold;
+    // After a failure only a message shows that the receiver works, and the ping waits for that.
+    if ((isEmpty(news) && !failures?.notify) || this.#isPaused || !(await this.#leads())) return;
+    const failure = await this.#post(news);
+    if (failure !== undefined) return this.#record('notify', failure);
+    // A leader that cannot store what it has told must not tell it again at every look.
+    await this.#record('notify', undefined, news.notices).catch(() => this.#wait(retry.maxMs));
+  }
+
+  async #ping(): Promise<void> {
+    const { store, clock } = this.#options;
+    const { view } = store;
+    if (clock.monotonic() < this.#pingAt || receiverUrl(view, 'notifyPing') === undefined) return;
+    // Its silence is then the only way left to tell of anything.
+    if (receiverUrl(view, 'notify') !== undefined && view.cluster()?.notified?.failures.notify) return;
+    if (!(await this.#leads())) return;
+    this.#pingAt = clock.monotonic() + pingMs - lookMs / 2;
+    await this.#record('notifyPing', await this.#send('notifyPing'));
+  }
+
+  /** A majority confirms it. */
+  async #leads(): Promise<boolean> {
+    const { consensus } = this.#options;
+    if (consensus.isLeader()) await consensus.readBarrier();
+    return consensus.isLeader() && !this.#stopped.signal.aborted;
+  }
+
+  #decide(problems: readonly Problem[], notices: Notices, untold: Untold): News {
+    const { clock } = this.#options;
+    return decideNews({ problems, notices, untold, now: clock.now(), monotonic: clock.monotonic() });
+  }
+
+  #wait(delayMs: number): void {
+    const { store, clock } = this.#options;
+    this.#pause = { url: receiverUrl(store.view, 'notify') ?? '', until: clock.monotonic() + delayMs };
+  }
+
+  get #isPaused(): boolean {
+    const { store, clock } = this.#options;
+    const { url, until = 0 } = this.#pause ?? {};
+    return url === receiverUrl(store.view, 'notify') && clock.monotonic() < until;
+  }
+
+  #post(news: News): Promise<Failure | undefined> {
+    const { store, nodeId } = this.#options;
+    return this.#send('notify', newsText(hostOf(store.view, nodeId), news));
+  }
+
+  async #send(receiver: Receiver, text?: string): Promise<Failure | undefined> {
+    const { store, internet, clock, log } = this.#options;
+    const failure = await send(internet, clock, receiverUrl(store.view, receiver) ?? '', text);
+    if (failure !== undefined) log.warn('a notification was not delivered', { receiver, reason: failure.reason });
+    if (receiver === 'notifyPing') return failure;
+    if (failure === undefined) this.#backoff.reset();
+    this.#wait(
+      failure === undefined ? 0 : Math.max(this.#backoff.nextMs(), Math.min(failure.retryAfterMs, retry.maxMs)),
+    );
+    return failure;
+  }
+
+  async #record(receiver: Receiver, failure: Failure | undefined, notices?: Notices): Promise<void> {
+    const reason = failure?.reason ?? '';
+    await this.#options.store.transact((tx) => {
+      const cluster = tx.cluster();
+      const last: NotifyStatus = cluster?.notified ?? { notices: {}, failures: {} };
+      if (cluster === undefined || (notices === undefined && reason === (last.failures[receiver] ?? ''))) return;
+      const notified = { notices: notices ?? last.notices, failures: { ...last.failures, [receiver]: reason } };
+      tx.update('cluster', { ...cluster, notified });
+    });
+  }
+}
+
+function isEmpty({ begun, ended }: News): boolean {
+  return begun.length + ended.length === 0;
+}

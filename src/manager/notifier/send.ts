@@ -1,0 +1,46 @@
+/** One request to a receiver. Nothing that it returns has any part of the URL. */
+
+import { abortable } from '../../lib/abortable.ts';
+import type { Clock } from '../../lib/clock.ts';
+import type { Internet, WebRequest } from '../internet.ts';
+
+/** Shorter than a call between managers may take, so that `notify test` gets the reason. */
+const answerMs = 8_000;
+
+export interface Failure {
+  readonly reason: string;
+  /** How long the receiver has asked to be left alone. */
+  readonly retryAfterMs: number;
+}
+
+/** Posts `text`, or pings without one. Undefined: the receiver has accepted it. */
+export async function send(internet: Internet, clock: Clock, url: string, text?: string): Promise<Failure | undefined> {
+  const request: WebRequest =
+    text === undefined
+      ? { method: 'GET', url }
+      : { method: 'POST', url, headers: { 'Content-Type': 'application/json' }, body: JSON.stringify({ text }) };
+  const limit = new AbortController();
+  const cancel = clock.timer(answerMs, () => limit.abort());
+  try {
+    const { status, header } = await abortable(internet.send(request, limit.signal), limit.signal);
+    if (status >= 200 && status < 300) return undefined;
+    // The body of a refusal may quote the URL.
+    return {
+      reason: `the receiver answered with status ${status}`,
+      retryAfterMs: 1000 * Number(header('retry-after')) || 0,
+    };
+  } catch (error) {
+    const reason = limit.signal.aborted
+      ? `the receiver gave no answer in ${answerMs / 1000} s`
+      : `the connection failed${codeOf(error)}`;
+    return { reason, retryAfterMs: 0 };
+  } finally {
+    cancel();
+  }
+}
+
+/** Such as ` (ECONNREFUSED)`. The messages name the host. */
+function codeOf(error: unknown): string {
+  if (!(error instanceof Error)) return '';
+  return 'code' in error && typeof error.code === 'string' ? ` (${error.code})` : codeOf(error.cause);
+}

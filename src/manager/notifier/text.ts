@@ -1,0 +1,46 @@
+/** The text of a message, safe for a chat. Pure. */
+import { Buffer } from 'node:buffer';
+import { ellipsis, plural, printable } from '../../lib/text.ts';
+import type { Problem } from '../../model/problem.ts';
+import { stepText } from '../../model/problem.ts';
+import type { News } from './decide.ts';
+
+/**
+ * Discord takes 2,000 characters, Slack and Mattermost more. ntfy takes 4,096 bytes of JSON, in
+ * which each quote doubles.
+ */
+const bytesMax = 1_900;
+const lineCharsMax = 400;
+
+/** `sender`: the hostname of the manager. */
+export function newsText(sender: string, { begun, ended }: Pick<News, 'begun' | 'ended'>): string {
+  const counts = [
+    begun.length > 0 && plural(begun.length, 'new problem'),
+    ended.length > 0 && `${plural(ended.length, 'problem')} over`,
+  ];
+  const entries = [...begun.map(entryOf), ...ended.map((title) => plain(`over: ${title}`))];
+  let text = signed(sender, counts.filter(Boolean).join(', ') || 'messages arrive again');
+  for (const [at, entry] of entries.entries()) {
+    if (Buffer.byteLength(text + entry) > bytesMax)
+      return `${text}\nand ${entries.length - at} more: see "tscluster doctor"`;
+    text += `\n${entry}`;
+  }
+  return text;
+}
+
+export function signed(sender: string, text: string): string {
+  return plain(`tscluster on ${sender}: ${text}`);
+}
+
+function entryOf({ level, text, remedy }: Problem): string {
+  return [`${level}: ${text}`, ...remedy.map((step) => `  ${stepText(step)}`)].map(plain).join('\n');
+}
+
+/**
+ * Slack and Mattermost call people by `<!channel>`, Discord and Mattermost by `@everyone`, and they
+ * hide links in `<…>` or `[…](…)`. Their escapes differ, so these get signs that only look alike.
+ */
+function plain(text: string): string {
+  const safe = printable(text).replaceAll('@', '＠').replaceAll('<', '‹').replaceAll('>', '›').replaceAll('](', '] (');
+  return ellipsis(safe, lineCharsMax);
+}

@@ -1,0 +1,35 @@
+/** The chat of the cluster's operator. It must hear of no problem that a step has not caused. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import { json } from 'node:stream/consumers';
+import type { Site } from './site.ts';
+
+export class Messages {
+  /** One line for each problem that was told. */
+  readonly problems: string[] = [];
+  readonly #caused: RegExp[] = [];
+  readonly unexpected: string[] = [];
+  readonly #server = createServer(async (request, response) => {
+    const { text = '' } = await json(request).catch(() => ({}));
+    console.log(text);
+    const lines = text.match(/^(critical|warning): .*/gm) ?? [];
+    this.problems.push(...lines);
+    this.unexpected.push(...lines.filter((line) => !this.#caused.some((pattern) => pattern.test(line))));
+    response.end();
+  });
+
+  async listen({ hosts, manager }: Site): Promise<void> {
+    await once(this.#server.listen(0, hosts.outside), 'listening');
+    await manager.ok(['secret', 'create', 'chat', '-'], `http://${hosts.outside}:${this.#server.address().port}`);
+    await manager.ok(['update', '--notify', 'chat']);
+  }
+
+  /** A step names the problems of its fault. They are told if the machine takes a minute for it. */
+  allow(...patterns: RegExp[]): void {
+    this.#caused.push(...patterns);
+  }
+
+  close(): void {
+    this.#server.close().closeAllConnections();
+  }
+}

@@ -1,0 +1,173 @@
+/** What a receiver outside hears of the simulated cluster. */
+
+import { expect, test } from 'vitest';
+import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
+import { createAuthority } from '../../src/pki/root.ts';
+import { factsOf } from '../../src/problems/facts.ts';
+import { problemsOf } from '../../src/problems/index.ts';
+import { Run, specOf } from './run.ts';
+
+const urls = { hook: 'https://chat.test/TOKEN', ping: 'https://monitor.test/TOKEN' };
+const ok = () => ({ status: 200 });
+
+async function watched() {
+  const run = new Run(2, 5, { root: createAuthority(new VirtualClock().now()) });
+  const { world } = run;
+  const outside = { messages: [] as string[], pings: 0, tries: 0, answer: ok };
+  for (const manager of world.managers) {
+    manager.internet = () => ({
+      async send({ url, body }) {
+        if (url === urls.ping) outside.pings += 1;
+        else outside.tries += 1;
+        const { status, retryAfter } = await (url === urls.ping ? ok() : outside.answer());
+        if (status === 200 && body) outside.messages.push(JSON.parse(body).text);
+        return { status, body: url, header: () => retryAfter };
+      },
+    });
+  }
+  await world.setUp();
+  for (const [Name, url] of Object.entries(urls))
+    await run.call('secret.create', { spec: { Name, Data: btoa(`${url}\n`) } });
+  const set = (labels: object) => {
+    const { spec, meta } = run.view.cluster();
+    return run.call('cluster.update', {
+      version: meta.version,
+      spec: { ...spec, Labels: { ...spec.Labels, ...labels } },
+    });
+  };
+  expect(await set({ 'tscluster.notify': 'hook', 'tscluster.notify-ping': 'ping' })).toBe('');
+  const after = async (ms: number) => {
+    await world.pass(ms);
+    return outside.messages.splice(0);
+  };
+  const elect = async () => {
+    const leader = world.leader();
+    leader.crash();
+    await world.pass(10_000);
+    world.run(leader.start());
+  };
+  const crashTasks = () => {
+    for (const { executor } of world.agents) for (const id of executor.running()) executor.exit(id, 1);
+  };
+  return { run, world, outside, after, elect, set, crashTasks };
+}
+
+const web = (Replicas: number, Image = 'registry.example/web:1', more = {}) =>
+  specOf('web', [], [], { Mode: { Replicated: { Replicas } }, TaskTemplate: { ContainerSpec: { Image } }, ...more });
+
+test('a dead host gives one message within 90 s and one when it is back, whoever leads', async () => {
+  const { run, after, elect } = await watched();
+  await run.put(specOf('db', ['data'], ['node.hostname==a1']));
+  await run.put(web(5));
+  run.host('a1').powerOff();
+  expect(await after(90_000)).toEqual([
+    expect.stringMatching(/2 new.*a1 is down.*a1# systemctl start.*db\.1 is waiting for node a1/s),
+  ]);
+  await elect();
+  expect(await after(100_000)).toEqual([]);
+  run.host('a1').start();
+  expect(await after(100_000)).toEqual([expect.stringMatching(/2 problems over\nover: node a1.*\nover: service db/)]);
+});
+
+test('a good deploy, scaling, a drain, a restart and an election give none, and the ping goes on', async () => {
+  const { run, outside, after, elect } = await watched();
+  await run.put(web(2));
+  await run.put(web(5, 'registry.example/web:2'), 20_000);
+  await run.set('a1', 'drain');
+  run.host('a2').crash();
+  await after(20_000);
+  run.host('a2').start();
+  await elect();
+  outside.pings = 0;
+  await after(180_000);
+  expect([outside.tries, outside.pings]).toEqual([0, 3]);
+});
+
+test('a task that crashes every 45 s gives one message, and so does a release that is rolled back', async () => {
+  const { run, world, after, crashTasks } = await watched();
+  const policy = { UpdateConfig: { Parallelism: 1, FailureAction: 'rollback' } };
+  await run.put(web(1, undefined, policy));
+  for (let round = 0; round < 6; round++) {
+    crashTasks();
+    await world.pass(45_000);
+  }
+  expect(await after(0)).toEqual([expect.stringMatching(/web\.1 keeps failing.*\n {2}tscluster service logs web$/)]);
+  expect(await after(150_000)).toEqual([expect.stringContaining('over: service web (crash-loop)')]);
+  await run.put(web(1, 'registry.example/web:2', policy), 3_000);
+  crashTasks();
+  expect(await after(100_000)).toEqual([expect.stringContaining('was rolled back')]);
+});
+
+test('a failed job, a full disk, a failing route and a certificate near its end give one each', async () => {
+  const { run, world, after, crashTasks } = await watched();
+  const TaskTemplate = { ContainerSpec: { Image: 'registry.example/job:1' }, RestartPolicy: { Condition: 'none' } };
+  await run.put(specOf('job', [], [], { Mode: { ReplicatedJob: {} }, TaskTemplate }), 1_500);
+  crashTasks();
+  expect(await after(90_000)).toEqual([expect.stringContaining('job.0 is not restarted')]);
+  await run.put(web(1));
+  const now = world.clock.now();
+  const reports = {
+    a1: { networkProblems: [{ kind: 'disk', message: 'its disk is full' }] },
+    a2: {
+      networkProblems: [{ kind: 'answers', serviceId: run.view.serviceByName('web').id, message: 'a2 answers 5xx' }],
+    },
+    a3: {
+      description: { ...run.view.get('node', 'a3').description, certificate: { validFrom: 0, expiresAt: now + 1e6 } },
+    },
+  };
+  for (const [id, report] of Object.entries(reports)) {
+    world.run(world.leader().process.store.transact((tx) => tx.update('node', { ...tx.get('node', id), ...report })));
+    expect(await after(90_000)).toEqual([expect.stringMatching(`1 new problem\n.*${id}`)]);
+  }
+});
+
+test('a manager without a leader says so itself, and the ping stops', async () => {
+  const { world, outside, after } = await watched();
+  const lost = world.managers.filter((one) => one !== world.leader());
+  for (const one of lost) one.crash();
+  outside.pings = 0;
+  expect([await after(180_000), outside.pings]).toEqual([[expect.stringContaining('knows no leader')], 0]);
+  for (const one of lost) world.run(one.start());
+  expect(await after(120_000)).toEqual([expect.stringContaining('over: cluster (no-leader)')]);
+});
+
+test.each([
+  ['hangs', () => new Promise(() => {}), 'no answer in 8 s'],
+  ['answers 429', () => ({ status: 429, retryAfter: '100' }), 'status 429'],
+  ['answers 500', () => ({ status: 500 }), 'status 500'],
+])('a receiver that %s stops the ping, is a problem, and gets the message later', async (_, answer, reason) => {
+  const { run, world, outside, after } = await watched();
+  const shown = () => JSON.stringify(problemsOf(factsOf(world.leader().process.manager.backend, {}, 0)));
+  outside.answer = answer;
+  await run.put(specOf('unfit', [], ['node.hostname==none']), 80_000);
+  outside.pings = 0;
+  await run.put(specOf('db'), 65_000);
+  expect([run.at(), outside.pings, outside.tries > 1]).toEqual([expect.any(String), 0, reason !== 'status 429']);
+  expect(shown()).toContain(reason);
+  expect(JSON.stringify(run.view.cluster())).not.toMatch(/TOKEN|chat\.test/);
+  outside.answer = ok;
+  expect(await after(100_000)).toEqual([expect.stringContaining('unfit.1 is pending')]);
+  expect([shown().includes(reason), outside.pings > 0]).toEqual([false, true]);
+});
+
+test('a setting needs a secret that holds a URL, and keeps it so', async () => {
+  const { run, set } = await watched();
+  await run.call('secret.create', { spec: { Name: 'other', Data: btoa('TOKEN') } });
+  const { id, meta } = run.view.secretByName('hook');
+  const refusals = [
+    await set({ 'tscluster.notify': 'none' }),
+    await set({ 'tscluster.notify': 'other' }),
+    await set({ 'tscluster.notify': urls.hook }),
+    await run.call('secret.update', { id, version: meta.version, spec: { Name: 'hook', Data: btoa('TOKEN') } }),
+    await run.call('secret.remove', { id }),
+  ];
+  const reasons = [
+    'not found',
+    'must be one URL',
+    'name of a secret',
+    'must be one URL',
+    'in use by the setting --notify',
+  ];
+  expect(refusals).toEqual(reasons.map((reason) => expect.stringContaining(reason)));
+  expect(refusals.join()).not.toContain('TOKEN');
+});
