@@ -33,9 +33,16 @@ export async function takeSnapshot(snapshot: Snapshot): Promise<void> {
   // `--sparse` also turns written zeros into holes, and not every tar can unpack those.
   const purpose = { name: 'snapshot', flags: `--whole-file ${holeBytes > 0 ? '--sparse' : ''}`, isDurable: false };
   for (const name of names) await pass(snapshot, { name, purpose, isFinal: false });
-  await whilePaused(async () => {
+  const finish = async () => {
     for (const name of names) await pass(snapshot, { name, purpose, isFinal: true });
-  });
+  };
+  let finishing = Promise.resolve();
+  try {
+    await whilePaused(() => (finishing = finish()));
+  } finally {
+    // A pause can end before its passes do, and they would fill the folder after its removal.
+    await finishing.catch(() => {});
+  }
 }
 
 /** A file may lack one block without having a hole: a small one can lie in its inode. */
