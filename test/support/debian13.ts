@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 
 const folder = fileURLToPath(new URL('../../.cache/debian13', import.meta.url));
 export const debian13Root = join(folder, 'root');
-const packages = 'iproute2 nftables conntrack mount iptables ufw firewalld dbus apparmor haproxy pebble ntfy';
+const packages = 'iproute2 nftables conntrack mount iptables ufw firewalld dbus apparmor haproxy pebble ntfy restic';
 
 /** The programs that can stand in for the machine's. They see the machine's files. */
 const standIns = {
@@ -23,6 +23,7 @@ const standIns = {
   haproxy: 'usr/sbin',
   pebble: 'usr/bin',
   ntfy: 'usr/bin',
+  restic: 'usr/bin',
   mount: 'usr/bin',
   umount: 'usr/bin',
 };
