@@ -1,5 +1,6 @@
 /** Reads claims (`model/claim.ts`), and the folders that nodes report. Pure. */
 
+import { lookupBy } from '../lib/lookup-by.ts';
 import type { Claim, LostClaim, Stamp } from '../model/claim.ts';
 import { latestOf } from '../model/claim.ts';
 import { sameSpec } from '../model/equal.ts';
@@ -20,8 +21,10 @@ export interface Folder {
   readonly copy: KnownVolume | undefined;
 }
 
+const claimNamed = lookupBy(({ volume }: Claim) => volume);
+
 export function folderOn(view: ClusterView, node: Node, volume: string): Folder {
-  const claim = node.claims?.find((one) => one.volume === volume);
+  const claim = claimNamed(node.claims, volume);
   return {
     volume,
     node,

@@ -2,6 +2,7 @@
 
 import { defined } from '../lib/defined.ts';
 import { ClusterError } from '../lib/errors.ts';
+import { lookupBy } from '../lib/lookup-by.ts';
 import { hasEnded, type Move, type MoveDocument, type MoveRoute } from '../model/move.ts';
 import type { Node, Task } from '../model/objects.ts';
 import { TaskState } from '../model/task-state.ts';
@@ -36,9 +37,11 @@ export function refuseMoving(view: ClusterView, name: string): void {
     throw new ClusterError('conflict', `the cluster is ${moveText(view, move)}; try again when that has ended`);
 }
 
+const volumeNamed = lookupBy(({ name }: KnownVolume) => name);
+
 /** What the node has reported under this name, marked or not. */
 export function copyOn(node: Node | undefined, name: string): KnownVolume | undefined {
-  return node?.volumes?.find((one) => one.name === name);
+  return volumeNamed(node?.volumes, name);
 }
 
 /** A source is marked before the store switches, and stays real unless its move is done. */

@@ -1,0 +1,14 @@
+/** Finds the first item with a key in lists that never change. A list is indexed at its first use. */
+export function lookupBy<T>(
+  keyOf: (item: T) => string,
+): (list: readonly T[] | undefined, key: string) => T | undefined {
+  const indexes = new WeakMap<readonly T[], ReadonlyMap<string, T>>();
+  return (list = [], key) => {
+    if (list.length <= searchedMax) return list.find((item) => keyOf(item) === key);
+    if (!indexes.has(list)) indexes.set(list, new Map(list.toReversed().map((item) => [keyOf(item), item])));
+    return indexes.get(list)?.get(key);
+  };
+}
+
+/** For so few items, an index costs more than it saves. */
+const searchedMax = 16;
