@@ -15,7 +15,7 @@ import { rebalance } from './rebalance.ts';
 import { median } from './report.ts';
 import { routeRate, routeUpdates } from './routes.ts';
 import { addressOf, type Ground } from './subject.ts';
-import { moveDowntime, volumeMove } from './volume-move.ts';
+import { distantMove, moveDowntime, volumeMove } from './volume-move.ts';
 
 /** Case of the targets → figure. */
 type Figures = Readonly<Record<string, number>>;
@@ -33,6 +33,7 @@ export const tests: Readonly<Record<string, Test>> = {
   exec,
   rebalance,
   move: volumeMove,
+  distant: distantMove,
   downtime: moveDowntime,
   'route rate': routeRate,
   'route updates': (ground) => routeUpdates(ground, 50),
@@ -53,7 +54,7 @@ export const groups: Readonly<Record<string, readonly string[]>> = {
   deploys: ['deploy', 'image'],
   failures: ['failover', 'leader', 'rebalance'],
   routes: ['route'],
-  moves: ['move', 'downtime'],
+  moves: ['move', 'distant', 'downtime'],
   load: ['memory', 'writes', 'reads', 'rest'],
 };
 

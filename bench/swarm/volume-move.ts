@@ -1,10 +1,11 @@
 /** A volume moves between two hosts that do not lead. */
 import { spawn } from 'node:child_process';
-import { readFileSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { settleMs } from '../../src/worker/storage/changed-files.ts';
 import { running } from '../../test/e2e/cluster.ts';
 import { type Host, must, until } from '../../test/e2e/hosts.ts';
+import { delayConnections } from './delay.ts';
 import type { Ground } from './subject.ts';
 
 /** Files of 10 MB at rest, and one of 20 MB for the task to write. */
@@ -30,6 +31,14 @@ export async function volumeMove(ground: Ground): Promise<Record<string, number>
   };
 }
 
+/** The same with 20 ms for each round trip between two hosts. */
+export async function distantMove(ground: Ground): Promise<Record<string, number>> {
+  if (ground.orchestrator === 'swarm') return {};
+  const stop = await delayConnections(ground.hosts, [22, 2377], 20);
+  const { moveMs, aloneMs } = await timeMove(ground, { restingMb: 980, withRsync: true }).finally(stop);
+  return { distant: moveMs, 'distant rsync': aloneMs, 'distant ratio': (100 * moveMs) / aloneMs };
+}
+
 export async function moveDowntime(ground: Ground): Promise<Record<string, number>> {
   if (ground.orchestrator === 'swarm') return {};
   const { downMs: busy } = await timeMove(ground, { restingMb: 0, withRsync: false });
@@ -48,8 +57,7 @@ async function timeMove(
   await leader.ok(['service', 'create', ...flags, image, 'sh', '-c', ticks]);
   await leader.ok(['service', 'update', '--constraint-rm', here, 'big']);
   await must('sh', ['-ec', fill, 'sh', dataOf(source), String(restingMb / 10)]);
-  if (restingMb > 0) await pause(settleMs);
-  const aloneMs = withRsync ? await rsyncAlone(source, target) : 0;
+  const [aloneMs] = await Promise.all([withRsync ? rsyncAlone(source, target) : 0, pause(restingMb && settleMs)]);
   const earlier = ticksOn(source).length;
   const began = performance.now();
   await leader.ok(['volume', 'move', 'big', target.name]);
@@ -68,21 +76,25 @@ function ticksOn(host: Host): readonly number[] {
   return lines.split('\n').map((seconds) => Number(seconds) * 1000);
 }
 
-/** One pass over plain TCP, until the files are on disk. */
+/** One pass over ssh, until the files are on disk. */
 async function rsyncAlone(source: Host, target: Host): Promise<number> {
-  const [config, copy, url] = [`${source.dir}/rsyncd.conf`, `${target.dir}/copy`, `rsync://${source.address}/big/`];
-  writeFileSync(config, `reverse lookup = no\nlog file = /dev/null\n[big]\nuid = 0\npath = ${dataOf(source)}\n`);
-  const server = spawn('nsenter', [inside(source), 'rsync', '--daemon', '--no-detach', `--config=${config}`], {
-    stdio: 'ignore',
-  });
+  const folder = mkdtempSync(`${target.dir}/rsync-`);
+  const key = `${folder}/key`;
+  await must('ssh-keygen', ['-q', '-t', 'ed25519', '-N', '', '-f', key]);
+  const sshd = `mount -t tmpfs tmpfs /run; mkdir /run/sshd
+exec /usr/sbin/sshd -D -f /dev/null -h ${key} -o AuthorizedKeysFile=${key}.pub -o StrictModes=no \
+  -o AuthenticationMethods=publickey`;
+  const server = spawn('nsenter', [inside(source), 'unshare', '--mount', 'sh', '-ec', sshd], { stdio: 'ignore' });
+  const ssh = `ssh -F none -i ${key} -o StrictHostKeyChecking=accept-new -o UserKnownHostsFile=${folder}/known`;
+  const rsync = [inside(target), 'rsync', '--rsh', ssh, `${source.address}:${dataOf(source)}/`];
   try {
-    await until('rsync listens', () => must('nsenter', [inside(target), 'rsync', url]));
+    await until('sshd listens', () => must('nsenter', rsync));
     const began = performance.now();
-    await must('nsenter', [inside(target), 'rsync', '-aHAXS', '--numeric-ids', url, copy]);
-    await must('sync', ['-f', copy]);
+    await must('nsenter', [...rsync, '-aHAXS', '--numeric-ids', `${folder}/copy`]);
+    await must('sync', ['-f', folder]);
     return performance.now() - began;
   } finally {
     server.kill();
-    await must('rm', ['-rf', copy]);
+    await must('rm', ['-rf', folder]);
   }
 }

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { ByteStream, channels, type Frame } from './byte-stream.ts';
+import { sleep } from './clock.ts';
 import { ClusterError } from './errors.ts';
 import { memoryDuplex } from './testing/memory-duplex.ts';
 import { VirtualClock } from './testing/virtual-clock.ts';
@@ -80,4 +81,38 @@ test('an end that floods the stream with empty chunks is cut off', async () => {
     await clock.advance(1);
   }
   expect(far.ended.aborted).toBe(true);
+});
+
+/** Sends 32 MB over a link with 20 ms of delay. Gives the most KiB under way, early and late. */
+async function widestWindows({ pauseMs = 0, isOldWriter = false }) {
+  const clock = new VirtualClock();
+  const { left, right } = memoryDuplex<Frame<Message>, Frame<Message>>(clock, { delayMs: () => 10 });
+  const send = right.send.bind(right);
+  if (isOldWriter) right.send = (frame) => send({ ...frame, window: undefined });
+  const [near, far] = [new ByteStream(left), new ByteStream(right)];
+  far.widen(clock);
+  const widest = [0, 0];
+  let read = 0;
+  const write = async () => {
+    for (let sent = 1; sent <= 512; sent++) {
+      await near.write(channels.input, megabyte.subarray(0, 65_536));
+      if (sent <= 256 || sent > 400) widest[Number(sent > 256)] = Math.max(widest[Number(sent > 256)], sent - read);
+    }
+    near.close();
+  };
+  const consume = async () => {
+    for await (const _ of far.chunks()) {
+      if (read > 256 && pauseMs > 0) await sleep(clock, pauseMs);
+      read++;
+    }
+  };
+  await clock.settle(Promise.all([write(), consume()]));
+  expect(read).toBe(512);
+  return widest.map((chunks) => chunks * 64);
+}
+
+test('a widened window follows the rate of its reader, and works with an older writer', async () => {
+  expect(await widestWindows({})).toEqual([2048, 2048]);
+  expect(await widestWindows({ pauseMs: 100 })).toEqual([2048, 256]);
+  expect(await widestWindows({ isOldWriter: true })).toEqual([256, 256]);
 });

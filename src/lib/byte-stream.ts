@@ -3,6 +3,7 @@
  * so the two ends together buffer no more than the window. Messages overtake bytes.
  */
 import { assert } from './assert.ts';
+import type { Clock } from './clock.ts';
 import { ClusterError, type ErrorKind, toClusterError } from './errors.ts';
 import { Signal } from './signal.ts';
 import type { Duplex } from './stream.ts';
@@ -19,8 +20,8 @@ export interface Chunk {
 
 export type Frame<Message extends object> =
   | ({ readonly kind: 'chunk' } & Chunk)
-  /** Window update: the reader has consumed `count` more bytes. */
-  | { readonly kind: 'read'; readonly count: number }
+  /** Window update: the reader has consumed `count` more bytes, and may offer a wider `window`. */
+  | { readonly kind: 'read'; readonly count: number; readonly window?: number }
   | { readonly kind: 'message'; readonly message: Message }
   /** The last frame: why the other end closed the stream. */
   | { readonly kind: 'error'; readonly error: { readonly kind: ErrorKind; readonly message: string } };
@@ -28,8 +29,10 @@ export type Frame<Message extends object> =
 /** The flow-control window: the most bytes sent but not yet consumed. */
 const windowBytes = 256 * 1024;
 const chunkBytesMax = 64 * 1024;
-/** Each of several writers may exceed the window by one chunk. */
-const unreadBytesMax = 2 * windowBytes;
+/** As wide as the window of ssh. */
+export const wideWindowBytes = 2 * 1024 * 1024;
+/** A widened window holds what is read in this time, so no long queue forms on a slow link. */
+const widenedMs = 250;
 /** The smallest window update. It is below the window, so the writer cannot stall on it. */
 const reportedBytesMin = 32 * 1024;
 /** The most unread messages. */
@@ -47,6 +50,10 @@ export class ByteStream<Out extends object, In extends object> {
   #emptyChunks = 0;
   /** Sent, and not reported as read. */
   #unreadBytes = 0;
+  #writeWindow = windowBytes;
+  #readWindow = windowBytes;
+  /** Measures the reader's rate, once the stream is widened. */
+  #meter: { readonly clock: Clock; since: number; bytes: number } | undefined;
   #waiting: In[] = [];
   #handle: ((message: In) => void) | undefined;
   #end: { readonly error: ClusterError | undefined } | undefined;
@@ -61,6 +68,11 @@ export class ByteStream<Out extends object, In extends object> {
   /** Aborts when the stream has ended, at whichever end. Received bytes can still be read. */
   get ended(): AbortSignal {
     return this.#ended.signal;
+  }
+
+  /** For the reader of much data over a distant link. A writer of an older release ignores it. */
+  widen(clock: Clock): void {
+    this.#meter = { clock, since: clock.monotonic(), bytes: 0 };
   }
 
   /** Sends a message at once. */
@@ -89,7 +101,7 @@ export class ByteStream<Out extends object, In extends object> {
    */
   async write(channel: Channel, bytes: Uint8Array): Promise<void> {
     for (let at = 0; at === 0 || at < bytes.length; at += chunkBytesMax) {
-      while (this.#unreadBytes >= windowBytes && this.#end === undefined) await this.#changed.next();
+      while (this.#unreadBytes >= this.#writeWindow && this.#end === undefined) await this.#changed.next();
       if (this.#end !== undefined) throw this.#end.error ?? new ClusterError('cancelled', 'the stream has ended');
       const part = bytes.subarray(at, at + chunkBytesMax);
       this.#unreadBytes += part.length;
@@ -128,11 +140,13 @@ export class ByteStream<Out extends object, In extends object> {
       case 'chunk':
         this.#receivedBytes += frame.bytes.length;
         if (frame.bytes.length === 0) this.#emptyChunks += 1;
-        if (this.#receivedBytes > unreadBytesMax || this.#emptyChunks > waitingMax) return this.close(tooMuch());
+        if (this.#receivedBytes > this.#receivedBytesMax || this.#emptyChunks > waitingMax)
+          return this.close(tooMuch());
         this.#received.push(frame);
         return this.#changed.notify();
       case 'read':
         this.#unreadBytes = Math.max(0, this.#unreadBytes - frame.count);
+        this.#writeWindow = allowedWindow(frame.window ?? 0);
         return this.#changed.notify();
       case 'message':
         if (this.#handle !== undefined) return this.#handle(frame.message);
@@ -142,6 +156,11 @@ export class ByteStream<Out extends object, In extends object> {
         this.#finish(new ClusterError(frame.error.kind, frame.error.message));
         return this.#duplex.close();
     }
+  }
+
+  /** Each of several writers may exceed the window by one chunk. */
+  get #receivedBytesMax(): number {
+    return windowBytes + (this.#meter === undefined ? windowBytes : wideWindowBytes);
   }
 
   /** False when the stream has ended. Errors: the one that ended it. */
@@ -156,11 +175,22 @@ export class ByteStream<Out extends object, In extends object> {
 
   #reportRead(count: number): void {
     this.#readBytes += count;
-    if (this.#readBytes < reportedBytesMin) return;
-    this.#duplex.send({ kind: 'read', count: this.#readBytes });
+    if (this.#readBytes < Math.max(reportedBytesMin, this.#readWindow / 16)) return;
+    this.#adjustWindow();
+    this.#duplex.send({ kind: 'read', count: this.#readBytes, window: this.#readWindow });
     this.#receivedBytes -= this.#readBytes;
     assert(this.#receivedBytes >= 0, `a stream read ${-this.#receivedBytes} bytes more than it received`);
     this.#readBytes = 0;
+  }
+
+  #adjustWindow(): void {
+    if (this.#meter === undefined) return;
+    this.#meter.bytes += this.#readBytes;
+    const { clock, since, bytes } = this.#meter;
+    const elapsedMs = clock.monotonic() - since;
+    if (elapsedMs < widenedMs) return;
+    this.#readWindow = allowedWindow(Math.round((bytes * widenedMs) / elapsedMs));
+    this.widen(clock);
   }
 
   #finish(error: unknown): void {
@@ -169,6 +199,10 @@ export class ByteStream<Out extends object, In extends object> {
     this.#ended.abort();
     this.#changed.notify();
   }
+}
+
+function allowedWindow(bytes: number): number {
+  return Math.min(wideWindowBytes, Math.max(windowBytes, bytes));
 }
 
 function tooMuch(): ClusterError {

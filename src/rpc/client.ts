@@ -39,7 +39,7 @@ import type {
 } from './port.ts';
 import { type ManagerMethod, managerMethods, messageBytesMax } from './services.ts';
 import { fromServiceError } from './status.ts';
-import { http2WindowBytes } from './window.ts';
+import { http2WindowBytes, streamsWindowBytes } from './window.ts';
 
 const callLimitMs = 10_000;
 /** The extra time of calls for which the leader asks nodes, so that a silent node fails none. */
@@ -55,7 +55,7 @@ const joinLimitMs = 30_000;
 const compareLimitMs = 1_000;
 
 export class GrpcPeer implements Peer {
-  readonly #connect: (keepaliveMs: number) => Client;
+  readonly #connect: (method: ManagerMethod) => Client;
   #client: Client | undefined;
   readonly #addr: string;
   readonly #clock: Clock;
@@ -66,7 +66,7 @@ export class GrpcPeer implements Peer {
   constructor(addr: string, credentials: ChannelCredentials, clock: Clock, name = managerServerName) {
     this.#addr = addr;
     this.#clock = clock;
-    this.#connect = (keepaliveMs) =>
+    this.#connect = (method) =>
       new Client(addr, credentials, {
         'grpc.ssl_target_name_override': name,
         'grpc.default_authority': name,
@@ -75,10 +75,12 @@ export class GrpcPeer implements Peer {
         'grpc.enable_http_proxy': 0, // an Internet proxy does not reach other nodes
         'grpc.initial_reconnect_backoff_ms': 100,
         'grpc.max_reconnect_backoff_ms': 1_000,
-        'grpc.keepalive_time_ms': keepaliveMs,
-        'grpc.keepalive_timeout_ms': 3_000,
+        // Pings wake both ends, and a session notices a dead connection by its own heartbeats.
+        'grpc.keepalive_time_ms': method === 'session' ? 60_000 : 5_000,
+        // On a slow link, a ping waits behind the bytes of streams.
+        'grpc.keepalive_timeout_ms': method === 'stream' ? 10_000 : 3_000,
         'grpc.use_local_subchannel_pool': 1,
-        'grpc-node.flow_control_window': http2WindowBytes,
+        'grpc-node.flow_control_window': method === 'stream' ? streamsWindowBytes : http2WindowBytes,
         'grpc.enable_channelz': 0,
         'grpc.enable_retries': 0, // callers repeat what fails, so gRPC need not keep their messages
       });
@@ -151,9 +153,9 @@ export class GrpcPeer implements Peer {
     if (!this.#isClosing) this.#client?.close();
   }
 
-  /** Pings wake both ends, and a session notices a dead connection by its own heartbeats. */
+  /** The first call decides what the connection is tuned for. */
   #clientFor(method: ManagerMethod): Client {
-    this.#client ??= this.#connect(method === 'session' ? 60_000 : 5_000);
+    this.#client ??= this.#connect(method);
     return this.#client;
   }
 

@@ -438,7 +438,7 @@ function frameCheck(message: Check): Check {
   const channel = satisfying('a channel', (value) => Object.values<unknown>(channels).includes(value));
   return byKind<Frame<object>['kind']>({
     chunk: record({ channel, bytes: satisfying('bytes', Buffer.isBuffer) }),
-    read: record({ count }),
+    read: record({ count, window: optional(count) }),
     message: record({ message }),
     error: record({ error: record({ kind: oneOf(...errorKinds), message: text }) }),
   });

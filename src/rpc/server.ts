@@ -157,7 +157,7 @@ export class RpcServer {
       'grpc.max_send_message_length': messageBytesMax,
       // Only frees what a lost caller left: sessions and Raft have their own heartbeats.
       'grpc.keepalive_time_ms': 60_000,
-      'grpc.keepalive_timeout_ms': 3_000,
+      'grpc.keepalive_timeout_ms': 10_000,
       'grpc.enable_channelz': 0,
       'grpc.max_concurrent_streams': callsMax,
       interceptors: [this.#guard],

@@ -125,6 +125,7 @@ export class Work {
     const { clock } = this.#options;
     const pass = nextPass(lastPass, targetsPass, clock.now());
     for (const stream of [source, target]) stream.send({ kind: 'proceed', ...defined({ volume, pass }) });
+    source.widen(clock);
     const exchange = (onProgress: () => void) => {
       void relay(source, target, (count) => {
         this.#sentBytes += count;

@@ -111,7 +111,10 @@ export class ManagerStreams {
   readonly #handlers: { readonly [K in Kind]: Handler<Extract<ToNode, { kind: K }>> } = {
     exec: (stream, request) => this.#exec(stream, request),
     copy: (stream, request) => this.#copy(stream, request),
-    moveVolume: (stream, step) => this.moveSteps.serve(this.#options.executor.volumes, stream, step),
+    moveVolume: (stream, step) => {
+      stream.widen(this.#options.clock);
+      return this.moveSteps.serve(this.#options.executor.volumes, stream, step);
+    },
     tryTask: (stream, trial) => serveTrial(stream, trial, this.#options),
     exportVolume: (stream, request) => serveArchive(stream, request, this.#options),
     importVolume: (stream, request) => serveArchive(stream, request, this.#options),
