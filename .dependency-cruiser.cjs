@@ -82,8 +82,16 @@ module.exports = {
     only('manager/legacy', ['manager/store', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only('manager/roles', ['manager/store', 'model', 'lib'], 'loops meet in the store'),
     only('manager/ca', ['manager/store', 'rpc', 'pki', 'model', 'lib'], 'loops meet in the store'),
-    only('manager/notifier', ['manager/store', 'manager/(internet|consensus).ts', 'problems', 'tasks', 'model', 'lib'], 'a view of the problems'),
-only('manager/certificates', ['manager/store', 'manager/internet.ts', 'pki', 'model', 'lib'], 'the Internet is a port'),
+    only(
+      'manager/notifier',
+      ['manager/store', 'manager/(internet|consensus).ts', 'problems', 'tasks', 'model', 'lib'],
+      'a view of the problems',
+    ),
+    only(
+      'manager/certificates',
+      ['manager/store', 'manager/internet.ts', 'pki', 'model', 'lib'],
+      'the Internet is a port',
+    ),
     only(
       'manager/images',
       ['manager/store', 'manager/consensus.ts', 'rpc', 'tasks', 'model', 'lib'],
