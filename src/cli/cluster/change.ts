@@ -1,8 +1,6 @@
 import type { Client } from '../../client/index.ts';
-import { isKind } from '../../lib/errors.ts';
 import type { ClusterSpec } from '../../model/spec.ts';
-
-const attemptsMax = 5;
+import { retryOnConflict } from '../conflict.ts';
 
 type Rotations = Omit<Parameters<Client['swarm']['update']>[1], 'version'>;
 
@@ -15,13 +13,9 @@ export async function changeCluster(
   change: (spec: ClusterSpec) => ClusterSpec,
   rotations: Rotations = {},
 ): Promise<ClusterSpec> {
-  for (let attempt = 1; ; attempt++) {
+  return retryOnConflict(async () => {
     const { Spec, Version } = await client.swarm.inspect();
-    try {
-      await client.swarm.update(change(Spec), { version: Version.Index, ...rotations });
-      return Spec;
-    } catch (error) {
-      if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;
-    }
-  }
+    await client.swarm.update(change(Spec), { version: Version.Index, ...rotations });
+    return Spec;
+  });
 }

@@ -1,8 +1,6 @@
 import type { Client } from '../../client/index.ts';
-import { isKind } from '../../lib/errors.ts';
 import type { NodeSpec } from '../../model/spec.ts';
-
-const attemptsMax = 5;
+import { retryOnConflict } from '../conflict.ts';
 
 /**
  * Reads a node, changes its spec and writes it back. Managers also write nodes, so it tries again
@@ -13,15 +11,11 @@ export async function changeNode(
   id: string,
   change: (spec: NodeSpec) => NodeSpec | undefined,
 ): Promise<boolean> {
-  for (let attempt = 1; ; attempt++) {
+  return retryOnConflict(async () => {
     const node = await client.nodes.inspect(id);
     const spec = change({ ...node.Spec, Labels: node.Spec.Labels ?? {} });
     if (spec === undefined) return false;
-    try {
-      await client.nodes.update(node.ID, node.Version.Index, spec);
-      return true;
-    } catch (error) {
-      if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;
-    }
-  }
+    await client.nodes.update(node.ID, node.Version.Index, spec);
+    return true;
+  });
 }

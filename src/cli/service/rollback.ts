@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import type { ApiService } from '../../client/index.ts';
-import { isKind } from '../../lib/errors.ts';
 import { isScaled } from '../../model/update.ts';
+import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
 import { uint } from '../options.ts';
 import { printChanges } from './forecast.ts';
@@ -43,22 +43,15 @@ async function sayWhereTo(ctx: Context, { ID, Spec }: ApiService, to: number | u
   await printChanges(ctx, ctx.stderr, earlier[0].Spec, now.Spec);
 }
 
-const attemptsMax = 5;
-
-/** Tries again after a conflict, because managers also write services. */
 async function ask(ctx: Context, name: string, to: number | undefined) {
   const client = await ctx.client();
-  for (let attempt = 1; ; attempt++) {
+  return retryOnConflict(async () => {
     const service = await client.services.inspect(name);
     const version = service.Version.Index;
-    try {
-      const { Warnings } =
-        to === undefined
-          ? await client.services.update(service.ID, service.Spec, { version, rollback: true })
-          : await client.services.rollback(service.ID, { version, to });
-      return { warnings: Warnings ?? [], before: service };
-    } catch (error) {
-      if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;
-    }
-  }
+    const { Warnings } =
+      to === undefined
+        ? await client.services.update(service.ID, service.Spec, { version, rollback: true })
+        : await client.services.rollback(service.ID, { version, to });
+    return { warnings: Warnings ?? [], before: service };
+  });
 }

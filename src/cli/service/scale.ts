@@ -1,9 +1,10 @@
 import type { Command } from 'commander';
 import type { ApiService, Client } from '../../client/index.ts';
-import { invalid, isKind } from '../../lib/errors.ts';
+import { invalid } from '../../lib/errors.ts';
 import { whatDecides } from '../../model/autoscale.ts';
 import type { ServiceMode } from '../../model/spec.ts';
 import { parseUint } from '../../stack/values.ts';
+import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
 import { describeError } from '../describe-error.ts';
 import { CliError } from '../failure.ts';
@@ -62,27 +63,20 @@ async function scale(ctx: Context, targets: readonly Target[], options: Options)
   if (options.detach !== true) await waitForServices(ctx, scaled, options);
 }
 
-const attemptsMax = 5;
-
 interface Scaled {
   readonly warnings: readonly string[];
   readonly before: ApiService;
 }
 
-/** Tries again after a conflict. */
 async function scaleOne(client: Client, target: Target): Promise<Scaled> {
-  for (let attempt = 1; ; attempt++) {
+  return retryOnConflict(async () => {
     const service = await withStatus(client, target.name);
     const refusal = whatDecides(service.Spec);
     if (refusal !== undefined) throw invalid(refusal);
     const spec = { ...service.Spec, Mode: scaledMode(service.Spec.Mode, target.count) };
-    try {
-      const { Warnings } = await client.services.update(service.ID, spec, { version: service.Version.Index });
-      return { warnings: Warnings ?? [], before: service };
-    } catch (error) {
-      if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;
-    }
-  }
+    const { Warnings } = await client.services.update(service.ID, spec, { version: service.Version.Index });
+    return { warnings: Warnings ?? [], before: service };
+  });
 }
 
 function scaledMode(mode: ServiceMode, count: number): ServiceMode {

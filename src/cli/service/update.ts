@@ -2,7 +2,7 @@ import type { Command } from 'commander';
 import { pinImage } from '../../client/image.ts';
 import type { ApiService, Client } from '../../client/index.ts';
 import { defined } from '../../lib/defined.ts';
-import { invalid, isKind } from '../../lib/errors.ts';
+import { invalid } from '../../lib/errors.ts';
 import { parseRoute } from '../../model/routes.ts';
 import type {
   ConfigReference,
@@ -12,6 +12,7 @@ import type {
   ServiceSpec,
 } from '../../model/spec.ts';
 import { parsePublish } from '../../stack/ports.ts';
+import { retryOnConflict } from '../conflict.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
 import { collect, collectAs, collectLabel } from '../options.ts';
@@ -115,8 +116,6 @@ async function update(
   if (flags.detach !== true) await announceRoutes(ctx, flags.routeAdd === undefined ? [] : [spec], flags, wait);
 }
 
-const attemptsMax = 5;
-
 /**
  * After a conflict it applies the flags to the current spec, because managers also write services.
  */
@@ -125,19 +124,15 @@ async function write(
   client: Client,
   { name, flags, auth }: { name: string; flags: UpdateFlags; auth: string | undefined },
 ) {
-  for (let attempt = 1; ; attempt++) {
+  return retryOnConflict(async () => {
     const service = await client.services.inspect(name);
     const spec = await changed(ctx, service, flags, auth);
-    try {
-      const { Warnings } = await client.services.update(service.ID, spec, {
-        version: service.Version.Index,
-        ...defined({ registryAuth: auth }),
-      });
-      return { warnings: Warnings ?? [], before: service, spec };
-    } catch (error) {
-      if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;
-    }
-  }
+    const { Warnings } = await client.services.update(service.ID, spec, {
+      version: service.Version.Index,
+      ...defined({ registryAuth: auth }),
+    });
+    return { warnings: Warnings ?? [], before: service, spec };
+  });
 }
 
 async function changed(ctx: Context, service: ApiService, flags: UpdateFlags, auth?: string): Promise<ServiceSpec> {

@@ -1,0 +1,14 @@
+import { isKind } from '../lib/errors.ts';
+
+const attemptsMax = 5;
+
+/** Managers write objects too, so `change` reads its object anew at each attempt. */
+export async function retryOnConflict<T>(change: () => Promise<T>): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await change();
+    } catch (error) {
+      if (!isKind(error, 'conflict') || attempt >= attemptsMax) throw error;
+    }
+  }
+}
