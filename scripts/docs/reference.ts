@@ -211,7 +211,7 @@ function ports(): readonly string[] {
       '`--publish`',
     ],
   ];
-  const more = '[Firewalls](../firewalls.md) has the commands, and says which traffic a node admits by itself.';
+  const more = '[Firewalls](../firewalls.md) has the commands that open them.';
   return ['## Ports', table(['Port', 'Direction', 'Traffic', 'Set with'], rows), more];
 }
 

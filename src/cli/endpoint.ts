@@ -1,4 +1,4 @@
-/** Which daemon a command talks to. docs/remote-access.md has the order. */
+/** Which daemon a command talks to. docs/reference/client.md has the order. */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { defaultHost, type Endpoint } from '../client/index.ts';

@@ -1,12 +1,20 @@
 /** Follows the guides in docs/ on real hosts. Each page continues with the cluster of the one before. */
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { findProgram } from '../../src/worker/system/programs.ts';
+import type { Block } from '../support/markdown.ts';
 import { blocksIn, Guide } from './guide.ts';
 import { Hosts } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
 let guide: Guide;
+
+function stepsOf(page: string): readonly Block[] {
+  const file = `docs/${page}.md`;
+  if (page !== 'maintenance') return blocksIn(file);
+  // This cluster has no database for the dry run to show, and the next page still needs host2.
+  return [...blocksIn(file, 'Reboots'), ...blocksIn(file, 'Draining a node').slice(-1)];
+}
 
 describe.skipIf(findProgram('docker') === undefined)('the guides', () => {
   let hasFailed = false;
@@ -19,14 +27,14 @@ describe.skipIf(findProgram('docker') === undefined)('the guides', () => {
   });
   afterAll(() => hosts?.down());
 
-  test.for(['first-cluster', 'from-swarm', 'remote-access', 'runbook', 'backup'])(
+  test.for(['first-cluster', 'from-swarm', 'remote-access', 'runbook', 'maintenance', 'backup'])(
     '%s works as it is written',
     async (page, context) => {
       context.skip(hasFailed, 'it needs the cluster of the page before');
       context.onTestFailed(() => {
         hasFailed = true;
       });
-      await guide.follow(blocksIn(`docs/${page}.md`));
+      await guide.follow(stepsOf(page));
     },
   );
 });

@@ -1,4 +1,4 @@
-/** docs/schedules.md on real containers. */
+/** docs/schedules.md and docs/database-dumps.md on real containers. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
@@ -51,8 +51,8 @@ test('the commands of the page back up a database that is being written, and res
   await pushImage(registry, 'library/postgres:17-alpine', postgresImage());
   const repository = await serveRestic(hosts.outside);
   onTestFinished(repository.close);
-  const section = readFileSync('docs/schedules.md', 'utf8').split('### Back up')[1];
-  const [setUp, restore] = [...section.matchAll(/```sh\n(.*?)\n```/gs)].map(([, block]) => block.split('\n'));
+  const page = readFileSync('docs/database-dumps.md', 'utf8');
+  const [setUp, restore] = [...page.matchAll(/```sh\n(.*?)\n```/gs)].map(([, block]) => block.split('\n'));
   const follow = async (lines: string[]) => {
     for (const line of lines)
       await ok(line.replace(/^.*?tscluster /, ''), /REPO/.test(line) ? `${repository.url}\n` : 'word\n');

@@ -105,6 +105,8 @@ test.skipIf(lacksPrograms)('the first week works as it is written', async () => 
 
   await guide.follow(blocksIn('README.md', 'tscluster'));
   await eventually(page).toContain('Built from a folder');
+  expect(await nodesOf('web')).toHaveLength(3);
+  await manager.ok(['service', 'rm', 'web']);
 
   await day('An app with an address');
   await day('A changed secret');
@@ -118,7 +120,7 @@ test.skipIf(lacksPrograms)('the first week works as it is written', async () => 
   await eventually(webTasks).toEqual(goodTasks);
   expect(await page()).toBe('Open\n');
 
-  const [addDatabase, restore] = blocksIn('docs/schedules.md', 'Back up a database every night');
+  const [addDatabase, restore] = blocksIn('docs/database-dumps.md');
   await guide.follow([addDatabase]);
   await day('A database with a nightly backup');
   await sql('insert into orders values (0)'); // a move keeps this row, and the backup lacks it

@@ -15,7 +15,7 @@ const dir = mkdtempSync(join(tmpdir(), 'npm-'));
 const clone = join(dir, 'clone');
 const packed = join(dir, `tscluster-${versionNumber}.tgz`);
 const env = { ...process.env, NODE_OPTIONS: '', TMPDIR: dir, NODE_COMPILE_CACHE: join(dir, 'cache') };
-const example = blocksOf(readFileSync(installedPath('docs/remote-access.md'), 'utf8')).find(
+const example = blocksOf(readFileSync(installedPath('docs/reference/client.md'), 'utf8')).find(
   ({ kind }) => kind === 'js',
 );
 

@@ -1,6 +1,6 @@
 /** The documentation matches the code. `test/e2e/docs.test.ts` also runs the guides. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { referencePages } from '../../scripts/docs/reference.ts';
@@ -10,12 +10,41 @@ import { blocksOf, commandsOf, missingLines, proseOf } from '../support/markdown
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const tree = await commandTree();
-const inDocs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
-  .filter((name) => name.endsWith('.md'))
-  .map((name) => `docs/${name}`);
+const inDocs = [...pagesIn('docs'), ...pagesIn('docs/reference')];
+const flagNames = new Set(['--help', ...flagsBelow(tree)]);
+
+function pagesIn(folder: string): readonly string[] {
+  return readdirSync(join(root, folder))
+    .filter((name) => name.endsWith('.md'))
+    .map((name) => join(folder, name));
+}
+
+function flagsBelow({ flags, commands }: CommandInfo): readonly string[] {
+  return [...flags.flatMap(({ names }) => names), ...commands.flatMap(flagsBelow)];
+}
 
 function read(name: string): string {
   return readFileSync(join(root, name), 'utf8');
+}
+
+function codeIn(page: string): readonly string[] {
+  return [...proseOf(page).matchAll(/`([^`]+)`/g)].map(([, text = '']) => text);
+}
+
+function isKnown(word: string): boolean {
+  return tree.commands.some(({ path }) => path[1] === word);
+}
+
+/** Longer phrases without a flag are quoted messages, such as `node n3 is down`. */
+function isShortCall(text: string): boolean {
+  return isKnown(/^([\w-]+)(?:\s[a-z]+)?(?:$|\s--)/.exec(text)?.[1] ?? '');
+}
+
+/** Flags that stand by themselves in the prose, and that no command has. */
+function unknownFlags(page: string): readonly string[] {
+  return codeIn(page)
+    .flatMap((text) => /^--[\w-]+/.exec(text)?.[0] ?? [])
+    .filter((flag) => !flagNames.has(flag));
 }
 
 /** The arguments of each call of tscluster in shell blocks and inline code. */
@@ -23,7 +52,8 @@ function callsIn(page: string): readonly (readonly string[])[] {
   const inBlocks = blocksOf(page)
     .flatMap(commandsOf)
     .map(({ line }) => line);
-  const inline = [...proseOf(page).matchAll(/`([^`]+)`/g)].map(([, text = '']) => text);
+  // Prose leaves out the program's name, as in `service ls --quiet`.
+  const inline = codeIn(page).map((text) => (isShortCall(text) ? `tscluster ${text}` : text));
   return [...inBlocks, ...inline]
     .flatMap((line) =>
       line
@@ -51,7 +81,6 @@ function unknownWord(command: CommandInfo, [word, ...rest]: readonly string[]): 
 }
 
 function unknownWords(page: string): readonly string[] {
-  const isKnown = (word: string) => tree.commands.some(({ path }) => path[1] === word);
   return callsIn(page).flatMap((args) => unknownWord(tree, translate(args, isKnown)) ?? []);
 }
 
@@ -74,18 +103,26 @@ function deadLinks(name: string, page: string): readonly string[] {
   });
 }
 
-test.each(['README.md', ...inDocs])('%s shows only commands, flags and links that exist', (name) => {
-  expect([...unknownWords(read(name)), ...deadLinks(name, read(name))]).toEqual([]);
+test.each(['README.md', 'LIMITS.md', ...inDocs])('%s shows only commands, flags and links that exist', (name) => {
+  expect([...unknownWords(read(name)), ...unknownFlags(read(name)), ...deadLinks(name, read(name))]).toEqual([]);
+});
+
+test.each([...pagesIn('.'), ...pagesIn('design')])('%s has no dead link', (name) => {
+  expect(deadLinks(name, read(name))).toEqual([]);
 });
 
 test('a wrong command, flag, link or line of output is noticed', () => {
   const page = '`tscluster node lst` [a](no.md) [b](#no)\n```sh\nh1# true | tscluster init \\\n --fast\n```\n';
   expect([...unknownWords(page), ...deadLinks('README.md', page)]).toEqual(['--fast', 'lst', 'no.md', '#no']);
+  expect(unknownWords('`volume mv`, `stack rm --all`, `node n3 is down`')).toEqual(['mv', '--all']);
+  expect(unknownFlags('`--replicas 3`, `--copies 3`')).toEqual(['--copies']);
   expect(missingLines('… web  3/3\n… db  1/1\n', 'x web 3/3\ny db 0/1\n')).toEqual(['… db  1/1']);
 });
 
-test('the README links to every page', () => {
-  expect(inDocs.filter((name) => !read('README.md').includes(`(${name})`))).toEqual([]);
+test('the contents link to every other page', () => {
+  expect(inDocs.filter((name) => !read('docs/README.md').includes(`(${relative('docs', name)})`))).toEqual([
+    'docs/README.md',
+  ]);
 });
 
 test('the reference is current (npm run docs)', async () => {

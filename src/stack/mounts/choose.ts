@@ -1,4 +1,4 @@
-/** What a bound path becomes: the table of `docs/from-compose.md`, row by row. Pure. */
+/** What a bound path becomes: the rules of `docs/from-compose.md`, in order. Pure. */
 
 import { invalid } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';

@@ -30,7 +30,7 @@ test('a program that cannot be started is named with its package', () => {
   expect(notInstalled('sh')).toBe('sh is not installed');
 });
 
-test('the README has hosts install just what the daemon starts', () => {
-  const readme = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8');
-  expect(readme).toContain(`\`${installCommand(hostPrograms)}\``);
+test('the manual has hosts install just what the daemon starts', () => {
+  const page = readFileSync(new URL('../../../docs/reference/daemon.md', import.meta.url), 'utf8');
+  expect(page).toContain(`\`${installCommand(hostPrograms)}\``);
 });
