@@ -75,13 +75,13 @@ export const topVerbs: readonly TopVerb[] = [
   {
     name: 'port-forward',
     group: 'Containers',
-    summary: 'Reach a port of a container on this machine',
+    summary: 'Forward a port of this machine to a container',
     load: () => import('./container/port-forward.ts'),
   },
   {
     name: 'stats',
     group: 'Containers',
-    summary: 'Show what containers, services or nodes use',
+    summary: 'Show the resource usage of containers, services or nodes',
     load: () => import('./container/stats.ts'),
   },
   {
@@ -100,7 +100,7 @@ export const topVerbs: readonly TopVerb[] = [
   {
     name: 'install',
     group: 'Cluster',
-    summary: 'Found, extend or upgrade a cluster over SSH',
+    summary: 'Create, extend or upgrade a cluster over SSH',
     examples: [
       'tscluster install --package release ssh://admin@host1 ssh://admin@host2 ssh://admin@host3',
       'tscluster -H ssh://admin@host1 install --package release --role worker ssh://admin@host4',
@@ -161,13 +161,13 @@ export const topVerbs: readonly TopVerb[] = [
   {
     name: 'doctor',
     group: 'Cluster',
-    summary: 'Check all nodes and the network between them, and say how to mend each fault',
+    summary: 'Check all nodes and the network between them, and say how to fix each problem',
     load: () => import('./cluster/doctor.ts'),
   },
   {
     name: 'backup',
     group: 'Cluster',
-    summary: 'Write an encrypted backup of the cluster, or prove that one can be restored',
+    summary: 'Save the state of the cluster to an encrypted file, or verify such a file',
     examples: [
       'tscluster backup /mnt/nas/cluster.backup',
       "tscluster backup - | ssh nas 'cat > cluster.backup'",
@@ -178,7 +178,7 @@ export const topVerbs: readonly TopVerb[] = [
   {
     name: 'restore',
     group: 'Cluster',
-    summary: 'Start the cluster of a backup on this node',
+    summary: 'Restore a cluster from a backup, with this node as its manager',
     load: () => import('./cluster/restore.ts'),
   },
   {
@@ -251,7 +251,7 @@ export const nouns: readonly Noun[] = [
       },
       {
         name: 'explain',
-        summary: 'Say why the tasks of a service are where they are, or run nowhere',
+        summary: 'Explain where the tasks of a service run, or why they cannot',
         load: () => import('./service/explain.ts'),
       },
       {
@@ -341,11 +341,11 @@ export const nouns: readonly Noun[] = [
   {
     name: 'task',
     group: 'Services',
-    summary: 'Explain tasks',
+    summary: 'Explain and move tasks',
     verbs: [
       {
         name: 'explain',
-        summary: 'Say why a task is where it is, or what it waits for',
+        summary: 'Explain why a task is on its node, or what it waits for',
         load: () => import('./task/explain.ts'),
       },
       {
@@ -360,7 +360,11 @@ export const nouns: readonly Noun[] = [
     group: 'Services',
     summary: 'Show the HTTPS addresses of services',
     verbs: [
-      { name: 'ca', summary: 'Print the root certificate behind "tls: internal"', load: () => import('./route/ca.ts') },
+      {
+        name: 'ca',
+        summary: 'Print the root certificate of routes with "tls: internal"',
+        load: () => import('./route/ca.ts'),
+      },
       { name: 'logs', summary: 'Show the recent requests of all proxies', load: () => import('./route/logs.ts') },
       { name: 'ls', aliases: list, summary: 'List routes and their certificates', load: () => import('./route/ls.ts') },
     ],
@@ -524,7 +528,7 @@ export const nouns: readonly Noun[] = [
   {
     name: 'notify',
     group: 'Cluster',
-    summary: 'Try the messages about problems',
+    summary: 'Test notifications',
     verbs: [
       {
         name: 'test',
@@ -547,7 +551,7 @@ export const nouns: readonly Noun[] = [
       {
         name: 'rm',
         aliases: remove,
-        summary: 'End access at once',
+        summary: 'Revoke access certificates',
         load: () => import('./access/rm.ts'),
       },
     ],

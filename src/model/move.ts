@@ -1,4 +1,4 @@
-/** The move of plain volumes from one node to another: `design/volumes.md`. */
+/** The move of local volumes from one node to another: `design/volumes.md`. */
 import type { StoreObject } from './store-object.ts';
 
 /**

@@ -35,7 +35,7 @@ export interface Node extends StoreObject {
    * port.
    */
   readonly networkProblems?: readonly NetworkProblem[];
-  /** The folders of plain volumes that it has reported. Absent: none. */
+  /** The folders of local volumes that it has reported. Absent: none. */
   readonly volumes?: readonly KnownVolume[];
   /** The cluster was recovered, and the node has not reported its folders since. */
   readonly isUnreported?: true;

@@ -59,14 +59,14 @@ export const ownLabels = {
     default: 1000,
     flag: '--drain-delay <duration>',
     stackKey: 'x-drain-delay',
-    help: 'Time between removing a task from names and published ports and stopping it (default 1s)',
+    help: 'Time between removing a task from DNS and published ports and stopping it (default 1s)',
   }),
   drainTimeout: row('tscluster.drain-timeout', {
     value: duration('1h'),
     default: 30_000,
     flag: '--drain-timeout <duration>',
     stackKey: 'x-drain-timeout',
-    help: 'Longest time that the stop of a task waits for its open requests from routes (default 30s)',
+    help: 'Time that a task gets to finish open requests from routes before it is stopped (default 30s)',
   }),
   dependsOn: row('tscluster.depends-on', {
     value: list(dependency),
@@ -78,13 +78,13 @@ export const ownLabels = {
     default: [],
     flag: '--route <route>',
     stackKey: 'x-routes',
-    help: 'Addresses under which the cluster serves it by HTTPS (HOST[/PATH]:PORT[,KEY=VALUE…])',
+    help: 'Serve the service over HTTPS at this address (HOST[/PATH]:PORT[,KEY=VALUE…])',
   }),
   sticky: row('tscluster.sticky', {
     value: trueOrFalse,
     default: true,
     stackKey: 'x-sticky',
-    help: 'Whether a task returns to the node with its plain volume (default true)',
+    help: 'Whether a task returns to the node with its local volume (default true)',
   }),
   rebalance: row('tscluster.rebalance', {
     value: trueOrFalse,
@@ -119,14 +119,14 @@ export const ownLabels = {
     default: 60 * 60_000,
     flag: '--schedule-deadline <duration>',
     stackKey: 'x-schedule-deadline',
-    help: 'Time within which a missed run is made up (default 1h; less than 1m counts as 1m)',
+    help: 'How late a missed run may still start (default 1h; less than 1m counts as 1m)',
   }),
   runOverlap: row('tscluster.schedule.overlap', {
     value: choice('skip', 'replace'),
     default: 'skip',
     flag: '--schedule-overlap <action>',
     stackKey: 'x-schedule-overlap',
-    help: 'While a run is still going: "skip" the next one (default), or "replace" it',
+    help: 'If the previous run has not finished: "skip" the new run (default), or "replace" the old one',
   }),
   runTimeout: row('tscluster.schedule.timeout', {
     value: timeLimit,
@@ -140,7 +140,7 @@ export const ownLabels = {
     default: undefined,
     flag: '--autoscale <range>',
     stackKey: 'x-autoscale',
-    help: 'Let the replicas follow the load (min=2,max=10,cpu=70: per cent of the CPU reservation, or else the limit)',
+    help: 'Scale with the CPU load (min=2,max=10,cpu=70; cpu is a percentage of the CPU reservation, or else the limit)',
   }),
   devices: row('tscluster.devices', {
     value: list((text) => (text.startsWith('/') ? deviceUse(text) : cdiName(text))),

@@ -35,7 +35,7 @@ export function usesAfter(use: VolumeUse, before: VolumeUses | undefined): Volum
   return earlier.length === 0 ? use : { ...use, earlier };
 }
 
-/** The folder of a plain volume, as its node reports it. */
+/** The folder of a local volume, as its node reports it. */
 export interface KnownVolume extends VolumeUses {
   readonly name: string;
   readonly mark?: CopyMark;

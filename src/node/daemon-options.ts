@@ -148,7 +148,7 @@ export const daemonFlags = {
     '--allow <what>',
     'TSCLUSTER_ALLOW',
     '',
-    'What services may have of this host: device (or device=/dev/dri), gpu, privileged, pid, ipc',
+    'Host access that services may request: device (or device=/dev/dri), gpu, privileged, pid, ipc',
     true,
   ),
   bootId: flag(

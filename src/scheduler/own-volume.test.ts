@@ -454,7 +454,7 @@ describe('task move', () => {
     ['db.1', { node: 'n2' }, 'n2 has no copy'],
     ['db.1', { node: 'n3', withoutData: true }, 'n3 has a copy'],
     ['db.1', { node: 'n3' }, 'db.1 cannot move: no suitable node'],
-    ['db.2', { node: 'n2' }, 'no plain volume of its own'],
+    ['db.2', { node: 'n2' }, 'no local volume of its own'],
     ['db', { node: 'n2' }, 'a name such as db.1'],
   ])('of %s with %o is refused, and stops nothing', async (task, to, message) => {
     const world = await running({}, ['n2', 'n3']);

@@ -38,7 +38,7 @@ async function busyNode(world: World, id: string): Promise<void> {
   await world.service('busy', 5, nginx({ Placement }));
 }
 
-describe('a service of one replica with a plain volume', () => {
+describe('a service of one replica with a local volume', () => {
   test('stays on its node when its task fails, is updated, and after it was scaled to nothing', async () => {
     const world = await worldOf(3);
     await world.service('db', 1, db());

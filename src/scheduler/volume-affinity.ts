@@ -1,5 +1,5 @@
 /**
- * Volume affinity: a task is scheduled on the node that has its plain volume, because anywhere else
+ * Volume affinity: a task is scheduled on the node that has its local volume, because anywhere else
  * it would get an empty one. Pure.
  */
 

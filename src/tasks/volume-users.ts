@@ -1,4 +1,4 @@
-/** The slots that name a plain volume, and whether they can share its folder. Pure. */
+/** The slots that name a local volume, and whether they can share its folder. Pure. */
 
 import type { Node, Service, Task } from '../model/objects.ts';
 import { isOneOff, originOf } from '../model/one-off.ts';

@@ -58,7 +58,7 @@ function nameOn(source: string, task: Named, node: DescribedNode | undefined): s
   }
 }
 
-/** The names of its plain volumes, which are folders of one node. */
+/** The names of its local volumes, which are folders of one node. */
 export function plainVolumes(view: Volumes, task: Named): readonly string[] {
   return volumesOf(task, undefined)
     .filter(({ name, mount }) => !isDefined(mount) && !isRemote(definitionOf(view, name)))
@@ -70,7 +70,7 @@ export function isRemote(definition: VolumeDefinition | undefined): boolean {
 }
 
 /**
- * The plain volumes that the task cannot do without: the next task of the slot has the same name
+ * The local volumes that the task cannot do without: the next task of the slot has the same name
  * for them, and no other replica gets another folder. `spec` is the service's, which may be newer
  * than the task.
  */
@@ -82,7 +82,7 @@ export function ownVolumes(view: Volumes, task: Named, spec: ServiceSpec): reado
   return names.filter((name) => (isSticky && (replicas <= 1 || isOfSlot(task, name))) || isOneNode(view, task, name));
 }
 
-/** The plain volumes whose names depend neither on the node nor on the task. */
+/** The local volumes whose names depend neither on the node nor on the task. */
 export function lastingVolumes(view: Volumes, task: Named): readonly string[] {
   return [...new Set(plainVolumes(view, task))].filter(
     (name) => mountsOf({ ...task, id: `${task.id}-next` }, name).length > 0,
@@ -110,7 +110,7 @@ export function isOneNode(view: Volumes, task: Named, name: string): boolean {
   );
 }
 
-/** Whether each task of the service has a plain volume of its own, which ties it to a node. */
+/** Whether each task of the service has a local volume of its own, which ties it to a node. */
 export function ownsVolume(view: Volumes, spec: ServiceSpec): boolean {
   return ownVolumes(view, imaginedTask({ id: 'service', spec }), spec).length > 0;
 }

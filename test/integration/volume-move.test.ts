@@ -25,7 +25,7 @@ test('a reason that all other nodes share is said once', async () => {
 });
 
 test.each([
-  ['nothing n2', 'no node has a plain volume "nothing"'],
+  ['nothing n2', 'no node has a local volume "nothing"'],
   ['data n9', 'n9 not found'],
   ['data n2', 'cannot move: db.1: scheduling constraints not satisfied on node n2'],
   ['--dry-run data n2', 'cannot move: db.1'],

@@ -61,7 +61,7 @@ describe.each(seeds)('a host that shuts down (seed %i)', (seed) => {
   });
 
   test.each([
-    ['a plain volume', {}, withVolume, 28_000],
+    ['a local volume', {}, withVolume, 28_000],
     ['a failover delay', { Labels: { 'tscluster.failover-delay': '1m' } }, {}, 88_000],
     ['no restarts', {}, { RestartPolicy: { Condition: 'none' } }, 60_000],
   ] as const)('keeps a task with %s, and runs it again', async (_, spec, template, awayMs) => {

@@ -136,7 +136,7 @@ describe('a volume that was created', () => {
     expect((await api.post('/services/create', spec)).body['message']).toContain('for the mount at /a, not type=nfs');
   });
 
-  test('hides no files of a plain volume', async () => {
+  test('hides no files of a local volume', async () => {
     const { status, body } = await api.post('/volumes/create', { Name: 'old', DriverOpts: nfs });
     expect([status, body['message']]).toEqual([
       409,

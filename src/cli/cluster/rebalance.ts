@@ -18,7 +18,7 @@ export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS] [SERVICE...]')
     .argument('[service...]')
-    .option('--dry-run', 'Show the moves, and make none')
+    .option('--dry-run', 'Show which tasks would move, and change nothing')
     .addOption(timeoutOption('0'))
     .action((services: string[], options: Options) => rebalance(ctx, services, options));
 }

@@ -46,7 +46,7 @@ export function define(command: Command, ctx: Context): void {
     .option('--dispatcher-heartbeat <duration>', 'Dispatcher heartbeat period (ns|us|ms|s|m|h)', duration)
     .option(
       '--failover-brake <duration>',
-      'How long tasks stay in place when many nodes fall silent together (30s at first, 0s = no brake)',
+      'Delay of failover when many nodes go down together (initially 30s, 0s = no delay)',
       duration,
     )
     .option(
@@ -54,11 +54,11 @@ export function define(command: Command, ctx: Context): void {
       'Time without a heartbeat after which a node is down (0s = three heartbeats)',
       duration,
     )
-    .option('--log-driver <driver>', 'Log driver of services that name none ("" = files on the nodes)')
+    .option('--log-driver <driver>', 'Default log driver for services ("" = files on the nodes)')
     .option('--log-opt <option>', 'Options of that log driver', collect)
     .option(
       '--rebalance <mode>',
-      'Services that spread to a node by themselves (auto = all, checked = those with a health check, off)',
+      'Which services are rebalanced automatically (auto = all, checked = those with a health check, off)',
     )
     .option('--task-history-limit <count>', 'Task history retention limit', uint)
     .action((options: Options) => update(ctx, options));

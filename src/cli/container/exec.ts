@@ -26,7 +26,7 @@ export function define(command: Command, ctx: Context): void {
     .option('-d, --detach', 'Detached mode: run command in the background')
     .option(
       '--detach-keys <keys>',
-      'The keys that leave a terminal',
+      'Key sequence for detaching from the command',
       reader(parseDetachKeys),
       parseDetachKeys(defaultDetachKeys),
     )

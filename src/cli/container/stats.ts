@@ -30,8 +30,8 @@ export function define(command: Command, ctx: Context): void {
     .option('--format <format>', formatHelp)
     .option('--no-stream', 'Disable streaming stats and only pull the first result')
     .option('--no-trunc', 'Do not truncate output')
-    .option('--service', 'Show services instead: the sums of their tasks')
-    .addOption(new Option('--node', 'Show nodes instead: their whole hosts').conflicts('service'))
+    .option('--service', 'Show the total usage of each service')
+    .addOption(new Option('--node', 'Show the usage of each host').conflicts('service'))
     .action((names: string[], options: Options) => showStats(ctx, names, options));
 }
 

@@ -14,7 +14,7 @@ interface Options {
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS]')
-    .option('-a, --all', 'Also imported images, which no registry may have')
+    .option('-a, --all', 'Also remove imported images, which may exist nowhere else')
     .option(
       '--filter <filter>',
       'Only these: until=24h (unused for so long), label=KEY[=VALUE], label!=KEY',

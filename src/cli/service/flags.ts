@@ -85,7 +85,7 @@ function addContainerFlags(command: Command): void {
     .option('--cap-drop <capability>', 'Drop Linux capabilities', collect)
     .option('--credential-spec <spec>', 'Not supported: credential specs are for Windows containers')
     .option('--entrypoint <command>', 'Overwrite the default ENTRYPOINT of the image')
-    .option('--gpus <count>', 'GPUs for each task alone, or "all" to share those of its node', (text) =>
+    .option('--gpus <count>', 'Number of GPUs to reserve for each task, or "all" to share those of its node', (text) =>
       text === 'all' ? text : uint(text),
     )
     .option('--health-cmd <command>', 'Command to run to check health')

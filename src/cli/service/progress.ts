@@ -24,7 +24,7 @@ export interface WaitOptions {
 }
 
 export function addTimeoutOption(command: Command): void {
-  command.addOption(timeoutOption('the progress deadline without progress'));
+  command.addOption(timeoutOption('when progress stalls for the progress deadline'));
 }
 
 /** Waits for all together. False: not all of them run; the exit code is set, the reason printed. */

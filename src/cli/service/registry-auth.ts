@@ -65,7 +65,7 @@ function parseConfig(file: string, bytes: Buffer = Buffer.alloc(0)): Fields {
     if (position !== undefined) where = ` (line ${text.slice(0, Number(position)).split('\n').length})`;
   }
   if (isRecord(config)) return config;
-  throw invalid(`cannot read ${file}: it is not a JSON object${where}: mend it, or remove it and run docker login`);
+  throw invalid(`cannot read ${file}: it is not a JSON object${where}: fix it, or remove it and run docker login`);
 }
 
 /** Docker ignores the case of these keys. */

@@ -13,7 +13,7 @@ export function define(command: Command, ctx: Context): void {
     .usage('[OPTIONS] VOLUME')
     .argument('<volume>')
     .option('--live', 'Do not pause its tasks: files may change while they are read')
-    .option('--node <node>', 'Export the copy on this node, also an old one')
+    .option('--node <node>', 'Export the copy on this node, even if it is an old copy')
     .option('-o, --output <file>', 'Write to a file instead of standard output')
     .action(async (name: string, { output = '-', ...options }: Options) => {
       const { volumes } = await ctx.client();

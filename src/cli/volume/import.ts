@@ -13,7 +13,7 @@ export function define(command: Command, ctx: Context): void {
     .argument('<volume>')
     .option('-i, --input <file>', 'Read the archive from a file instead of standard input')
     .option('--node <node>', 'Put the volume on this node')
-    .option('--replace', 'Replace its files once the archive has proved whole, and keep them as an old copy')
+    .option('--replace', 'Replace existing files after checking the archive, and keep them as an old copy')
     .action(async (name: string, { input = '-', node, replace }: { input?: string; node?: string; replace?: true }) => {
       if (input === '-' && ctx.terminal.isTTY) throw invalid('there is no archive: pipe one in, or use --input FILE');
       const { volumes } = await ctx.client();

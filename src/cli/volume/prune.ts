@@ -14,7 +14,7 @@ interface Options {
 export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS]')
-    .option('-a, --all', 'Also volumes with a name')
+    .option('-a, --all', 'Also remove unused named volumes')
     .option('--filter <filter>', 'Only these: label=KEY, label=KEY=VALUE, label!=KEY', collectFilter)
     .option('-f, --force', 'Do not ask')
     .action((options: Options) => prune(ctx, options));

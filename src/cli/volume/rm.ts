@@ -10,8 +10,8 @@ export function define(command: Command, ctx: Context): void {
   command
     .usage('[OPTIONS] VOLUME [VOLUME...]')
     .argument('<names...>')
-    .option('-f, --force', 'Also where it does not exist, or a node that has it does not answer; do not ask')
-    .option('--node <node>', 'Only the files on this node, also if services use the volume elsewhere')
+    .option('-f, --force', 'Do not ask, and ignore missing volumes and nodes that do not answer')
+    .option('--node <node>', 'Remove only the copy on this node, even if services use another copy')
     .action(async (names: string[], { force = false, node }: { readonly force?: boolean; readonly node?: string }) => {
       const client = await ctx.client();
       const losses = node !== undefined && !force && isInteractive(ctx) ? await lossesOn(client, node, names) : [];

@@ -123,7 +123,7 @@ function constraintsOf(view: ClusterView, service: Service, slot: Slot): readonl
   return [`node.id==${node.id}`];
 }
 
-/** The node with the slot's plain volumes or bound folders, if it has any yet. */
+/** The node with the slot's local volumes or bound folders, if it has any yet. */
 function nodeWithFiles(view: ClusterView, service: Service, slot: number): string | undefined {
   const { id, spec } = service;
   const user = imaginedUser(view, service, slot);

@@ -20,7 +20,7 @@ export const startRun: Handler<'service.startRun'> = ({ store }, request) =>
     const going = openRun(jobStatus.schedule);
     if (going !== undefined && ownLabels.runOverlap.read(spec.Labels) === 'skip') {
       const advice = 'wait for it, or end it with "service stop" and "service start"';
-      throw new ClusterError('conflict', `run ${going.iteration} of ${spec.Name} is still going: ${advice}`);
+      throw new ClusterError('conflict', `run ${going.iteration} of ${spec.Name} has not finished: ${advice}`);
     }
     const iteration = jobStatus.iteration + 1;
     const schedule = withRun(jobStatus.schedule, { iteration, startedAt: tx.now });

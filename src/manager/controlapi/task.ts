@@ -82,7 +82,7 @@ function findSlot(view: ClusterView, reference: string): VolumeUser {
   const service = lookup(view, 'service', name ?? task?.serviceId ?? '');
   const user = presentOwners(view, service).find((one) => one.task.slot === (task?.slot ?? Number(number)));
   if (user === undefined || homesOf(view, user).length === 0)
-    throw refused(`${reference} has no plain volume of its own on any node: nothing ties it to one`);
+    throw refused(`${reference} has no local volume of its own on any node: nothing ties it to one`);
   return user;
 }
 

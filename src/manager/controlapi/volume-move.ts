@@ -64,7 +64,7 @@ function sourceOf(view: ClusterView, name: string): Node {
   if (nodes.length === 0)
     throw new ClusterError(
       'not_found',
-      `no node has a plain volume "${name}"${stackVolumeHint(view, name) || ': see "tscluster volume ls"'}`,
+      `no node has a local volume "${name}"${stackVolumeHint(view, name) || ': see "tscluster volume ls"'}`,
     );
   const [source, other] = nodes.length === 1 ? nodes : nodes.filter((node) => tasksWith(view, node, [name]).length > 0);
   if (source !== undefined && other === undefined) return source;

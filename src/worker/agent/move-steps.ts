@@ -77,7 +77,7 @@ export async function serveTrial(
 }
 
 function checkSource(own: VolumeFacts | undefined, { name, moveId }: MoveStep): void {
-  if (own === undefined || !isPlainVolume(own)) throw refused(`it has no plain volume "${name}"`);
+  if (own === undefined || !isPlainVolume(own)) throw refused(`it has no local volume "${name}"`);
   if (own.mark !== undefined && own.mark.moveId !== moveId) throw refused(`its copy of "${name}" is not the real one`);
 }
 

@@ -1,4 +1,4 @@
-/** Stamps this node's plain volumes, reports them to the managers, and answers their requests. */
+/** Stamps this node's local volumes, reports them to the managers, and answers their requests. */
 import type { Clock } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';

@@ -100,7 +100,12 @@ function whyTooLate(dueAt: number, { service, view, now, dueAfter }: Context): s
 function begin(status: ScheduleStatus, dueAt: number, { service, now }: Context): ScheduleStatus {
   const going = openRun(status);
   if (going !== undefined && ownLabels.runOverlap.read(service.spec.Labels) === 'skip')
-    return withLapse(status, { outcome: 'skipped', dueAt, count: 1, reason: `run ${going.iteration} was still going` });
+    return withLapse(status, {
+      outcome: 'skipped',
+      dueAt,
+      count: 1,
+      reason: `run ${going.iteration} had not finished`,
+    });
   return withRun(status, { iteration: (service.jobStatus?.iteration ?? 0) + 1, dueAt, startedAt: now });
 }
 

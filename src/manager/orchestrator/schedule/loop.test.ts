@@ -149,7 +149,7 @@ test('a run by hand moves no due time, and is refused while one is going', async
   world.agent = obedient;
   await runNow();
   await world.settle();
-  await expect(runNow()).rejects.toThrow('run 1 of job is still going');
+  await expect(runNow()).rejects.toThrow('run 1 of job has not finished');
   expect([running(), shown().Next]).toEqual([[1], expect.stringContaining('T01:00')]);
 });
 
