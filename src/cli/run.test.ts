@@ -401,7 +401,7 @@ describe('the cluster', () => {
         .on('POST', '/swarm/update', () => ({}));
     const inState = (LocalNodeState: string) => daemon.on('GET', '/info', () => ({ Swarm: { LocalNodeState } }));
 
-    test('A25 A26: unlock sends one line of its input, trimmed, and asks nothing where nothing is locked', async () => {
+    test('unlock sends one line of its input, trimmed, and asks nothing where nothing is locked', async () => {
       daemon.on('POST', '/swarm/unlock', () => ({}));
       for (const [state, text] of [
         ['inactive', 'Error: This node is not part of a cluster\n'],
@@ -416,7 +416,7 @@ describe('the cluster', () => {
       expect(daemon.posts()[0]?.body).toEqual({ UnlockKey: key });
     });
 
-    test('A27: unlock-key prints the key and what to do with it; with -q the key alone; none is an error', async () => {
+    test('unlock-key prints the key and what to do with it; with -q the key alone; none is an error', async () => {
       isLocked(true);
       expect((await daemon.run(['unlock-key'])).stdout).toContain(`provide the following key:\n\n    ${key}\n\n`);
       expect((await daemon.run(['unlock-key', '-q'])).stdout).toBe(`${key}\n`);
@@ -424,7 +424,7 @@ describe('the cluster', () => {
       expect(await daemon.run(['unlock-key'])).toEqual({ code: 1, stdout: '', stderr: 'no unlock key is set\n' });
     });
 
-    test('A28: unlock-key --rotate sends nothing without autolock', async () => {
+    test('unlock-key --rotate sends nothing without autolock', async () => {
       isLocked(false);
       const refused = await daemon.run(['unlock-key', '--rotate']);
       expect([refused.stderr, daemon.posts()]).toEqual(['cannot rotate because autolock is not turned on\n', []]);
@@ -433,7 +433,7 @@ describe('the cluster', () => {
       expect(daemon.posts()[0]?.query).toMatchObject({ rotateManagerUnlockKey: 'true' });
     });
 
-    test('A1: update --autolock prints the new key, --autolock=false none', async () => {
+    test('update --autolock prints the new key, --autolock=false none', async () => {
       isLocked(false, key);
       expect((await daemon.run(['update', '--autolock'])).stdout).toContain(key);
       expect(daemon.posts()[0]?.body).toMatchObject({ EncryptionConfig: { AutoLockManagers: true } });

@@ -153,7 +153,7 @@ test('the leader announces the commit of a forwarded write, for which the follow
   await manager.stop();
 });
 
-test('V7: a node may ask any manager for its next certificate: its proof goes on to the leader', async () => {
+test('a node may ask any manager for its next certificate: its proof goes on to the leader', async () => {
   const passedOn: unknown[] = [];
   const issued = { nodeId: 'm3', role: 'worker', certPem: 'new', caPem: '' };
   const { manager, clock, lead } = setUp(async (request) => {

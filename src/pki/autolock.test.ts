@@ -34,7 +34,7 @@ function identity(role: NodeRole, more: Partial<StoredIdentity> = {}): StoredIde
 const locked = (key = newUnlockKey(random)) => ({ unlock: { key, version: 5 } });
 
 describe('on disk', () => {
-  test('C11: with an unlock key the private key and the data keys of a manager are sealed, and come back with it alone', async () => {
+  test('with an unlock key the private key and the data keys of a manager are sealed, and come back with it alone', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'identity-'));
     onTestFinished(() => rm(directory, { recursive: true }));
     const path = join(directory, 'identity.json');
@@ -63,7 +63,7 @@ describe('on disk', () => {
     },
   );
 
-  test('A3 A11 A14: without autolock nothing is sealed, and of a worker never', () => {
+  test('without autolock nothing is sealed, and of a worker never', () => {
     const manager = identity('manager', { unlock: { key: '', version: 9 } });
     expect(sealIdentity(manager)).toEqual(manager);
     const worker = identity('worker', locked());
@@ -72,7 +72,7 @@ describe('on disk', () => {
     expect(sealIdentity(worker)).toEqual({ ...rest, raft: { id: 1, members: [], dataKeys: [] } });
   });
 
-  test.each(['', 'SWMKEY-1-abc', `SWMTKN-1-${'a'.repeat(43)}`])('A20: %j is no unlock key', (text) => {
+  test.each(['', 'SWMKEY-1-abc', `SWMTKN-1-${'a'.repeat(43)}`])('%j is no unlock key', (text) => {
     const sealed = sealIdentity(identity('manager', locked()));
     expect(() => unlockIdentity(sealed, text)).toThrow(
       expect.objectContaining({ kind: 'invalid', message: expect.stringContaining('invalid key') }),
@@ -84,25 +84,25 @@ describe('a manager that hears of an unlock key', () => {
   const [first, second] = [newUnlockKey(random), newUnlockKey(random)];
   const known = identity('manager', { unlock: { key: first, version: 5 } });
 
-  test('A7: when autolock is turned on, gets a new data key and keeps the old one for its files', () => {
+  test('when autolock is turned on, gets a new data key and keeps the old one for its files', () => {
     const before = identity('manager');
     const after = followUnlockKey(before, { key: first, version: 5 }, random);
     expect(after.unlock).toEqual({ key: first, version: 5 });
     expect(after.raft?.dataKeys).toEqual([{ id: 2, key: expect.any(String) }, before.raft?.dataKeys[0]]);
   });
 
-  test('A4 A8: takes a newer one, and keeps its data key', () => {
+  test('takes a newer one, and keeps its data key', () => {
     const after = followUnlockKey(known, { key: second, version: 6 }, random);
     expect(after).toEqual({ ...known, unlock: { key: second, version: 6 } });
     expect(followUnlockKey(known, { key: '', version: 6 }, random).raft).toBe(known.raft);
   });
 
-  test('A5: leaves an older one alone, and the one that it has', () => {
+  test('leaves an older one alone, and the one that it has', () => {
     expect(followUnlockKey(known, { key: second, version: 4 }, random)).toBe(known);
     expect(followUnlockKey(known, { key: first, version: 7 }, random)).toBe(known);
   });
 
-  test('A6: refuses two of one version', () => {
+  test('refuses two of one version', () => {
     expect(() => followUnlockKey(known, { key: second, version: 5 }, random)).toThrow('two unlock keys');
   });
 });

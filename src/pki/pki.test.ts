@@ -35,14 +35,14 @@ smTFTw==
 `;
 
 describe('certificates', () => {
-  test('C1: a new root is valid for twenty years, with a key on P-256', () => {
+  test('a new root is valid for twenty years, with a key on P-256', () => {
     const root = new X509Certificate(authority.certPem);
     expect(Date.parse(root.validTo) - now).toBe(20 * 365 * 24 * 3600_000);
     expect(root.publicKey.asymmetricKeyDetails).toMatchObject({ namedCurve: 'prime256v1' });
     expect([root.ca, root.verify(root.publicKey)]).toEqual([true, true]);
   });
 
-  test('C2: of a request only its key is used, whatever else it asks for', () => {
+  test('of a request only its key is used, whatever else it asks for', () => {
     const cert = new X509Certificate(nodeCert('worker', forgedRequest));
     expect(subjectOf(cert)).toEqual({ nodeId: 'n'.repeat(25), clusterId: 'c'.repeat(25), role: 'worker' });
     expect(cert.subjectAltName).toBe(`DNS:swarm-worker, DNS:${'n'.repeat(25)}`);
@@ -72,7 +72,7 @@ describe('certificates', () => {
     expect(isTrusted(cert, authority.certPem, now + 91 * 24 * 3600_000)).toBe(false);
   });
 
-  test('C2: a request must be signed by its own key', () => {
+  test('a request must be signed by its own key', () => {
     const request = createRequest(generateKey());
     expect(requestKey(request).asymmetricKeyType).toBe('ec');
     const der = Buffer.from(request.replaceAll(/-----[^-]+-----|\s/g, ''), 'base64');
@@ -83,7 +83,7 @@ describe('certificates', () => {
     expect(() => requestKey('nonsense')).toThrow('malformed');
   });
 
-  test('C10: renewal always falls in 50 to 80 % of the validity', () => {
+  test('renewal always falls in 50 to 80 % of the validity', () => {
     const certPem = nodeCert();
     const cert = new X509Certificate(certPem);
     const [from, to] = [Date.parse(cert.validFrom), Date.parse(cert.validTo)];
@@ -105,7 +105,7 @@ describe('join tokens', () => {
     expect(parseJoinToken(tokens.worker).caDigest).toBe(caDigest(authority.certPem));
   });
 
-  test('C5: give the role they were made for', () => {
+  test('give the role they were made for', () => {
     expect(roleOfToken(tokens.worker, tokens)).toBe('worker');
     expect(roleOfToken(tokens.manager, tokens)).toBe('manager');
     expect(roleOfToken(`${tokens.manager.slice(0, -1)}_`, tokens)).toBeUndefined();

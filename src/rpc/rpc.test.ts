@@ -144,14 +144,14 @@ describe('calls between nodes', () => {
     await peer.call('image.prune', { all: false });
   });
 
-  test('D3: a worker may not call control methods', async () => {
+  test('a worker may not call control methods', async () => {
     const peer = dial(identity('w1', 'worker'));
     await expect(peer.call('service.remove', { id: 'x' })).rejects.toMatchObject({ kind: 'permission_denied' });
     await expect(peer.joinRaft({ addr: '10.0.0.2:2377' })).rejects.toMatchObject({ kind: 'permission_denied' });
     peer.close();
   });
 
-  test('D3 C7 C8: a removed node and nodes of another cluster are refused', async () => {
+  test('a removed node and nodes of another cluster are refused', async () => {
     const removed = dial(identity('removed', 'manager'));
     await expect(removed.joinRaft({ addr: '10.0.0.2:2377' })).rejects.toMatchObject({ kind: 'permission_denied' });
     removed.close();
@@ -175,7 +175,7 @@ describe('calls between nodes', () => {
     peer.close();
   });
 
-  test("C7: a self-made manager's certificate that names this cluster counts as none", async () => {
+  test("a self-made manager's certificate that names this cluster counts as none", async () => {
     const forged = identity('m2', 'manager', createAuthority(Date.now()));
     const peer = dial({ ...forged, caPem: authority.certPem });
     await expect(peer.joinRaft({ addr: '10.0.0.2:2377' })).rejects.toMatchObject({ kind: 'unauthenticated' });
@@ -381,7 +381,7 @@ test('a node that opens too many connections loses its oldest; nodes behind one 
 });
 
 describe('joining', () => {
-  test('C3 D3: a token pins the root; without a certificate only the bootstrap methods answer', async () => {
+  test('a token pins the root; without a certificate only the bootstrap methods answer', async () => {
     const { peer, caPem } = await dialWithToken(
       addr,
       parseJoinToken(newJoinToken(authority.certPem, realRandom)),
@@ -395,7 +395,7 @@ describe('joining', () => {
     peer.close();
   });
 
-  test("C3: another cluster's token is refused", async () => {
+  test("another cluster's token is refused", async () => {
     const other = parseJoinToken(newJoinToken(createAuthority(Date.now()).certPem, realRandom));
     await expect(dialWithToken(addr, other, realClock)).rejects.toMatchObject({ kind: 'permission_denied' });
   });

@@ -32,7 +32,7 @@ function readable(texts: readonly string[]): readonly string[] {
   return texts.filter((text) => isIn(text) || isIn(Buffer.from(text).toString('base64')));
 }
 
-test('A16 A17 A18 A19 A24: a manager that starts again is locked until it gets the right key, and its containers go on', async () => {
+test('a manager that starts again is locked until it gets the right key, and its containers go on', async () => {
   const output = await host.ok(['init', '--autolock']);
   const key = /SWMKEY-1-\S{43}/.exec(output)?.[0] ?? expect.fail(output);
   await host.ok(['secret', 'create', 'words', '-'], 'words that nobody finds');

@@ -253,7 +253,7 @@ describe('failures', () => {
     expect(after.map((task) => task.id)).toEqual(expect.arrayContaining(survivors));
   });
 
-  test("F3: the leader's daemon is killed: writes go on, no container is touched, and it finds its containers again", async () => {
+  test("the leader's daemon is killed: writes go on, no container is touched, and it finds its containers again", async () => {
     await first.ok(createWeb);
     await settled(first, 'web', 3);
     const leader = await leaderOf(hosts, first);
@@ -334,7 +334,7 @@ describe('failures', () => {
     await remove('web');
   });
 
-  test('F5 F6: without a majority writes fail in bounded time and say so; with it they work again', async () => {
+  test('without a majority writes fail in bounded time and say so; with it they work again', async () => {
     await hosts.host(2).stop('SIGKILL');
     await hosts.host(3).stop('SIGKILL');
     const refused = await first.cli(['config', 'create', 'lonely', '-'], 'x');

@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => hosts?.down());
 
-test('F13: one manager of three recovers without touching a container, and the others rejoin it', async () => {
+test('one manager of three recovers without touching a container, and the others rejoin it', async () => {
   const [survivor, lost] = [hosts.host(1), [hosts.host(2), hosts.host(3)]];
   expect((await survivor.cli(['recover', '--force'])).stderr).toContain('there is nothing to recover');
   await survivor.ok(['config', 'create', 'before', '-'], 'x');

@@ -21,7 +21,7 @@ async function settle(world: World): Promise<void> {
 }
 
 describe('a cluster that has lost two of three managers', () => {
-  test.each(seeds)('F13: goes on with the third; both come back at once and split nothing (seed %i)', async (seed) => {
+  test.each(seeds)('goes on with the third; both come back at once and split nothing (seed %i)', async (seed) => {
     const world = new World(seed);
     await world.setUp();
     await use(world, 8_000);

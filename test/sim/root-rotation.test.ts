@@ -44,52 +44,49 @@ function managerCertificate(world: World, { rootCa }: Cluster): string {
 }
 
 describe('a rotation of the root', () => {
-  test.each(seeds)(
-    'K21 K22 K23 K27 K30: waits for a node that is off, over a change of leader (seed %i)',
-    async (seed) => {
-      const world = new World(seed, { root });
-      await world.setUp();
-      const away = world.agents[seed % world.agents.length] ?? expect.fail();
-      const others = world.agents.filter((agent) => agent !== away);
-      const containers = () =>
-        others.flatMap(({ executor }) => executor.running().map((id) => `${id} started ${executor.starts(id)} times`));
-      const before = containers();
-      const joinTokens = clusterOf(world)?.rootCa.joinTokens;
-      const assertOpenToAll = () => {
-        const cluster = clusterOf(world);
-        if (cluster === undefined) return;
-        const manager = managerCertificate(world, cluster);
-        for (const { name, identity } of world.agents)
-          expect([name, identity?.trouble(cluster.rootCa, manager)]).toEqual([name, undefined]);
-      };
-      away.crash(); // its containers go on
-      let isBegun = false;
-      world.run(world.client.rotateRoot().then(() => void (isBegun = true)));
-      await world.until(() => (isBegun ? undefined : 'no rotation'), 20_000);
-      assertOpenToAll();
-      await world.pass(seed * 20);
-      world.leader()?.crash();
-      for (const manager of world.managers) world.run(manager.start());
-      await world.until(
-        () => (others.every(({ identity }) => identity?.renewals === 1) ? undefined : 'nodes are behind'),
-        60_000,
-      );
-      assertOpenToAll();
-      await world.until(() => (clusterOf(world) === undefined ? 'nobody leads' : undefined), 60_000);
-      world.run(managersFollow(world));
-      await world.pass(10_000);
-      expect(clusterOf(world)?.rootCa).toMatchObject({ certPem: root.certPem, joinTokens });
-      away.start();
-      await world.until(() => (clusterOf(world)?.rootCa.rotation === undefined ? undefined : 'it goes on'), 60_000);
-      assertOpenToAll();
-      const next = clusterOf(world)?.rootCa.certPem;
-      const alone = () => world.agents.every(({ identity }) => identity?.trustRoot === next);
-      await world.until(() => (alone() ? undefined : 'a node trusts the old root'), 20_000);
-      expect(next).not.toBe(root.certPem);
-      expect(world.agents.map(({ identity }) => identity?.renewals)).toEqual(world.agents.map(() => 1));
-      await world.until(() => world.unfinished(), 60_000);
-      expect(containers()).toEqual(expect.arrayContaining(before));
-      world.judge();
-    },
-  );
+  test.each(seeds)('waits for a node that is off, over a change of leader (seed %i)', async (seed) => {
+    const world = new World(seed, { root });
+    await world.setUp();
+    const away = world.agents[seed % world.agents.length] ?? expect.fail();
+    const others = world.agents.filter((agent) => agent !== away);
+    const containers = () =>
+      others.flatMap(({ executor }) => executor.running().map((id) => `${id} started ${executor.starts(id)} times`));
+    const before = containers();
+    const joinTokens = clusterOf(world)?.rootCa.joinTokens;
+    const assertOpenToAll = () => {
+      const cluster = clusterOf(world);
+      if (cluster === undefined) return;
+      const manager = managerCertificate(world, cluster);
+      for (const { name, identity } of world.agents)
+        expect([name, identity?.trouble(cluster.rootCa, manager)]).toEqual([name, undefined]);
+    };
+    away.crash(); // its containers go on
+    let isBegun = false;
+    world.run(world.client.rotateRoot().then(() => void (isBegun = true)));
+    await world.until(() => (isBegun ? undefined : 'no rotation'), 20_000);
+    assertOpenToAll();
+    await world.pass(seed * 20);
+    world.leader()?.crash();
+    for (const manager of world.managers) world.run(manager.start());
+    await world.until(
+      () => (others.every(({ identity }) => identity?.renewals === 1) ? undefined : 'nodes are behind'),
+      60_000,
+    );
+    assertOpenToAll();
+    await world.until(() => (clusterOf(world) === undefined ? 'nobody leads' : undefined), 60_000);
+    world.run(managersFollow(world));
+    await world.pass(10_000);
+    expect(clusterOf(world)?.rootCa).toMatchObject({ certPem: root.certPem, joinTokens });
+    away.start();
+    await world.until(() => (clusterOf(world)?.rootCa.rotation === undefined ? undefined : 'it goes on'), 60_000);
+    assertOpenToAll();
+    const next = clusterOf(world)?.rootCa.certPem;
+    const alone = () => world.agents.every(({ identity }) => identity?.trustRoot === next);
+    await world.until(() => (alone() ? undefined : 'a node trusts the old root'), 20_000);
+    expect(next).not.toBe(root.certPem);
+    expect(world.agents.map(({ identity }) => identity?.renewals)).toEqual(world.agents.map(() => 1));
+    await world.until(() => world.unfinished(), 60_000);
+    expect(containers()).toEqual(expect.arrayContaining(before));
+    world.judge();
+  });
 });

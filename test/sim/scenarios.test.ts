@@ -62,7 +62,7 @@ describe('a node that was removed by force while no manager could reach it', () 
 });
 
 describe('managers of which two were killed', () => {
-  test.each(seeds)('F25: are a majority with one of them back, and no container is touched (seed %i)', async (seed) => {
+  test.each(seeds)('are a majority with one of them back, and no container is touched (seed %i)', async (seed) => {
     const world = new World(seed);
     await world.setUp();
     const containers = () =>
@@ -86,7 +86,7 @@ describe('managers of which two were killed', () => {
 });
 
 describe('a leader that is demoted while it runs', () => {
-  test.each(seeds)('F21: hands over, and promoted again it is a member as the same node (seed %i)', async (seed) => {
+  test.each(seeds)('hands over, and promoted again it is a member as the same node (seed %i)', async (seed) => {
     const world = new World(seed);
     await world.setUp();
     const leader = world.leader();
@@ -107,7 +107,7 @@ describe('a leader that is demoted while it runs', () => {
 });
 
 describe('a manager that was demoted and promoted again while it was down', () => {
-  test.each(seeds)('F22: comes back as a member of a new id, with everything, and can lead (seed %i)', async (seed) => {
+  test.each(seeds)('comes back as a member of a new id, with everything, and can lead (seed %i)', async (seed) => {
     const world = new World(seed);
     await world.setUp();
     const [manager] = world.managers.filter((host) => (seed % 2 === 0) === (host === world.leader()));

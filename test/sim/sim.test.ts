@@ -8,7 +8,7 @@ import { failures, seedGroups } from './seeds.ts';
 import { type Sabotage, World } from './world.ts';
 
 /** A sample; the rest is in `seeds-odd.test.ts` and `seeds-even.test.ts`. */
-describe('F17: three managers and five agents survive every fault', () => {
+describe('three managers and five agents survive every fault', () => {
   test.each(seedGroups(1, 20))('seeds $name', async ({ seeds }) => {
     expect(await failures(seeds)).toEqual([]);
   });

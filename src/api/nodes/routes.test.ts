@@ -19,7 +19,7 @@ describe('GET /nodes', () => {
     expect(body[1]).not.toHaveProperty('ManagerStatus');
   });
 
-  test('K33: shows the certificate that each node reported, and the roots that it trusts', async () => {
+  test('shows the certificate that each node reported, and the roots that it trusts', async () => {
     const api = await TestApi.make();
     const trustRoot = createAuthority(0).certPem;
     const certificate = { ...issuerOfRoot(root.certPem), trustRoot, validFrom: 0, expiresAt: 1 };

@@ -77,7 +77,7 @@ describe('secrets', () => {
     expect([answer.status, answer.body]).toEqual([status, { message }]);
   });
 
-  test('D14 D15: secret drivers are refused by name', async () => {
+  test('secret drivers are refused by name', async () => {
     const api = await TestApi.make();
     const answer = await api.post('/secrets/create', { Name: 'pw', Data: data, Driver: { Name: 'vault' } });
     expect([answer.status, answer.body]).toEqual([501, { message: 'secret drivers are not supported yet' }]);

@@ -68,7 +68,7 @@ describe('POST /swarm/update', () => {
   const expiry = { NodeCertExpiry: 7776e12 };
   const swarm = async (api: TestApi) => (await api.get('/swarm')).body as unknown as ApiSwarm;
 
-  test('C16 K1 K2: another number in ForceRotate makes a new root; the same one, and no other setting, does', async () => {
+  test('another number in ForceRotate makes a new root; the same one, and no other setting, does', async () => {
     const api = await TestApi.make();
     expect((await post(api, '', { CAConfig: { ...expiry, ForceRotate: 1 } })).status).toBe(200);
     const next = api.node.store.view.cluster()?.rootCa.rotation?.certPem;
@@ -77,7 +77,7 @@ describe('POST /swarm/update', () => {
     expect(api.node.store.view.cluster()?.rootCa.rotation?.certPem).toBe(next);
   });
 
-  test('K32: a rotation shows the next issuer beside the present root; the given root and its key are never shown', async () => {
+  test('a rotation shows the next issuer beside the present root; the given root and its key are never shown', async () => {
     const api = await TestApi.make();
     const next = createAuthority(api.node.clock.now());
     const { certPem: SigningCACert, keyPem: SigningCAKey } = next;
@@ -97,7 +97,7 @@ describe('POST /swarm/update', () => {
 
   test.each<[string, string, object, string]>([
     [
-      'C18 K15 K16: an external CA',
+      'an external CA',
       '',
       { CAConfig: { ...expiry, ExternalCAs: [{ Protocol: 'cfssl', URL: 'https://ca.example' }] } },
       'external CAs are',
@@ -114,7 +114,7 @@ describe('POST /swarm/update', () => {
 describe('autolock', () => {
   const keyOf = async (api: TestApi) => (await api.get('/swarm/unlockkey')).body['UnlockKey'];
 
-  test('A1 A2 A3 A30: turning it on makes a key, again changes nothing, off removes it; each is shown at once', async () => {
+  test('turning it on makes a key, again changes nothing, off removes it; each is shown at once', async () => {
     const api = await TestApi.make();
     const turn = (AutoLockManagers: boolean) => post(api, '', { EncryptionConfig: { AutoLockManagers } });
     expect((await turn(true)).status).toBe(200);
@@ -133,7 +133,7 @@ describe('autolock', () => {
     });
   });
 
-  test('A17: a locked manager answers 503 to what needs a manager, and says what to do', async () => {
+  test('a locked manager answers 503 to what needs a manager, and says what to do', async () => {
     const api = await TestApi.make();
     Object.assign(api.node, { state: 'locked', isManager: false });
     for (const path of ['/nodes', '/services', '/swarm', '/swarm/unlockkey']) {
@@ -173,14 +173,14 @@ describe('init, join, leave', () => {
     ]);
   });
 
-  test('A1: init passes on autolock, which Docker sends beside the spec', async () => {
+  test('init passes on autolock, which Docker sends beside the spec', async () => {
     const api = await TestApi.make();
     api.node.state = 'inactive';
     expect((await api.post('/swarm/init', { ...init, AutoLockManagers: true })).status).toBe(200);
     expect(api.node.inits[0]?.spec).toMatchObject({ EncryptionConfig: { AutoLockManagers: true } });
   });
 
-  test('C9: init with --force-new-cluster recovers a cluster, and founds one where there is none', async () => {
+  test('init with --force-new-cluster recovers a cluster, and founds one where there is none', async () => {
     const api = await TestApi.make();
     api.node.isFresh = false;
     expect((await api.post('/swarm/init', { ...init, ForceNewCluster: true })).status).toBe(200);

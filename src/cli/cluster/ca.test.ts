@@ -55,7 +55,7 @@ describe('ca', () => {
     expect((await daemon.run(['node', 'ls', ...format])).stdout).toBe('host0 Ready\nhost1 Needs Rotation\n');
   });
 
-  test('K34: prints the root certificate and nothing else; to a person also how old it is', async () => {
+  test('prints the root certificate and nothing else; to a person also how old it is', async () => {
     serve([
       [{ TLSInfo: tlsInfo(one), TsCluster: { UnlockKeyMade: '2026-01-02T00:00:00Z' } }, tlsInfo(one), tlsInfo(one)],
     ]);
@@ -76,23 +76,23 @@ describe('ca', () => {
   });
 
   test.each([
-    ['K35: --ca-cert', 'ca-cert', ['--ca-cert', 'x']],
-    ['K35: --ca-key', 'ca-key', ['--ca-key', 'x']],
-    ['K35: --cert-expiry', 'cert-expiry', ['--cert-expiry', '2h']],
-    ['K35: --external-ca', 'external-ca', ['--external-ca', 'x']],
+    ['--ca-cert', 'ca-cert', ['--ca-cert', 'x']],
+    ['--ca-key', 'ca-key', ['--ca-key', 'x']],
+    ['--cert-expiry', 'cert-expiry', ['--cert-expiry', '2h']],
+    ['--external-ca', 'external-ca', ['--external-ca', 'x']],
   ])('%s is refused without --rotate', async (_, flag, args) => {
     const { code, stderr } = await daemon.run(['ca', ...args]);
     expect([code, stderr]).toEqual([1, `Error: \`--${flag}\` flag requires the \`--rotate\` flag to update the CA\n`]);
   });
 
-  test('K37: an external CA without its certificate is refused', async () => {
+  test('an external CA without its certificate is refused', async () => {
     const { code, stderr } = await daemon.run(['ca', '--rotate', '--external-ca', 'x']);
     expect(code).toBe(1);
     expect(stderr).toContain('requires the `--ca-cert` flag');
     expect(daemon.requests).toEqual([]);
   });
 
-  test('K38: a certificate without its key is for the managers to judge: they have that of the present root', async () => {
+  test('a certificate without its key is for the managers to judge: they have that of the present root', async () => {
     serve([[begun]]);
     writeFileSync(join(daemon.dir, 'root.pem'), one.certPem);
     expect((await daemon.run(['ca', '--rotate', '-d', '--ca-cert', 'root.pem'])).code).toBe(0);
@@ -100,7 +100,7 @@ describe('ca', () => {
     expect(daemon.posts()[0]?.body).toMatchObject({ CAConfig });
   });
 
-  test('K36: --rotate alone raises the counter, and changes nothing else', async () => {
+  test('--rotate alone raises the counter, and changes nothing else', async () => {
     serve([[begun]]);
     expect(await daemon.run(['ca', '--rotate', '--detach'])).toEqual({ code: 0, stdout: '', stderr: '' });
     const [{ query, body } = expect.fail()] = daemon.posts();
@@ -124,7 +124,7 @@ describe('ca', () => {
     expect(daemon.posts()[0]?.body).toMatchObject({ CAConfig });
   });
 
-  test('K39: waits for certificates, then for roots, says for whom, and prints the new root', async () => {
+  test('waits for certificates, then for roots, says for whom, and prints the new root', async () => {
     serve([
       [begun, tlsInfo(two), tlsInfo(one)],
       [begun, tlsInfo(two), tlsInfo(two)],
@@ -145,7 +145,7 @@ describe('ca', () => {
     ]);
   });
 
-  test('K40: interrupted, it says that the rotation goes on', async () => {
+  test('interrupted, it says that the rotation goes on', async () => {
     serve([[begun, tlsInfo(one)]]);
     const onInterrupt = (handle: () => void) => (handle(), () => {});
     const { code, stdout, stderr } = await daemon.run(['ca', '--rotate'], { onInterrupt });
@@ -163,7 +163,7 @@ describe('ca', () => {
     });
   });
 
-  test('K41: --quiet waits and prints nothing', async () => {
+  test('--quiet waits and prints nothing', async () => {
     serve([
       [begun, tlsInfo(one)],
       [ended, tlsInfo(two)],

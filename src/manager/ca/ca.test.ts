@@ -79,7 +79,7 @@ describe('while the root rotates, a certificate', () => {
     return { ...all, first, next, change };
   }
 
-  test('K17 K28: is signed by the next root, trusted under the present root alone, and renewed in every case', async () => {
+  test('is signed by the next root, trusted under the present root alone, and renewed in every case', async () => {
     const { clock, root, next, renew, first, change } = await rotating();
     const { certPem, caPem } = await renew(first);
     expect(certificateFacts({ certPem, caPem })).toMatchObject(issuerOfRoot(next.certPem));
@@ -90,7 +90,7 @@ describe('while the root rotates, a certificate', () => {
     expect(certificateFacts(renewed)).toMatchObject({ ...issuerOfRoot(root.certPem), trustRoot: root.certPem });
   });
 
-  test('K18: is issued for the old tokens, and callers without a certificate see the present root', async () => {
+  test('is issued for the old tokens, and callers without a certificate see the present root', async () => {
     const { clock, root, ca, ask, tokens } = await rotating();
     expect(await ca.rootCa()).toEqual({ caPem: root.certPem });
     const { certPem } = await ask(tokens.manager);
@@ -99,7 +99,7 @@ describe('while the root rotates, a certificate', () => {
 });
 
 describe('a certificate', () => {
-  test.each(['', 'SWMTKN-1-a-b', 'other'])('C4: is refused to a new node that shows the token "%s"', async (token) => {
+  test.each(['', 'SWMTKN-1-a-b', 'other'])('is refused to a new node that shows the token "%s"', async (token) => {
     const { store, ask, tokens } = await authority();
     const shown = token === 'other' ? `${tokens.worker.slice(0, -1)}_` : token;
     await expect(ask(shown)).rejects.toMatchObject({
@@ -128,14 +128,14 @@ describe('a certificate', () => {
     await expect(ask(tokens.worker)).resolves.toBeDefined();
   });
 
-  test.each(['worker', 'manager'] as const)('C5: the token of a %s gives the role of one', async (role) => {
+  test.each(['worker', 'manager'] as const)('the token of a %s gives the role of one', async (role) => {
     const { store, ask, tokens } = await authority();
     const { nodeId, certPem } = await ask(tokens[role]);
     expect(subjectOf(new X509Certificate(certPem))).toEqual({ nodeId, role, clusterId: 'c' });
     expect(store.view.get('node', nodeId)).toMatchObject({ role, spec: { Role: role } });
   });
 
-  test('C6: is renewed without a token under the same id, with the role that the store has by then', async () => {
+  test('is renewed without a token under the same id, with the role that the store has by then', async () => {
     const { store, ask, renew, tokens } = await authority();
     const { nodeId, certPem: first } = await ask(tokens.worker);
     expect(await renew(first)).toMatchObject({ nodeId, role: 'worker' });
@@ -145,7 +145,7 @@ describe('a certificate', () => {
     expect(store.view.count('node')).toBe(1);
   });
 
-  test('C8 V8: is not renewed for a node that was removed, however it asks', async () => {
+  test('is not renewed for a node that was removed, however it asks', async () => {
     const { store, ask, renew, tokens } = await authority();
     const { nodeId, certPem } = await ask(tokens.worker);
     await store.transact((tx) => tx.remove('node', nodeId));
@@ -155,7 +155,7 @@ describe('a certificate', () => {
     });
   });
 
-  test('V11: is not given for a malformed request, and the error says so', async () => {
+  test('is not given for a malformed request, and the error says so', async () => {
     const { ask, tokens, store } = await authority();
     await expect(ask(tokens.worker)).resolves.toBeDefined();
     const proof = { certPem: 'nonsense', signature: '' };

@@ -57,7 +57,7 @@ async function rotating() {
 }
 
 describe('a rotation of the root', () => {
-  test('C13 C14 K7 K19 K25: ends when the last node has shown a certificate of the next root, and only then the tokens are new', async () => {
+  test('ends when the last node has shown a certificate of the next root, and only then the tokens are new', async () => {
     const { cluster, renewed } = await rotating();
     await renewed('a', two);
     await renewed('b', one);
@@ -67,7 +67,7 @@ describe('a rotation of the root', () => {
     expect(cluster().rootCa).toEqual({ ...two, joinTokens: { worker: token, manager: token } });
   });
 
-  test('K22 K24: stays open while a node is away, without limit of time, and ends when that one is removed', async () => {
+  test('stays open while a node is away, without limit of time, and ends when that one is removed', async () => {
     const { clock, store, cluster, renewed } = await rotating();
     await renewed('a', two);
     await clock.advance(30 * 24 * 3600_000);
@@ -77,7 +77,7 @@ describe('a rotation of the root', () => {
     expect(cluster().rootCa.certPem).toBe(two.certPem);
   });
 
-  test('C19 K26: to a third root is not ended by nodes that followed the second', async () => {
+  test('to a third root is not ended by nodes that followed the second', async () => {
     const { cluster, renewed, change } = await rotating();
     await renewed('a', two);
     await change(three);
@@ -87,7 +87,7 @@ describe('a rotation of the root', () => {
     expect(cluster().rootCa.certPem).toBe(three.certPem);
   });
 
-  test('K28: that was given up leaves the present root and its tokens, whatever nodes have by then', async () => {
+  test('that was given up leaves the present root and its tokens, whatever nodes have by then', async () => {
     const { cluster, renewed, change } = await rotating();
     await renewed('a', two);
     await change(one);
@@ -95,7 +95,7 @@ describe('a rotation of the root', () => {
     expect(cluster().rootCa).toEqual(present);
   });
 
-  test('K29: of ten in a row the last one wins, also with two leaders at once', async () => {
+  test('of ten in a row the last one wins, also with two leaders at once', async () => {
     const { cluster, renewed, change, lead } = await rotating();
     await lead();
     for (let count = 0; count < 10; count++) {

@@ -17,19 +17,19 @@ function leaf(signer: Authority): string {
 }
 
 describe('a rotation of the root', () => {
-  test('K5: to a given root begins, and another replaces it', () => {
+  test('to a given root begins, and another replaces it', () => {
     const begun = changedRoot(present, two, now);
     expect(begun).toMatchObject({ ...present, rotation: two });
     expect(changedRoot(begun, three, now)).toMatchObject({ ...present, rotation: three });
   });
 
-  test('K6: has the next root vouched for by the present one, never by one that is under way', () => {
+  test('has the next root vouched for by the present one, never by one that is under way', () => {
     const { rotation } = changedRoot(changedRoot(present, two, now), three, now);
     expect(isTrusted(leaf(three) + rotation?.crossPem, one.certPem, now)).toBe(true);
     expect(isTrusted(leaf(three) + rotation?.crossPem, two.certPem, now)).toBe(false);
   });
 
-  test('K3: is given up when the present root is given, and every node is to have a certificate of that one again', () => {
+  test('is given up when the present root is given, and every node is to have a certificate of that one again', () => {
     const begun = changedRoot(present, two, now);
     expect(desiredCertificate(begun).issuerKey).toBe(issuerOfRoot(two.certPem).issuerKey);
     const ended = changedRoot(begun, one, now);
@@ -44,7 +44,7 @@ describe('a rotation of the root', () => {
     expect(changedRoot(begun, { ...two, keyPem: '' }, now)).toEqual(begun);
   });
 
-  test('C15 K4 K8: goes on when its own root is given again, however that is written', () => {
+  test('goes on when its own root is given again, however that is written', () => {
     const begun = changedRoot(present, two, now);
     const certPem = `Subject: ours\n\n  ${two.certPem.replaceAll('\n', '\r\n')}\n\n`;
     expect(changedRoot(begun, { ...two, certPem }, now)).toEqual(begun);
@@ -63,16 +63,12 @@ describe('a given root is refused', () => {
   const short = createAuthority(now - 19.5 * yearMs);
   const ageing = createAuthority(now - yearMs, one.keyPem);
   test.each<[string, Authority, string]>([
-    ['K9: without its certificate', { certPem: '', keyPem: two.keyPem }, 'needs its certificate'],
-    ['K10: with another beside it', { ...two, certPem: two.certPem + three.certPem }, 'exactly one certificate'],
-    ['K11: in its last year', short, 'at least one more year'],
-    ['K12: with the key of another', { ...two, keyPem: three.keyPem }, 'does not belong to'],
-    ['K13: with the key of the present one', ageing, 'has the key of the present root'],
-    [
-      'C17 K14: without its key, which an external CA would have',
-      { ...two, keyPem: '' },
-      'external CAs are not supported',
-    ],
+    ['without its certificate', { certPem: '', keyPem: two.keyPem }, 'needs its certificate'],
+    ['with another beside it', { ...two, certPem: two.certPem + three.certPem }, 'exactly one certificate'],
+    ['in its last year', short, 'at least one more year'],
+    ['with the key of another', { ...two, keyPem: three.keyPem }, 'does not belong to'],
+    ['with the key of the present one', ageing, 'has the key of the present root'],
+    ['without its key, which an external CA would have', { ...two, keyPem: '' }, 'external CAs are not supported'],
     ['when it is no certificate', { ...two, certPem: 'ours' }, 'exactly one certificate'],
   ])('%s', (_, given, reason) => {
     expect(() => changedRoot(present, given, now)).toThrow(reason);

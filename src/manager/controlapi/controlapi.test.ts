@@ -263,7 +263,7 @@ describe('a service is refused', () => {
     expect(view.count('service')).toBe(0);
   });
 
-  test('D19: when it mounts a cluster volume, by name', async () => {
+  test('when it mounts a cluster volume, by name', async () => {
     const { control } = world();
     const given = container({ Mounts: [{ ...bind, Type: 'cluster' }] });
     expect(await refusal(control.call('service.create', { spec: given }))).toBe(
@@ -495,7 +495,7 @@ describe('service.update', () => {
     expect(view.get('service', id)?.updateStatus).toBeUndefined();
   });
 
-  test('F28: two with the same version: one wins', async () => {
+  test('two with the same version: one wins', async () => {
     const { control, id, service } = await made();
     const version = service()?.meta.version ?? 0;
     const change = (Image: string) =>
@@ -528,7 +528,7 @@ describe('service.update', () => {
     expect(service()?.spec.TaskTemplate.ContainerSpec.Image).toBe('nginx:3');
   });
 
-  test('F28: a version from before another client’s change is refused, whatever was written since: update, scale and rollback', async () => {
+  test('a version from before another client’s change is refused, whatever was written since: update, scale and rollback', async () => {
     const { control, store, id, change, service } = await made();
     const read = service()?.meta.version ?? 0;
     await change(container({ Image: 'nginx:2' }));
@@ -661,7 +661,7 @@ describe('nodes', () => {
     expect(await demote(w, 'm1')).toBe('failed_precondition: attempting to demote the last manager of the swarm');
   });
 
-  test('V13: a removed node’s tasks are orphaned and its certificate is refused until it has expired', async () => {
+  test('a removed node’s tasks are orphaned and its certificate is refused until it has expired', async () => {
     const w = world();
     await w.store.transact((tx) =>
       tx.create('cluster', {

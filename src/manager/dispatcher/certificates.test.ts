@@ -13,7 +13,7 @@ function setUp() {
 
 const nodes = Array.from({ length: 100 }, (_, at) => `n${at}`);
 
-test('C12 K20: of 100 nodes at most 30 at a time are asked to renew, also when they come back all at once', async () => {
+test('of 100 nodes at most 30 at a time are asked to renew, also when they come back all at once', async () => {
   const { clock, notified, certificates } = setUp();
   const old = { issuerKey: 'old', trustRoot: 'old' } as NodeCertificate;
   certificates.changed(nodes);

@@ -30,7 +30,7 @@ describe('dispatcher: registration', () => {
     expect(node?.description?.hostname).toBe('memory');
   });
 
-  test('D1 D4 D20: a newer session of a node replaces the old one, which counts no more', async () => {
+  test('a newer session of a node replaces the old one, which counts no more', async () => {
     const cluster = await clusterWithNode();
     await cluster.change((tx) => tx.create('task', taskDraft('t1', 'n1')));
     const first = rawSession(cluster, 'n1');
@@ -71,7 +71,7 @@ describe('dispatcher: registration', () => {
     expect(cluster.taskState('t1')).toBe(TaskState.running);
   });
 
-  test('D4 C8: unknown nodes are refused, removed ones are notified', async () => {
+  test('unknown nodes are refused, removed ones are notified', async () => {
     const cluster = await clusterWithNode();
     const unknown = rawSession(cluster, 'n9');
     await cluster.clock.runUntilIdle();
@@ -109,7 +109,7 @@ describe('dispatcher: registration', () => {
     expect(session.refused()).toMatchObject({ kind: 'exhausted' });
   });
 
-  test('D4 D20: anything but hello first, hello twice, and no hello at all end the stream', async () => {
+  test('anything but hello first, hello twice, and no hello at all end the stream', async () => {
     const cluster = await clusterWithNode();
     const first = rawSession(cluster, 'n1');
     first.left.send({ kind: 'beat' });
@@ -141,7 +141,7 @@ describe('dispatcher: registration', () => {
     expect(JSON.stringify(observer.received)).not.toContain('rogue');
   });
 
-  test('D2: a node that registers too often is refused until time has passed', async () => {
+  test('a node that registers too often is refused until time has passed', async () => {
     const cluster = await clusterWithNode({ registrationBurst: 2, registrationMs: 1_000 });
     for (let count = 0; count < 2; count++) await rawSession(cluster, 'n1').hello();
     const third = rawSession(cluster, 'n1');
@@ -186,7 +186,7 @@ describe('dispatcher: reports of volumes', () => {
 });
 
 describe('dispatcher: who is up', () => {
-  test('D5: a node is down after three periods of silence, and not before', async () => {
+  test('a node is down after three periods of silence, and not before', async () => {
     const cluster = await clusterWithNode();
     const session = rawSession(cluster, 'n1');
     await session.hello();
@@ -299,7 +299,7 @@ describe('dispatcher: who is up', () => {
     expect(cluster.nodeState('n1')).toBe('down');
   });
 
-  test('D6: the period follows the cluster setting and stretches with the number of nodes', async () => {
+  test('the period follows the cluster setting and stretches with the number of nodes', async () => {
     const cluster = await clusterWithNode({ nodesPerPeriod: 2 });
     const session = rawSession(cluster, 'n1');
     await session.hello();
@@ -333,7 +333,7 @@ describe('dispatcher: who is up', () => {
 });
 
 describe('dispatcher: assignments', () => {
-  test('D7 D8 D12: the full set has all tasks from assigned on, with only the secrets and configs that live tasks need', async () => {
+  test('the full set has all tasks from assigned on, with only the secrets and configs that live tasks need', async () => {
     const cluster = await clusterWithNode();
     const uses = (secret: string) => ({
       spec: {
@@ -365,7 +365,7 @@ describe('dispatcher: assignments', () => {
     expect(set?.configs.map((config) => config.id)).toEqual(['c1']);
   });
 
-  test('D9 D10 D13: changes come once per commit, numbered, and only those that the node must know', async () => {
+  test('changes come once per commit, numbered, and only those that the node must know', async () => {
     const cluster = await clusterWithNode();
     const session = rawSession(cluster, 'n1');
     const genericResources = [{ NamedResourceSpec: { Kind: 'gpu', Value: 'a' } }];
@@ -403,7 +403,7 @@ describe('dispatcher: assignments', () => {
     });
   });
 
-  test('D11: a secret that is changed or removed leaves the node only with the last task that needs it', async () => {
+  test('a secret that is changed or removed leaves the node only with the last task that needs it', async () => {
     const cluster = await clusterWithNode();
     const spec = { ContainerSpec: { Image: 'a', Secrets: [{ SecretID: 's1', SecretName: 's1' }] } };
     await cluster.change((tx) => {
@@ -493,7 +493,7 @@ describe('dispatcher: assignments', () => {
     ]);
   });
 
-  test('D18: a change of role is pushed to its node, one of the managers to all', async () => {
+  test('a change of role is pushed to its node, one of the managers to all', async () => {
     const cluster = await clusterWithNode();
     await cluster.change((tx) => tx.create('node', nodeDraft('n2')));
     const session = rawSession(cluster, 'n1');
@@ -609,7 +609,7 @@ describe('dispatcher: status intake', () => {
     expect(cluster.commits - commits).toBeLessThanOrEqual(2);
   });
 
-  test('D16 D17: states never go back, foreign tasks are left alone, unknown ones are acknowledged', async () => {
+  test('states never go back, foreign tasks are left alone, unknown ones are acknowledged', async () => {
     const { cluster, session } = await running();
     const report = (taskId: string, state: TaskState) =>
       session.left.send({ kind: 'status', reports: [{ taskId, status: status(state) }] });

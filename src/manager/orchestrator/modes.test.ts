@@ -43,7 +43,7 @@ async function finish(world: World, tasks: readonly (Task | undefined)[], state:
 }
 
 describe('global', () => {
-  test('G1: one task on each node, one more when a node is added, gone with a node that is removed', async () => {
+  test('one task on each node, one more when a node is added, gone with a node that is removed', async () => {
     const world = await worldOf(2);
     await world.spec('web', global);
     expect(nodesOf(world.running('web'))).toEqual(['n1', 'n2']);
@@ -55,7 +55,7 @@ describe('global', () => {
     await stays(world);
   });
 
-  test('G2: a drained node loses its task, and gets a new one when it is active again', async () => {
+  test('a drained node loses its task, and gets a new one when it is active again', async () => {
     const world = await worldOf(2);
     await world.spec('web', global);
     await world.node('n1', { Availability: 'drain' });
@@ -66,7 +66,7 @@ describe('global', () => {
     await stays(world);
   });
 
-  test('G2: a node that is down keeps its task, which is the same one when it returns', async () => {
+  test('a node that is down keeps its task, which is the same one when it returns', async () => {
     const world = await worldOf(2);
     await world.spec('web', global);
     const before = world.tasks('web').map((task) => task.id);
@@ -77,7 +77,7 @@ describe('global', () => {
     await stays(world);
   });
 
-  test('G3: a paused node gets no task, and keeps the one that it has', async () => {
+  test('a paused node gets no task, and keeps the one that it has', async () => {
     const world = await worldOf(2);
     await world.spec('old', global);
     await world.node('n1', { Availability: 'pause' });
@@ -89,7 +89,7 @@ describe('global', () => {
     expect(nodesOf(world.running('web'))).toEqual(['n1', 'n2']);
   });
 
-  test('G4: with restart condition none an exited task stays away until the spec changes', async () => {
+  test('with restart condition none an exited task stays away until the spec changes', async () => {
     const world = await worldOf(1);
     await world.spec('web', { ...global, TaskTemplate: nginx({ RestartPolicy: { Condition: 'none' } }) });
     await finish(world, world.running('web'), TaskState.complete);
@@ -100,7 +100,7 @@ describe('global', () => {
     expect(world.running('web')).toHaveLength(1);
   });
 
-  test('G5: of two tasks on one node at the start of a leader one is trimmed', async () => {
+  test('of two tasks on one node at the start of a leader one is trimmed', async () => {
     const world = await worldOf(1);
     await world.spec('web', global);
     await world.stop();
@@ -114,7 +114,7 @@ describe('global', () => {
     await stays(world);
   });
 
-  test('G6: at the start of a leader tasks on drained and removed nodes end; on an unknown node a task is left', async () => {
+  test('at the start of a leader tasks on drained and removed nodes end; on an unknown node a task is left', async () => {
     const world = await worldOf(3);
     await world.spec('web', global);
     await world.stop();
@@ -153,7 +153,7 @@ describe('global', () => {
     expect(world.running('web').some((task) => task.id === failed[0]?.id)).toBe(false);
   });
 
-  test('S21: a node without room refuses with a reason, and is asked again when there is room', async () => {
+  test('a node without room refuses with a reason, and is asked again when there is room', async () => {
     const world = await worldOf(2);
     await world.service('big', 1, nginx({ Resources: { Reservations: { MemoryBytes: 6e9 } } }));
     await world.spec('web', { ...global, TaskTemplate: nginx({ Resources: { Reservations: { MemoryBytes: 4e9 } } }) });
@@ -186,7 +186,7 @@ describe('global', () => {
 });
 
 describe('replicated job', () => {
-  test('J1: so many at a time, one more for each that completes, and never more than the total', async () => {
+  test('so many at a time, one more for each that completes, and never more than the total', async () => {
     const world = await worldOf(2);
     await world.spec('job', job(10, 3));
     expect(working(world, 'job').map((task) => task.slot)).toEqual([0, 1, 2]);
@@ -201,7 +201,7 @@ describe('replicated job', () => {
     await stays(world);
   });
 
-  test('J2: a failed slot is tried again under its number, by the restart policy', async () => {
+  test('a failed slot is tried again under its number, by the restart policy', async () => {
     const world = await worldOf(2);
     await world.spec('job', job(2, 2, { TaskTemplate: nginx({ RestartPolicy: { Delay: 5e9 } }) }));
     await finish(world, working(world, 'job').slice(0, 1), TaskState.failed);
@@ -242,7 +242,7 @@ describe('replicated job', () => {
     expect(world.tasks('job')).toHaveLength(2);
   });
 
-  test('J3: a change of the spec starts afresh: what is left of the old execution goes', async () => {
+  test('a change of the spec starts afresh: what is left of the old execution goes', async () => {
     const world = await worldOf(2);
     await world.spec('job', job(4, 2));
     await finish(world, working(world, 'job').slice(0, 1), TaskState.complete);
@@ -256,7 +256,7 @@ describe('replicated job', () => {
     await stays(world);
   });
 
-  test('J4: fewer completions wanted than there are: nothing is made, nothing breaks', async () => {
+  test('fewer completions wanted than there are: nothing is made, nothing breaks', async () => {
     const world = await worldOf(2);
     await world.spec('job', job(4, 4));
     await finish(world, working(world, 'job'), TaskState.complete);
@@ -328,7 +328,7 @@ describe('replicated job', () => {
 });
 
 describe('global job', () => {
-  test('J5: once on each node that is ready and active; what completed is not run again', async () => {
+  test('once on each node that is ready and active; what completed is not run again', async () => {
     const world = await worldOf(4);
     await world.node('n1', { Availability: 'drain' });
     await world.node('n2', { Availability: 'pause' });

@@ -13,7 +13,7 @@ const rejected = (world: World) => world.tasks().filter((task) => task.status.st
 const ids = (tasks: readonly Task[]) => tasks.map((task) => task.id).sort();
 
 describe('constraint enforcement', () => {
-  test('E1: a label goes: tasks that need it are rejected and move at once, uncounted; the others stay', async () => {
+  test('a label goes: tasks that need it are rejected and move at once, uncounted; the others stay', async () => {
     const world = await worldOf(2);
     for (const id of ['n1', 'n2']) await world.node(id, { Labels: { disk: 'ssd' } });
     const restart = { RestartPolicy: { Delay: 60e9, MaxAttempts: 1 } };
@@ -59,7 +59,7 @@ describe('constraint enforcement', () => {
     expect(world.running('web').map((task) => task.nodeId)).toEqual(['n2', 'n2']);
   });
 
-  test('E2: a node gets smaller: the newest tasks go until the rest fits', async () => {
+  test('a node gets smaller: the newest tasks go until the rest fits', async () => {
     const world = await worldOf(1);
     await world.service('a', 1, reserving(3e9));
     await world.service('b', 1, reserving(3e9));
@@ -76,7 +76,7 @@ describe('constraint enforcement', () => {
     expect(world.running('b')).toHaveLength(1);
   });
 
-  test('E3: the constraints of the service count, not those that the task was made with', async () => {
+  test('the constraints of the service count, not those that the task was made with', async () => {
     const world = await worldOf(1);
     await world.node('n1', { Labels: { disk: 'ssd' } });
     await world.service('web', 1, nginx({ Placement: { Constraints: ['node.labels.disk==ssd'] } }));
@@ -88,7 +88,7 @@ describe('constraint enforcement', () => {
     await stays(world);
   });
 
-  test('E4: tasks of a job that are done hold nothing', async () => {
+  test('tasks of a job that are done hold nothing', async () => {
     const world = await worldOf(1);
     await world.node('n1', { resources: { NanoCPUs: 4e9, MemoryBytes: 1024 * 2 ** 20 } });
     const job: Partial<ServiceSpec> = { Mode: { ReplicatedJob: {} }, TaskTemplate: reserving(700 * 2 ** 20) };
@@ -218,7 +218,7 @@ test.each<[string, (world: World) => Promise<void>, TaskStateOf]>([
 });
 
 describe('failure memory', () => {
-  test('S11 S13: five failures push a node back for that version, also for a new leader, until the spec changes', async () => {
+  test('five failures push a node back for that version, also for a new leader, until the spec changes', async () => {
     const world = new World();
     await world.cluster(20);
     await world.node('n1', { Labels: { a: '1' } });

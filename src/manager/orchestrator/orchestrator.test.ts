@@ -18,7 +18,7 @@ describe('replicated: scaling', () => {
     await stays(world);
   });
 
-  test('R11: scales up, down and away', async () => {
+  test('scales up, down and away', async () => {
     const world = await worldOf(3);
     await world.service('web', 6);
     await world.service('web', 2);
@@ -46,7 +46,7 @@ describe('replicated: scaling', () => {
     await stays(world);
   });
 
-  test('R12: an unplaced slot goes before placed ones', async () => {
+  test('an unplaced slot goes before placed ones', async () => {
     const world = await worldOf(2);
     await world.service('web', 3, nginx({ Placement: { MaxReplicas: 1 } }));
     expect(world.running('web')).toHaveLength(2);
@@ -56,7 +56,7 @@ describe('replicated: scaling', () => {
     expect(world.tasks('web').map((task) => task.id)).toEqual(world.running('web').map((task) => task.id));
   });
 
-  test('R15: a task deleted by hand is made again', async () => {
+  test('a task deleted by hand is made again', async () => {
     const world = await worldOf(1);
     await world.service('web', 2);
     const [task] = world.tasks('web');
@@ -73,12 +73,12 @@ describe('replicated: scaling', () => {
 
 describe('restart policy', () => {
   const cases: readonly [string, RestartPolicy, State, boolean][] = [
-    ['R1: any restarts a failed task', { Condition: 'any' }, TaskState.failed, true],
-    ['R1: any restarts a completed task', { Condition: 'any' }, TaskState.complete, true],
-    ['R2: on-failure restarts a failed task', { Condition: 'on-failure' }, TaskState.failed, true],
-    ['R2: on-failure restarts a rejected task', { Condition: 'on-failure' }, TaskState.rejected, true],
-    ['R2: on-failure leaves a completed task', { Condition: 'on-failure' }, TaskState.complete, false],
-    ['R3: none leaves a failed task', { Condition: 'none' }, TaskState.failed, false],
+    ['any restarts a failed task', { Condition: 'any' }, TaskState.failed, true],
+    ['any restarts a completed task', { Condition: 'any' }, TaskState.complete, true],
+    ['on-failure restarts a failed task', { Condition: 'on-failure' }, TaskState.failed, true],
+    ['on-failure restarts a rejected task', { Condition: 'on-failure' }, TaskState.rejected, true],
+    ['on-failure leaves a completed task', { Condition: 'on-failure' }, TaskState.complete, false],
+    ['none leaves a failed task', { Condition: 'none' }, TaskState.failed, false],
   ];
   test.each(cases)('%s', async (_name, RestartPolicy, end, restarts) => {
     const world = await worldOf(1);
@@ -90,7 +90,7 @@ describe('restart policy', () => {
     await stays(world);
   });
 
-  test('R4: the successor is prepared at once and runs after the delay', async () => {
+  test('the successor is prepared at once and runs after the delay', async () => {
     const world = await worldOf(1);
     await world.service('web', 1, nginx({ RestartPolicy: { Delay: 2 * second } }));
     await world.report(only(world, 1)[0]?.id ?? '', TaskState.failed);
@@ -157,7 +157,7 @@ describe('restart policy', () => {
     }
   });
 
-  test('R5: attempts are counted per slot and start afresh with a new spec', async () => {
+  test('attempts are counted per slot and start afresh with a new spec', async () => {
     const world = await worldOf(1);
     const policy = { Delay: 0, MaxAttempts: 1 };
     world.agent = (task) =>
@@ -175,7 +175,7 @@ describe('restart policy', () => {
     ).toEqual([1, 2]);
   });
 
-  test('R6: only restarts within the window count', async () => {
+  test('only restarts within the window count', async () => {
     const world = await worldOf(1);
     await world.service('web', 1, nginx({ RestartPolicy: { Delay: 0, MaxAttempts: 1, Window: 5 * second } }));
     const fail = async () => {
@@ -192,7 +192,7 @@ describe('restart policy', () => {
     await stays(world);
   });
 
-  test('R8: a new leader goes on with a delay and with the count', async () => {
+  test('a new leader goes on with a delay and with the count', async () => {
     const world = await worldOf(1);
     await world.service('web', 1, nginx({ RestartPolicy: { Delay: 5 * second, MaxAttempts: 1 } }));
     await world.report(only(world, 1)[0]?.id ?? '', TaskState.failed);
@@ -229,7 +229,7 @@ describe('restart policy', () => {
     expect(world.tasks('web').at(-1)?.id).toBe(last.id);
   });
 
-  test('T2: the history keeps the limit, and MaxAttempts + 1 where that is set', async () => {
+  test('the history keeps the limit, and MaxAttempts + 1 where that is set', async () => {
     const world = new World();
     await world.cluster(2);
     await world.node('n1');

@@ -181,7 +181,7 @@ describe('a group of managers', () => {
     expect(host.raft.leader()).toEqual({ nodeId: 'node-1', addr: 'host1:2377' });
   });
 
-  test('F1 F9: a joining manager catches up, gets a vote, and knows every address', async () => {
+  test('a joining manager catches up, gets a vote, and knows every address', async () => {
     const world = new World(2);
     const [first, second, third] = await world.three();
     await world.wait(create(first, 't1'));
@@ -199,7 +199,7 @@ describe('a group of managers', () => {
     expect(first.raft.members().map((member) => member.reachability)).toEqual(['reachable', 'reachable', 'reachable']);
   });
 
-  test('F3: another manager takes over from a silent leader, and both are notified', async () => {
+  test('another manager takes over from a silent leader, and both are notified', async () => {
     const world = new World(3);
     const [first, second, third] = await world.three();
     const notified: [string, boolean, string | undefined][] = [];
@@ -220,7 +220,7 @@ describe('a group of managers', () => {
     expect(first.store.view.get('task', 't1')?.id).toBe('t1');
   });
 
-  test('F4 F15: one that cannot be reached is marked so, the others go on; back again it is reachable', async () => {
+  test('one that cannot be reached is marked so, the others go on; back again it is reachable', async () => {
     const world = new World(17);
     const [first, , third] = await world.three();
     const reachability = () => first.raft.members().map((member) => member.reachability);
@@ -234,7 +234,7 @@ describe('a group of managers', () => {
     expect(third.store.view.get('task', 't1')?.id).toBe('t1');
   });
 
-  test('F5 F6: a write without a majority fails within five seconds and says why; with it all are equal again', async () => {
+  test('a write without a majority fails within five seconds and says why; with it all are equal again', async () => {
     const world = new World(4);
     const [first, second, third] = await world.three();
     world.cut(second);
@@ -286,7 +286,7 @@ describe('a group of managers', () => {
     expect(second.store.view.get('task', 't1')).toEqual(first.store.view.get('task', 't1'));
   });
 
-  test('F7: a manager that stops cleanly hands its leadership over', async () => {
+  test('a manager that stops cleanly hands its leadership over', async () => {
     const world = new World(7);
     const [first, second, third] = await world.three();
     await world.runtime.advance(2_000);
@@ -312,7 +312,7 @@ describe('a group of managers', () => {
   test.each([
     ['together', 0],
     ['one after the other', 5_000],
-  ])('F11: all stop and start again %s, with all that was written', async (_, gapMs) => {
+  ])('all stop and start again %s, with all that was written', async (_, gapMs) => {
     const world = new World(18);
     const hosts = await world.three();
     for (const id of ['t1', 't2']) await world.wait(create(hosts[0], id));
@@ -328,7 +328,7 @@ describe('a group of managers', () => {
     for (const host of hosts) expect(taskIds(host)).toEqual(['t1', 't2', 't3']);
   });
 
-  test('F10: after nine of ten entries there is no snapshot, after ten there is, and a newcomer gets it', async () => {
+  test('after nine of ten entries there is no snapshot, after ten there is, and a newcomer gets it', async () => {
     const world = new World(19);
     const first = await world.found({ snapshotEveryEntries: 10, keepEntries: 0 });
     const at = () => first.log.durable.snapshot?.index ?? 0;
@@ -359,7 +359,7 @@ describe('a group of managers', () => {
     await world.runtime.until(() => first.log.durable.snapshot !== undefined, { limitMs: 1_000 });
   });
 
-  test('F9: a manager that joins late gets a snapshot with the members in it', async () => {
+  test('a manager that joins late gets a snapshot with the members in it', async () => {
     const world = new World(9);
     const first = await world.found({ snapshotEveryEntries: 20 });
     const ids = Array.from({ length: 700 }, (_, at) => `t${at}`);
@@ -528,7 +528,7 @@ describe('disks', () => {
 
 describe('faults', () => {
   test.each([21, 22, 23, 24, 25, 26])(
-    'F17: no acknowledged write is lost and replicas stay identical (seed %i)',
+    'no acknowledged write is lost and replicas stay identical (seed %i)',
     async (seed) => {
       const world = new World(seed);
       const hosts = await world.three();
@@ -581,7 +581,7 @@ describe('faults', () => {
 });
 
 describe('membership', () => {
-  test('F7: a member that is taken out is notified, the leader included', async () => {
+  test('a member that is taken out is notified, the leader included', async () => {
     const world = new World(10);
     const [first, , third] = await world.three();
     await world.wait(first.raft.removeMember('node-3'));
@@ -597,7 +597,7 @@ describe('membership', () => {
     expect(third.raft.isLeader()).toBe(false);
   });
 
-  test('F8: refuses a removal that would lose the quorum', async () => {
+  test('refuses a removal that would lose the quorum', async () => {
     const world = new World(11);
     const [first, second, third] = await world.three();
     world.cut(third);
@@ -623,7 +623,7 @@ describe('membership', () => {
     expect(first.raft.members().length).toBe(1);
   });
 
-  test('F2: a node that joins again gets a new id, and the old one goes', async () => {
+  test('a node that joins again gets a new id, and the old one goes', async () => {
     const world = new World(13);
     const first = await world.found();
     const old = await world.wait(first.raft.addMember('node-2', 'host2:2377'));

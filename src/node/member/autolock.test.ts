@@ -138,7 +138,7 @@ const [first, second, third] = ['A', 'B', 'C'].map((letter) => `SWMKEY-1-${lette
   string,
 ];
 
-test('A3 A7 A8 F19: a manager whose power fails at any write of a change of keys starts again with the old or the new one', async () => {
+test('a manager whose power fails at any write of a change of keys starts again with the old or the new one', async () => {
   const steps = [first, second, '', third];
   let completed = false;
   for (let writes = 0; !completed; writes++) {
@@ -170,7 +170,7 @@ test('A3 A7 A8 F19: a manager whose power fails at any write of a change of keys
   }
 });
 
-test('A7: what was sealed with a key that lay readable is replaced, and so is the key of the certificate', async () => {
+test('what was sealed with a key that lay readable is replaced, and so is the key of the certificate', async () => {
   const { identity, bootstrap } = founder();
   const disk = new Disk(identity);
   const manager = await start(disk, identity, bootstrap);

@@ -116,7 +116,7 @@ describe('a node', () => {
     ).toBe(false);
   });
 
-  test('F12: whose log is lost joins again as another member, and founds nothing', async () => {
+  test('whose log is lost joins again as another member, and founds nothing', async () => {
     const [one, two, three] = [await host(), await host(), await host()];
     await one.init();
     const { nodeId } = await two.join(one, 'manager');
@@ -143,7 +143,7 @@ describe('a node', () => {
     expect(behind.node.manager()?.members()).toHaveLength(4);
   });
 
-  test('F14: that is unreachable at its advertised address does not join, and its error names the address', async () => {
+  test('that is unreachable at its advertised address does not join, and its error names the address', async () => {
     const [one, two] = [await host(), await host()];
     await one.init();
     const wrong = `127.0.0.1:${await freePort()}`;
@@ -194,7 +194,7 @@ describe('a node', () => {
     expect(certificate()?.expiresAt).toBeGreaterThan(realClock.now() + 89 * 24 * 3600_000);
   });
 
-  test('C9 V9: whose certificate ran out while it was away gets a new one with the old key, and is back by itself', async () => {
+  test('whose certificate ran out while it was away gets a new one with the old key, and is back by itself', async () => {
     const [one, two] = [await host(), await host()];
     await one.init();
     const { nodeId } = await two.join(one, 'worker');
@@ -224,7 +224,7 @@ describe('a node', () => {
     await until(() => hosts.every((each) => stateOf(each) === 'active,ready'));
   });
 
-  test('F22: that was demoted while it was away is taken out of the group, and comes back as a worker', async () => {
+  test('that was demoted while it was away is taken out of the group, and comes back as a worker', async () => {
     const [one, two, three] = [await host(), await host(), await host()];
     await one.init();
     const { nodeId } = await two.join(one, 'manager');
@@ -263,7 +263,7 @@ describe('a node', () => {
     await until(() => two.node.manager()?.view.get('node', nodeId)?.manager?.raftId === idOf());
   });
 
-  test('C6: that is promoted becomes a manager as soon as nothing stands in the way, and a worker again when demoted', async () => {
+  test('that is promoted becomes a manager as soon as nothing stands in the way, and a worker again when demoted', async () => {
     const [one, two] = [await host(), await host()];
     await one.init();
     const { nodeId } = await two.join(one, 'worker');
@@ -330,7 +330,7 @@ describe('a node', () => {
     for (const { node } of [one, two, three]) await node.stop();
   });
 
-  test('F7: that leads and leaves is taken out of the group, and may join again only when it is gone', async () => {
+  test('that leads and leaves is taken out of the group, and may join again only when it is gone', async () => {
     const [one, two] = [await host(), await host()];
     await one.init();
     await two.join(one, 'manager');
@@ -386,7 +386,7 @@ describe('autolock', () => {
     return hosts;
   }
 
-  test('A16 A18 A19 A20 A21 A24 F24: a manager starts locked, its tasks go on, and the right key alone lets it go on', async () => {
+  test('a manager starts locked, its tasks go on, and the right key alone lets it go on', async () => {
     const one = await host();
     await expect(one.node.unlock('x')).rejects.toMatchObject({ kind: 'unavailable' });
     const { nodeId } = await one.node.init(lockedInit);
@@ -421,7 +421,7 @@ describe('autolock', () => {
     expect(one.node.info().state).toBe('active');
   });
 
-  test('A22 A23: a locked manager leaves only by force, and can found a cluster afterwards', async () => {
+  test('a locked manager leaves only by force, and can found a cluster afterwards', async () => {
     const one = await host();
     await one.node.init(lockedInit);
     await one.restart();
@@ -444,7 +444,7 @@ describe('autolock', () => {
     expect(one.node.info().state).toBe('inactive');
   });
 
-  test('A9 A10 A15 A29: managers that were off while autolock came, changed or went follow at their next start', async () => {
+  test('managers that were off while autolock came, changed or went follow at their next start', async () => {
     const [one, two, three] = await group();
     await three.node.stop();
     const first = await setAutolock(one, true);
@@ -470,7 +470,7 @@ describe('autolock', () => {
     expect(three.node.info().state).toBe('active');
   });
 
-  test('A11 A12 A13 A14: a worker is never locked, a promoted one and a new manager are, a demoted one is not', async () => {
+  test('a worker is never locked, a promoted one and a new manager are, a demoted one is not', async () => {
     const [one, two, three] = [await host(), await host(), await host()];
     await one.node.init(lockedInit);
     const key = await keyAt(one);

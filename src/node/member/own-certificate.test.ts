@@ -56,7 +56,7 @@ function node({ failures = 0, isManager = false, managerAheadMs = 0 } = {}) {
 }
 
 describe('the certificate of a node', () => {
-  test('C10 V1 V10: is renewed between 50 and 80 % of its validity, and tried again a minute after that failed', async () => {
+  test('is renewed between 50 and 80 % of its validity, and tried again a minute after that failed', async () => {
     const { clock, certificate, requests } = node({ failures: 1 });
     certificate.start();
     clock.stepWall(44 * dayMs);
@@ -69,7 +69,7 @@ describe('the certificate of a node', () => {
     certificate.stop();
   });
 
-  test('V3: that ran out is asked for anew at once, and the node says so until it has one', async () => {
+  test('that ran out is asked for anew at once, and the node says so until it has one', async () => {
     const { clock, certificate, requests } = node({ failures: 2 });
     clock.stepWall(100 * dayMs);
     certificate.start();
@@ -83,7 +83,7 @@ describe('the certificate of a node', () => {
     certificate.stop();
   });
 
-  test('V3: of a clock that was wrong counts again when that is right', async () => {
+  test('of a clock that was wrong counts again when that is right', async () => {
     const { clock, certificate, requests } = node({ failures: 1 });
     clock.stepWall(-100 * dayMs);
     certificate.start();
@@ -127,7 +127,7 @@ describe('the certificate of a node', () => {
     certificate.stop();
   });
 
-  test('K21 V4: is renewed once when the managers want another root’s, tried until it works', async () => {
+  test('is renewed once when the managers want another root’s, tried until it works', async () => {
     const { clock, requests, desire, facts } = node({ failures: 2 });
     await desire(next, present, next);
     await clock.advance(10_000);
@@ -136,7 +136,7 @@ describe('the certificate of a node', () => {
     expect(facts()).toMatchObject({ ...issuerOfRoot(next.certPem), trustRoot: present.certPem + next.certPem });
   });
 
-  test('K31: stays when only the trusted roots are to change, and what did not sign it is never all that the node trusts', async () => {
+  test('stays when only the trusted roots are to change, and what did not sign it is never all that the node trusts', async () => {
     const { requests, desire, facts } = node();
     await desire(present, next);
     expect(facts().trustRoot).toBe(present.certPem);

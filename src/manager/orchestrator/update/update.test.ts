@@ -59,7 +59,7 @@ async function bounds(world: World, work: () => Promise<void>): Promise<{ least:
 }
 
 describe('rolling update', () => {
-  test('U1: changes every task to the new spec and shuts every old one down', async () => {
+  test('changes every task to the new spec and shuts every old one down', async () => {
     const world = await worldOf(3, 3);
     await world.spec('web', change('nginx:2'));
     expect(images(world)).toEqual(['nginx:2', 'nginx:2', 'nginx:2']);
@@ -70,7 +70,7 @@ describe('rolling update', () => {
     await stays(world);
   });
 
-  test('U2: with parallelism 1 one task after another, with the delay in between', async () => {
+  test('with parallelism 1 one task after another, with the delay in between', async () => {
     const world = await worldOf(3, 3, { UpdateConfig: { ...quick, Delay: 10_000 * ms } });
     const { least } = await bounds(world, () => world.spec('web', change('nginx:2')));
     expect([least, images(world)]).toEqual([2, ['nginx:1', 'nginx:1', 'nginx:2']]);
@@ -84,7 +84,7 @@ describe('rolling update', () => {
     expect(stateOf(world)).toBe('completed');
   });
 
-  test('U3: the log driver of the service is carried into its tasks, before and after an update', async () => {
+  test('the log driver of the service is carried into its tasks, before and after an update', async () => {
     const LogDriver = { Name: 'json-file', Options: { 'max-size': '1m' } };
     const world = await worldOf(2, 2, change('nginx:1', { LogDriver }));
     const carried = () => world.running('web').map((task) => [imageOf(task), task.spec.LogDriver]);
@@ -96,7 +96,7 @@ describe('rolling update', () => {
     expect(carried()).toEqual(Array(2).fill(['nginx:2', undefined]));
   });
 
-  test('U3: a task without one carries the default that the cluster had when it was made', async () => {
+  test('a task without one carries the default that the cluster had when it was made', async () => {
     const TaskDefaults = { LogDriver: { Name: 'gelf', Options: { 'gelf-address': 'udp://logs:12201' } } };
     const own = { Name: 'local' };
     const world = await worldOf(1, 1);
@@ -121,7 +121,7 @@ describe('rolling update', () => {
     expect([least, new Set(images(world))]).toEqual([expected, new Set(['nginx:2'])]);
   });
 
-  test('U4: start-first stops an old task only once its new one runs; slots stay', async () => {
+  test('start-first stops an old task only once its new one runs; slots stay', async () => {
     const world = await worldOf(3, 3, { UpdateConfig: { ...quick, Order: 'start-first' } });
     const { least, most } = await bounds(world, async () => {
       await world.spec('web', change('nginx:2'));
@@ -137,7 +137,7 @@ describe('rolling update', () => {
     ).toEqual([1, 2, 3]);
   });
 
-  test('U5: new registry credentials alone replace nothing and begin no update', async () => {
+  test('new registry credentials alone replace nothing and begin no update', async () => {
     const world = await worldOf(2, 2);
     const before = world.running('web').map(({ id }) => id);
     await world.store.transact((tx) => {
@@ -149,7 +149,7 @@ describe('rolling update', () => {
     expect([world.running('web').map(({ id }) => id), stateOf(world)]).toEqual([before, undefined]);
   });
 
-  test('U6: a slot whose task was shut down gets a task of the new spec', async () => {
+  test('a slot whose task was shut down gets a task of the new spec', async () => {
     const world = await worldOf(1, 2, change('nginx:1', { RestartPolicy: { Condition: 'none' } }));
     await world.report(world.tasks('web')[0]?.id ?? '', TaskState.failed);
     await world.settle();
@@ -158,7 +158,7 @@ describe('rolling update', () => {
     expect(images(world)).toEqual(['nginx:2', 'nginx:2']);
   });
 
-  test('U7: another constraint replaces only tasks that stand where they may not', async () => {
+  test('another constraint replaces only tasks that stand where they may not', async () => {
     const world = await worldOf(2, 2);
     await world.node('n1', { Labels: { disk: 'ssd' } });
     const before = world.tasks('web');
@@ -186,7 +186,7 @@ describe('rolling update', () => {
     expect(world.running('web').filter((task) => before.includes(task.id))).toEqual([]);
   });
 
-  test('U11: an old task that does not stop is waited for a minute longer than it has to stop', async () => {
+  test('an old task that does not stop is waited for a minute longer than it has to stop', async () => {
     const world = await worldOf(
       1,
       1,
@@ -262,7 +262,7 @@ describe('rolling update', () => {
     expect([least, most, images(world)]).toEqual([6, 8, Array(6).fill('nginx:2')]);
   });
 
-  test('U15: a second update supersedes the first and covers all slots', async () => {
+  test('a second update supersedes the first and covers all slots', async () => {
     const world = await worldOf(3, 3);
     world.agent = (task) =>
       imageOf(task) === 'slow' && task.desired < TaskState.shutdown ? TaskState.preparing : obedient(task);
@@ -330,7 +330,7 @@ describe('rolling update', () => {
 });
 
 describe('failures', () => {
-  test('U8: paused after the first failure: one new, the others old', async () => {
+  test('paused after the first failure: one new, the others old', async () => {
     const world = await worldOf(3, 3, { UpdateConfig: { ...quick, Delay: 500 * ms } });
     crashBad(world);
     await world.spec('web', change('bad', { RestartPolicy: { Condition: 'none' } }));
@@ -344,7 +344,7 @@ describe('failures', () => {
     await stays(world);
   });
 
-  test('U9: a paused update that is asked for again with an equal spec is tried again, and pauses again', async () => {
+  test('a paused update that is asked for again with an equal spec is tried again, and pauses again', async () => {
     const world = await worldOf(3, 3);
     rejectBad(world);
     await world.spec('web', change('bad'));
@@ -407,7 +407,7 @@ describe('failures', () => {
     expect([least, stateOf(world)]).toEqual([3, 'paused']);
   });
 
-  test('U10: action continue replaces all tasks in spite of failures', async () => {
+  test('action continue replaces all tasks in spite of failures', async () => {
     const world = await worldOf(3, 3, { UpdateConfig: { ...quick, FailureAction: 'continue' } });
     crashBad(world);
     await world.spec('web', change('bad', { RestartPolicy: { Condition: 'none' } }));
@@ -440,7 +440,7 @@ describe('failures', () => {
     RollbackConfig: { Parallelism: 1, Delay: 10 * ms, Monitor: 500 * ms, MaxFailureRatio: 0.4 },
   };
 
-  test('U12: rolled back once more than the tolerated share failed', async () => {
+  test('rolled back once more than the tolerated share failed', async () => {
     const world = await worldOf(4, 4, ratio);
     const seen: string[] = [];
     world.agent = (task) => {
@@ -464,7 +464,7 @@ describe('failures', () => {
     [0.4, 'rollback_completed'],
     [0.2, 'rollback_paused'],
   ])(
-    'U12: a rollback has its own ratio, of the slots that it takes back: with %f one of three leaves it %s',
+    'a rollback has its own ratio, of the slots that it takes back: with %f one of three leaves it %s',
     async (most, state) => {
       const none = { RestartPolicy: { Condition: 'none' } };
       const world = await worldOf(4, 4, {
@@ -498,14 +498,14 @@ describe('failures', () => {
     expect(messages).toContain(`update rolled back due to failure or early termination of task ${failed?.id}`);
   });
 
-  test('U13: a rollback that fails is paused', async () => {
+  test('a rollback that fails is paused', async () => {
     const world = await rollbackThatFails('pause');
     expect(stateOf(world)).toBe('rollback_paused');
     expect(statusOf(world)?.message).toMatch(/^update paused due to failure or early termination of task /);
     await stays(world);
   });
 
-  test('U14: a rollback that fails with action continue is completed', async () => {
+  test('a rollback that fails with action continue is completed', async () => {
     const world = await rollbackThatFails('continue');
     expect(stateOf(world)).toBe('rollback_completed');
   });

@@ -78,7 +78,7 @@ const spread = (...keys: readonly string[]): Partial<TaskSpec> => ({
 const five = () => new Cluster(...['n1', 'n2', 'n3', 'n4', 'n5'].map((id) => node(id)));
 
 describe('spreading', () => {
-  test('S1: new tasks go to the less loaded nodes first', () => {
+  test('new tasks go to the less loaded nodes first', () => {
     const cluster = new Cluster(node('n1'), node('n2'), node('n3'));
     const [busy] = cluster.place('other', 1);
     const placed = cluster.place('a', 2);
@@ -86,13 +86,13 @@ describe('spreading', () => {
     expect(new Set(placed).size).toBe(2);
   });
 
-  test('S2: 18 tasks on five empty nodes: three have 4, two have 3', () => {
+  test('18 tasks on five empty nodes: three have 4, two have 3', () => {
     const cluster = five();
     cluster.place('a', 18);
     expect(sorted(cluster.counts())).toEqual([3, 3, 4, 4, 4]);
   });
 
-  test('S3 S4 S5: the next services and scales fill what is low, never two at once on one node', () => {
+  test('the next services and scales fill what is low, never two at once on one node', () => {
     const cluster = five();
     cluster.place('a', 18);
     cluster.place('b', 2);
@@ -110,7 +110,7 @@ describe('spreading', () => {
     expect(before[at]).toBe(4);
   });
 
-  test('S6: an emptied node takes all new tasks of one service, and of another no more than its share', () => {
+  test('an emptied node takes all new tasks of one service, and of another no more than its share', () => {
     const cluster = five();
     cluster.place('a', 21);
     cluster.place('b', 3);
@@ -122,7 +122,7 @@ describe('spreading', () => {
     expect(cluster.place('b', 2).filter((id) => id === emptied)).toHaveLength(1);
   });
 
-  test('S7: by zone: one node in az1 gets as much as four in az2', () => {
+  test('by zone: one node in az1 gets as much as four in az2', () => {
     const zones = [
       node('n1', { labels: { az: '1' } }),
       ...[2, 3, 4, 5].map((at) => node(`n${at}`, { labels: { az: '2' } })),
@@ -132,7 +132,7 @@ describe('spreading', () => {
     expect(cluster.counts()).toEqual([4, 1, 1, 1, 1]);
   });
 
-  test('S8: two levels with caps: the node that is too small gets nothing, a full branch gives its share away', () => {
+  test('two levels with caps: the node that is too small gets nothing, a full branch gives its share away', () => {
     const at = (id: string, az: string, rack: string, MemoryBytes: number) =>
       node(id, { labels: { az, rack }, memory: MemoryBytes });
     const cluster = new Cluster(
@@ -147,7 +147,7 @@ describe('spreading', () => {
     expect(sorted(racks)).toEqual([3, 4]);
   });
 
-  test('S9: two levels that are uneven already: two more are placed and even one level out', () => {
+  test('two levels that are uneven already: two more are placed and even one level out', () => {
     const at = (id: string, az: string, rack: string) => node(id, { labels: { az, rack } });
     const cluster = new Cluster(at('n1', '1', '1'), at('n2', '1', '2'), at('n3', '2', '1'), at('n4', '2', '2'));
     const only = (id: string) => ({ Placement: { Constraints: [`node.id==${id}`] } });
@@ -176,7 +176,7 @@ describe('spreading', () => {
     expect(lost.place('a', 1, spread('az'))).toEqual(['n2']);
   });
 
-  test('S16: with reservations: even until the small node is full, then the rest on the big one', () => {
+  test('with reservations: even until the small node is full, then the rest on the big one', () => {
     const cluster = new Cluster(node('n1', { memory: 2e9 }), node('n2', { memory: 20e9 }));
     expect(cluster.place('a', 8, memory(1e9))).toHaveLength(8);
     expect(cluster.counts()).toEqual([2, 6]);
@@ -189,7 +189,7 @@ describe('spreading', () => {
     expect(cluster.place('a', 1)).toEqual(['n2']);
   });
 
-  test('S28: a node that lost a task is the next one', () => {
+  test('a node that lost a task is the next one', () => {
     const cluster = new Cluster(node('n1'), node('n2'));
     cluster.place('a', 6);
     const [gone] = cluster.on('n2') as [Task];
@@ -197,7 +197,7 @@ describe('spreading', () => {
     expect(cluster.place('a', 1)).toEqual(['n2']);
   });
 
-  test('S34: the counts of branches are the sums of their nodes after any adds and removes', () => {
+  test('the counts of branches are the sums of their nodes after any adds and removes', () => {
     const zones = ['1', '1', '2', '2', '3'];
     const cluster = new Cluster(...zones.map((az, at) => node(`n${at}`, { labels: { az } })));
     for (let round = 0; round < 6; round++) {
@@ -213,7 +213,7 @@ describe('spreading', () => {
 });
 
 describe('filters', () => {
-  test('S14 S15: the reasons are counted, most frequent first; a node that fits takes it', () => {
+  test('the reasons are counted, most frequent first; a node that fits takes it', () => {
     const cluster = new Cluster(
       node('n1', { memory: 1e9 }),
       node('n2', { state: 'down' }),
@@ -227,7 +227,7 @@ describe('filters', () => {
     expect(cluster.place('a', 1, memory(2e9))).toEqual(['n4']);
   });
 
-  test('S17 S18: a task that died gives its reservation back; one that was dead at the start never had it', () => {
+  test('a task that died gives its reservation back; one that was dead at the start never had it', () => {
     const cluster = new Cluster(node('n1', { memory: 1e9 }));
     cluster.place('a', 1, memory(0.8e9));
     expect(cluster.place('b', 1, memory(0.8e9))).toEqual([]);
@@ -238,7 +238,7 @@ describe('filters', () => {
     expect(again.get('n1')?.memoryBytes).toBe(0);
   });
 
-  test('S19: platforms, with the names that mean the same', () => {
+  test('platforms, with the names that mean the same', () => {
     const cluster = new Cluster(node('n1'), node('n2', { os: 'windows' }), node('n3', { architecture: 'aarch64' }));
     const on = (OS: string, Architecture: string) =>
       cluster.place('a', 1, { Placement: { Platforms: [{ OS, Architecture }] } });
@@ -263,7 +263,7 @@ describe('filters', () => {
     expect([refusal({}), refusal(offer)]).toEqual([filter, undefined]);
   });
 
-  test('S23 S24: plugins; binds, the local driver and no log driver need none', () => {
+  test('plugins; binds, the local driver and no log driver need none', () => {
     const plugins = [
       { type: 'Volume', name: 'local' },
       { type: 'Log', name: 'json-file' },
@@ -285,7 +285,7 @@ describe('filters', () => {
     expect(cluster.place('b', 1, mounts('local'))).toHaveLength(1);
   });
 
-  test('S25: a host port is taken once per node and protocol', () => {
+  test('a host port is taken once per node and protocol', () => {
     const cluster = new Cluster(node('n1'), node('n2'));
     const port = (Protocol: string) => ({
       Ports: [{ TargetPort: 58, PublishedPort: 58, PublishMode: 'host', Protocol }],
@@ -295,7 +295,7 @@ describe('filters', () => {
     expect(cluster.place('b', 2, {}, port('udp'))).toHaveLength(2);
   });
 
-  test('S26: at most so many replicas per node', () => {
+  test('at most so many replicas per node', () => {
     const cluster = new Cluster(node('n1'), node('n2'));
     expect(cluster.place('a', 3, { Placement: { MaxReplicas: 1 } })).toHaveLength(2);
     expect(cluster.why).toBe('no suitable node (max replicas per node limit exceed)');
@@ -303,7 +303,7 @@ describe('filters', () => {
     expect(cluster.place('a', 1, { Placement: { MaxReplicas: 1 } })).toEqual(['n3']);
   });
 
-  test('S27: a node that is down gets nothing, back it does; a removed one is forgotten', () => {
+  test('a node that is down gets nothing, back it does; a removed one is forgotten', () => {
     const cluster = new Cluster(node('n1'));
     cluster.index.putNode(node('n1', { state: 'down' }));
     expect(cluster.place('a', 1)).toEqual([]);
@@ -314,7 +314,7 @@ describe('filters', () => {
     expect(cluster.why).toBe('no suitable node');
   });
 
-  test('S30 S32: == needs the label, != passes without; values in any case, label names exactly; all must hold', () => {
+  test('== needs the label, != passes without; values in any case, label names exactly; all must hold', () => {
     const fits = (labels: Labels, ...constraints: string[]) => constraintsMatch(constraints, node('n1', { labels }));
     expect(fits({}, 'node.labels.security==low')).toBe(false);
     expect(fits({}, 'node.labels.security!=low')).toBe(true);
@@ -324,7 +324,7 @@ describe('filters', () => {
     expect(fits({ a: '1', b: '2' }, 'node.labels.a==1', 'node.labels.b==1')).toBe(false);
   });
 
-  test('S31: addresses and networks, v4 and v6; a malformed one fits nowhere', () => {
+  test('addresses and networks, v4 and v6; a malformed one fits nowhere', () => {
     const fits = (addr: string, constraint: string) => constraintsMatch([constraint], node('n1', { addr }));
     expect(fits('10.1.2.3', 'node.ip==10.1.2.3')).toBe(true);
     expect(fits('10.1.2.3', 'node.ip==10.1.0.0/16')).toBe(true);
@@ -337,7 +337,7 @@ describe('filters', () => {
 });
 
 describe('accounting', () => {
-  test('S33: a task counts once however often it is reported, and gives back exactly what it took', () => {
+  test('a task counts once however often it is reported, and gives back exactly what it took', () => {
     const cluster = new Cluster(node('n1'));
     const generic = { GenericResources: [{ DiscreteResourceSpec: { Kind: 'gpu', Value: 2 } }] };
     const info = cluster.index.get('n1');
@@ -355,7 +355,7 @@ describe('accounting', () => {
     expect([info?.nanoCpus, info?.memoryBytes, info?.genericInUse('gpu'), info?.total]).toEqual([0, 0, 0, 0]);
   });
 
-  test('S33: a handover that is reported while the index is built, and again by the build, counts once', () => {
+  test('a handover that is reported while the index is built, and again by the build, counts once', () => {
     const cluster = ClusterIndex.of([node('n1')], [], 0);
     const fields = { node: 'n1', state: TaskState.running, desired: TaskState.running, memory: 0, over: undefined };
     const successor = taskOf('t2', { ...fields, node: '', state: TaskState.pending, over: 1 });
@@ -474,7 +474,7 @@ describe('the loop', () => {
     return world;
   }
 
-  test('S10: without any node the reason is bare; a node that arrives takes the task', async () => {
+  test('without any node the reason is bare; a node that arrives takes the task', async () => {
     const world = await worldOf(0);
     await world.service('web', 1);
     expect(world.tasks('web')[0]?.status.err).toBe('no suitable node');
@@ -483,7 +483,7 @@ describe('the loop', () => {
     expect(world.tasks('web')[0]?.status.err).toBe('');
   });
 
-  test('S12: a task that is made for its node goes there however often it fails', async () => {
+  test('a task that is made for its node goes there however often it fails', async () => {
     const world = await worldOf(1);
     await world.node('n2');
     world.agent = (task) => {
@@ -496,7 +496,7 @@ describe('the loop', () => {
     expect(world.tasks('web').filter((task) => task.nodeId === 'n1')).toHaveLength(1);
   });
 
-  test('S20: a task that is deleted before it is placed leaves nothing behind', async () => {
+  test('a task that is deleted before it is placed leaves nothing behind', async () => {
     const world = await worldOf(0);
     await world.service('web', 1);
     await world.removeService('web');
@@ -505,7 +505,7 @@ describe('the loop', () => {
     expect(world.tasks()).toEqual([]);
   });
 
-  test('S22: a task of the old spec that fits nowhere ends once the service has moved on', async () => {
+  test('a task of the old spec that fits nowhere ends once the service has moved on', async () => {
     const world = await worldOf(1);
     await world.service('web', 1, nginx({ Placement: { Constraints: ['node.labels.a==1'] } }));
     const [old] = world.tasks('web') as [Task];
@@ -517,7 +517,7 @@ describe('the loop', () => {
     expect(left === undefined || left.status.state === TaskState.shutdown).toBe(true);
   });
 
-  test('S29: unplaced tasks that are no longer desired are not placed by a new leader', async () => {
+  test('unplaced tasks that are no longer desired are not placed by a new leader', async () => {
     const world = await worldOf(0);
     await world.service('web', 1);
     await world.stop();

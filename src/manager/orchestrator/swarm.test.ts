@@ -30,7 +30,7 @@ const perNode = (world: World) => {
 };
 
 describe('what a new leader finds', () => {
-  test('R7: tasks that ended and were wanted are replaced, and the old ones shut down', async () => {
+  test('tasks that ended and were wanted are replaced, and the old ones shut down', async () => {
     const world = new World();
     await world.node('n1');
     await world.service('web', 2, nginx({ RestartPolicy: { Delay: 0 } }));
@@ -48,7 +48,7 @@ describe('what a new leader finds', () => {
     await stays(world);
   });
 
-  test('R9 R10: tasks on nodes that are down, drained or gone are replaced; on unknown ones they are left', async () => {
+  test('tasks on nodes that are down, drained or gone are replaced; on unknown ones they are left', async () => {
     const world = new World();
     for (const id of ['n1', 'n2', 'n3', 'n5']) await world.node(id);
     await world.service('web', 4);
@@ -68,7 +68,7 @@ describe('what a new leader finds', () => {
     await stays(world);
   });
 
-  test('R10: a replacement that is placed on a node which then goes down is replaced again', async () => {
+  test('a replacement that is placed on a node which then goes down is replaced again', async () => {
     const world = await worldOf(2);
     await world.service('web', 1);
     world.agent = (task) => (task.nodeId === 'n3' ? undefined : obedient(task));
@@ -85,7 +85,7 @@ describe('what a new leader finds', () => {
 });
 
 describe('scaling down', () => {
-  test('R13: of six tasks that crowd one of three nodes two of that node go', async () => {
+  test('of six tasks that crowd one of three nodes two of that node go', async () => {
     const world = await worldOf(3);
     const pinned = (nodeId: string, slot: number) =>
       leave(world, `t${slot}`, { slot, nodeId, status: status(TaskState.running) });
@@ -98,7 +98,7 @@ describe('scaling down', () => {
     expect(perNode(world)).toEqual([1, 1, 2]);
   });
 
-  test('R14: four tasks scaled to two are left on different nodes', async () => {
+  test('four tasks scaled to two are left on different nodes', async () => {
     const world = await worldOf(2);
     await world.service('web', 4);
     await world.service('web', 2);
@@ -107,7 +107,7 @@ describe('scaling down', () => {
 });
 
 describe('the reaper', () => {
-  test('T1: a new leader deletes what is marked and stopped or was never assigned; it keeps the rest within the limit', async () => {
+  test('a new leader deletes what is marked and stopped or was never assigned; it keeps the rest within the limit', async () => {
     const world = new World();
     await world.cluster(2);
     await world.node('n1');
@@ -129,7 +129,7 @@ describe('the reaper', () => {
     await stays(world);
   });
 
-  test('T3: a task that was scaled away is deleted once it is seen stopped', async () => {
+  test('a task that was scaled away is deleted once it is seen stopped', async () => {
     const world = await worldOf(1);
     await world.service('web', 2);
     world.agent = (task) => (task.desired === TaskState.remove ? undefined : obedient(task));
@@ -140,7 +140,7 @@ describe('the reaper', () => {
     expect(world.tasks('web')).toHaveLength(1);
   });
 
-  test('T4 T5: of a removed service dead and unplaced tasks go at once, the others once they are stopped', async () => {
+  test('of a removed service dead and unplaced tasks go at once, the others once they are stopped', async () => {
     const world = await worldOf(1);
     await world.service('web', 3, nginx({ Placement: { MaxReplicas: 2 } }));
     await world.report(world.running('web')[0]?.id ?? '', TaskState.failed);
@@ -158,7 +158,7 @@ describe('the reaper', () => {
     expect(world.tasks()).toEqual([]);
   });
 
-  test('T8: while nothing is to be deleted it writes nothing and waits for no time', async () => {
+  test('while nothing is to be deleted it writes nothing and waits for no time', async () => {
     const world = new World();
     await world.cluster(2);
     await world.node('n1');
@@ -173,7 +173,7 @@ describe('the reaper', () => {
     await rests(world, 3600_000);
   });
 
-  test('T9: history that has not stopped yet is kept, and goes once it has', async () => {
+  test('history that has not stopped yet is kept, and goes once it has', async () => {
     const world = new World();
     await world.cluster(1);
     await world.node('n1');
