@@ -24,7 +24,7 @@ const more = {
     'src/node/{member/cluster-node,member/autolock,recovery/recovery}.test.ts',
     'src/worker/network/dns/names-part.test.ts',
     'test/releases/{package,npm}.test.ts',
-    'test/integration/{claims,clients,crowd,dashboard,demo,volume-move,own-images}.test.ts',
+    'test/integration/{claims,clients,crowd,dashboard,demo,manual,volume-move,own-images}.test.ts',
   ],
   sim: [
     'test/sim/{sim,notifications,reworded,leases,migrations,rebalance,shutdown}.test.ts',
