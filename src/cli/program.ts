@@ -15,8 +15,9 @@ export interface Verb {
   load(): Promise<{ define(command: Command, ctx: Context): void }>;
 }
 
-/** The headings in the help. */
-type Group = 'Services' | 'Nodes' | 'Containers' | 'Cluster' | 'This machine';
+/** The headings in the help, in their order. */
+export const groups = ['Services', 'Nodes', 'Containers', 'Cluster', 'This machine'] as const;
+type Group = (typeof groups)[number];
 
 export interface TopVerb extends Verb {
   readonly group: Group;

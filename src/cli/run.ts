@@ -13,7 +13,7 @@ import { chooseEndpoint, hasLocalDaemon } from './endpoint.ts';
 import { CliError, exitCodes } from './failure.ts';
 import { adviceFor, translate } from './habits.ts';
 import { escaping } from './output/safe-output.ts';
-import { matches, type Noun, nouns, topVerbs, type Verb } from './program.ts';
+import { groups, matches, type Noun, nouns, topVerbs, type Verb } from './program.ts';
 import { rootCommand } from './root-command.ts';
 import { argumentError, usageHint } from './usage.ts';
 
@@ -93,19 +93,21 @@ class Session {
    */
   async #addCommands(words: readonly string[], args: readonly string[]): Promise<readonly string[]> {
     let parsed = args;
-    for (const noun of nouns) {
-      const command = this.#program
-        .command(noun.name)
-        .description(noun.summary)
-        .usage('COMMAND')
-        .helpGroup(`${noun.group}:`)
-        .enablePositionalOptions();
-      if (noun.name === words[0]) parsed = await this.#addVerbs(command, noun, args);
-    }
-    for (const verb of topVerbs) {
-      if (matches(verb, words[0]))
-        parsed = [args[0] ?? '', ...(await this.#loadVerb(this.#program, verb, args.slice(1)))];
-      else this.#program.command(verb.name).description(verb.summary).helpGroup(`${verb.group}:`);
+    for (const heading of groups) {
+      for (const noun of nouns.filter(({ group }) => group === heading)) {
+        const command = this.#program
+          .command(noun.name)
+          .description(noun.summary)
+          .usage('COMMAND')
+          .helpGroup(`${noun.group}:`)
+          .enablePositionalOptions();
+        if (noun.name === words[0]) parsed = await this.#addVerbs(command, noun, args);
+      }
+      for (const verb of topVerbs.filter(({ group }) => group === heading)) {
+        if (matches(verb, words[0]))
+          parsed = [args[0] ?? '', ...(await this.#loadVerb(this.#program, verb, args.slice(1)))];
+        else this.#program.command(verb.name).description(verb.summary).helpGroup(`${verb.group}:`);
+      }
     }
     if (words[0] !== undefined && parsed === args && !isKnown(words[0])) {
       throw unknownCommand('tscluster', words[0], [...topVerbs, ...nouns]);
