@@ -18,11 +18,16 @@ export const bePatient = ['update', '--node-grace', '10m'];
  */
 export async function install(guests: readonly Guest[]): Promise<void> {
   const args = `install --package release ${guests.map(({ name }) => `ssh://debian@${name}`).join(' ')}`;
-  const { code, stdout } = await onLaptop(args);
-  if (code === 0) return;
-  expect(stdout).toMatch(/^Checked:|: trying again: |: founding a cluster\nThe journal/m);
-  console.error(`test:hosts: repeating install after:\n${stdout}`);
-  await eventually(async () => expect(await onLaptop(args)).toMatchObject({ code: 0 }));
+  const first = await onLaptop(args);
+  if (isInstalled(first)) return;
+  expect(first.stdout).toMatch(/^Checked:|: trying again: |: founding a cluster\nThe journal/m);
+  console.error(`test:hosts: repeating install after:\n${first.stdout}`);
+  await eventually(async () => expect(await onLaptop(args)).toSatisfy(isInstalled));
+}
+
+/** The upgraded cluster has two managers, which `doctor` rightly calls a fault. */
+function isInstalled({ code, stdout }): boolean {
+  return code === 0 || /^\[quorum\] with two managers.*\n.*\n1 fault found/m.test(stdout);
 }
 
 /** Creates a service of one task, unless the flags say otherwise, and waits until it runs. */
