@@ -1,7 +1,10 @@
 import { ClusterError, isKind } from '../lib/errors.ts';
 import type { Transport } from './transport.ts';
 
-/** Returns all kinds that the daemon knows. Errors: `failed_precondition` if it would ignore this one. */
+/**
+ * Returns all kinds that the daemon knows.
+ * Errors: `failed_precondition` if it would ignore this one.
+ */
 export async function requireKind(http: Transport, kind: string): Promise<string[]> {
   const kinds = await http.json<string[]>('GET', '/tscluster/kinds').catch((error: unknown): string[] => {
     if (isKind(error, 'not_found')) return [];

@@ -1,4 +1,7 @@
-/** Finds the first item with a key in lists that never change. A list is indexed at its first use. */
+/**
+ * Finds the first item with a key in lists that never change.
+ * A list is indexed at its first use.
+ */
 export function lookupBy<T>(
   keyOf: (item: T) => string,
 ): (list: readonly T[] | undefined, key: string) => T | undefined {

@@ -8,7 +8,7 @@ import { problemsOf } from '../../src/problems/index.ts';
 import { Run, specOf } from './run.ts';
 
 const urls = { hook: 'https://chat.test/TOKEN', ping: 'https://monitor.test/TOKEN' };
-const ok = () => ({ status: 200 });
+const ok = async () => ({ status: 200 });
 
 async function watched() {
   const run = new Run(2, 5, { root: createAuthority(new VirtualClock().now()) });

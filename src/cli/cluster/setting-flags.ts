@@ -1,4 +1,7 @@
-/** The flags of `update` for routes and messages. Each sets one label, and an empty value removes it. */
+/**
+ * The flags of `update` for routes and messages.
+ * Each sets one label, and an empty value removes it.
+ */
 import type { Command } from 'commander';
 import { notifySettings } from '../../model/notify.ts';
 import { routeSettings } from '../../model/route-settings.ts';
