@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { parseRoute } from '../../model/routes.ts';
-import { withRouteSettings } from '../cluster/setting-flags.ts';
+import { withSettings } from '../cluster/setting-flags.ts';
 import { withRoutes } from './route-flags.ts';
 
 const labels = { team: 'a', 'tscluster.routes': 'a.test:80 a.test/api:81' };
@@ -17,8 +17,8 @@ test('--route-rm takes an address or a route, and refuses one that is not there'
 });
 
 test('a setting of the cluster stays until it is emptied', () => {
-  const set = withRouteSettings({}, { routeNodes: ['node.labels.a==1', 'node.role==worker'], acmeEmail: 'a@a.test' });
-  expect(withRouteSettings(set, { acmeEmail: '' })).toEqual({
+  const set = withSettings({}, { routeNodes: ['node.labels.a==1', 'node.role==worker'], acmeEmail: 'a@a.test' });
+  expect(withSettings(set, { acmeEmail: '' })).toEqual({
     'tscluster.route-nodes': 'node.labels.a==1,node.role==worker',
   });
 });
