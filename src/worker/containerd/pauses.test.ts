@@ -7,11 +7,12 @@ import { Pauses } from './pauses.ts';
 
 function rig(status: Status = Status.RUNNING) {
   const [clock, { signal }] = [new VirtualClock(), new AbortController()];
-  const task = { status };
+  const task = { status, isStuck: false };
   const runtime = { process: async () => task };
   const freeze = (_id: string, isFrozen: boolean) => {
     if (task.status !== Status.CREATED) task.status = isFrozen ? Status.PAUSED : Status.RUNNING;
-    return isFrozen;
+    task.isStuck &&= isFrozen;
+    return isFrozen && !task.isStuck;
   };
   const pauses = new Pauses({ runtime, states: { list: async () => [] }, clock, log: silentLog, freeze });
   /** Returns what ends the export. */
@@ -31,6 +32,15 @@ test('a task with two exported volumes goes on after the last export', async () 
   expect(task.status).toBe(Status.PAUSED);
   await second();
   expect(task.status).toBe(Status.RUNNING);
+});
+
+test('a freeze that is stuck begins anew, unless another export relies on it', async () => {
+  const { task, hold, clock } = rig();
+  task.isStuck = true;
+  await clock.settle(hold());
+  task.isStuck = true;
+  await expect(clock.settle(hold())).rejects.toThrow('cannot be paused');
+  expect(task).toEqual({ status: Status.PAUSED, isStuck: true });
 });
 
 test('a prepared task starts only after the export', async () => {

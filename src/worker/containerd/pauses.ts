@@ -21,7 +21,7 @@ interface Context {
   readonly freeze: (taskId: string, isFrozen: boolean) => boolean;
 }
 
-const freezing = { tries: 600, everyMs: 50 };
+const freezing = { tries: 600, everyMs: 50, triesPerThaw: 20 };
 
 export class Pauses {
   readonly #context: Context;
@@ -102,14 +102,17 @@ export class Pauses {
 
   async #pause(id: string): Promise<void> {
     const { runtime, freeze, clock } = this.#context;
-    const status = this.#paused.has(id) ? Status.PAUSED : ((await runtime.process(id))?.status ?? Status.STOPPED);
+    const wasPaused = this.#paused.has(id);
+    const status = wasPaused ? Status.PAUSED : ((await runtime.process(id))?.status ?? Status.STOPPED);
     if (status === Status.STOPPED || status === Status.CREATED) return;
     this.#paused.add(id);
     this.#counts.set(id, (this.#counts.get(id) ?? 0) + 1);
-    for (let tries = 0; tries < freezing.tries; tries++) {
+    for (let tries = 1; tries <= freezing.tries; tries++) {
       // A pause would use up its grace period.
       if (this.#stopping.has(id)) throw stops(id);
       if (freeze(id, true)) return;
+      // With cgroups v1, a process that is just starting can block the freeze until a thaw.
+      if (!wasPaused && tries % freezing.triesPerThaw === 0) freeze(id, false);
       await sleep(clock, freezing.everyMs);
     }
     throw new ClusterError('failed_precondition', `task ${id} cannot be paused: try again, stop it, or use --live`);
