@@ -23,7 +23,7 @@ export function connectToAny(
     signal.throwIfAborted();
     const waiting = alternating(addresses).slice(0, addressesMax);
     const attempts = new Set<Socket>();
-    const reasons: string[] = [];
+    const errors: Error[] = [];
     let cancel: Cancel = () => {};
     const end = (settle: () => void) => {
       cancel();
@@ -37,14 +37,15 @@ export function connectToAny(
       cancel();
       const address = waiting.shift();
       if (address === undefined) {
-        if (attempts.size === 0) end(() => reject(new Error(reasons.join('; '))));
+        const reasons = errors.map(({ message }) => message).join('; ');
+        if (attempts.size === 0) end(() => reject(new Error(reasons, { cause: errors[0] })));
         return;
       }
       const socket = open(address);
       attempts.add(socket);
-      socket.on('error', ({ message }) => {
+      socket.on('error', (error) => {
         if (!attempts.delete(socket)) return;
-        reasons.push(message);
+        errors.push(error);
         next();
       });
       socket.once('connect', () => attempts.delete(socket) && end(() => resolve(socket)));
