@@ -74,7 +74,7 @@ describe.skipIf(isSkipped)('install on bare hosts', () => {
       /n2: it is riscv64.*\n.*n3: .*--advertise-addr.*10.205.52.3.*\n.*n4: Please login as.*\n.*n5: member may not use sudo/,
     );
     writeFiles(n2.dir, { arch: 'amd64' });
-    await expectFailure(install('old', n1, n1), 'its hostname n1 is also that of n1');
+    await expectFailure(install('old', n1, n1), 'n1: it is named twice');
     ssh.configure('UserKnownHostsFile /dev/null');
     await expectFailure(install('old', n1), 'n1: Host key verification failed');
     expect(existsSync(join(n1.dir, 'installed'))).toBe(false);

@@ -42,6 +42,7 @@ test('a worker alone founds no cluster, and a new host takes no name of a node',
   const host = { name: 'h', facts: factsOf('') };
   expect(clusterObstacles([{ ...host, info: member('a') }], []).join()).toContain('also name a manager');
   expect(clusterObstacles([host], [{ ID: 'x', Description: { Hostname: 'a' } }]).join()).toContain('that of node x');
+  expect(clusterObstacles([host, { ...host, name: 'i' }], []).join()).toContain('is also that of h');
 });
 
 test.each([
@@ -60,4 +61,8 @@ test('the leader is upgraded after the other managers, and before the workers', 
     { ID: 'follower', Spec: { Role: 'manager' }, ManagerStatus: {} },
   ];
   expect(nodes.map(({ ID }) => upgradeRank({ info: member(ID) }, nodes))).toEqual([2, 1, 0]);
+});
+
+test('an address that a host lacks is named as such', () => {
+  expect(hostObstacle({ facts: factsOf('') }, { release, advertise: ['eth9'] })).toContain('matches none');
 });

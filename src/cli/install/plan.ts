@@ -48,7 +48,11 @@ export function hostObstacle(seen: Seen, { release, advertise }: Goal): string |
     return 'it has the data of a cluster, but no daemon answers to say of which: start it (systemctl start tscluster)';
   if (isMember(seen) || addressOf(facts, advertise) !== undefined) return undefined;
   const list = facts.addresses.map(({ name, address }) => (name === '' ? address : `${address} (${name})`));
-  return `choose its address for the other nodes with --advertise-addr: it has ${list.join(', ') || 'none'}`;
+  const need =
+    advertise.length === 0
+      ? 'choose its address for the other nodes with --advertise-addr'
+      : '--advertise-addr matches none of its addresses';
+  return `${need}: it has ${list.join(', ') || 'none'}`;
 }
 
 function numberOf(version: string): string {
@@ -92,6 +96,7 @@ function nameObstacle(host: Seen, hosts: readonly Seen[], nodes: readonly ApiNod
   const { hostname } = host.facts;
   const rename = 'give it another (hostnamectl set-hostname NAME)';
   const first = hosts.find(({ facts }) => facts.hostname === hostname);
+  if (first !== host && first?.name === host.name) return 'it is named twice: name it once';
   if (first !== host) return `its hostname ${hostname} is also that of ${first?.name}: ${rename}`;
   const node = nodes.find(({ Description }) => Description.Hostname === hostname);
   return node && `its hostname ${hostname} is that of node ${node.ID}: ${rename}, or remove that node if it is gone`;

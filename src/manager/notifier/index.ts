@@ -69,6 +69,7 @@ export class Notifier {
     if (receivers.length === 0)
       throw new ClusterError('failed_precondition', 'no receiver is set: use "tscluster update --notify SECRET"');
     const text = signed(hostOf(store.view, nodeId), 'this is a test');
+    this.#backoff.reset(); // failed tests must not lengthen the wait of real messages
     const failures = await Promise.all(receivers.map((one) => this.#send(one, one === 'notify' ? text : undefined)));
     const refusals: string[] = [];
     for (const [at, receiver] of receivers.entries()) {
