@@ -3,6 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { running, taskTable } from '../e2e/cluster.ts';
 import type { Host } from '../e2e/hosts.ts';
 import { urls } from './clients.ts';
+import { withoutDatabase } from './messages.ts';
 import { change, release, rename, stackNames } from './stacks.ts';
 import { runApps } from './steps.ts';
 
@@ -23,6 +24,7 @@ async function setAvailability(host: Host, availability: string): Promise<void> 
 
 async function drain(host: Host): Promise<void> {
   onTestFinished(() => setAvailability(host, 'active'));
+  apps.messages.allow(new RegExp(`etcd_member.\\d is waiting for node ${host.name}`));
   await setAvailability(host, 'drain');
 }
 
@@ -78,6 +80,7 @@ test('a drain moves the volume of a stopped database, so that its host can go', 
   const { site } = apps;
   const db = site.serviceOf('orders', 'db');
   const [host] = await site.hostsOf(db);
+  apps.messages.allow(withoutDatabase);
   await site.manager.ok(['service', 'stop', db]);
   try {
     await drain(host);

@@ -7,6 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { beCalm, beQuick, containers, leaderOf, nodeTable, running } from '../e2e/cluster.ts';
 import { type Host, projectDir, until } from '../e2e/hosts.ts';
 import { urls } from './clients.ts';
+import { withoutDatabase } from './messages.ts';
 import { stackNames } from './stacks.ts';
 import { runApps } from './steps.ts';
 
@@ -18,8 +19,7 @@ async function without(host: Host, lost: 'link' | 'power', meanwhile?: () => Pro
   const setGrace = (command: readonly string[]) => until('a leader', () => site.manager.ok(command));
   const status = async () => (await nodeTable(site.manager)).find(({ hostname }) => hostname === host.name)?.status;
   await setGrace(beQuick);
-  // The apps fail while their databases are away.
-  apps.messages.allow(new RegExp(`(node|manager) ${host.name}\\b`), /keeps failing|is restarted|mostly with 5xx/);
+  apps.messages.allow(new RegExp(`(node|manager) ${host.name}\\b`), withoutDatabase);
   site.unreachable.add(host);
   await (lost === 'link' ? host.cut() : host.powerOff());
   try {

@@ -4,6 +4,9 @@ import { createServer } from 'node:http';
 import { json } from 'node:stream/consumers';
 import type { Site } from './site.ts';
 
+/** How the apps fail while their databases are away. */
+export const withoutDatabase = /keeps failing|is restarted|mostly with 5xx/;
+
 export class Messages {
   /** One line for each problem that was told. */
   readonly problems: string[] = [];
