@@ -72,6 +72,11 @@ module.exports = {
     only('manager/allocator', ['manager/store', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only('manager/placement', ['manager/store', 'scheduler', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only('manager/mover', ['manager/store', 'scheduler', 'tasks', 'model', 'lib'], 'loops meet in the store'),
+    only(
+      'manager/backups',
+      ['manager/store', 'manager/consensus.ts', 'scheduler', 'rpc', 'pki', 'tasks', 'model', 'lib'],
+      'the repository is a port',
+    ),
     only('manager/dispatcher', ['manager/store', 'rpc', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only(
       'manager/controlapi',

@@ -14,6 +14,7 @@ import { missingRight } from '../test/support/ability.ts';
 import { installCompose } from '../test/support/compose.ts';
 import { buildDebian13 } from '../test/support/debian13.ts';
 import { installDockerClient } from '../test/support/docker-client.ts';
+import { installMinio } from '../test/support/minio.ts';
 import { installTraefik } from '../test/support/traefik.ts';
 
 const links = fileURLToPath(new URL('../.cache/path', import.meta.url));
@@ -76,6 +77,8 @@ if (missing.length > 0 && missingRight() === undefined)
 
 const noTraefik = withPeers ? installTraefik(say) : undefined;
 if (noTraefik !== undefined) say(`Traefik could not be installed, so it is left out: ${noTraefik}`);
+const noMinio = withPeers ? installMinio(say) : undefined;
+if (noMinio !== undefined) say(`MinIO could not be installed, so tests with S3 are skipped: ${noMinio}`);
 const noCompose = withPeers ? installCompose(say) : undefined;
 if (noCompose !== undefined) say(`Docker Compose could not be had, so nothing is compared with it: ${noCompose}`);
 const noDebian13 = withPeers && missingRight() === undefined ? buildDebian13(say) : undefined;

@@ -271,12 +271,11 @@ function keyRows(shape: Shape, path: string): readonly Row[] {
   return Object.entries(shape.keys).flatMap(([key, given]) => {
     const inner = given.kind === 'anything' ? (given.later ?? given) : given;
     const name = path === '' ? key : `${path}.${key}`;
-    const value = inner.kind === 'any-of' ? inner.words : valueNames[inner.kind];
-    return [[code(name), value, restrictions[name] ?? supportOf(inner)], ...keyRows(inner, name)];
+    return [[code(name), valueName(inner), restrictions[name] ?? supportOf(inner)], ...keyRows(inner, name)];
   });
 }
 
-const valueNames: Readonly<Record<Exclude<Shape['kind'], 'any-of'>, string>> = {
+const valueNames: Readonly<Record<Exclude<Shape['kind'], 'any-of' | 'choice'>, string>> = {
   anything: '',
   boolean: 'a boolean',
   integer: 'an integer',
@@ -288,6 +287,11 @@ const valueNames: Readonly<Record<Exclude<Shape['kind'], 'any-of'>, string>> = {
   scalar: 'a string or number',
   text: 'a string',
 };
+
+function valueName(shape: Shape): string {
+  if (shape.kind === 'choice') return shape.words.map(code).join(', ');
+  return shape.kind === 'any-of' ? shape.words : valueNames[shape.kind];
+}
 
 function supportOf(shape: Shape): string {
   if (shape.kind === 'refused') return `refused. ${shape.advice}`;

@@ -13,6 +13,7 @@ import type { Log } from '../lib/log.ts';
 import type { NodeBackend } from '../model/messages/control.ts';
 import { assertDecided, authorize } from './access/rights.ts';
 import { accessRoutes } from './access/routes.ts';
+import { backupRoutes } from './backups/routes.ts';
 import { AnswerCache } from './cache.ts';
 import { configRoutes } from './configs/routes.ts';
 import { archiveRoutes } from './containers/archive.ts';
@@ -88,6 +89,7 @@ const nouns = [
   networkRoutes,
   planRoutes,
   recoveryRoutes,
+  backupRoutes,
   doctorRoutes,
   siteRoutes,
   engineRoutes,

@@ -8,7 +8,12 @@ export function isInteractive({ terminal, stdout, stderr }: Context): boolean {
 }
 
 /** Errors: a `CliError` unless the answer is yes. */
-export async function confirm(ctx: Context, losses: readonly string[], question: string): Promise<void> {
+export async function confirm(
+  ctx: Context,
+  losses: readonly string[],
+  question: string,
+  declined = 'Nothing was removed.',
+): Promise<void> {
   ctx.stderr.write(`${losses.map((line) => `WARNING: ${printable(line)}\n`).join('')}${printable(question)} [y/N] `);
   let answer = '';
   // A terminal hands over one line at a time.
@@ -16,5 +21,5 @@ export async function confirm(ctx: Context, losses: readonly string[], question:
     answer = Buffer.from(line).toString();
     break;
   }
-  if (!/^y(es)?$/i.test(answer.trim())) throw new CliError('Nothing was removed.');
+  if (!/^y(es)?$/i.test(answer.trim())) throw new CliError(declined);
 }

@@ -180,6 +180,7 @@ export const topVerbs: readonly TopVerb[] = [
     name: 'restore',
     group: 'Cluster',
     summary: 'Restore a cluster from a backup, with this node as its manager',
+    examples: ['tscluster restore --from restic.env', 'tscluster restore /mnt/nas/cluster.backup'],
     load: () => import('./cluster/restore.ts'),
   },
   {
@@ -438,6 +439,12 @@ export const nouns: readonly Noun[] = [
         load: () => import('./volume/prune.ts'),
       },
       {
+        name: 'restore',
+        summary: 'Bring a volume back from a scheduled backup',
+        examples: ['tscluster volume restore shop_data', 'tscluster volume restore --all'],
+        load: () => import('./volume/restore.ts'),
+      },
+      {
         name: 'rm',
         aliases: remove,
         summary: 'Remove one or more volumes, with their files',
@@ -524,6 +531,26 @@ export const nouns: readonly Noun[] = [
         examples: ['tscluster node update --availability drain host2'],
         load: () => import('./node/update.ts'),
       },
+    ],
+  },
+  {
+    name: 'backups',
+    group: 'Cluster',
+    summary: 'Manage scheduled backups of volumes, images and state in a restic repository',
+    verbs: [
+      { name: 'check', summary: 'Read the newest backup back, whole', load: () => import('./backups/check.ts') },
+      {
+        name: 'ls',
+        aliases: list,
+        summary: 'List the backups in the repository',
+        load: () => import('./backups/ls.ts'),
+      },
+      {
+        name: 'resume',
+        summary: 'Let a restored cluster save and prune backups again',
+        load: () => import('./backups/resume.ts'),
+      },
+      { name: 'run', summary: 'Make a backup now', load: () => import('./backups/run.ts') },
     ],
   },
   {

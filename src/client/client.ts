@@ -14,6 +14,7 @@ import type { ClusterUsage } from '../model/messages/usage.ts';
 import type { Problem } from '../model/problem.ts';
 import { AccessClient } from './access.ts';
 import { type Address, type Endpoint, parseAddress } from './address.ts';
+import { BackupsClient } from './backups.ts';
 import { ConfigsClient } from './configs.ts';
 import { ContainersClient } from './containers.ts';
 import { ImagesClient } from './images.ts';
@@ -65,6 +66,7 @@ export class Client {
   readonly secrets: SecretsClient;
   readonly configs: ConfigsClient;
   readonly volumes: VolumesClient;
+  readonly backups: BackupsClient;
   readonly images: ImagesClient;
   readonly networks: NetworksClient;
   readonly access: AccessClient;
@@ -82,6 +84,7 @@ export class Client {
     this.secrets = new SecretsClient(this.#http);
     this.configs = new ConfigsClient(this.#http);
     this.volumes = new VolumesClient(this.#http);
+    this.backups = new BackupsClient(this.#http);
     this.images = new ImagesClient(this.#http);
     this.networks = new NetworksClient(this.#http);
     this.routes = new RoutesClient(this.#http);

@@ -1,4 +1,5 @@
 import { Readable } from 'node:stream';
+import { backupsKind, hasBackupSetting } from '../model/backup-settings.ts';
 import type { ApiRecovery, ApiSwarm, InitBody, JoinBody } from '../model/messages/api-types.ts';
 import { hasReceiver, notifyKind } from '../model/notify.ts';
 import type { ClusterSpec } from '../model/spec.ts';
@@ -14,6 +15,12 @@ export interface SwarmUpdateOptions {
 }
 
 /** The cluster as a whole: membership of this node, settings, backup and recovery. */
+type Addresses = Pick<InitBody, 'ListenAddr' | 'AdvertiseAddr'> & { readonly DataPathAddr?: string | undefined };
+
+function addressQuery({ ListenAddr, AdvertiseAddr, DataPathAddr }: Addresses): Query {
+  return { listenAddr: ListenAddr, advertiseAddr: AdvertiseAddr, dataPathAddr: DataPathAddr };
+}
+
 export class SwarmClient {
   readonly #http: Transport;
 
@@ -40,6 +47,7 @@ export class SwarmClient {
 
   async update(spec: ClusterSpec, options: SwarmUpdateOptions): Promise<void> {
     if (hasReceiver(spec.Labels)) await requireKind(this.#http, notifyKind);
+    if (hasBackupSetting(spec.Labels)) await requireKind(this.#http, backupsKind);
     await this.#http.json('POST', '/swarm/update', { query: rotationQuery(options), body: spec });
   }
 
@@ -61,18 +69,19 @@ export class SwarmClient {
    * `secret` opens the file: a join token of managers, or an unlock key. Returns the id of this
    * node.
    */
-  async restore(
-    file: Buffer,
-    secret: string,
-    addresses: Pick<InitBody, 'ListenAddr' | 'AdvertiseAddr'> & { readonly DataPathAddr?: string | undefined },
-  ): Promise<string> {
-    const query = {
-      listenAddr: addresses.ListenAddr,
-      advertiseAddr: addresses.AdvertiseAddr,
-      dataPathAddr: addresses.DataPathAddr,
-    };
+  async restore(file: Buffer, secret: string, addresses: Addresses): Promise<string> {
+    const query = addressQuery(addresses);
     const headers = { 'Content-Type': 'application/octet-stream', 'X-Backup-Secret': enc(secret) };
     return this.#http.json('POST', '/tscluster/restore', { query, headers, upload: Readable.from([file]) });
+  }
+
+  /** The same from the repository of this `restic.env`. `at`: the id of a backup, by default the newest. */
+  restoreFrom(
+    env: Buffer,
+    { at, ...addresses }: Addresses & { readonly at?: string | undefined },
+  ): Promise<{ readonly NodeID: string; readonly BackupID: string; readonly CreatedAt: string }> {
+    const call = { query: { at, ...addressQuery(addresses) }, headers: { 'Content-Type': 'application/octet-stream' } };
+    return this.#http.json('POST', '/tscluster/restore/repository', { ...call, upload: Readable.from([env]) });
   }
 
   /** Says which receivers are set. It fails unless they all accept the test. */

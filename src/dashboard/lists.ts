@@ -1,11 +1,11 @@
 /** The lists of what no event stream keeps up to date, in the words of the CLI's `ls` commands. */
 import type { ApiService, Client } from '../client/index.ts';
-import { humanSize } from '../live/figures.ts';
+import { humanSize } from '../lib/text.ts';
 import type { Status } from '../live/health.ts';
 import { copiesText, originText } from '../live/images.ts';
 import { answersText, certificateText, routeWarnings, targetText, tasksText } from '../live/routes.ts';
 import { sortedByName } from '../live/select.ts';
-import { sizeText, usersText } from '../live/volumes.ts';
+import { claimText, sizeText, usersText } from '../live/volumes.ts';
 import { routesOf } from '../model/routing.ts';
 import type { ServiceSpec } from '../model/spec.ts';
 import { shownImageName } from '../model/values/image-reference.ts';
@@ -48,6 +48,8 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
           Node: copy?.Node ?? '',
           Size: { text: sizeText(copy), order: copy?.Size ?? -1 },
           'Used by': usersText(copy),
+          'Home of': claimText(copy),
+          'Last backup': copy?.LastBackup === undefined ? 'none' : age(copy.LastBackup),
           Driver,
           Created: age(copy?.CreatedAt ?? CreatedAt),
         },

@@ -71,6 +71,23 @@ export function tarHeader(entry: TarEntry): Buffer {
   return Buffer.concat([...long('K', entry.target), ...long('L', entry.name), own]);
 }
 
+export interface TarFile {
+  readonly name: string;
+  readonly size: number;
+  readonly content: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+}
+
+/** Equal files give equal bytes, and only root may read them when they are unpacked. */
+export async function* archiveOf(files: Iterable<TarFile>): AsyncGenerator<Uint8Array> {
+  const plain = { type: 'file', mode: 0o600, uid: 0, gid: 0, modifiedAt: 0, target: '', major: 0, minor: 0 } as const;
+  for (const { name, size, content } of files) {
+    yield tarHeader({ ...plain, name, size });
+    yield* content;
+    yield padding(size);
+  }
+  yield Buffer.alloc(2 * blockBytes);
+}
+
 function headerBlock(entry: TarEntry, flag: string): Buffer {
   const block = Buffer.alloc(blockBytes);
   const write = (field: keyof typeof numbers, value: number) => {
@@ -137,7 +154,7 @@ const sparseAdvice = 'make the archive without --sparse';
  * also from the content. `offset` is where the content begins.
  */
 export async function* readTar(
-  archive: AsyncIterable<Buffer>,
+  archive: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<{ readonly entry: TarEntry; readonly content: AsyncIterable<Buffer>; readonly offset: number }> {
   const input = new Input(archive);
   const overrides = new Map<string, string>();
@@ -205,10 +222,10 @@ function damaged(why: string): Error {
 /** Cuts the chunks of a stream at any position. */
 class Input {
   position = 0;
-  readonly #chunks: AsyncIterator<Buffer>;
+  readonly #chunks: AsyncIterator<Uint8Array>;
   #rest: Buffer = Buffer.alloc(0);
 
-  constructor(source: AsyncIterable<Buffer>) {
+  constructor(source: AsyncIterable<Uint8Array>) {
     this.#chunks = source[Symbol.asyncIterator]();
   }
 
@@ -220,7 +237,7 @@ class Input {
     while (this.#rest.length === 0) {
       const next = await this.#chunks.next();
       if (next.done === true) return false;
-      this.#rest = next.value;
+      this.#rest = Buffer.from(next.value.buffer, next.value.byteOffset, next.value.length);
     }
     return true;
   }

@@ -1,6 +1,6 @@
 /** Usage and sizes as Docker writes them, for the CLI, `top` and the dashboard. Pure. */
 
-import { plural } from '../lib/text.ts';
+import { humanSize, plural } from '../lib/text.ts';
 import { freePercent, fullBelowPercent, shortBelowPercent } from '../model/blob-store.ts';
 import type { UsageRates } from '../model/messages/usage.ts';
 import type { Level } from './health.ts';
@@ -21,13 +21,6 @@ export function binarySize(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
   const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
   return `${Number((bytes / 1024 ** power).toPrecision(4))}${units[power]}`;
-}
-
-/** `12.3MB`, in powers of 1,000 as Docker shows sizes. */
-export function humanSize(bytes: number): string {
-  const units = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
-  const power = Math.min(units.length - 1, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
-  return `${Number((bytes / 1000 ** power).toPrecision(4))}${units[power]}`;
 }
 
 export function coresText(cores: number): string {

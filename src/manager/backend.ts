@@ -10,6 +10,7 @@ import type { Histogram } from '../lib/histogram.ts';
 import { newId } from '../lib/ids.ts';
 import type { Random } from '../lib/random.ts';
 import type { LogLine, LogQuery } from '../model/messages/assignment.ts';
+import type { ClusterBackups } from '../model/messages/backups.ts';
 import type { ClusterImages } from '../model/messages/cluster-images.ts';
 import type {
   ControlMethod,
@@ -25,6 +26,7 @@ import type { ChangeEvent, ClusterView } from '../model/view.ts';
 import { sealBackup } from '../pki/backup.ts';
 import type { Dialer, Peer } from '../rpc/port.ts';
 import { type Consensus, type Leader, noLeaderMessage } from './consensus.ts';
+import { noBackups } from './controlapi/backups.ts';
 import type { Leadership } from './leadership.ts';
 import type { LogBroker } from './logs/index.ts';
 import type { NodeStreams } from './node-streams.ts';
@@ -39,6 +41,7 @@ export interface BackendOptions {
   readonly clock: Clock;
   readonly events?: EventSource;
   readonly images?: ClusterImages | undefined;
+  readonly backups?: ClusterBackups | undefined;
   readonly streams: NodeStreams;
   readonly broker: LogBroker;
   readonly random: Random;
@@ -133,6 +136,12 @@ export class Backend implements ManagerBackend {
     const { images } = this.#options;
     if (images === undefined) throw new ClusterError('unimplemented', 'this manager stores no images');
     return images;
+  }
+
+  get backups(): ClusterBackups {
+    const { backups } = this.#options;
+    if (backups === undefined) throw noBackups();
+    return backups;
   }
 
   members(): readonly RaftMemberInfo[] {

@@ -1,9 +1,14 @@
-/** What is outside the cluster: the CA, the hosts of routes, and the receivers of messages. */
+import type { ResticEnv } from '../model/restic-env.ts';
+import type { Repository } from './backups/repository.ts';
+
+/** What is outside the cluster: the CA, the hosts of routes, the receivers of messages, and backups. */
 export interface Internet {
   /** Follows no redirect. Fails if no answer came. */
   send(request: WebRequest, signal: AbortSignal): Promise<WebAnswer>;
   /** Of both families. Fails if there is none. */
   addresses(host: string): Promise<readonly string[]>;
+  /** Absent: no backups are made. */
+  readonly repositoryOf?: (env: ResticEnv) => Repository;
 }
 
 export interface WebRequest {

@@ -20,6 +20,8 @@ import type { Dialer, Group } from '../rpc/port.ts';
 import { UsageReader } from '../rpc/usage-reader.ts';
 import { createAllocator } from './allocator/index.ts';
 import { Backend } from './backend.ts';
+import { RepositoryAccess } from './backups/access.ts';
+import { BackupLoop } from './backups/loop.ts';
 import { CertificateAuthority } from './ca/ca.ts';
 import { NetworkKeyRotation } from './ca/network-keys.ts';
 import { changedRoot, desiredCertificate } from './ca/rotation.ts';
@@ -58,7 +60,7 @@ export interface ManagerOptions {
   /** Absent: this manager stores no images. */
   readonly blobs?: BlobStore | undefined;
   readonly dialer: Dialer;
-  /** Absent: no certificate is ordered, and no message sent. */
+  /** Absent: no certificate is ordered, no message sent, and no backup made. */
   readonly internet?: Internet | undefined;
   readonly clock: Clock;
   readonly random: Random;
@@ -86,6 +88,7 @@ export class Manager {
   readonly #broker: LogBroker;
   readonly #images: ManagerImages | undefined;
   readonly #notifier: Notifier | undefined;
+  readonly #backups: RepositoryAccess | undefined;
   #leadership: Leadership | undefined;
   #loops: readonly LeaderLoop[] = [];
   /** Whether Raft last reported this manager as the leader. */
@@ -113,7 +116,9 @@ export class Manager {
     this.#images = images;
     this.#streams = new NodeStreams({ view: store.view, clock, random, ask, released, images });
     this.#broker = new LogBroker({ store, clock, random, open: (id, signal) => this.#streams.openLogs(id, signal) });
-    const shared = { ...options, streams: this.#streams, broker: this.#broker, leadership };
+    const repositoryOf = internet?.repositoryOf;
+    this.#backups = repositoryOf && new RepositoryAccess({ ...options, view: store.view, repositoryOf });
+    const shared = { ...options, streams: this.#streams, broker: this.#broker, backups: this.#backups, leadership };
     this.service = new PeerApi({ ...shared, store: attributed(store, 'roles'), released });
     const searchingNodes = () => this.service.searchingNodes();
     this.backend = new Backend({ ...shared, searchingNodes, images });
@@ -130,6 +135,7 @@ export class Manager {
   async stop(): Promise<void> {
     this.#images?.stop();
     this.#notifier?.stop();
+    this.#backups?.stop();
     this.#unsubscribe();
     this.#follow(false);
     await this.#transitions.idle();
@@ -268,6 +274,22 @@ export class Manager {
     });
   }
 
+  #backupLoop(confirmLead: () => Promise<void>): BackupLoop | undefined {
+    const { store, clock, random, log, internet: { repositoryOf } = {} } = this.#options;
+    if (repositoryOf === undefined) return undefined;
+    return new BackupLoop({
+      store: attributed(store, 'leader'),
+      clock,
+      random,
+      log: log.part('backups'),
+      images: this.#images?.archives,
+      repositoryOf,
+      confirmLead,
+      openStream: (id) => this.#streams.open(id),
+      ask: (id, request) => this.#streams.request(id, request),
+    });
+  }
+
   #assemble(): Leadership {
     const { store, clock, random, log, consensus, nodeId, dialer } = this.#options;
     const { recoveredAt = 0, onLaterGroup = () => {} } = this.#options;
@@ -301,7 +323,7 @@ export class Manager {
     });
     const newToken = (caPem: string) => newJoinToken(caPem, random);
     const hasSession = (id: string) => dispatcher.hasSession(id);
-    const autoscaler = this.#autoscaler();
+    const [autoscaler, backups] = [this.#autoscaler(), this.#backupLoop(confirmLead)];
     this.#loops = [
       new GroupDiscovery({ view: store.view, consensus, dialer, clock, recoveredAt, onLaterGroup, hasSession }),
       leases,
@@ -318,16 +340,21 @@ export class Manager {
       }),
       autoscaler,
       this.#mover(confirmLead),
+      ...(backups === undefined ? [] : [backups]),
       roles,
       new Certificates({ ...this.#options, store: attributed(store, 'ca'), log: log.part('certificates') }),
       new Rotation({ store: attributed(store, 'ca'), newToken, clock, log: log.part('rotation') }),
       new NetworkKeyRotation({ store: attributed(store, 'ca'), clock, random, log: log.part('rotation') }),
     ];
     const ca = new CertificateAuthority({ store: attributed(store, 'ca'), clock, random });
-    return { dispatcher, ca, control: this.#control({ dispatcher, ca }, autoscaler) };
+    return { dispatcher, ca, control: this.#control({ dispatcher, ca }, autoscaler, backups) };
   }
 
-  #control({ dispatcher, ca }: Omit<Leadership, 'control'>, autoscaler: AutoscaleLoop): Leadership['control'] {
+  #control(
+    { dispatcher, ca }: Omit<Leadership, 'control'>,
+    autoscaler: AutoscaleLoop,
+    backups: BackupLoop | undefined,
+  ): Leadership['control'] {
     const { store, random, log, consensus } = this.#options;
     return createControlApi({
       store,
@@ -338,6 +365,7 @@ export class Manager {
       signAccess: (cluster, request) => ca.signAccess(cluster, request),
       changeRoot: changedRoot,
       notifier: this.#notifier,
+      backups,
       scalingOf: (id) => autoscaler.reasonOf(id),
       members: () => consensus.members(),
       sendTo: (id, message) => dispatcher.sendTo(id, message),

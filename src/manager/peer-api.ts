@@ -24,6 +24,7 @@ import type {
   RaftJoinRequest,
   RaftJoinResponse,
 } from '../rpc/port.ts';
+import type { RepositoryAccess } from './backups/access.ts';
 import { applicantOf, newNode } from './ca/ca.ts';
 import { type Consensus, noLeaderMessage } from './consensus.ts';
 import { takeOutNode } from './controlapi/node.ts';
@@ -43,6 +44,7 @@ export interface PeerApiOptions {
   readonly streams: NodeStreams;
   readonly broker: LogBroker;
   readonly released: ReleasedAgents;
+  readonly backups?: RepositoryAccess | undefined;
   readonly leadership: () => Leadership;
   /** When this manager's Raft group began, see `Group`. Absent: 0. */
   readonly recoveredAt?: number;
@@ -143,7 +145,12 @@ export class PeerApi implements ManagerService {
     request: unknown,
     caller: Identity,
   ): Promise<{ response: unknown; version: number }> {
-    const { leadership, store, consensus } = this.#options;
+    const { leadership, store, consensus, backups } = this.#options;
+    if (method === 'backups.open' && backups !== undefined) {
+      this.#assertManager(caller);
+      const id = await backups.open(String((request as ControlRequest<'backups.open'>).text));
+      return { response: { id }, version: store.view.version };
+    }
     const { control } = leadership();
     this.#assertManager(caller);
     // Checked in depth by the control API: the other end is a manager, but may be of another

@@ -76,7 +76,7 @@ export async function serviceMetrics(
     const desired = isDone ? counts.running : counts.desired;
     rows.push({ id: service.id, labels, ...counts, desired });
     for (const user of presentOwners(view, service)) {
-      const wait = dataWaitOf(view, user);
+      const wait = dataWaitOf(view, user, clock.now());
       if (wait !== undefined) waits.push(dataSample(labels, wait));
       copies.push(...otherCopies(view, user).map((copy) => dataSample(labels, copy)));
     }

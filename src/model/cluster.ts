@@ -1,5 +1,6 @@
 /** The cluster as one object: its settings, certificates and address plan. */
 
+import type { BackupStatus } from './backup.ts';
 import type { LostClaim } from './claim.ts';
 import type { NodeNetwork } from './node.ts';
 import { type Rebalancing } from './rebalancing.ts';
@@ -52,6 +53,7 @@ export interface Cluster extends StoreObject {
   readonly rebalances?: true;
   readonly rebalancing?: Rebalancing;
   readonly notified?: NotifyStatus;
+  readonly backups?: BackupStatus;
   /** The last generation that a claim got. */
   readonly generation?: number;
   /** The claims of removed nodes, oldest first, until their slots have others. */

@@ -4,6 +4,7 @@
  */
 
 import { ClusterError } from '../lib/errors.ts';
+import { backupsKind, hasBackupSetting } from './backup-settings.ts';
 import { claimsKind } from './claim.ts';
 import { kindsOfLabels, labelKinds } from './label-kinds.ts';
 import { hasReceiver, notifyKind } from './notify.ts';
@@ -35,6 +36,7 @@ export const entryKinds = new Map<string, (change: Change) => boolean>([
     ({ table, object }) => table === 'service' && object !== undefined && routesOf(object.spec).some(hasAccessRules),
   ],
   [notifyKind, ({ table, object }) => table === 'cluster' && hasReceiver(object?.spec.Labels)],
+  [backupsKind, ({ table, object }) => table === 'cluster' && hasBackupSetting(object?.spec.Labels)],
   ['rebalancing', ({ table, object }) => table === 'cluster' && object?.rebalancing !== undefined],
   ['one-node label of volumes', ({ table, object }) => table === 'volume' && oneNodeLabel.read(object?.spec.Labels)],
   ...labelKinds.map(

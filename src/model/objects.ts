@@ -3,6 +3,7 @@
  * its Raft entry. Only managers have these. Agents get tasks, and the secrets and configs of their
  * tasks (`assignment.ts`).
  */
+import type { Backup } from './backup.ts';
 import type { Certificate } from './certificate.ts';
 import type { Cluster } from './cluster.ts';
 import type { Image } from './image.ts';
@@ -101,6 +102,7 @@ export interface Tables {
   readonly move: Move;
   readonly certificate: Certificate;
   readonly image: Image;
+  readonly backup: Backup;
 }
 
 export type TableName = keyof Tables;
@@ -119,4 +121,5 @@ export const tableNames = [
   'move',
   'certificate',
   'image',
+  'backup',
 ] as const satisfies readonly TableName[];

@@ -34,6 +34,7 @@ export type Check =
   | 'certificates'
   | 'services'
   | 'volumes'
+  | 'backups'
   | 'routes'
   | 'notify'
   | 'clock'

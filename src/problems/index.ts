@@ -9,6 +9,7 @@
 import type { Service } from '../model/objects.ts';
 import type { Problem } from '../model/problem.ts';
 import { wholeCluster, withMeasured, worstFirst } from '../model/problem.ts';
+import { backupProblems } from './backups.ts';
 import { certificateProblems } from './certificates.ts';
 import { about, type ClusterFacts, hasLeader } from './facts.ts';
 import { managerProblems, noLeader } from './managers.ts';
@@ -34,6 +35,7 @@ export function problemsOf(
     ...nodeProblems(facts),
     ...known,
     ...about(wholeCluster, proxyProblems(view)),
+    ...about(wholeCluster, backupProblems(facts)),
     ...[...services].flatMap(serviceProblems(view, now)),
   ];
   return withMeasured(stored, measuredProblems(facts));

@@ -24,6 +24,7 @@ import { restartPolicyOf } from '../tasks/restarts.ts';
 import type { SlotTasks } from '../tasks/slot.ts';
 import { currentTask, isGlobal, slotsOf } from '../tasks/slot.ts';
 import { isWanted } from '../tasks/task.ts';
+import { uncoveredProblems } from './backups.ts';
 import type { ServiceFacts } from './facts.ts';
 import { about, type Found, serviceCommands } from './facts.ts';
 import { routeProblems } from './routes.ts';
@@ -47,7 +48,7 @@ export function serviceProblems(view: ClusterView, now: number): (service: Servi
     const facts = { view, now, service, slots, reports, isDown: !slots.some(({ running }) => running) };
     const finders = isStopped(service)
       ? [stopped, ofVolumes, routeProblems]
-      : [ofRelease, ofSchedule, ofVolumes, taskProblems, ofNetworks, routeProblems, ofPlacement];
+      : [ofRelease, ofSchedule, ofVolumes, taskProblems, ofNetworks, routeProblems, ofPlacement, uncoveredProblems];
     return worstFirst(finders.flatMap((find) => about({ kind: 'service', id, name: spec.Name }, find(facts))));
   };
 }
@@ -100,10 +101,10 @@ function* ofSchedule({ service, slots }: ServiceFacts): Iterable<Found> {
   yield { code: `run-${run.Outcome}`, check: 'services', text, remedy: serviceCommands(service, 'logs', 'run') };
 }
 
-function* ofVolumes({ view, service, slots, isDown }: ServiceFacts): Iterable<Found> {
+function* ofVolumes({ view, now, service, slots, isDown }: ServiceFacts): Iterable<Found> {
   const users = presentOwners(view, service);
   const waits = users.flatMap((user): Found | [] => {
-    const wait = dataWaitOf(view, user);
+    const wait = dataWaitOf(view, user, now);
     const level = isDown ? 'critical' : 'warning';
     if (wait !== undefined)
       return { code: 'volume-unavailable', level, check: 'volumes', text: `${user.slot} is ${wait.text}` };

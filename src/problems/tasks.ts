@@ -105,10 +105,10 @@ function ofRepeated(task: Task, ended: Task | undefined): SlotProblem | undefine
   return { code: 'keeps-ending', level: 'advice', text, verb: 'logs' };
 }
 
-function ofLost(task: Task, { view }: ServiceFacts): SlotProblem | undefined {
+function ofLost(task: Task, { view, now }: ServiceFacts): SlotProblem | undefined {
   const user = userOf(view, task);
   // The node's own problem says it all for a global task, and that of the volume says more.
-  if (task.pinned === true || (user !== undefined && dataWaitOf(view, user) !== undefined)) return undefined;
+  if (task.pinned === true || (user !== undefined && dataWaitOf(view, user, now) !== undefined)) return undefined;
   return { code: 'node-lost', text: `is on node ${hostOf(view, task.nodeId)}, which is down`, verb: 'explain' };
 }
 

@@ -11,6 +11,7 @@ import { ClusterError } from '../lib/errors.ts';
 import type { Duplex } from '../lib/stream.ts';
 import type { LogsAsk, LogsMessage } from '../model/log-read.ts';
 import type { AgentMessage, ManagerMessage } from '../model/messages/assignment.ts';
+import { openLimitMs } from '../model/messages/backups.ts';
 import type { ControlMethod, ControlRequest, ControlResponse } from '../model/messages/control.ts';
 import { replyLimitMs } from '../model/messages/node-request.ts';
 import type { FromNode, ToNode } from '../model/messages/node-stream.ts';
@@ -48,6 +49,7 @@ const nodeWaitMs: Partial<Record<ControlMethod, number>> = {
   'volume.remove': replyLimitMs,
   'image.list': replyLimitMs,
   'image.prune': 2 * replyLimitMs, // it lists, then removes
+  'backups.open': openLimitMs,
 };
 /** Joining waits until the new member has caught up. */
 const joinLimitMs = 30_000;

@@ -424,6 +424,7 @@ const nodeMessages: Readonly<Record<FromNode['kind'], Check>> = {
   listCopies: anyRecord,
   claimed: record({ volume: optional(volumeFacts), lastPass: optional(short) }),
   working: anyRecord,
+  copied: record({ pausedMs: total }),
   moved: record({ digest: short }),
 };
 

@@ -25,6 +25,7 @@ export { failureWindowMs, groupKey, isReady, NodeInfo } from './node-info.ts';
 
 export { crowding, planRebalance, whyStays } from './rebalance.ts';
 export { explanation } from './refusal-text.ts';
+export { ownersOfSaved, restoreRefusal, restoreTarget } from './restore-target.ts';
 export type { Placement } from './schedule.ts';
 export { confirmGroup, scheduleGroup } from './schedule.ts';
 export { dependencyWaitOf } from './start-order.ts';

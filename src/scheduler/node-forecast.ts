@@ -10,6 +10,7 @@ import type { NodeSpec } from '../model/spec.ts';
 import { constraintsMatch } from '../model/values/constraint.ts';
 import { humanDuration } from '../model/values/duration.ts';
 import type { ClusterView } from '../model/view.ts';
+import { backupOf, needsBackup, restoreText } from '../tasks/backups.ts';
 import type { Folder } from '../tasks/claims.ts';
 import { claimedOn, hasFiles, holdsFilesOf, usersOf } from '../tasks/claims.ts';
 import { presentOwners, sharedHostTexts, startEmptyText } from '../tasks/data-notes.ts';
@@ -142,18 +143,23 @@ function waitWarning({ task, waitsFor, err, until, obstacle }: Waiting, now: num
   return `${stops}. After ${humanDuration(until - now).toLowerCase()} it will start elsewhere without it.`;
 }
 
-export function forecastNodeRemoval(view: ClusterView, node: Node): NodeForecast {
+export function forecastNodeRemoval(view: ClusterView, node: Node, now: number): NodeForecast {
   const folders = claimedOn(view, node);
-  const losses = folders.flatMap((folder) => dependantsOf(view, folder).map((user) => lossText(view, user, folder)));
+  const losses = folders.flatMap((folder) =>
+    dependantsOf(view, folder).map((user) => lossText(view, user, folder, now)),
+  );
   const names = [...new Set([...folders.map(({ volume }) => volume), ...(node.volumes ?? []).map(({ name }) => name)])];
   const files = `The files of these volumes stay on the disk of ${hostnameOf(node)}: ${bounded(names).join(', ')}.`;
   const Lost = names.filter((name) => copyOn(node, name)?.mark === undefined);
   return { ...nonEmpty({ Lost }), Effects: [], Warnings: [...bounded(losses), ...(names.length > 0 ? [files] : [])] };
 }
 
-function lossText(view: ClusterView, user: VolumeUser, { volume, node, claim }: Folder): string {
+function lossText(view: ClusterView, user: VolumeUser, { volume, node, claim }: Folder, now: number): string {
   const next = homeOf(view, user, volume, node.id);
   const loses = `${user.slot} loses its volume "${volume}" with node ${hostnameOf(node)}`;
+  const backup = holdsFilesOf(claim, next?.copy) ? undefined : backupOf(view, { volume, node });
+  if (backup !== undefined && user.own.includes(volume) && needsBackup(view, user, backup))
+    return `${loses}, and waits; ${restoreText(backup, now)}`;
   if (next === undefined) return `${loses}, and starts empty on another node.`;
   const host = hostnameOf(next.node);
   if (next.copy?.mark !== undefined) return `${loses}, and waits: only an old copy is left, on node ${host}.`;

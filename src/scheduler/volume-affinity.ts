@@ -11,9 +11,10 @@ import { isOneOff } from '../model/one-off.ts';
 import { ownLabels } from '../model/service-labels.ts';
 import { TaskState } from '../model/task-state.ts';
 import type { ClusterView } from '../model/view.ts';
+import { awaitedBackups, restoreText } from '../tasks/backups.ts';
 import type { Folder } from '../tasks/claims.ts';
 import { awaitedNodes, defectOf, holdsFilesOf, lostClaimOf, ownersOf, recordedFolder } from '../tasks/claims.ts';
-import { startEmptyAdvice, waitText } from '../tasks/data-notes.ts';
+import { startEmptyText, waitAdvice, waitText } from '../tasks/data-notes.ts';
 import { homeOf, homesOf, mayPartFrom, preferredFolder } from '../tasks/home.ts';
 import { copyOn, failedMoveOf, markedFor, moveOf, routeText, usesAny } from '../tasks/moves.ts';
 import { displayName, hostnameOf } from '../tasks/name.ts';
@@ -79,7 +80,10 @@ export function wayHome(task: Task, context: HomeContext): Way {
   const homes = all.filter((home) => !isAbandoned(seeker, home));
   const abandons = all.filter((home) => !homes.includes(home)).map(({ volume }) => volume);
   // Where the files are is in doubt, so no node is safe.
-  const wait = waitForReports(seeker, all) ?? homes.map((home) => waitForFiles(seeker, home)).find(Boolean);
+  const wait =
+    waitForReports(seeker, all) ??
+    waitForRestore(seeker) ??
+    homes.map((home) => waitForFiles(seeker, home)).find(Boolean);
   if (wait !== undefined) return { wait };
 
   const [home] = homes;
@@ -148,7 +152,7 @@ function wayTo(seeker: Seeker, home: Folder, info: NodeInfo, patienceMs: number)
   // A failed move must not end in an empty start.
   const until = hasFailed ? forever : waitsUntil(task, node, refusal, patienceMs);
   if (until <= now) return undefined;
-  const advice = startEmptyAdvice(view, user, home);
+  const advice = waitAdvice(view, user, home, now);
   const obstacle = plan?.refusal;
   return { wait: { ...waitAt(home, `${text}${advice}${obstacleText(obstacle)}`), until, ...defined({ obstacle }) } };
 }
@@ -182,6 +186,14 @@ function waitForReports({ view, user }: Seeker, homes: readonly Folder[]): Wait 
   return undefined;
 }
 
+function waitForRestore({ view, user, now }: Seeker): Wait | undefined {
+  const [backup] = awaitedBackups(view, user);
+  if (backup === undefined) return undefined;
+  const { volume } = backup;
+  const err = `waiting for its volume "${volume}", which no node has; ${restoreText(backup, now)}; ${startEmptyText(user.slot)}`;
+  return { err, until: forever, waitsFor: { code: 'volume', volume } };
+}
+
 function waitForFiles(seeker: Seeker, home: Folder): Wait | undefined {
   const moving = waitForMove(seeker, home);
   const defect = defectOf(seeker.view, home);
@@ -191,7 +203,7 @@ function waitForFiles(seeker: Seeker, home: Folder): Wait | undefined {
     superseded: waitText(home, 'but a later copy is on a node that has not reported it'),
     missing: `waiting for its volume "${home.volume}", whose folder is missing on node ${hostnameOf(home.node)}: mount its disk, put the files back, or import them`,
   }[defect];
-  return waitAt(home, `${text}${startEmptyAdvice(seeker.view, seeker.user, home)}`);
+  return waitAt(home, `${text}${waitAdvice(seeker.view, seeker.user, home, seeker.now)}`);
 }
 
 /**
@@ -214,7 +226,7 @@ function waitForUnion(seeker: Seeker, home: Folder, stray: Folder): Wait {
   const down = [home, stray].find(({ node }) => node.status.state === 'down');
   if (down !== undefined) {
     const until = down.node.status.since + patienceAt(seeker, down);
-    return { ...waitAt(down, `${waitText(down, 'it is down')}${startEmptyAdvice(view, user, down)}`), until };
+    return { ...waitAt(down, `${waitText(down, 'it is down')}${waitAdvice(view, user, down, seeker.now)}`), until };
   }
   const plans = [
     planLeaving(seeker, stray.node, [stray.volume], task, home.node),

@@ -43,6 +43,7 @@ function conform(value: unknown, shape: Shape, position: Position): unknown {
   if (position.raw && typeof value === 'string' && value.includes('$')) return value;
   switch (shape.kind) {
     case 'anything':
+    case 'choice':
       return value;
     case 'list':
       if (!Array.isArray(value)) throw wrong(position, 'a list', value);
@@ -138,6 +139,7 @@ function conformKey(
   if (item === null && known !== undefined && protections.includes(key))
     throw new PathError(inner.path, ' has no value: give one, or remove the key');
   if (item === null) return undefined;
+  if (known?.kind === 'choice' && !position.raw && !known.words.includes(String(item))) return ignore();
   if (known !== undefined) {
     if (known.kind === 'anything' && known.later === undefined) ignore();
     return conform(item, known, inner);

@@ -1,5 +1,6 @@
 import { defined } from '../lib/defined.ts';
 import { invalid } from '../lib/errors.ts';
+import { volumeBackupLabel } from '../model/backup-settings.ts';
 import type { Mount } from '../model/spec.ts';
 import { oneNodeLabel } from '../model/volume.ts';
 import type { VolumeUse } from './document.ts';
@@ -75,9 +76,15 @@ function volumeParts(use: VolumeUse, { stack, file }: ConvertInput): Pick<Mount,
   const entry = Object.hasOwn(file.volumes, use.source) ? file.volumes[use.source] : undefined;
   if (entry === undefined) throw invalid(`undefined volume "${use.source}"`);
   const source = scopedName(stack, use.source, entry);
-  const oneNode = entry['x-one-node'] === true ? { [oneNodeLabel.name]: 'true' } : undefined;
+  const marks = {
+    ...(entry['x-one-node'] === true && { [oneNodeLabel.name]: 'true' }),
+    ...(entry['x-backup'] !== undefined && { [volumeBackupLabel.name]: String(entry['x-backup']) }),
+  };
   if (entry.external === true)
-    return { Source: source, ...(oneNode ? { VolumeOptions: { ...own, Labels: oneNode } } : plain) };
+    return {
+      Source: source,
+      ...(Object.keys(marks).length > 0 ? { VolumeOptions: { ...own, Labels: marks } } : plain),
+    };
   const driver = {
     ...defined({ Name: entry.driver, Options: entry.driver_opts }),
   };
@@ -85,7 +92,7 @@ function volumeParts(use: VolumeUse, { stack, file }: ConvertInput): Pick<Mount,
     Source: source,
     VolumeOptions: {
       ...own,
-      Labels: stackLabels(stack, { ...entry.labels, ...oneNode }),
+      Labels: stackLabels(stack, { ...entry.labels, ...marks }),
       ...(Object.keys(driver).length > 0 ? { DriverConfig: driver } : {}),
     },
   };

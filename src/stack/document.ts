@@ -197,6 +197,7 @@ export interface IpamEntry {
 
 export interface VolumeEntry {
   readonly 'x-one-node'?: boolean;
+  readonly 'x-backup'?: boolean | string;
   readonly name?: string;
   readonly external?: boolean;
   readonly driver?: string;

@@ -11,6 +11,8 @@ export type Shape =
   | { readonly kind: 'number' | 'boolean' | 'scalar' | 'integer' }
   /** `later`: the shape that the command checks which uses the value. */
   | { readonly kind: 'anything'; readonly later?: Shape }
+  /** Of a key that files could use freely in an earlier release: other values only get a warning. */
+  | { readonly kind: 'choice'; readonly words: readonly string[] }
   | { readonly kind: 'text'; check?(text: string): void }
   | { readonly kind: 'list'; readonly item: Shape }
   | { readonly kind: 'map'; readonly value: Shape }
@@ -397,7 +399,15 @@ export const fileShape: Shape = object({
   services: map(service),
   networks: map(network),
   volumes: map(
-    object({ name: text, driver: text, driver_opts: map(scalar), external, labels: pairs, 'x-one-node': boolean }),
+    object({
+      name: text,
+      driver: text,
+      driver_opts: map(scalar),
+      external,
+      labels: pairs,
+      'x-one-node': boolean,
+      'x-backup': { kind: 'choice', words: ['true', 'false', 'live'] },
+    }),
   ),
   secrets: map(fileEntry),
   configs: map(fileEntry),

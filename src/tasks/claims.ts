@@ -127,7 +127,11 @@ export function isFormerSlot(view: ClusterView, user: VolumeUser, slot: string):
 
 /** The slots of the claim whose services still name the volume, whether or not they have a task. */
 export function usersOf(view: ClusterView, { claim, volume }: Folder): readonly VolumeUser[] {
-  return (claim?.slots ?? []).map(parseSlot).flatMap(({ service: name, number }) => {
+  return usersIn(view, { volume, slots: claim?.slots ?? [] });
+}
+
+export function usersIn(view: ClusterView, { volume, slots }: Pick<Claim, 'volume' | 'slots'>): readonly VolumeUser[] {
+  return slots.map(parseSlot).flatMap(({ service: name, number }) => {
     const service = view.serviceByName(name);
     const user = service && imaginedUser(view, service, number);
     return user !== undefined && mountsOf(user.task, volume).length > 0 ? user : [];

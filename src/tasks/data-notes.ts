@@ -5,8 +5,9 @@ import { listed } from '../lib/listed.ts';
 import { isJobSpec } from '../model/job.ts';
 import type { Node, Service } from '../model/objects.ts';
 import type { ClusterView } from '../model/view.ts';
+import { backupOf, restoreText } from './backups.ts';
 import type { Folder } from './claims.ts';
-import { foldersOf, hasFiles, ownersOf, recordedFolder, replacementOf } from './claims.ts';
+import { foldersOf, hasFiles, isOutOfReach, ownersOf, recordedFolder, replacementOf } from './claims.ts';
 import { homesOf, mayGiveUp, mayPartFrom, writersOf } from './home.ts';
 import { activeMoveOf, hostOf } from './moves.ts';
 import { hostnameOf } from './name.ts';
@@ -24,11 +25,14 @@ export function startEmptyText(slot: string): string {
   return `to start it empty instead: tscluster task move --without-data ${slot}`;
 }
 
-/**
- * The end of a sentence. It names all who would lose their files, and is empty if `task move` would
- * refuse.
- */
-export function startEmptyAdvice(view: ClusterView, user: VolumeUser, home: Folder): string {
+/** The end of a sentence: how the slot can start without its home. */
+export function waitAdvice(view: ClusterView, user: VolumeUser, home: Folder, now: number): string {
+  const backup = isOutOfReach(view, home) ? backupOf(view, home) : undefined;
+  return `${backup === undefined ? '' : `; ${restoreText(backup, now)}`}${startEmptyAdvice(view, user, home)}`;
+}
+
+/** It names all who would lose their files, and is empty if `task move` would refuse. */
+function startEmptyAdvice(view: ClusterView, user: VolumeUser, home: Folder): string {
   const writers = writersOf(view, user, home);
   const advice = `; ${startEmptyText(user.slot)}`;
   if (writers.length === 0) return advice;
@@ -54,14 +58,14 @@ export function presentOwners(view: ClusterView, service: Service): readonly Vol
 }
 
 /** Undefined: the slot does not wait for its data. */
-export function dataWaitOf(view: ClusterView, user: VolumeUser): DataNote | undefined {
+export function dataWaitOf(view: ClusterView, user: VolumeUser, now: number): DataNote | undefined {
   const { slot, task } = user;
   const { code, volume = '', nodeId = '' } = waitOf(task) ?? {};
   if (code === 'volume') return { slot, volume, node: view.get('node', nodeId), text: task.status.err };
   if (!isLive(task) || !isLost(task, view.get('node', task.nodeId))) return undefined;
   const home = homesOf(view, user).find(({ node }) => node.id === task.nodeId);
   if (home === undefined) return undefined;
-  const text = `${waitText(home, `it is ${home.node.status.state}`)}${startEmptyAdvice(view, user, home)}`;
+  const text = `${waitText(home, `it is ${home.node.status.state}`)}${waitAdvice(view, user, home, now)}`;
   return { slot, volume: home.volume, node: home.node, text };
 }
 

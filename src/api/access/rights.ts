@@ -91,6 +91,12 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'DELETE /tscluster/access/:id': 'full',
   'POST /tscluster/containers/:id/forward': 'full',
   'GET /tscluster/backup': 'full',
+  'GET /tscluster/backups': 'full', // starts restic, and asks the repository
+  'GET /tscluster/backups/jobs/:id': 'full', // only full access begins one
+  'POST /tscluster/backups/check': 'full',
+  'POST /tscluster/backups/restore': 'full',
+  'POST /tscluster/backups/resume': 'full',
+  'POST /tscluster/backups/run': 'full',
   'GET /tscluster/doctor': 'full', // starts programs on every node
   'POST /tscluster/halt': 'full',
   'GET /tscluster/health': 'read',
@@ -103,6 +109,7 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'GET /tscluster/problems': 'read',
   'GET /tscluster/recovery': 'full', // asks all managers
   'POST /tscluster/restore': 'full',
+  'POST /tscluster/restore/repository': 'full',
   'GET /tscluster/rebalance': 'read',
   'POST /tscluster/rebalance': 'full',
   'POST /tscluster/rebalance/dry-run': 'read',

@@ -5,7 +5,7 @@
 import { Readable } from 'node:stream';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { invalid } from '../../lib/errors.ts';
-import type { RecoveryReport } from '../../model/messages/control.ts';
+import type { AddressRequest, RecoveryReport } from '../../model/messages/control.ts';
 import { time } from '../common.ts';
 import { type ApiContext, manager } from '../context.ts';
 import { param } from '../query.ts';
@@ -31,11 +31,22 @@ export function recoveryRoutes(app: FastifyInstance, context: ApiContext): void 
     refuseMember(context);
     const file = request.body;
     if (!Buffer.isBuffer(file)) throw invalid('the backup is missing');
-    const [listenAddr, advertiseAddr] = [param(request, 'listenAddr'), param(request, 'advertiseAddr')];
-    const addresses = { listenAddr, advertiseAddr, dataPathAddr: param(request, 'dataPathAddr') };
-    const { nodeId } = await node.restore({ file, secret: secretOf(request), ...addresses });
+    const { nodeId } = await node.restore({ file, secret: secretOf(request), ...addressesOf(request) });
     return respond.json(reply, nodeId);
   });
+
+  app.post('/tscluster/restore/repository', async (request, reply) => {
+    refuseMember(context);
+    if (!Buffer.isBuffer(request.body)) throw invalid("restic's variables are missing");
+    const asked = { text: request.body.toString(), at: param(request, 'at'), ...addressesOf(request) };
+    const { nodeId, run } = await node.restoreFrom(asked);
+    return respond.json(reply, { NodeID: nodeId, BackupID: run.id, CreatedAt: time(run.at) });
+  });
+}
+
+function addressesOf(request: FastifyRequest): AddressRequest {
+  const [listenAddr, advertiseAddr] = [param(request, 'listenAddr'), param(request, 'advertiseAddr')];
+  return { listenAddr, advertiseAddr, dataPathAddr: param(request, 'dataPathAddr') };
 }
 
 /** Sent in a header, because query strings are often logged. */

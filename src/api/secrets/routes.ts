@@ -3,6 +3,7 @@ import { lookup } from '../../model/lookup.ts';
 import type { Secret } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { controlOf } from '../access/rights.ts';
+import { prepareBackupSecret } from '../backups/routes.ts';
 import { decodeBody } from '../body.ts';
 import { jsonArray, memoJson } from '../cache.ts';
 import { type ApiContext, freshView } from '../context.ts';
@@ -42,6 +43,7 @@ export function secretRoutes(app: FastifyInstance, context: ApiContext): void {
     const control = controlOf(context, request);
     const version = versionParam(request, 'secret');
     const spec = decodeBody(request.body, secretSpec);
+    await prepareBackupSecret(context, { spec });
     const update = { id: pathId(request), version, spec, roll: flag(request, 'roll') };
     const { id = update.id, services = [] } = await control.call('secret.update', update);
     return respond.json(reply, { ID: id, Services: services });

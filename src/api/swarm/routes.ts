@@ -8,6 +8,7 @@ import type { AddressRequest, RaftMemberInfo } from '../../model/messages/contro
 import { hasReceiver, notifyKind } from '../../model/notify.ts';
 import type { Cluster, ClusterNetwork } from '../../model/objects.ts';
 import { controlOf } from '../access/rights.ts';
+import { prepareBackups } from '../backups/routes.ts';
 import { decodeBody } from '../body.ts';
 import { type ApiContext, freshView, manager } from '../context.ts';
 import { flag, versionParam } from '../query.ts';
@@ -65,6 +66,7 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
     const spec = mergeClusterSpec(requireCluster(context).spec, { ...given, CAConfig: caConfig });
     // Checked here, because an older leader would accept the labels and ignore them.
     if (hasReceiver(spec.Labels)) assertWritable(manager(context).view, notifyKind);
+    await prepareBackups(context, spec.Labels);
     await control.call('cluster.update', {
       version,
       spec,

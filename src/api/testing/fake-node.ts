@@ -9,6 +9,7 @@ import { seededRandom } from '../../lib/random.ts';
 import { VirtualClock } from '../../lib/testing/virtual-clock.ts';
 import { CertificateAuthority } from '../../manager/ca/ca.ts';
 import { changedRoot } from '../../manager/ca/rotation.ts';
+import { noBackups } from '../../manager/controlapi/backups.ts';
 import { createControlApi } from '../../manager/controlapi/index.ts';
 import { EventLog } from '../../manager/events/log.ts';
 import { MemoryFiles } from '../../manager/events/testing/memory-files.ts';
@@ -71,6 +72,7 @@ export class FakeNode implements NodeBackend {
     list: async () => [],
     prune: async () => ({ names: [], freedBytes: 0 }),
   };
+  backups: ManagerBackend['backups'] = { list: async () => [], prepare: async () => {} };
   openStream: ManagerBackend['openStream'] = () =>
     Promise.reject(new ClusterError('deadline', 'node host-1 does not answer'));
   readonly events: EventLog;
@@ -142,6 +144,8 @@ export class FakeNode implements NodeBackend {
     this.restores.push(request);
     return { nodeId: selfId };
   }
+
+  restoreFrom: NodeBackend['restoreFrom'] = () => Promise.reject(noBackups());
 
   async resolveImage(reference: string) {
     if (!reference.startsWith('registry.test/')) throw new ClusterError('not_found', `No such image: ${reference}`);
@@ -255,6 +259,9 @@ function backendOf(node: FakeNode): ManagerBackend {
     openStream: (nodeId) => node.openStream(nodeId),
     get images() {
       return node.images as ManagerBackend['images'];
+    },
+    get backups() {
+      return node.backups;
     },
     async *logs(_selector, query, signal) {
       node.logQueries.push(query);

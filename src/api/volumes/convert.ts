@@ -6,6 +6,7 @@ import type { Labels } from '../../model/spec.ts';
 import { shownOptions } from '../../model/values/volume-options.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { CopyMark, VolumeList, VolumeOnNode } from '../../model/volume.ts';
+import { backupOf } from '../../tasks/backups.ts';
 
 /** Docker's value for sizes and counts that were not calculated. */
 export const unknown = -1;
@@ -35,6 +36,7 @@ export interface NodeDocument {
   readonly Size: number;
   readonly Mark?: CopyMark['state'];
   readonly Claim?: ApiClaim;
+  readonly LastBackup?: string;
 }
 
 /** By name. */
@@ -57,7 +59,7 @@ export function volumeDocument(view: ClusterView, name: string, found: readonly 
     Labels: cluster?.spec.Labels ?? first?.labels ?? {},
     Options: cluster === undefined ? (first?.options ?? {}) : shownOptions(cluster.spec.DriverOpts ?? {}),
     Scope: cluster === undefined ? 'local' : 'global',
-    Status: { Nodes: found.map(nodeDocument) },
+    Status: { Nodes: found.map((one) => nodeDocument(view, one)) },
     UsageData: {
       Size: sizes.length === 0 ? unknown : sizes.reduce((sum, size) => sum + size, 0),
       RefCount: found.reduce((sum, { tasks }) => sum + tasks.length, 0),
@@ -65,16 +67,10 @@ export function volumeDocument(view: ClusterView, name: string, found: readonly 
   };
 }
 
-function nodeDocument({
-  hostname,
-  nodeId,
-  tasks,
-  createdAt,
-  usedAt,
-  sizeBytes,
-  mark,
-  claim,
-}: VolumeOnNode): NodeDocument {
+function nodeDocument(view: ClusterView, found: VolumeOnNode): NodeDocument {
+  const { name, hostname, nodeId, tasks, createdAt, usedAt, sizeBytes, mark, claim } = found;
+  const node = view.get('node', nodeId);
+  const last = node && backupOf(view, { volume: name, node })?.last;
   return {
     Node: hostname,
     NodeID: nodeId,
@@ -84,6 +80,7 @@ function nodeDocument({
     Size: sizeBytes ?? unknown,
     ...(mark && { Mark: mark.state }),
     ...(claim && { Claim: { State: claim.state, Slots: claim.slots, Generation: claim.stamp?.generation ?? 0 } }),
+    ...(last && { LastBackup: timeText(last.at) }),
   };
 }
 

@@ -1,8 +1,13 @@
 import type { Command } from 'commander';
+import { backupSettings } from '../../model/backup-settings.ts';
+import { parseResticEnv } from '../../model/restic-env.ts';
 import { openBackup } from '../../pki/backup.ts';
+import { followJob } from '../backups/follow.ts';
 import type { Context } from '../context.ts';
 import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
+import { CliError } from '../failure.ts';
 import { printFirstWarnings } from '../output/warnings.ts';
+import { readData } from '../read-data.ts';
 import { readBackup, secretPrompt } from './backup.ts';
 import { withDaemon } from './ensure-daemon.ts';
 import { adoptSocket } from './host-of.ts';
@@ -11,28 +16,88 @@ import { joinCommands } from './join-token.ts';
 
 interface Options {
   readonly advertiseAddr?: string;
+  readonly at?: string;
   readonly dataPathAddr?: string;
+  readonly from?: string;
   readonly listenAddr?: string;
 }
 
 export function define(command: Command, ctx: Context): void {
-  command.usage('[OPTIONS] FILE').argument('<file>').option('--data-path-addr <addr>', dataPathHelp);
-  addDaemonFlags(command, []);
-  command.action(async (file: string, options: Options) => {
-    adoptSocket(command);
-    const bytes = await readBackup(ctx, file);
-    const secret = await ctx.readLine(secretPrompt);
-    const { madeAt } = openBackup(bytes, secret); // before a daemon is started
-    const client = await ctx.client();
-    const { advertiseAddr: AdvertiseAddr = '', listenAddr: ListenAddr = '' } = options;
-    const nodeId = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
-      client.swarm.restore(bytes, secret, { AdvertiseAddr, ListenAddr, DataPathAddr: options.dataPathAddr }),
+  command
+    .usage('[OPTIONS] FILE\n        tscluster restore [OPTIONS] --from restic.env')
+    .argument('[file]')
+    .option('--at <id>', 'With --from: use this backup instead of the newest')
+    .option('--data-path-addr <addr>', dataPathHelp)
+    .option(
+      '--from <file>',
+      "Restore from the repository of scheduled backups that this file of restic's variables opens",
     );
-    ctx.stdout.write(`The cluster goes on as of ${new Date(madeAt).toISOString()}, with this node as its only manager.
+  addDaemonFlags(command, []);
+  command.action(async (file: string | undefined, options: Options) => {
+    adoptSocket(command);
+    const { from, at } = options;
+    if (file === undefined && from) await fromRepository(ctx, from, options);
+    else if (file !== undefined && (from ?? at) === undefined) await fromFile(ctx, file, options);
+    else throw new CliError('Error: name either a file of "tscluster backup", or a repository with --from restic.env');
+  });
+}
+
+function addressesOf({ advertiseAddr = '', listenAddr = '', dataPathAddr }: Options) {
+  return { AdvertiseAddr: advertiseAddr, ListenAddr: listenAddr, DataPathAddr: dataPathAddr };
+}
+
+async function fromFile(ctx: Context, file: string, options: Options): Promise<void> {
+  const bytes = await readBackup(ctx, file);
+  const secret = await ctx.readLine(secretPrompt);
+  const { madeAt } = openBackup(bytes, secret); // before a daemon is started
+  const client = await ctx.client();
+  const nodeId = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
+    client.swarm.restore(bytes, secret, addressesOf(options)),
+  );
+  ctx.stdout.write(`The cluster goes on as of ${new Date(madeAt).toISOString()}, with this node as its only manager.
 
 Nodes that do not find it by themselves need the join command again. Their containers go on:
 
 ${await joinCommands(client, nodeId)}`);
-    printFirstWarnings(ctx, await client.info());
+  if ((await backupSecretName(ctx)) !== '') ctx.stdout.write(heldText);
+  printFirstWarnings(ctx, await client.info());
+}
+
+async function fromRepository(ctx: Context, file: string, options: Options): Promise<void> {
+  if (options.at === '') throw new CliError('Error: --at is empty');
+  const env = await readData(ctx, file, 'an env file');
+  parseResticEnv(env.toString(), file); // before a daemon is started
+  const client = await ctx.client();
+  const { NodeID, BackupID, CreatedAt } = await withDaemon(ctx, daemonFlagValues({ ...options }), () =>
+    client.swarm.restoreFrom(env, { ...addressesOf(options), at: options.at }),
+  );
+  ctx.stdout.write(
+    `The cluster goes on as of backup ${BackupID} from ${CreatedAt}, with this node as its only manager.\n`,
+  );
+  // The repository may have moved, or got other keys, since the backup.
+  const { ID, Version, Spec } = await client.secrets.inspect(await backupSecretName(ctx));
+  await client.secrets.roll(ID, Version.Index, {
+    Name: Spec.Name,
+    Labels: Spec.Labels ?? {},
+    Data: env.toString('base64'),
   });
+  await followJob(ctx, await client.backups.restore({ images: true, at: BackupID }));
+  ctx.stdout.write(`
+Join the other hosts:
+
+${await joinCommands(client, NodeID)}Services with volumes wait for their data. When the hosts have joined, bring it back:
+
+    tscluster volume restore --all${options.at === undefined ? '' : ` --at ${BackupID}`}
+
+${heldText}`);
+  printFirstWarnings(ctx, await client.info());
+}
+
+const heldText = `This cluster neither saves nor prunes backups. When the cluster that made them is gone for good:
+
+    tscluster backups resume
+`;
+
+async function backupSecretName(ctx: Context): Promise<string> {
+  return backupSettings.backupTo.read((await (await ctx.client()).swarm.inspect()).Spec.Labels);
 }

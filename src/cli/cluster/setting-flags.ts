@@ -1,8 +1,10 @@
 /**
- * The flags of `update` for routes and messages.
+ * The flags of `update` for routes, messages and backups.
  * Each sets one label, and an empty value removes it.
  */
+
 import type { Command } from 'commander';
+import { backupSettings } from '../../model/backup-settings.ts';
 import { notifySettings } from '../../model/notify.ts';
 import { routeSettings } from '../../model/route-settings.ts';
 import type { Labels } from '../../model/spec.ts';
@@ -13,6 +15,10 @@ export function addSettingFlags(command: Command): void {
     .option('--acme-directory <url>', 'ACME directory of the CA for routes ("" = Let\'s Encrypt)')
     .option('--acme-eab <secret>', 'Secret with KEY_ID:HMAC_KEY, for a CA that needs an external account')
     .option('--acme-email <address>', 'Contact address for that CA')
+    .option('--backup-keep <counts>', 'How many hourly, daily, weekly, monthly and yearly backups stay ("" = 7d,8w)')
+    .option('--backup-pause <duration>', 'The longest pause of a task for its backup ("" = 1m)')
+    .option('--backup-schedule <cron>', 'When backups run, in UTC ("" = "30 3 * * *")')
+    .option('--backup-to <secret>', 'Secret with the restic repository for backups, and its password ("" = none)')
     .option('--notify <secret>', 'Secret with the URL that gets messages about problems ("" = none)')
     .option('--notify-ping <secret>', 'Secret with the URL that the leader calls each minute ("" = none)')
     .option('--proxy-protocol', 'Whether the trusted proxies send the PROXY protocol (true|false)')
@@ -23,7 +29,12 @@ export function addSettingFlags(command: Command): void {
 export function withSettings(labels: Labels, options: object): Labels {
   const changed = new Map(Object.entries(labels));
   const { nodes, ...others } = routeSettings;
-  for (const [key, { name }] of Object.entries({ ...others, ...notifySettings, routeNodes: nodes })) {
+  for (const [key, { name }] of Object.entries({
+    ...others,
+    ...notifySettings,
+    ...backupSettings,
+    routeNodes: nodes,
+  })) {
     const given: unknown = Reflect.get(options, key);
     const text = [given].flat().join(',');
     if (text !== '') changed.set(name, text);

@@ -1,6 +1,6 @@
 import { compareStrings } from '../../lib/compare.ts';
 
-export { humanSize } from '../../live/figures.ts';
+export { humanSize } from '../../lib/text.ts';
 
 const idLength = 12;
 

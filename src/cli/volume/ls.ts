@@ -35,7 +35,9 @@ export function define(command: Command, ctx: Context): void {
         for (const { Name } of volumes) ctx.stdout.write(`${Name}\n`);
         return;
       }
-      printList(ctx, columns(ctx.clock.now()), volumes.flatMap(rowsOf), { format: options.format });
+      const rows = volumes.flatMap(rowsOf);
+      const hasBackups = rows.some(({ onNode }) => onNode?.LastBackup !== undefined);
+      printList(ctx, columns(ctx.clock.now(), hasBackups), rows, { format: options.format });
     });
 }
 
@@ -44,7 +46,7 @@ function rowsOf(volume: ApiVolume): readonly Row[] {
   return copies.length === 0 ? [{ volume, onNode: undefined }] : copies.map((onNode) => ({ volume, onNode }));
 }
 
-function columns(now: number): Column<Row>[] {
+function columns(now: number, hasBackups: boolean): Column<Row>[] {
   const column = (field: string, header: string, value: (row: Row) => unknown, shown = false): Column<Row> => ({
     field,
     header,
@@ -59,6 +61,12 @@ function columns(now: number): Column<Row>[] {
     column('CreatedAt', 'CREATED', ({ volume, onNode }) => ago(onNode?.CreatedAt ?? volume.CreatedAt, now), true),
     column('UsedBy', 'USED BY', ({ onNode }) => usersText(onNode), true),
     column('HomeOf', 'HOME OF', ({ onNode }) => claimText(onNode), true),
+    column(
+      'LastBackup',
+      'LAST BACKUP',
+      ({ onNode }) => (onNode?.LastBackup ? ago(onNode.LastBackup, now) : ''),
+      hasBackups,
+    ),
     column('Scope', 'SCOPE', ({ volume }) => volume.Scope ?? ''),
     column('Labels', 'LABELS', ({ volume }) => labelsText(volume.Labels)),
     column(

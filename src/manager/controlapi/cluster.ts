@@ -1,4 +1,5 @@
 import { ClusterError, invalid } from '../../lib/errors.ts';
+import { checkBackupSettings } from '../../model/backup-schedule.ts';
 import { addedAddressPools, addressPoolsLabel, addressPoolsMax } from '../../model/cluster-labels.ts';
 import { checkClusterSpec } from '../../model/cluster-spec.ts';
 import { defaultClusterSpec } from '../../model/defaults.ts';
@@ -6,6 +7,7 @@ import type { ControlRequest } from '../../model/messages/control.ts';
 import { defaultClusterNetwork } from '../../model/network.ts';
 import type { Cluster } from '../../model/objects.ts';
 import { type Block, formatBlock, overlaps, parseBlock } from '../../model/values/ip.ts';
+import { backupStatusFor, checkBackupSecretUnused } from './backups.ts';
 import { type ControlApiOptions, checkVersion, type Handler } from './context.ts';
 import { checkSecretSettings } from './secret-settings.ts';
 
@@ -18,6 +20,8 @@ export const updateCluster: Handler<'cluster.update'> = async (options, request)
     checkVersion(cluster, request.version);
     checkClusterSpec(spec, cluster.spec);
     checkSecretSettings(tx, spec.Labels ?? {});
+    checkBackupSettings(spec.Labels ?? {});
+    checkBackupSecretUnused(tx, spec.Labels ?? {});
     checkAddressPools({ ...cluster, spec });
     const tokens = cluster.rootCa.joinTokens;
     const joinTokens = {
@@ -32,6 +36,7 @@ export const updateCluster: Handler<'cluster.update'> = async (options, request)
     tx.update('cluster', {
       ...draft,
       ...lock,
+      ...backupStatusFor(cluster, spec.Labels ?? {}, tx.now),
       spec,
       rootCa: { ...rootCa, joinTokens },
       longestCertExpiry: longestCertExpiry(cluster),

@@ -2,6 +2,7 @@ import { outOfSequence } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { ManagerMessage } from '../../model/messages/assignment.ts';
+import type { BackupJob, BackupRequest } from '../../model/messages/backups.ts';
 import type {
   ControlMethod,
   ControlRequest,
@@ -37,6 +38,8 @@ export interface ControlApiOptions {
   readonly scalingOf?: (serviceId: string) => string;
   /** Absent: this manager reaches nothing outside the cluster. */
   readonly notifier?: { test(): Promise<readonly Receiver[]> } | undefined;
+  /** Absent: this manager runs no restic. */
+  readonly backups?: { begin(work: BackupRequest): BackupJob; job(id: string, from: number): BackupJob } | undefined;
   /** False when the node has no session. Absent in tests without agents. */
   readonly sendTo?: (nodeId: string, message: ManagerMessage) => boolean;
   /**

@@ -12,6 +12,7 @@ import type { TableName } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { attributed } from '../store/attributed.ts';
 import { createAccess, removeAccess } from './access.ts';
+import { beginBackupWork, openRepository, resumeBackups, showBackupJob } from './backups.ts';
 import { showUnlockKey, testNotify, updateCluster } from './cluster.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
 import { dryRunService } from './dry-run.ts';
@@ -67,6 +68,10 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'volume.list': listVolumes,
   'volume.move': moveVolume,
   'volume.remove': removeVolume,
+  'backups.begin': beginBackupWork,
+  'backups.job': showBackupJob,
+  'backups.resume': resumeBackups,
+  'backups.open': openRepository,
   'image.record': recordImage,
   'image.report': reportCopies,
   'image.remove': removeImage,

@@ -36,7 +36,7 @@ export const updateNode: Handler<'node.update'> = async (options, request) => {
 export const dryRunNode: Handler<'node.dryRun'> = (options, request) =>
   options.store.transact((tx) => {
     const node = lookup(tx, 'node', request.id);
-    if (request.spec === undefined) return forecastNodeRemoval(tx, node);
+    if (request.spec === undefined) return forecastNodeRemoval(tx, node, tx.now);
     const spec = { ...request.spec, Labels: request.spec.Labels ?? {} };
     checkNodeSpec(spec);
     if (node.spec.Role === 'manager' && spec.Role === 'worker') checkDemotion(options, tx, node);

@@ -8,6 +8,7 @@ import { neededVersions } from '../../model/file-versions.ts';
 import type { FileTarget, ServiceSpec } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 import type { Transaction } from '../store/port.ts';
+import { refuseBackupSecret } from './backups.ts';
 import { checkRoutes } from './routes.ts';
 import { checkPortsFree, resolveNetworks } from './service-networking.ts';
 import { checkOneNode } from './volume-warnings.ts';
@@ -28,6 +29,7 @@ export function resolveReferences(
   const configFiles = configs.map(({ ConfigID: id, ConfigName: name, File: file }) => ({ id, name, file }));
   checkFiles(view, 'secret', secretFiles);
   checkFiles(view, 'config', configFiles);
+  refuseBackupSecret(view, spec);
   checkPortsFree(view, spec, serviceId);
   checkRoutes(view, spec, serviceId, isStep);
   checkVolumes(view, spec, serviceId);

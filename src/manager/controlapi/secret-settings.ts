@@ -1,10 +1,12 @@
 /** The settings of the cluster that name a secret, whose content has to stay usable. */
 
 import { invalid } from '../../lib/errors.ts';
+import { backupSettings } from '../../model/backup-settings.ts';
 import { notifySettings, urlIn } from '../../model/notify.ts';
 import type { Secret } from '../../model/objects.ts';
+import { parseResticEnv } from '../../model/restic-env.ts';
 import { routeSettings } from '../../model/route-settings.ts';
-import { externalAccountIn } from '../../model/routing.ts';
+import { externalAccountIn, secretText } from '../../model/routing.ts';
 import type { Labels } from '../../model/spec.ts';
 import type { ClusterView } from '../../model/view.ts';
 
@@ -15,6 +17,12 @@ const settings = [
   { flag: '--acme-eab', label: routeSettings.acmeEab, form: 'one line KEY_ID:HMAC_KEY', parse: externalAccountIn },
   { flag: '--notify', label: notifySettings.notify, ...url },
   { flag: '--notify-ping', label: notifySettings.notifyPing, ...url },
+  {
+    flag: '--backup-to',
+    label: backupSettings.backupTo,
+    form: "a file of restic's variables",
+    parse: (secret: Content) => parseResticEnv(secretText(secret), `secret ${secret.spec.Name}`),
+  },
 ];
 
 type Setting = (typeof settings)[number];

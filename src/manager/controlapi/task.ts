@@ -7,6 +7,7 @@ import { find, lookup } from '../../model/lookup.ts';
 import type { Node, Task } from '../../model/objects.ts';
 import type { ClusterView } from '../../model/view.ts';
 import { ClusterIndex, explanation, isReady, scheduleGroup } from '../../scheduler/index.ts';
+import { awaitedBackups } from '../../tasks/backups.ts';
 import type { Folder } from '../../tasks/claims.ts';
 import { defectOf, folderOn, hasFiles, isOutOfReach } from '../../tasks/claims.ts';
 import { dataWaitOf, presentOwners } from '../../tasks/data-notes.ts';
@@ -33,10 +34,11 @@ export const moveTask: Handler<'task.move'> = ({ store }, request) =>
     // A move that is undone may wait for a node that never returns.
     for (const { volume } of homes) if (activeMoveOf(tx, volume)?.phase !== 'undoing') refuseMoving(tx, volume);
     const node = request.node === undefined ? undefined : lookup(tx, 'node', request.node);
+    const lost = awaitedBackups(tx, user).map(({ volume }) => volume);
     // A repeated request has nothing left to do.
-    if (node !== undefined && !withoutData && homes.every((home) => isAt(tx, home, node)))
+    if (node !== undefined && !withoutData && lost.length === 0 && homes.every((home) => isAt(tx, home, node)))
       return { hostname: hostnameOf(node) };
-    const nodes = node === undefined ? emptyNodes(tx, user, homes) : [checked(tx, user, node, withoutData)];
+    const nodes = node === undefined ? emptyNodes(tx, user, homes, lost) : [checked(tx, user, node, withoutData)];
     const target = choose(tx, nodes, user.task, tx.now);
     for (const task of tx.tasksOfSlot(user.task.serviceId, user.task.slot)) {
       if (!isWanted(task) || !isOnNode(task)) continue;
@@ -45,6 +47,8 @@ export const moveTask: Handler<'task.move'> = ({ store }, request) =>
       askToLeave(tx, task, { reason: 'volume' });
     }
     for (const home of homes) if (!isAt(tx, home, target)) exchange(tx, user, home, target);
+    for (const folder of lost.map((volume) => folderOn(tx, target, volume)))
+      recordSlot(tx, user, folder, hasCopy(tx, folder) ? 'bound' : 'chosen');
     pointHistoryAt(tx, user, target);
     return { hostname: hostnameOf(target) };
   });
@@ -81,24 +85,32 @@ function findSlot(view: ClusterView, reference: string): VolumeUser {
     throw new ClusterError('not_found', `task ${reference} not found: give its id, or a name such as db.1`);
   const service = lookup(view, 'service', name ?? task?.serviceId ?? '');
   const user = presentOwners(view, service).find((one) => one.task.slot === (task?.slot ?? Number(number)));
-  if (user === undefined || homesOf(view, user).length === 0)
+  if (user === undefined || homesOf(view, user).length + awaitedBackups(view, user).length === 0)
     throw refused(`${reference} has no local volume of its own on any node: nothing ties it to one`);
   return user;
 }
 
-/** The nodes on which a waiting task would start without the volumes that it waits for. */
-function emptyNodes(view: ClusterView, user: VolumeUser, homes: readonly Folder[]): readonly Node[] {
+/**
+ * The nodes on which a waiting task would start without the volumes that it waits for. `lost`: those
+ * that only a backup has.
+ */
+function emptyNodes(
+  view: Transaction,
+  user: VolumeUser,
+  homes: readonly Folder[],
+  lost: readonly string[],
+): readonly Node[] {
   // The command may be run after the node has returned.
-  if (dataWaitOf(view, user) === undefined)
+  if (dataWaitOf(view, user, view.now) === undefined)
     throw refused(`${user.slot} does not wait for its data: to leave the data all the same, add --node`);
   const gone = homes.filter((home) => isOutOfReach(view, home));
   // It keeps the volumes that it can reach.
-  const kept = gone.length === 0 ? undefined : homes.find((home) => !gone.includes(home));
+  const kept = gone.length + lost.length === 0 ? undefined : homes.find((home) => !gone.includes(home));
   const left = kept === undefined ? homes : gone;
   const open = (kept === undefined ? [...view.list('node')] : [kept.node]).filter(
     (node) =>
       markedFor(user.task, node) === undefined &&
-      !left.some(({ volume }) => hasCopy(view, folderOn(view, node, volume))),
+      ![...left.map(({ volume }) => volume), ...lost].some((volume) => hasCopy(view, folderOn(view, node, volume))),
   );
   // A disk that is mounted again would hide the new files.
   const others = open.filter(

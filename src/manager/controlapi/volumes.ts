@@ -7,6 +7,7 @@ import { defined } from '../../lib/defined.ts';
 import type { ErrorDetails } from '../../lib/error-details.ts';
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { groupBy } from '../../lib/group-by.ts';
+import { volumeBackupLabel } from '../../model/backup-settings.ts';
 import type { Claim } from '../../model/claim.ts';
 import { lookup } from '../../model/lookup.ts';
 import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
@@ -35,6 +36,7 @@ import {
   type VolumeDefinition,
   volumesOf,
 } from '../../tasks/volumes.ts';
+import { forgetBackup } from '../store/backups.ts';
 import { forgetLost, putClaim } from '../store/claims.ts';
 import type { Transaction } from '../store/port.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
@@ -47,6 +49,7 @@ export const createVolume: Handler<'volume.create'> = async ({ store, random }, 
   const name = spec.Name || Buffer.from(random.bytes(32)).toString('hex');
   checkVolumeName(name);
   oneNodeLabel.parse(Labels);
+  volumeBackupLabel.parse(Labels);
   const wanted = { driver: driver || 'local', options, labels: Labels };
   const text = describe(wanted);
   await store.transact((tx) => {
@@ -113,6 +116,7 @@ export function checkVolumes(view: ClusterView, spec: ServiceSpec, serviceId: st
   const earlier = new Map<string, VolumeDefinition>();
   for (const mount of spec.TaskTemplate.ContainerSpec.Mounts ?? []) {
     const { Type: type, Source: name = '' } = mount;
+    volumeBackupLabel.parse(mount.VolumeOptions?.Labels);
     if (type !== 'volume' || name === '' || name.includes('{{') || !isDefined(mount)) continue;
     const own = definedBy(mount);
     const known = earlier.get(name) ?? definitionOf(others, name);
@@ -186,14 +190,18 @@ export const removeVolume: Handler<'volume.remove'> = async (options, { name, no
   if (moveId !== undefined) checkMark(copyOn(only, name)?.mark, moveId);
   const nodes = only === undefined ? [...view.list('node')] : [only];
   const { removed, cleared, failures, isInUse, silent } = await removeFiles(options, name, nodes);
+  const hasBackup = only === undefined && view.get('backup', name) !== undefined;
   const claims = await store.transact((tx) => {
     const givenUp = force ? silent : [];
+    // The owner wants the files gone, so nothing waits for their restore. The repository keeps them.
+    for (const node of moveId === undefined ? [...cleared, ...givenUp] : []) forgetBackup(tx, name, node);
+    if (hasBackup && failures.length === 0 && givenUp.length === silent.length) forgetBackup(tx, name);
     for (const { id } of givenUp) forgetCopy(tx, id, name);
     // An old copy that is pruned says nothing about the claim.
     return moveId === undefined ? endClaims(tx, name, [...cleared, ...givenUp], only === undefined) : 0;
   });
   const isKnown = only === undefined && view.get('volume', name) !== undefined;
-  if (removed + claims + failures.length + silent.length === 0 && !isKnown && !force) {
+  if (removed + claims + failures.length + silent.length === 0 && !isKnown && !hasBackup && !force) {
     throw new ClusterError('not_found', `get ${name}: no such volume`);
   }
   if (failures.length > 0) {

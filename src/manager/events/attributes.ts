@@ -23,7 +23,7 @@ export function eventsOf({ events: changes, origin }: CommitEvent, view: Cluster
       events.push(...moveEvents(change, view, at, origin?.by));
       continue;
     }
-    if (change.table === 'revision') continue;
+    if (change.table === 'revision' || change.table === 'backup') continue;
     const { table: type, before, after } = change;
     const attributes = changeAttributes(change, view);
     // A user's change is an event even where no attribute shows it.
@@ -41,7 +41,7 @@ export function eventsOf({ events: changes, origin }: CommitEvent, view: Cluster
   return events;
 }
 
-type Change = Exclude<ChangeEvent, { table: 'revision' | 'move' }>;
+type Change = Exclude<ChangeEvent, { table: 'revision' | 'move' | 'backup' }>;
 
 /** Each phase of a move is an update of its volumes. */
 function moveEvents({ before, after }: TableEvent<'move'>, view: ClusterView, at: number, by = ''): ClusterEvent[] {

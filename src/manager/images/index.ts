@@ -19,6 +19,7 @@ import type { ImageRequest, NodeStream } from '../../model/messages/node-stream.
 import { familiarName, familiarRepository, parseImageReference } from '../../model/values/image-reference.ts';
 import { digestOf, isOnAll, pulledImages, pushedImage } from '../../tasks/cluster-images.ts';
 import { hostnameOf } from '../../tasks/name.ts';
+import { lackingImages, packImages, unpackImages } from './archive.ts';
 import { contentsOf, manifestOf, notAnImage, readDocument, unlessIncomplete } from './contents.ts';
 import { type ImagesOptions, managersOf } from './context.ts';
 import { Copies } from './copies.ts';
@@ -38,6 +39,14 @@ export class ManagerImages implements ClusterImages {
   readonly #stopped = new AbortController();
   /** The tasks of a service ask one after the other. */
   #lastLookup: { readonly key: string; readonly digest: string | undefined } | undefined;
+
+  /** For backups. */
+  readonly archives = {
+    lacking: () => lackingImages(this.#options.blobs, [...this.#options.store.view.list('image')]),
+    pack: (ids: readonly string[]) => packImages(this.#options.blobs, ids),
+    unpack: (archive: AsyncIterable<Uint8Array>) =>
+      unpackImages(this.#options.blobs, this.#uploads, archive).finally(() => this.#copies.doubt()),
+  };
 
   constructor(given: ImagesOptions) {
     const damage = new DamageWatch(given, () => this.#copies.doubt());

@@ -53,6 +53,8 @@ export interface PlacementOptions {
 const nodesPerStep = 30;
 /** Whether a volume can move depends on other services' tasks, and on the time since a failure. */
 const replanMs = 10_000;
+/** A waiting task names the age of its volume's backup. */
+const backupAgeMs = 60_000;
 const assignedMessage = 'scheduler assigned task to node';
 const confirmedMessage = 'scheduler confirmed task can run on preassigned node';
 const pendingMessage = 'pending task scheduling';
@@ -113,7 +115,8 @@ class PlacementLoop extends CommitLoop {
     for (const event of events) {
       if (event.table === 'node') this.#recordNode(event.before, event.after);
       else if (event.table === 'task') this.#recordTask(event.before, event.after);
-      if (this.#waitsForData && (changesSpec(event) || event.table === 'move' || endsUse(event))) this.#retryEvery();
+      if (this.#waitsForData && (changesSpec(event) || ['move', 'backup'].includes(event.table) || endsUse(event)))
+        this.#retryEvery();
       if (this.#hasWaiting && affectsStartOrder(event)) this.#stale = true;
     }
     return this.#stale;
@@ -235,6 +238,7 @@ class PlacementLoop extends CommitLoop {
     for (const { task } of refused) group.noteTried(task.id);
     if (home.waiting.length > 0) this.#waitsForData = true;
     if (home.waiting.some(({ route, obstacle }) => route ?? obstacle)) this.#wake(now + replanMs);
+    if (home.waiting.some(({ waitsFor }) => view.get('backup', waitsFor.volume ?? ''))) this.#wake(now + backupAgeMs);
     this.#wake(Math.min(...home.waiting.map(({ until }) => until)));
     return [...home.placed, ...placed, ...refused.filter(isNews)];
   }

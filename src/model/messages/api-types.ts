@@ -264,6 +264,8 @@ export interface ApiClaim {
 export interface ApiVolumeOnNode {
   /** Absent: no slot is tied to this folder. */
   readonly Claim?: ApiClaim;
+  /** When the newest backup with this folder began. */
+  readonly LastBackup?: string;
   /** A move has left this copy, or still fills it. */
   readonly Mark?: 'old' | 'partial';
   readonly Node: string;

@@ -5,6 +5,7 @@
  */
 
 import type { Histogram } from '../../lib/histogram.ts';
+import type { RunMark } from '../backup.ts';
 import type { ClusterChanges } from '../cluster-spec.ts';
 import type { ImageSummary } from '../image.ts';
 import type { MoveDocument } from '../move.ts';
@@ -28,6 +29,7 @@ import type { Verb } from '../stopped.ts';
 import type { ChangeEvent, ClusterView } from '../view.ts';
 import type { VolumeList } from '../volume.ts';
 import type { LogLine, LogQuery } from './assignment.ts';
+import type { BackupJob, BackupRequest, ClusterBackups } from './backups.ts';
 import type { ClusterImages, RemovedImage } from './cluster-images.ts';
 import type { AuditRecord, EventSource } from './event.ts';
 import type { Forecast, NodeForecast } from './explain.ts';
@@ -111,6 +113,13 @@ export interface ControlMethods {
   'volume.move': { request: { name: string; node: string; dryRun: boolean }; response: MoveDocument };
   /** Asks the nodes. An older leader ignores `name`, and lists all. */
   'volume.list': { request: { withSizes: boolean; name?: string }; response: VolumeList };
+  /** Begins work on the repository, and returns. */
+  'backups.begin': { request: { work: BackupRequest }; response: BackupJob };
+  /** `from`: how many of its lines to leave out. */
+  'backups.job': { request: { id: string; from: number }; response: BackupJob };
+  'backups.resume': { request: object; response: { wasHeld: boolean } };
+  /** Any manager answers this itself: the id of the repository that this `restic.env` opens there. */
+  'backups.open': { request: { text: string }; response: { id: string } };
   /** The manager `nodeId` has received a push. `names` move to it. */
   'image.record': {
     request: { image: ImageSummary; repository: string; names: readonly string[]; nodeId: string };
@@ -306,6 +315,7 @@ export interface ManagerBackend extends Control {
   onCommit(handle: (events: readonly ChangeEvent[]) => void): () => void;
   readonly events: EventSource;
   readonly images: ClusterImages;
+  readonly backups: ClusterBackups;
   members(): readonly RaftMemberInfo[];
   /** Commit latency of the changes that this manager proposed as leader. */
   readonly commitSeconds: Histogram;
@@ -355,6 +365,10 @@ export interface NodeBackend {
   restore(
     request: AddressRequest & { readonly file: Uint8Array; readonly secret: string },
   ): Promise<{ nodeId: string }>;
+  /** The same from the repository of this `restic.env`. `at`: the id of a run, or empty for the newest. */
+  restoreFrom(
+    request: AddressRequest & { readonly text: string; readonly at: string },
+  ): Promise<{ nodeId: string; run: RunMark }>;
   /** Errors: `unauthenticated` for a wrong key, `conflict` if the node is not locked. */
   unlock(key: string): Promise<void>;
   /** Stops the containers, because the host shuts down. They start again with the next daemon. */

@@ -93,6 +93,18 @@ export type ArchiveRequest =
   | { readonly kind: 'exportVolume'; readonly name: string; readonly isLive: boolean }
   | { readonly kind: 'importVolume'; readonly name: string; readonly labels: Labels; readonly replaces?: boolean };
 
+/**
+ * Volumes as of one moment. The node sends `working` while it copies them, and then `copied`. Their
+ * tar archives follow, each ended by empty bytes.
+ */
+export interface SaveRequest {
+  readonly kind: 'saveVolumes';
+  readonly names: readonly string[];
+  /** Their tasks are not paused. */
+  readonly isLive: boolean;
+  readonly pauseLimitMs: number;
+}
+
 export interface PathStat {
   /** The raw `st_mode`. */
   readonly mode: number;
@@ -179,6 +191,7 @@ export type ToNode =
   | ExecRequest
   | CopyRequest
   | ArchiveRequest
+  | SaveRequest
   | MoveStep
   | TaskTrial
   /** After `claimed`. `volume`: what the source said of it. */
@@ -225,8 +238,9 @@ export type FromNode =
   | { readonly kind: 'pathStat'; readonly stat: PathStat }
   /** `lastPass`: the id of its last whole pass, or empty. Absent: it knows no `Pass`. */
   | { readonly kind: 'claimed'; readonly volume?: VolumeFacts; readonly lastPass?: string }
-  /** During a `Pass`: its programs still work. */
+  /** During a `Pass` or a copy: its programs still work. */
   | { readonly kind: 'working' }
+  | { readonly kind: 'copied'; readonly pausedMs: number }
   | { readonly kind: 'moved'; readonly digest: string }
   /** Without `log`: the node runs no health check in this container. */
   | { readonly kind: 'health'; readonly log?: HealthLog }

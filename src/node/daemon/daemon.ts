@@ -31,6 +31,7 @@ import { run } from '../../worker/system/run.ts';
 import { type DaemonOptions, optionWarnings } from '../daemon-options.ts';
 import { ClusterNode } from '../member/cluster-node.ts';
 import { explainDisk } from '../recovery/disk-errors.ts';
+import { Restic } from '../recovery/restic.ts';
 import { apiIdentity, apiNames, shownApiAddr } from './api-identity.ts';
 import { boundedLog } from './bounded-log.ts';
 import { handleBugs } from './bugs.ts';
@@ -124,7 +125,10 @@ async function startParts(options: DaemonOptions, { parts, log, halts, end }: St
       }),
       openTaskDb: () => createFileTaskDb({ path: join(options.dataDir, 'tasks') }),
     },
-    internet: internetThrough(new Outbound({ clock: realClock })),
+    internet: {
+      ...internetThrough(new Outbound({ clock: realClock })),
+      repositoryOf: (env) => new Restic(env, { clock: realClock, dataDir: options.dataDir }),
+    },
     machine: machineFacts(options, facts),
     resolveImage: (reference, auth) => runtime.resolveImage(reference, parseRegistryAuth(auth ?? '')),
     login: (host, auth) => runtime.login(host, parseRegistryAuth(auth) ?? {}),

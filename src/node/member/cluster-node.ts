@@ -2,12 +2,14 @@
  * This process as a node: outside a cluster, or a member of one. It answers what the HTTP API asks
  * of the process itself, and makes and ends the membership at `init`, `join`, `leave` and `unlock`.
  */
+
 import { X509Certificate } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { availabilityOf } from '../../manager/ca/ca.ts';
+import { noBackups } from '../../manager/controlapi/backups.ts';
 import { type HostNetwork, planAddresses } from '../../model/address-plan.ts';
 import type {
   AddressRequest,
@@ -19,6 +21,7 @@ import type {
   NodeInfo,
   ResolvedImage,
 } from '../../model/messages/control.ts';
+import { parseResticEnv } from '../../model/restic-env.ts';
 import { unlockIdentity } from '../../pki/autolock.ts';
 import { openBackup } from '../../pki/backup.ts';
 import { createRequest, generateKey } from '../../pki/certificate.ts';
@@ -28,6 +31,7 @@ import { caDigest, parseJoinToken } from '../../pki/join-token.ts';
 import type { StoredIdentity } from '../../pki/stored-identity.ts';
 import { GrpcDialer } from '../../rpc/client.ts';
 import type { AgentActivity } from '../../worker/agent/agent.ts';
+import { fetchState } from '../recovery/offsite.ts';
 import { aloneIdentity, refuseLiveCluster, restoredManager } from '../recovery/recovery.ts';
 import { dataPathOf, nodeAddresses } from './addresses.ts';
 import { admission, withdraw } from './admission.ts';
@@ -194,6 +198,18 @@ export class ClusterNode implements NodeBackend {
       await this.#begin(identity, { isAlone: true });
       return { nodeId };
     });
+  }
+
+  async restoreFrom({
+    text,
+    at,
+    ...request
+  }: Parameters<NodeBackend['restoreFrom']>[0]): ReturnType<NodeBackend['restoreFrom']> {
+    this.#assertNoMember();
+    const repository = this.#options.internet?.repositoryOf?.(parseResticEnv(text, 'the file'));
+    if (repository === undefined) throw noBackups();
+    const { run, ...state } = await fetchState(repository, at);
+    return { ...(await this.restore({ ...request, ...state })), run };
   }
 
   async leave(force: boolean): Promise<FinalBackup | undefined> {

@@ -2,6 +2,7 @@
  * Recovery with a single manager, from its own state after quorum loss or from a backup. Both start
  * a Raft group that supersedes all earlier ones.
  */
+
 import { X509Certificate } from 'node:crypto';
 import { assert } from '../../lib/assert.ts';
 import type { Clock } from '../../lib/clock.ts';
@@ -13,6 +14,7 @@ import { newNode, signNode } from '../../manager/ca/ca.ts';
 import type { Member } from '../../manager/raft/members.ts';
 import { seedGroup } from '../../manager/raft/seed.ts';
 import { openRaftStorage } from '../../manager/raft/storage.ts';
+import { holdBackups } from '../../manager/store/backups.ts';
 import { awaitReports } from '../../manager/store/moves.ts';
 import type { Store } from '../../manager/store/port.ts';
 import { MemoryStore } from '../../manager/store/store.ts';
@@ -57,9 +59,12 @@ export function recordRecovery({ nodeId, raftId, addr }: Member, recoveredAt: nu
       const earlierManagers = [...older, ...others].slice(-earlierManagersMax);
       const nextRaftId = Math.max(cluster.nextRaftId, raftId + 1);
       tx.update('cluster', { ...cluster, recoveredAt, earlierManagers, nextRaftId });
-      // Its host may have been in the cluster before, and still have volumes.
-      if (tx.get('node', nodeId) === undefined)
+      // Only a restore makes a new node.
+      if (tx.get('node', nodeId) === undefined) {
+        // Its host may have been in the cluster before, and still have volumes.
         tx.create('node', { ...newNode(nodeId, 'manager', 'active', tx.now), isUnreported: true });
+        holdBackups(tx);
+      }
       const node = tx.get('node', nodeId);
       if (node !== undefined) tx.update('node', { ...node, manager: { raftId, addr } });
     });

@@ -32,7 +32,7 @@ import type { Connection, Dependencies, Execution, Executor } from '../executor/
 import type { RouteProxy } from '../network/network-driver.ts';
 import { MoveSteps, serveTrial } from './move-steps.ts';
 import type { UsageHistory } from './usage-history.ts';
-import { serveArchive } from './volume-archives.ts';
+import { serveArchive, serveSave } from './volume-archives.ts';
 
 export interface ManagerStreamsOptions {
   readonly executor: Pick<
@@ -117,7 +117,11 @@ export class ManagerStreams {
     },
     tryTask: (stream, trial) => serveTrial(stream, trial, this.#options),
     exportVolume: (stream, request) => serveArchive(stream, request, this.#options),
-    importVolume: (stream, request) => serveArchive(stream, request, this.#options),
+    importVolume: (stream, request) => {
+      stream.widen(this.#options.clock);
+      return serveArchive(stream, request, this.#options);
+    },
+    saveVolumes: (stream, request) => serveSave(stream, request, this.#options),
     forward: (stream, request) => this.#forward(stream, request),
     readBlob: (stream, request) => sendBlob(stream, request, { ...this.#options, blobs: this.#options.executor.blobs }),
     readLogs: (stream, request) => this.#logs(stream, request),

@@ -46,7 +46,7 @@ export class Pauses {
   async during(taskIds: readonly string[], failure: AbortController, work: () => Promise<void>): Promise<void> {
     this.#holds.set(failure, taskIds);
     try {
-      for (const id of taskIds) await this.#queues.run(id, () => this.#pause(id));
+      for (const id of taskIds) await this.#queues.run(id, () => this.#pause(id, failure.signal));
       await work();
     } finally {
       this.#holds.delete(failure);
@@ -100,7 +100,7 @@ export class Pauses {
     return [...this.#holds.values()].some((ids) => ids.includes(id));
   }
 
-  async #pause(id: string): Promise<void> {
+  async #pause(id: string, failed: AbortSignal): Promise<void> {
     const { runtime, freeze, clock } = this.#context;
     const wasPaused = this.#paused.has(id);
     const status = wasPaused ? Status.PAUSED : ((await runtime.process(id))?.status ?? Status.STOPPED);
@@ -110,6 +110,7 @@ export class Pauses {
     for (let tries = 1; tries <= freezing.tries; tries++) {
       // A pause would use up its grace period.
       if (this.#stopping.has(id)) throw stops(id);
+      failed.throwIfAborted();
       if (freeze(id, true)) return;
       // With cgroups v1, a process that is just starting can block the freeze until a thaw.
       if (!wasPaused && tries % freezing.triesPerThaw === 0) freeze(id, false);

@@ -22,6 +22,7 @@ import type {
   Pass,
   PathStat,
   ProcessInfo,
+  SaveRequest,
   TerminalSize,
   Usage,
 } from '../../model/messages/node-stream.ts';
@@ -163,6 +164,8 @@ export interface NodeVolumes {
 export interface VolumeArchives {
   /** If it fails, the archive lacks its end. */
   export(request: VolumeExport): Promise<void>;
+  /** Empty bytes end each whole archive. No task is paused while `write` waits. */
+  save(request: VolumesSave): Promise<void>;
   /** All files or none. Errors: `conflict` if the volume is in use or not empty. */
   import(request: VolumeImport): Promise<void>;
 }
@@ -170,6 +173,12 @@ export interface VolumeArchives {
 export interface VolumeExport extends Pick<Transfer, 'name' | 'write' | 'signal'> {
   /** Its tasks are not paused. */
   readonly isLive: boolean;
+}
+
+export interface VolumesSave extends Omit<SaveRequest, 'kind'>, Pick<Transfer, 'write' | 'signal'> {
+  readonly onProgress: () => void;
+  /** Called before the first `write`. */
+  readonly onCopied: (pausedMs: number) => void;
 }
 
 export interface VolumeImport extends Pick<Transfer, 'name' | 'input' | 'signal'> {

@@ -1,4 +1,5 @@
-/** Exports and imports of this node's plain volumes. */
+/** Exports, backups and imports of this node's plain volumes. */
+
 import { mkdtemp, realpath, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { abortable } from '../../lib/abortable.ts';
@@ -7,9 +8,10 @@ import { type Clock, sleep } from '../../lib/clock.ts';
 import { ClusterError, isKind } from '../../lib/errors.ts';
 import type { SerialQueues } from '../../lib/serial-queue.ts';
 import { unlessStalled } from '../../lib/stall.ts';
+import { formatDuration } from '../../model/values/duration.ts';
 import { checkVolumeName } from '../../model/values/volume-options.ts';
 import { checkUnmarked, importUser, type VolumeFacts } from '../../model/volume.ts';
-import type { VolumeArchives, VolumeExport, VolumeImport } from '../executor/port.ts';
+import type { VolumeArchives, VolumeExport, VolumeImport, VolumesSave } from '../executor/port.ts';
 import { namesIn, removeTree } from '../system/files.ts';
 import { checkRoom, refuseInnerMounts } from './confined.ts';
 import { mountsIn, mountTable } from './mount-table.ts';
@@ -26,7 +28,7 @@ export interface ArchivesOptions {
   readonly queues: SerialQueues<string>;
   readonly refuseUsed: (name: string) => Promise<void>;
   readonly isUsed: (name: string) => Promise<boolean>;
-  readonly pauseUsers: (name: string, failure: AbortController, work: () => Promise<void>) => Promise<void>;
+  readonly pauseUsers: (names: readonly string[], failure: AbortController, work: () => Promise<void>) => Promise<void>;
   readonly changed: () => void;
 }
 
@@ -51,12 +53,12 @@ export class Archives implements VolumeArchives {
     const failure = new AbortController();
     return unlessStalled(this.#options.clock, 'the export', (onProgress, stalled) => {
       const signal = AbortSignal.any([request.signal, failure.signal, stalled]);
-      return this.#alone(request.name, () => this.#export({ ...request, onProgress, signal }, failure));
+      return this.#alone([request.name], () => this.#export({ ...request, onProgress, signal }, failure));
     });
   }
 
   async #export(request: Packing, failure: AbortController): Promise<void> {
-    const { directory, queues, isUsed, pauseUsers, clock } = this.#options;
+    const { directory, isUsed, pauseUsers, clock } = this.#options;
     const { name, isLive, write, onProgress, signal } = request;
     const sendFrom = async (root: string) => {
       const end = await pack(join(root, name), request, clock);
@@ -66,7 +68,7 @@ export class Archives implements VolumeArchives {
     };
     // The tasks do not wait for a program that hangs on its disk.
     const whilePaused = (work: () => Promise<void>) =>
-      queues.run(name, () => pauseUsers(name, failure, () => abortable(work(), signal)));
+      this.#inQueues([name], () => pauseUsers([name], failure, () => abortable(work(), signal)));
     const sendSnapshot = async (into: string) => {
       if (!(await succeeds(takeSnapshot({ directory, names: [name], into, whilePaused, onProgress, signal, clock }))))
         return false;
@@ -81,6 +83,54 @@ export class Archives implements VolumeArchives {
     signal.throwIfAborted();
     // Without a snapshot, the pause lasts until the client has read all.
     await whilePaused(() => sendFrom(directory));
+  }
+
+  save(request: VolumesSave): Promise<void> {
+    const { directory, clock } = this.#options;
+    const { names, isLive, write } = request;
+    return unlessStalled(clock, 'the backup', (onStep, stalled) => {
+      const signal = AbortSignal.any([request.signal, stalled]);
+      const onProgress = () => (onStep(), request.onProgress());
+      const sendFrom = async (root: string, pausedMs: number) => {
+        request.onCopied(pausedMs);
+        for (const name of names) {
+          const end = await pack(join(root, name), { name, isLive, write, onProgress, signal }, clock);
+          await write(end);
+          await write(new Uint8Array());
+        }
+      };
+      return this.#alone(names, async () => {
+        for (const name of names) await this.#checkSource(name);
+        if (isLive) return sendFrom(directory, 0);
+        // Also without a task, since one that starts must not wait for the upload.
+        await this.#inDraft(async (into) => sendFrom(into, await this.#copy({ ...request, onProgress, signal }, into)));
+      });
+    });
+  }
+
+  /** Returns how long tasks were paused. */
+  async #copy(request: VolumesSave, into: string): Promise<number> {
+    const { directory, isUsed, pauseUsers, clock } = this.#options;
+    const { names, pauseLimitMs, onProgress } = request;
+    const failure = new AbortController();
+    const signal = AbortSignal.any([request.signal, failure.signal]);
+    let pausedMs = 0;
+    const pause = async (work: () => Promise<void>) => {
+      const hasTasks = (await Promise.all(names.map(isUsed))).includes(true);
+      const began = clock.monotonic();
+      const cancel = clock.timer(pauseLimitMs, () => hasTasks && failure.abort(pauseTooLong(pauseLimitMs)));
+      await pauseUsers(names, failure, () => abortable(work(), signal)).finally(cancel);
+      if (hasTasks) pausedMs = Math.round(clock.monotonic() - began);
+    };
+    const whilePaused = (work: () => Promise<void>) => this.#inQueues(names, () => pause(work));
+    await takeSnapshot({ directory, names, into, whilePaused, acceptsHoles: true, onProgress, signal, clock });
+    for (const name of names) await this.#checkSource(name);
+    return pausedMs;
+  }
+
+  /** No task begins to use one of the volumes during `work`. */
+  #inQueues([name, ...others]: readonly string[], work: () => Promise<void>): Promise<void> {
+    return name === undefined ? work() : this.#options.queues.run(name, () => this.#inQueues(others, work));
   }
 
   async #inDraft<T>(work: (draft: string) => Promise<T>): Promise<T> {
@@ -101,7 +151,7 @@ export class Archives implements VolumeArchives {
       changed();
       await done.finally(() => (this.#imports.delete(name), changed()));
     };
-    return this.#alone(name, () => queues.run(name, work));
+    return this.#alone([name], () => queues.run(name, work));
   }
 
   /** Listed from the start, or a service that is deployed meanwhile would begin empty elsewhere. */
@@ -121,14 +171,18 @@ export class Archives implements VolumeArchives {
 
   refuseBusy(name: string): void {
     if (this.#busy.has(name))
-      throw new ClusterError('conflict', 'an export or import of the volume is under way: try again after it');
+      throw new ClusterError('conflict', 'an export, import or backup of the volume is under way: try again after it');
   }
 
-  async #alone(name: string, work: () => Promise<void>): Promise<void> {
-    checkVolumeName(name);
-    this.refuseBusy(name);
-    this.#busy.add(name);
-    await work().finally(() => this.#busy.delete(name));
+  async #alone(names: readonly string[], work: () => Promise<void>): Promise<void> {
+    for (const name of names) {
+      checkVolumeName(name);
+      this.refuseBusy(name);
+    }
+    for (const name of names) this.#busy.add(name);
+    await work().finally(() => {
+      for (const name of names) this.#busy.delete(name);
+    });
   }
 
   async #checkSource(name: string): Promise<void> {
@@ -196,6 +250,12 @@ async function succeeds(work: Promise<void>): Promise<boolean> {
     if (isKind(error, 'failed_precondition')) return false;
     throw error;
   }
+}
+
+function pauseTooLong(limitMs: number): ClusterError {
+  return refused(
+    `the pause has reached its limit of ${formatDuration(limitMs * 1e6)}: raise it with "tscluster update --backup-pause", or save a dump instead and give the volume x-backup: false`,
+  );
 }
 
 function refused(message: string): ClusterError {

@@ -16,6 +16,8 @@ export interface Snapshot {
   readonly into: string;
   /** No task of these volumes runs during `work`, unless `signal` aborts first. */
   readonly whilePaused: (work: () => Promise<void>) => Promise<void>;
+  /** The caller has no faster way for large sparse files. */
+  readonly acceptsHoles?: true;
   readonly onProgress: () => void;
   readonly signal: AbortSignal;
   readonly clock: Clock;
@@ -28,7 +30,8 @@ const holeBytesMax = 1e9;
 export async function takeSnapshot(snapshot: Snapshot): Promise<void> {
   const { names, into, whilePaused } = snapshot;
   const { bytes, holeBytes } = await measure(snapshot);
-  if (holeBytes > holeBytesMax) throw new ClusterError('failed_precondition', 'its sparse files are too large');
+  if (holeBytes > holeBytesMax && snapshot.acceptsHoles !== true)
+    throw new ClusterError('failed_precondition', 'its sparse files are too large');
   await checkRoom(into, bytes);
   // `--sparse` also turns written zeros into holes, and not every tar can unpack those.
   const purpose = { name: 'snapshot', flags: `--whole-file ${holeBytes > 0 ? '--sparse' : ''}`, isDurable: false };

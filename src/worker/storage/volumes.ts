@@ -114,7 +114,10 @@ export class Volumes implements NodeVolumes {
       queues: this.#queues,
       refuseUsed: (name) => this.#refuseUsed(name, options.hasProcess),
       isUsed: async (name) => (await this.#usersOf(name, options.hasProcess)).length > 0,
-      pauseUsers: async (name, failure, work) => options.pause?.(await this.#usersOf(name), failure, work) ?? work(),
+      pauseUsers: async (names, failure, work) => {
+        const users = await Promise.all(names.map((name) => this.#usersOf(name)));
+        return options.pause?.([...new Set(users.flat())], failure, work) ?? work();
+      },
       changed: () => this.#changed(true),
     });
   }
@@ -345,14 +348,16 @@ export class Volumes implements NodeVolumes {
     const fill = (folder: string) =>
       withImage((image) => copyUp(this.#programs, { image, target: request.target, volume: folder }));
     // Files without a record were restored by hand, or their record was lost. They must stay.
-    if (!(await this.#records.hasFiles(request.name))) {
+    const isMissing = !(await this.#records.hasFiles(request.name));
+    if (isMissing) {
       const unfinished = `${volume}.new`;
       await removeTree(unfinished);
       await makeFolder(unfinished);
       if (request.copy) await fill(unfinished);
       await rename(unfinished, volume);
     } else if (request.copy && (await this.#isEmpty(volume))) await fill(volume);
-    if (isNew) await this.#write(request);
+    // By the time of creation, backups tell an empty start from the files before it.
+    if (isNew || isMissing) await this.#write(request);
     return volume;
   }
 

@@ -87,6 +87,14 @@ export const programs: readonly Program[] = [
     isRecommended: true,
     versionMin: '2.6',
   },
+  {
+    name: 'restic',
+    package: 'restic',
+    use: 'optional',
+    without: 'this node makes and restores no scheduled backups as a manager',
+    isRecommended: true,
+    versionMin: '0.14',
+  },
   { name: 'rsync', package: 'rsync', use: 'optional', without: 'no volume moves to or from this node' },
   {
     name: 'tini-static',
@@ -146,7 +154,6 @@ export const programs: readonly Program[] = [
   { name: 'prometheus', package: 'prometheus', use: 'peer', without: 'its service discovery is not tried' },
   { name: 'skopeo', package: 'skopeo', use: 'peer', without: 'its pushes and archives are not tried' },
   { name: 'podman', package: 'podman', use: 'peer', without: 'its builds are not tried' },
-  { name: 'restic', package: 'restic', use: 'peer', without: 'the nightly backup is not tried' },
   { name: 'pg_ctlcluster', package: 'postgresql', use: 'peer', without: 'no real database is moved' },
   { name: 'mkfs.xfs', package: 'xfsprogs', use: 'peer', without: 'no volume moves on XFS' },
   { name: 'mkfs.btrfs', package: 'btrfs-progs', use: 'peer', without: 'no volume moves on btrfs' },

@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { plural } from '../../../lib/text.ts';
-import { binarySize, type Gauge, humanSize, percent } from '../../../live/figures.ts';
+import { humanSize, plural } from '../../../lib/text.ts';
+import { binarySize, type Gauge, percent } from '../../../live/figures.ts';
 import type { ClusterUsage, UsageRates } from '../../../model/messages/usage.ts';
 import { timeText } from '../format.ts';
 import type { Answer } from '../hooks.ts';

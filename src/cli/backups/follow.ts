@@ -1,0 +1,40 @@
+/** Prints the progress of the leader's work on the repository. It goes on when the command ends. */
+
+import { humanSize, printable } from '../../lib/text.ts';
+import type { BackupJob } from '../../model/messages/backups.ts';
+import type { Context } from '../context.ts';
+import { CliError } from '../failure.ts';
+import { printWarnings } from '../output/warnings.ts';
+import { waitUntil } from '../waiting.ts';
+
+/** Between two lines of progress in a log. A terminal gets one line that is redrawn. */
+const loggedEveryMs = 5_000;
+
+/** Returns the job with all its lines. Errors: a `CliError` with its failures. */
+export async function followJob(ctx: Context, { ID }: BackupJob): Promise<BackupJob> {
+  const { backups } = await ctx.client();
+  const redraws = ctx.stderr.isTTY === true;
+  const erase = () => redraws && ctx.stderr.write(Buffer.from('\r\u001B[K'));
+  const lines: string[] = [];
+  let shownAt = ctx.clock.monotonic();
+  const job = await waitUntil(ctx, { see: 'tscluster backups ls' }, async () => {
+    const next = await backups.job(ID, lines.length);
+    erase();
+    for (const line of next.Lines) ctx.stdout.write(`${printable(line)}\n`);
+    lines.push(...next.Lines);
+    if (next.Step !== undefined && (redraws || ctx.clock.monotonic() - shownAt >= loggedEveryMs)) {
+      const text = stepText(next.Step);
+      ctx.stderr.write(redraws ? text.slice(0, (ctx.terminal.size()?.width || 80) - 1) : `${text}\n`);
+      shownAt = ctx.clock.monotonic();
+    }
+    return next.IsOver && next;
+  }).finally(erase);
+  printWarnings(ctx, job);
+  if (job.Failures.length > 0) throw new CliError(job.Failures.map((text) => `Error: ${printable(text)}`).join('\n'));
+  return { ...job, Lines: lines };
+}
+
+function stepText({ Text, Bytes, Total }: NonNullable<BackupJob['Step']>): string {
+  const count = Bytes === 0 ? '' : `: ${humanSize(Bytes)}${Total === undefined ? '' : ` of ${humanSize(Total)}`}`;
+  return printable(`${Text}${count}`);
+}

@@ -1,0 +1,62 @@
+import type { Command } from 'commander';
+import { humanSize } from '../../lib/text.ts';
+import type { BackupOfVolume, BackupRun } from '../../model/messages/backups.ts';
+import type { Context } from '../context.ts';
+import { CliError } from '../failure.ts';
+import { formatHelp } from '../options.ts';
+import { type Column, printList } from '../output/table.ts';
+import { ago } from '../output/time.ts';
+import { printWarnings, problemLine } from '../output/warnings.ts';
+
+interface Options {
+  readonly format?: string;
+  readonly quiet?: true;
+}
+
+/** A run with all its volumes, or with the one that was asked for. */
+interface Row {
+  readonly run: BackupRun;
+  readonly volumes: readonly BackupOfVolume[];
+  readonly size: number;
+}
+
+export function define(command: Command, ctx: Context): void {
+  command
+    .usage('[OPTIONS] [VOLUME]')
+    .argument('[volume]')
+    .option('--format <format>', formatHelp)
+    .option('-q, --quiet', 'Only display IDs')
+    .action(async (volume: string | undefined, { format, quiet }: Options) => {
+      const client = await ctx.client();
+      const problems = (await client.problems()).filter(({ check }) => check === 'backups');
+      printWarnings(ctx, { Warnings: problems.map(problemLine) });
+      const rows = (await client.backups.list()).toReversed().flatMap((run) => rowsOf(run, volume));
+      if (volume !== undefined && rows.length === 0) throw new CliError(`Error: no backup has a volume "${volume}"`);
+      printList(ctx, columns(ctx.clock.now(), volume !== undefined), rows, { format: format ?? (quiet && '{{.ID}}') });
+    });
+}
+
+function rowsOf(run: BackupRun, volume: string | undefined): readonly Row[] {
+  if (volume === undefined) return [{ run, volumes: run.Volumes, size: run.Size }];
+  return run.Volumes.filter(({ Name }) => Name === volume).map((one) => ({ run, volumes: [one], size: one.Size }));
+}
+
+function columns(now: number, isOneVolume: boolean): Column<Row>[] {
+  const column = (field: string, header: string, value: (row: Row) => unknown, shown = true): Column<Row> => ({
+    field,
+    header,
+    shown,
+    value,
+  });
+  const pause = ({ volumes }: Row) => `${(Math.max(0, ...volumes.map(({ PausedMs }) => PausedMs)) / 1000).toFixed(1)}s`;
+  return [
+    column('ID', 'ID', ({ run }) => run.ID),
+    column('CreatedSince', 'CREATED', ({ run }) => ago(run.CreatedAt, now)),
+    column('CreatedAt', 'CREATED AT', ({ run }) => run.CreatedAt, false),
+    column('Status', 'STATUS', ({ run }) => (run.Failed === 0 ? 'complete' : `${run.Failed} not saved`), !isOneVolume),
+    column('Volumes', 'VOLUMES', ({ volumes }) => volumes.length, !isOneVolume),
+    column('Node', 'NODE', ({ volumes }) => [...new Set(volumes.map(({ Node }) => Node))].join(', '), isOneVolume),
+    column('Size', 'SIZE', ({ size }) => humanSize(size)),
+    column('Pause', isOneVolume ? 'PAUSE' : 'LONGEST PAUSE', pause),
+  ];
+}

@@ -1,0 +1,57 @@
+import { detailsOf } from '../lib/errors.ts';
+import type { BackupJob, BackupRun } from '../model/messages/backups.ts';
+import { DaemonError } from './errors.ts';
+import { enc } from './request.ts';
+import type { Method, Query, Transport } from './transport.ts';
+
+export type RestoreOptions = ({ readonly volume: string } | { readonly all: true } | { readonly images: true }) & {
+  /** The id of a backup. By default the newest that has the volume. */
+  readonly at?: string | undefined;
+  readonly node?: string | undefined;
+  /** Replaces files that a node has, and keeps them as an old copy. */
+  readonly force?: boolean | undefined;
+};
+
+/** Scheduled backups. `run`, `check` and `restore` begin the work, and `job` tells how far it is. */
+export class BackupsClient {
+  readonly #http: Transport;
+
+  constructor(http: Transport) {
+    this.#http = http;
+  }
+
+  /** Oldest first. */
+  list(): Promise<readonly BackupRun[]> {
+    return this.#call('GET', '');
+  }
+
+  run(): Promise<BackupJob> {
+    return this.#call('POST', '/run');
+  }
+
+  /** Reads the newest backup back. */
+  check(): Promise<BackupJob> {
+    return this.#call('POST', '/check');
+  }
+
+  restore(options: RestoreOptions): Promise<BackupJob> {
+    return this.#call('POST', '/restore', { ...options });
+  }
+
+  /** `from`: how many of its lines to leave out. */
+  job(id: string, from = 0): Promise<BackupJob> {
+    return this.#call('GET', `/jobs/${enc(id)}`, { from });
+  }
+
+  /** Lets a restored cluster save and prune again. */
+  resume(): Promise<{ readonly WasHeld: boolean }> {
+    return this.#call('POST', '/resume');
+  }
+
+  #call<T>(method: Method, path: string, query: Query = {}): Promise<T> {
+    return this.#http.json<T>(method, `/tscluster/backups${path}`, { query }).catch((error: unknown) => {
+      if (detailsOf(error).code !== 'unknown_endpoint') throw error;
+      throw new DaemonError(501, 'this manager is too old for scheduled backups: upgrade it');
+    });
+  }
+}

@@ -1,0 +1,101 @@
+/** What any manager does with the repository itself, whether it leads or not. */
+
+import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
+import type { BackupRun, ClusterBackups } from '../../model/messages/backups.ts';
+import { localFolderOf, parseResticEnv, type ResticEnv, resticEnvOf } from '../../model/restic-env.ts';
+import type { ClusterView } from '../../model/view.ts';
+import type { Dialer } from '../../rpc/port.ts';
+import { hostOf } from '../../tasks/moves.ts';
+import type { Consensus } from '../consensus.ts';
+import { ownSnapshots, runsIn } from './catalogue.ts';
+import type { Repository } from './repository.ts';
+
+export interface AccessOptions {
+  readonly nodeId: string;
+  readonly view: ClusterView;
+  readonly consensus: Pick<Consensus, 'members'>;
+  readonly dialer: Dialer;
+  readonly repositoryOf: (env: ResticEnv) => Repository;
+}
+
+export class RepositoryAccess implements ClusterBackups {
+  readonly #options: AccessOptions;
+  readonly #stopped = new AbortController();
+
+  constructor(options: AccessOptions) {
+    this.#options = options;
+  }
+
+  stop(): void {
+    this.#stopped.abort(new ClusterError('unavailable', 'this manager stops'));
+  }
+
+  async list(): Promise<readonly BackupRun[]> {
+    const { view, repositoryOf } = this.#options;
+    const snapshots = await repositoryOf(resticEnvOf(view)).snapshots(this.#stopped.signal);
+    return runsIn(ownSnapshots(snapshots, view.cluster()?.id ?? '')).map(({ id, at, failed, images, volumes }) => ({
+      ID: id,
+      CreatedAt: new Date(at).toISOString(),
+      Size: volumes.reduce((sum, { bytes }) => sum + bytes, images?.bytes ?? 0),
+      Failed: failed,
+      Volumes: volumes.map(({ volume, hostname, slots, bytes, pausedMs }) => ({
+        Name: volume,
+        Node: hostname,
+        Slots: slots,
+        Size: bytes,
+        PausedMs: pausedMs,
+      })),
+    }));
+  }
+
+  /** For another manager's `prepare`. Returns the repository's id. */
+  open(text: string): Promise<string> {
+    return this.#options.repositoryOf(parseResticEnv(text, 'the secret')).open(this.#stopped.signal);
+  }
+
+  async prepare(text: string, what: string): Promise<void> {
+    const { nodeId, view, consensus, dialer } = this.#options;
+    const env = parseResticEnv(text, what);
+    const id = await this.#openOrCreate(env);
+    const isLocal = localFolderOf(env) !== undefined;
+    const ask = async (addr: string): Promise<string | undefined> => {
+      const peer = dialer.dial(addr);
+      try {
+        const { response } = await peer.call('backups.open', { text });
+        return response.id === id ? undefined : 'it has another repository there';
+      } catch (error) {
+        // A manager that is down is no reason to go without backups on a server.
+        return isLocal || isKind(error, 'failed_precondition') ? messageOf(error) : undefined;
+      } finally {
+        peer.close();
+      }
+    };
+    const others = consensus.members().filter((member) => member.nodeId !== nodeId);
+    const answers = await Promise.all(others.map(({ addr }) => ask(addr)));
+    const reasons = others.flatMap((one, at) => (answers[at] ? `${hostOf(view, one.nodeId)}: ${answers[at]}` : []));
+    if (reasons.length === 0) return;
+    const advice = isLocal ? 'mount the same folder on all of them, or use a server' : 'all of them must reach it';
+    throw refused(
+      `not every manager opens the repository that ${hostOf(view, nodeId)} does. Any of them may lead, so ${advice}. ${reasons.join('; ')}`,
+    );
+  }
+
+  /**
+   * Creating comes first, and leaves a repository that exists as it is. Opening could not tell that
+   * there is none: restic 0.14 says so only in words, and 0.18 asks for a missing bucket for minutes.
+   */
+  async #openOrCreate(env: ResticEnv): Promise<string> {
+    const repository = this.#options.repositoryOf(env);
+    const { signal } = this.#stopped;
+    const failure: unknown = await repository.create(signal).catch((error: unknown) => error);
+    if (isKind(failure, 'deadline')) throw refused(`cannot open the repository: ${failure.message}`);
+    return repository.open(signal).catch((error: unknown) => {
+      const creating = failure === undefined ? '' : `; nor create one: ${messageOf(failure)}`;
+      throw refused(`cannot open the repository: ${messageOf(error)}${creating}`);
+    });
+  }
+}
+
+function refused(message: string): ClusterError {
+  return new ClusterError('failed_precondition', message);
+}

@@ -1,0 +1,154 @@
+/**
+ * The format of runs in a repository: `design/backups.md`. All that describes a run is in the tags
+ * of its snapshots, so one listing reads the whole catalogue. Pure.
+ */
+
+import { ClusterError } from '../../lib/errors.ts';
+import { groupBy } from '../../lib/group-by.ts';
+import { quote } from '../../lib/text.ts';
+import type { RunMark, SavedFolder } from '../../model/backup.ts';
+import type { Snapshot } from './repository.ts';
+
+/** Snapshots without it are another program's, or a later format's, and are left alone. */
+const formatTag = 'tscluster=1';
+const hostPrefix = 'tscluster-';
+const statePath = '/cluster.tar';
+const imagesPath = '/images.tar';
+
+/** What a manifest says of one snapshot of its run. */
+export interface PartNote {
+  readonly part: number;
+  readonly bytes: number;
+  readonly pausedMs: number;
+}
+
+export interface Part extends PartNote {
+  readonly snapshot: Snapshot;
+}
+
+export interface VolumeNote extends SavedFolder {
+  /** When its folder was made. A move keeps that, and an empty start or an import does not. */
+  readonly createdAt: number;
+  readonly hostname: string;
+}
+
+export interface SavedVolume extends VolumeNote, Part {
+  readonly run: RunMark;
+}
+
+export interface Run extends RunMark {
+  readonly clusterId: string;
+  readonly failed: number;
+  /** How many snapshots that its manifest names are gone. Retention removes none of the newest run. */
+  readonly removed: number;
+  /** The manifest. */
+  readonly state: Snapshot;
+  readonly images: Part | undefined;
+  readonly volumes: readonly SavedVolume[];
+}
+
+type Header = Omit<Snapshot, 'id'>;
+type Tags = Readonly<Record<string, string | number | readonly string[]>>;
+
+export class RunWriter {
+  readonly #clusterId: string;
+  readonly #run: RunMark;
+
+  constructor(clusterId: string, run: RunMark) {
+    this.#clusterId = clusterId;
+    this.#run = run;
+  }
+
+  volume(part: number, { volume, lineage, generation, slots, createdAt, hostname }: VolumeNote): Header {
+    const tags = { part, volume, lineage, generation, slot: slots, created: createdAt, node: hostname };
+    return this.#header(`/volume-${volume}.tar`, tags);
+  }
+
+  images(part: number): Header {
+    return this.#header(imagesPath, { part });
+  }
+
+  manifest(parts: readonly PartNote[], failed: number): Header {
+    const holds = parts.map(({ part, bytes, pausedMs }) => [part, bytes, pausedMs].join(':'));
+    return this.#header(statePath, { at: this.#run.at, failed, holds });
+  }
+
+  #header(path: string, own: Tags): Header {
+    // restic splits a tag at its commas.
+    const tags = Object.entries({ run: this.#run.id, ...own }).flatMap(([key, values]) =>
+      [values].flat().map((value) => `${key}=${String(value).replaceAll(',', '_')}`),
+    );
+    return { host: `${hostPrefix}${this.#clusterId}`, path, tags: [formatTag, ...tags] };
+  }
+}
+
+export function ownSnapshots(snapshots: readonly Snapshot[], clusterId: string): readonly Snapshot[] {
+  return snapshots.filter(({ host, tags }) => host === `${hostPrefix}${clusterId}` && tags.includes(formatTag));
+}
+
+/** The runs that have a manifest, oldest first, with those of its snapshots that still exist. */
+export function runsIn(snapshots: readonly Snapshot[]): readonly Run[] {
+  const ours = snapshots.filter(({ host, tags }) => host.startsWith(hostPrefix) && tags.includes(formatTag));
+  const byRun = groupBy(ours, (snapshot) => `${snapshot.host} ${tagOf(snapshot, 'run')}`);
+  return [...byRun.values()].flatMap((all) => runOf(all) ?? []).sort((one, other) => one.at - other.at);
+}
+
+function runOf(snapshots: readonly Snapshot[]): Run | undefined {
+  const state = snapshots.find(({ path }) => path === statePath);
+  if (state === undefined) return undefined;
+  const run = { id: tagOf(state, 'run'), at: Number(tagOf(state, 'at')) || 0 };
+  const byPart = new Map(snapshots.map((snapshot) => [tagOf(snapshot, 'part'), snapshot]));
+  const named = valuesOf(state, 'holds');
+  const parts = named.flatMap((note): Part | [] => {
+    const [part = 0, bytes = 0, pausedMs = 0] = note.split(':').map(Number);
+    const snapshot = byPart.get(String(part));
+    return snapshot === undefined ? [] : { part, bytes, pausedMs, snapshot };
+  });
+  const images = parts.find(({ snapshot }) => snapshot.path === imagesPath);
+  const volumes = parts.filter((part) => part !== images).map((part) => ({ ...part, ...noteOf(part.snapshot), run }));
+  const failed = Number(tagOf(state, 'failed')) || 0;
+  const removed = named.length - parts.length;
+  return { ...run, clusterId: state.host.slice(hostPrefix.length), failed, removed, state, images, volumes };
+}
+
+function noteOf(snapshot: Snapshot): VolumeNote {
+  return {
+    volume: tagOf(snapshot, 'volume'),
+    lineage: tagOf(snapshot, 'lineage'),
+    generation: Number(tagOf(snapshot, 'generation')) || 0,
+    slots: valuesOf(snapshot, 'slot'),
+    createdAt: Number(tagOf(snapshot, 'created')) || 0,
+    hostname: tagOf(snapshot, 'node'),
+  };
+}
+
+function valuesOf({ tags }: Snapshot, key: string): readonly string[] {
+  return tags.filter((tag) => tag.startsWith(`${key}=`)).map((tag) => tag.slice(key.length + 1));
+}
+
+function tagOf(snapshot: Snapshot, key: string): string {
+  return valuesOf(snapshot, key)[0] ?? '';
+}
+
+/** The backups of each folder, oldest first. */
+export function seriesIn(runs: readonly Run[]): readonly (readonly SavedVolume[])[] {
+  const saved = runs.flatMap(({ volumes }) => volumes);
+  return [...groupBy(saved, ({ volume, lineage }) => `${volume} ${lineage}`).values()];
+}
+
+/** The newest backup of each folder. */
+export function newestIn(runs: readonly Run[]): readonly SavedVolume[] {
+  return seriesIn(runs).flatMap((series) => series.at(-1) ?? []);
+}
+
+/** Errors: `not_found`. */
+export function runNamed(runs: readonly Run[], id: string): Run {
+  const [run, second] = runs.filter((one) => one.id.startsWith(id));
+  if (run !== undefined && second === undefined) return run;
+  const newest = runs.slice(-3).map((one) => one.id);
+  const others = newest.length === 0 ? '' : `; the newest are ${newest.reverse().join(', ')}`;
+  throw new ClusterError(
+    'not_found',
+    `${run ? 'several backups begin with' : 'there is no backup'} ${quote(id)}${others}`,
+  );
+}

@@ -1,0 +1,85 @@
+/** One piece of the leader's work on the repository, and what it tells the command that waits. */
+
+import type { Clock } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
+import type { Log } from '../../lib/log.ts';
+import type { Random } from '../../lib/random.ts';
+import type { BackupJob } from '../../model/messages/backups.ts';
+import type { NodeReply, NodeRequest } from '../../model/messages/node-request.ts';
+import type { NodeStream } from '../../model/messages/node-stream.ts';
+import type { Store } from '../store/port.ts';
+import type { Repository } from './repository.ts';
+
+/** The pushed images of this manager as a tar archive. */
+export interface ImageArchives {
+  /** The ids of those that it does not hold. */
+  lacking(): Promise<readonly string[]>;
+  pack(ids: readonly string[]): AsyncIterable<Uint8Array>;
+  unpack(archive: AsyncIterable<Uint8Array>): Promise<void>;
+}
+
+export interface LeaderPorts {
+  readonly store: Store;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly log: Log;
+  /** Absent: this manager stores no images. */
+  readonly images: ImageArchives | undefined;
+  /** Resolves when a majority has confirmed that this manager still leads. */
+  readonly confirmLead: () => Promise<void>;
+  readonly openStream: (nodeId: string) => Promise<NodeStream>;
+  readonly ask: (nodeId: string, request: NodeRequest) => Promise<NodeReply | undefined>;
+}
+
+export interface Work extends LeaderPorts {
+  readonly clusterId: string;
+  readonly repository: Repository;
+  readonly job: Job;
+  readonly signal: AbortSignal;
+}
+
+export class Job {
+  readonly id: string;
+  readonly lines: string[] = [];
+  readonly warnings: string[] = [];
+  readonly failures: string[] = [];
+  readonly services = new Set<string>();
+  refusal: string | undefined;
+  isOver = false;
+  #step: { Text: string; Bytes: number; Total?: number } | undefined;
+
+  constructor(id: string) {
+    this.id = id;
+  }
+
+  /** Of the present step. */
+  get bytes(): number {
+    return this.#step?.Bytes ?? 0;
+  }
+
+  begin(text: string, totalBytes?: number): void {
+    this.#step = { Text: text, Bytes: 0, ...defined({ Total: totalBytes }) };
+  }
+
+  /** Counts the bytes for the present step. */
+  async *counted(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+    const step = this.#step;
+    for await (const bytes of source) {
+      if (step !== undefined) step.Bytes += bytes.length;
+      yield bytes;
+    }
+  }
+
+  /** `from`: the first line that the reader lacks. */
+  document(from = 0): BackupJob {
+    return {
+      ID: this.id,
+      IsOver: this.isOver,
+      Lines: this.lines.slice(from),
+      Warnings: [...this.warnings],
+      Failures: [...this.failures],
+      Services: [...this.services],
+      ...defined({ Step: this.isOver || !this.#step ? undefined : { ...this.#step }, Refusal: this.refusal }),
+    };
+  }
+}

@@ -1,0 +1,200 @@
+/** The leader's work on the repository: scheduled runs, and what users ask for. */
+
+import { sleep } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { newId } from '../../lib/ids.ts';
+import { plural } from '../../lib/text.ts';
+import { type RunMark } from '../../model/backup.ts';
+import { nextBackupAt } from '../../model/backup-schedule.ts';
+import { backupSettings } from '../../model/backup-settings.ts';
+import type { BackupJob, BackupRequest } from '../../model/messages/backups.ts';
+import { type ResticEnv, resticEnvOf } from '../../model/restic-env.ts';
+import { changeBackupStatus, noteNewest } from '../store/backups.ts';
+import type { LeaderLoop, Transaction } from '../store/port.ts';
+import { newestIn, ownSnapshots, type Run, runsIn } from './catalogue.ts';
+import { check } from './check.ts';
+import { Job, type LeaderPorts, type Work } from './job.ts';
+import type { Repository, Snapshot } from './repository.ts';
+import { restore, startStopped } from './restore.ts';
+import { expiredSnapshots } from './retention.ts';
+import { Saving } from './save.ts';
+
+export interface BackupLoopOptions extends LeaderPorts {
+  readonly repositoryOf: (env: ResticEnv) => Repository;
+}
+
+interface Active {
+  readonly abort: AbortController;
+  readonly ended: Promise<void>;
+}
+
+type Outcome = { readonly failures: readonly string[]; readonly isCut: boolean; readonly pruneError?: string };
+
+const lookMs = 5_000;
+const idChars = 12;
+/** For the commands that wait. */
+const jobsKeptMax = 16;
+const stored = { failuresMax: 10, charsMax: 600 };
+const nouns = { run: 'backup', restore: 'restore', check: 'check' };
+
+export class BackupLoop implements LeaderLoop {
+  readonly name = 'backups';
+  readonly #options: BackupLoopOptions;
+  readonly #stopped = new AbortController();
+  readonly #jobs = new Map<string, Job>();
+  /** One of each kind at a time. */
+  readonly #active = new Map<BackupRequest['kind'], Active>();
+  #looking = Promise.resolve();
+
+  constructor(options: BackupLoopOptions) {
+    this.#options = options;
+  }
+
+  start(): void {
+    this.#looking = this.#keepLooking();
+  }
+
+  async stop(): Promise<void> {
+    this.#stopped.abort(new ClusterError('cancelled', 'this manager no longer leads'));
+    await Promise.all([this.#looking, ...[...this.#active.values()].map(({ ended }) => ended)]);
+  }
+
+  /** Begins the work, and returns. Errors: `invalid`, `failed_precondition`, `conflict`. */
+  begin(request: BackupRequest): BackupJob {
+    const { store, random, repositoryOf, log } = this.#options;
+    const { kind } = request;
+    const repository = repositoryOf(resticEnvOf(store.view));
+    const { id: clusterId = '', backups } = store.view.cluster() ?? {};
+    const busy = [kind, ...(kind === 'run' ? ['restore' as const] : [])].find((one) => this.#active.has(one));
+    if (busy !== undefined) throw new ClusterError('conflict', `a ${nouns[busy]} is under way: try again after it`);
+    if (kind === 'run' && backups?.isHeld)
+      throw new ClusterError(
+        'failed_precondition',
+        'this cluster was restored, so it neither saves nor prunes: once the cluster that made the backups is gone for good, use "tscluster backups resume"',
+      );
+    const job = new Job(newId(random).slice(-idChars));
+    const abort = new AbortController();
+    const signal = AbortSignal.any([this.#stopped.signal, abort.signal]);
+    const ended = this.#carryOut({ ...this.#options, clusterId, repository, job, signal }, request)
+      .catch((error: unknown) => void job.failures.push(messageOf(error)))
+      .finally(() => {
+        job.isOver = true;
+        this.#active.delete(kind);
+        const { id, lines, failures } = job;
+        log[failures.length > 0 ? 'warn' : 'info'](`a ${nouns[kind]} has ended`, { id, lines, failures });
+      });
+    this.#active.set(kind, { abort, ended });
+    this.#jobs.set(job.id, job);
+    for (const [id, { isOver }] of [...this.#jobs].slice(0, -jobsKeptMax)) if (isOver) this.#jobs.delete(id);
+    return job.document();
+  }
+
+  /** Errors: `not_found`. */
+  job(id: string, from: number): BackupJob {
+    const job = this.#jobs.get(id);
+    if (job !== undefined) return job.document(from);
+    throw new ClusterError('not_found', 'the leader has changed, which has ended the work: run the command again');
+  }
+
+  async #keepLooking(): Promise<void> {
+    const { clock, log } = this.#options;
+    const { signal } = this.#stopped;
+    while (!signal.aborted) {
+      await this.#look().catch((error: unknown) => log.debug('looking for a due backup', { reason: messageOf(error) }));
+      await sleep(clock, lookMs, signal).catch(() => {});
+    }
+  }
+
+  /** It also ends the records of work that an earlier leader began, or that a failed write left. */
+  async #look(): Promise<void> {
+    const { store, clock } = this.#options;
+    const { running, stoppedServices } = store.view.cluster()?.backups ?? {};
+    if (stoppedServices !== undefined)
+      await store.transact((tx) => (this.#active.has('restore') ? undefined : startStopped(tx)));
+    if (running !== undefined && !this.#active.has('run'))
+      await store.transact((tx) => endRun(tx, running, { failures: ['its leader stopped leading'], isCut: true }));
+    const cluster = store.view.cluster();
+    const isDue = cluster !== undefined && nextBackupAt(cluster, clock.now()) <= clock.now();
+    if (isDue && !this.#stopped.signal.aborted) this.begin({ kind: 'run' });
+  }
+
+  async #carryOut(work: Work, request: BackupRequest): Promise<void> {
+    if (request.kind === 'run') return this.#run(work);
+    const { runs } = await readCatalogue(work);
+    if (request.kind === 'restore') await restore(work, request, { runs, stopSaving: () => this.#stopSaving() });
+    else await check(work, runs.at(-1));
+  }
+
+  async #stopSaving(): Promise<void> {
+    const run = this.#active.get('run');
+    run?.abort.abort(new ClusterError('cancelled', 'it gave way to a restore'));
+    await run?.ended;
+  }
+
+  async #run(work: Work): Promise<void> {
+    const { store, clock, repository, job, signal } = work;
+    const run = { id: job.id, at: clock.now() };
+    await store.transact((tx) => changeBackupStatus(tx, (status) => ({ ...status, running: run })));
+    let [isOpen, isCut] = [false, true];
+    try {
+      // Before any task is paused.
+      job.begin('opening the repository');
+      await repository.open(signal);
+      await repository.unlock(signal);
+      isOpen = true;
+      await new Saving(work, run).run();
+      isCut = false;
+    } catch (error) {
+      job.failures.unshift(messageOf(signal.aborted ? signal.reason : error));
+    }
+    // Also after a failure, which may be that the repository is full.
+    const pruneError = isOpen && !signal.aborted ? await prune(work).then(() => undefined, messageOf) : undefined;
+    if (pruneError !== undefined) job.warnings.push(`old backups were not removed: ${pruneError}`);
+    if (!isCut)
+      job.lines.push(`backup ${run.id} is ${job.failures.length === 0 ? 'complete' : 'written, but not whole'}`);
+    await store.transact((tx) => endRun(tx, run, { failures: job.failures, isCut, ...defined({ pruneError }) }));
+  }
+}
+
+function endRun(tx: Transaction, run: RunMark, { failures, isCut, pruneError }: Outcome): void {
+  const short = (text: string) => text.slice(0, stored.charsMax);
+  changeBackupStatus(tx, (status) => {
+    const { running, ...rest } = status;
+    if (running?.id !== run.id) return status;
+    const last = {
+      ...run,
+      endedAt: tx.now,
+      failures: failures.slice(0, stored.failuresMax).map(short),
+      cuts: isCut ? (status.last?.cuts ?? 0) + 1 : 0,
+      ...defined({ pruneError: pruneError && short(pruneError) }),
+    };
+    return { ...rest, last };
+  });
+}
+
+/** The repository is the truth about each volume's newest backup, and the store only a copy. */
+async function readCatalogue(work: Work): Promise<{ snapshots: readonly Snapshot[]; runs: readonly Run[] }> {
+  const { store, repository, clusterId, job, signal } = work;
+  job.begin('reading the list of backups');
+  const snapshots = ownSnapshots(await repository.snapshots(signal), clusterId);
+  const runs = runsIn(snapshots);
+  const newest = new Map(newestIn(runs).map(({ volume, lineage, run }) => [`${volume} ${lineage}`, run]));
+  await store.batch([...store.view.list('backup')], (tx, { id }) =>
+    noteNewest(tx, id, (lineage) => newest.get(`${id} ${lineage}`)),
+  );
+  return { snapshots, runs };
+}
+
+async function prune(work: Work): Promise<void> {
+  const { store, clock, repository, clusterId, job, signal, confirmLead } = work;
+  const { snapshots } = await readCatalogue(work);
+  const keep = backupSettings.backupKeep.read(store.view.cluster()?.spec.Labels);
+  const ids = expiredSnapshots(snapshots, { clusterId, keep, now: clock.now() }).map(({ id }) => id);
+  if (ids.length === 0) return;
+  // To a deposed leader, the run of its successor looks like one that was cut.
+  await confirmLead();
+  job.begin('removing old backups');
+  await repository.forget(ids, signal);
+  job.lines.push(`removed ${plural(ids.length, 'old snapshot')}`);
+}

@@ -1,0 +1,25 @@
+/** The port for a restic repository. Errors: `failed_precondition`, with restic's reason. */
+
+export interface Repository {
+  /** Returns its id. */
+  open(signal: AbortSignal): Promise<string>;
+  /** Fails if there is one already. */
+  create(signal: AbortSignal): Promise<void>;
+  snapshots(signal: AbortSignal): Promise<readonly Snapshot[]>;
+  /** Makes a snapshot of one file. If `bytes` throws, or the daemon dies, it makes none. */
+  save(snapshot: Omit<Snapshot, 'id'>, bytes: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;
+  /** It ends only if all bytes were right. No lock keeps it from reading. */
+  read(snapshot: Snapshot, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** Removes the locks of programs that have died. */
+  unlock(signal: AbortSignal): Promise<void>;
+  /** Removes the snapshots, and frees their space. */
+  forget(ids: readonly string[], signal: AbortSignal): Promise<void>;
+}
+
+export interface Snapshot {
+  readonly id: string;
+  readonly host: string;
+  /** Such as `/shop_data.tar`. */
+  readonly path: string;
+  readonly tags: readonly string[];
+}

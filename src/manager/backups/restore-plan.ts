@@ -1,0 +1,112 @@
+/** Which backups a restore uses, where they go, and what is in their way. Pure. */
+
+import { ClusterError } from '../../lib/errors.ts';
+import { listed } from '../../lib/listed.ts';
+import type { SavedFolder } from '../../model/backup.ts';
+import { lookup, stackVolumeHint } from '../../model/lookup.ts';
+import type { Node, Service, Task } from '../../model/objects.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { ownersOfSaved, restoreRefusal, restoreTarget } from '../../scheduler/index.ts';
+import { awaitedBackups, backedFolders, backupOf, presentFolderOf } from '../../tasks/backups.ts';
+import { claimedOn, type Folder, isOutOfReach, ownersOf } from '../../tasks/claims.ts';
+import { presentOwners } from '../../tasks/data-notes.ts';
+import { homesOf } from '../../tasks/home.ts';
+import { usesAny } from '../../tasks/moves.ts';
+import { hostnameOf } from '../../tasks/name.ts';
+import { mayRunOn } from '../../tasks/task.ts';
+import { mayLiveOn } from '../../tasks/volume-users.ts';
+import { definitionOf, isRemote } from '../../tasks/volumes.ts';
+import { newestIn, type Run, type SavedVolume } from './catalogue.ts';
+
+export interface RestorePlan {
+  readonly volumes: readonly SavedVolume[];
+  /** A sentence for each volume that is left as it is. */
+  readonly skipped: readonly string[];
+  readonly failures: readonly string[];
+}
+
+/** The folder that its tasks can use now. */
+export function liveFolderOf(view: ClusterView, saved: SavedFolder): Folder | undefined {
+  const present = presentFolderOf(view, saved);
+  return present === undefined || isOutOfReach(view, present) ? undefined : present;
+}
+
+/** By the store's records, so that a volume which its owner has deleted stays deleted. */
+export function chooseAll(view: ClusterView, runs: readonly Run[]): RestorePlan {
+  const newest = newestIn(runs);
+  const plan = { volumes: [] as SavedVolume[], skipped: [] as string[], failures: [] as string[] };
+  for (const backed of [...view.list('backup')].flatMap(({ folders }) => folders)) {
+    const { volume, lineage } = backed;
+    const live = liveFolderOf(view, backed);
+    const saved = newest.find((one) => one.volume === volume && one.lineage === lineage);
+    if (live !== undefined) plan.skipped.push(`skipped ${volume}: node ${hostnameOf(live.node)} has it`);
+    else if (saved === undefined) plan.failures.push(`cannot restore ${volume}: no complete backup has it`);
+    else plan.volumes.push({ ...saved, ...backed });
+  }
+  const unsaved = [...view.list('node')]
+    .flatMap((node) => claimedOn(view, node))
+    .filter((folder) => isOutOfReach(view, folder) && ownersOf(view, folder).length > 0 && !backupOf(view, folder));
+  for (const { volume, node } of unsaved)
+    plan.skipped.push(`skipped ${volume}: it has no backup, and its tasks wait for node ${hostnameOf(node)}`);
+  return plan;
+}
+
+/** Of several folders under the name: the one for `reference`, a node, or else the one that is lost. */
+export function chooseOne(view: ClusterView, runs: readonly Run[], volume: string, reference?: string): RestorePlan {
+  const known = backedFolders(view, volume);
+  // The record has the slots and the generation of today.
+  const all = newestIn(runs)
+    .filter((saved) => saved.volume === volume)
+    .map((saved) => ({ ...saved, ...known.find(({ lineage }) => lineage === saved.lineage) }));
+  if (all.length === 0) {
+    const where = runs.length === 1 ? `backup ${runs[0]?.id} does not have` : 'no backup has';
+    throw new ClusterError('not_found', `${where} a volume "${volume}"${stackVolumeHint(view, volume)}`);
+  }
+  if (isRemote(definitionOf(view, volume)))
+    throw new ClusterError('failed_precondition', `volume "${volume}" is not a local volume any more`);
+  const node = reference === undefined ? undefined : nodeNamed(view, reference);
+  const preferences: readonly ((saved: SavedVolume) => boolean)[] = [
+    (saved) => known.some(({ lineage }) => lineage === saved.lineage),
+    (saved) => presentFolderOf(view, saved)?.node.id === node?.id && node !== undefined,
+    (saved) => liveFolderOf(view, saved) === undefined,
+    (saved) => node !== undefined && ownersOfSaved(view, saved).every((user) => mayLiveOn(user, node)),
+  ];
+  const volumes = preferences.reduce((left, prefers) => (left.some(prefers) ? left.filter(prefers) : left), all);
+  if (volumes.length === 1) return { volumes, skipped: [], failures: [] };
+  const owners = listed(volumes.map(({ slots, hostname }) => `${slots.join(', ')} on node ${hostname}`));
+  throw new ClusterError('invalid', `volume "${volume}" has a backup each for ${owners}: choose with --node`);
+}
+
+/** Errors: `failed_precondition`, `not_found`. */
+export function targetOf(view: ClusterView, saved: SavedFolder, reference: string | undefined, now: number): Node {
+  const node = reference === undefined ? restoreTarget(view, saved, now) : nodeNamed(view, reference);
+  if (node !== undefined && restoreRefusal(view, saved, node) === undefined) return node;
+  const asked = node === undefined ? [...view.list('node')].filter(({ status }) => status.state !== 'down') : [node];
+  const reasons = asked.flatMap((one) => restoreRefusal(view, saved, one) ?? []).slice(0, 3);
+  throw new ClusterError('failed_precondition', `${node ? '' : 'no node can take it: '}${reasons.join('; ')}`);
+}
+
+/** A new host often has the name of the one that it replaces. */
+function nodeNamed(view: ClusterView, reference: string): Node {
+  const [node, second] = view.nodesByHostname(reference).filter(({ status }) => status.state !== 'down');
+  return node !== undefined && second === undefined ? node : lookup(view, 'node', reference);
+}
+
+/** The tasks that use the volume on the target, or on the node that has it now. */
+export function tasksInTheWay(view: ClusterView, saved: SavedFolder, target: Node): readonly Task[] {
+  const ids = new Set([target.id, liveFolderOf(view, saved)?.node.id ?? target.id]);
+  return [...ids].flatMap((id) => {
+    const node = view.get('node', id);
+    return [...view.tasksOfNode(id)].filter((task) => mayRunOn(task, node) && usesAny(task, [saved.volume], node));
+  });
+}
+
+/** The volumes of the service that no node can give it. */
+export function missingVolumesOf(view: ClusterView, service: Service): readonly string[] {
+  return presentOwners(view, service)
+    .flatMap((user) => [
+      ...homesOf(view, user).filter((home) => isOutOfReach(view, home)),
+      ...awaitedBackups(view, user),
+    ])
+    .map(({ volume }) => volume);
+}

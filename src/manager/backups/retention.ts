@@ -1,0 +1,65 @@
+/** Which snapshots of this cluster a run removes. Pure. */
+
+import { type Keep, keepUnits } from '../../model/backup-settings.ts';
+import { ownSnapshots, runsIn, type SavedVolume, seriesIn } from './catalogue.ts';
+import type { Snapshot } from './repository.ts';
+
+const hourMs = 3_600_000;
+const dayMs = 24 * hourMs;
+/** How many folders that an empty start or an import has replaced keep their last backup. */
+const earlierFoldersMax = 10;
+
+/** In UTC. The epoch was a Thursday, and weeks begin on Monday. */
+const periods: Readonly<Record<keyof Keep, (time: number) => number>> = {
+  h: (time) => Math.floor(time / hourMs),
+  d: (time) => Math.floor(time / dayMs),
+  w: (time) => Math.floor((time + 3 * dayMs) / (7 * dayMs)),
+  m: (time) => 12 * new Date(time).getUTCFullYear() + new Date(time).getUTCMonth(),
+  y: (time) => new Date(time).getUTCFullYear(),
+};
+
+export interface Retention {
+  readonly clusterId: string;
+  readonly keep: Keep;
+  readonly now: number;
+}
+
+/** Those of runs without a manifest go too, so no run may be under way. */
+export function expiredSnapshots(all: readonly Snapshot[], retention: Retention): readonly Snapshot[] {
+  const snapshots = ownSnapshots(all, retention.clusterId);
+  const runs = runsIn(snapshots);
+  const keptRuns = chosen(runs, ({ at }) => at, retention);
+  const oldest = Math.min(...keptRuns.map(({ at }) => at));
+  // Each volume has its own turn, since it may have failed in the run that stands for a week.
+  const volumes = seriesIn(runs).flatMap((series) => [
+    ...chosen(series, ({ run }) => run.at, retention).filter(({ run }) => run.at >= oldest),
+    ...lastOfEachFolder(series),
+  ]);
+  const runIds = new Set([
+    ...keptRuns.map(({ id }) => id),
+    ...volumes.map(({ run }) => run.id),
+    runs.findLast(({ images }) => images)?.id,
+  ]);
+  const kept = new Set([
+    ...volumes.map(({ snapshot }) => snapshot),
+    ...runs.filter(({ id }) => runIds.has(id)).flatMap(({ state, images }) => [state, images?.snapshot]),
+  ]);
+  return snapshots.filter((snapshot) => !kept.has(snapshot));
+}
+
+/**
+ * The newest of each period, as in restic, where a period without a backup does not count. All of
+ * the last day stay: a run after a mistake must not remove the one before it.
+ */
+function chosen<T>(oldestFirst: readonly T[], timeOf: (one: T) => number, { keep, now }: Retention): readonly T[] {
+  const newestOfPeriods = keepUnits.flatMap((unit) => {
+    const newest = new Map(oldestFirst.map((one) => [periods[unit](timeOf(one)), one]));
+    return [...newest.values()].reverse().slice(0, keep[unit] ?? 0);
+  });
+  return [...newestOfPeriods, ...oldestFirst.filter((one) => now - timeOf(one) < dayMs)];
+}
+
+/** The last good backup, and the last before each empty start. */
+function lastOfEachFolder(series: readonly SavedVolume[]): readonly SavedVolume[] {
+  return series.filter(({ createdAt }, at) => createdAt !== series[at + 1]?.createdAt).slice(-1 - earlierFoldersMax);
+}

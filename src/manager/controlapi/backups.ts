@@ -1,0 +1,64 @@
+/** Scheduled backups: the door to the leader's work, and the rules for their secret. */
+
+import { ClusterError, invalid } from '../../lib/errors.ts';
+import { listed } from '../../lib/listed.ts';
+import { backupSettings } from '../../model/backup-settings.ts';
+import type { Cluster } from '../../model/objects.ts';
+import { backupSecretOf, resticEnvOf } from '../../model/restic-env.ts';
+import type { Labels, ServiceSpec } from '../../model/spec.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { changeBackupStatus } from '../store/backups.ts';
+import type { ControlApiOptions, Handler } from './context.ts';
+
+export const beginBackupWork: Handler<'backups.begin'> = async (options, { work, by }) => {
+  options.log.info('a user asks for work on the backups', { by, ...work });
+  return loopOf(options).begin(work);
+};
+
+export const showBackupJob: Handler<'backups.job'> = async (options, { id, from }) => loopOf(options).job(id, from);
+
+export const openRepository: Handler<'backups.open'> = () =>
+  Promise.reject(new ClusterError('unimplemented', 'each manager opens the repository itself'));
+
+export const resumeBackups: Handler<'backups.resume'> = ({ store }) =>
+  store.transact((tx) => {
+    resticEnvOf(tx);
+    const wasHeld = tx.cluster()?.backups?.isHeld === true;
+    if (wasHeld) changeBackupStatus(tx, ({ isHeld: _, ...status }) => ({ ...status, since: tx.now }));
+    return { wasHeld };
+  });
+
+function loopOf({ backups }: ControlApiOptions): NonNullable<ControlApiOptions['backups']> {
+  if (backups !== undefined) return backups;
+  throw noBackups();
+}
+
+export function noBackups(): ClusterError {
+  return new ClusterError('failed_precondition', 'a cluster of "tscluster dev" makes no backups');
+}
+
+/** The status that goes with the cluster's next labels. A new schedule makes up for no earlier run. */
+export function backupStatusFor({ spec, backups }: Cluster, labels: Labels, now: number): Pick<Cluster, 'backups'> {
+  const changes = ({ name }: { readonly name: string }) => spec.Labels[name] !== labels[name];
+  if (!changes(backupSettings.backupTo) && !changes(backupSettings.backupSchedule)) return {};
+  const { last, ...rest } = backups ?? {};
+  return { backups: { ...rest, since: now, ...(last && !changes(backupSettings.backupTo) && { last }) } };
+}
+
+const why = 'it opens all backups, with the keys of the cluster, so only managers may have it';
+
+/** `labels`: the cluster's next ones. */
+export function checkBackupSecretUnused(view: ClusterView, labels: Labels): void {
+  const name = backupSettings.backupTo.read(labels);
+  const users = view.versionsOf('secret', name).flatMap(({ id }) => [...view.servicesUsingSecret(id)]);
+  if (users.length === 0) return;
+  throw invalid(
+    `secret ${name} is given to ${listed(users.map(({ spec }) => spec.Name))}, but ${why}: use another one`,
+  );
+}
+
+export function refuseBackupSecret(view: ClusterView, { TaskTemplate }: ServiceSpec): void {
+  const name = backupSecretOf(view);
+  if (TaskTemplate.ContainerSpec.Secrets?.some(({ SecretName }) => SecretName === name))
+    throw invalid(`secret ${name} is that of --backup-to, and no service gets it: ${why}`);
+}

@@ -1,0 +1,48 @@
+/** What the store records of scheduled backups. See `design/backups.md`. */
+import type { StoreObject } from './store-object.ts';
+
+/** In the cluster object. Times are ms since the epoch. */
+export interface BackupStatus {
+  /** The schedule counts from here. */
+  readonly since: number;
+  /** The cluster was restored, and may be a second copy of one that still uses the repository. */
+  readonly isHeld?: true;
+  readonly running?: RunMark;
+  readonly last?: EndedRun;
+  /** Ids of the services that a restore has stopped. They start when it ends, under any leader. */
+  readonly stoppedServices?: readonly string[];
+}
+
+export interface RunMark {
+  readonly id: string;
+  /** When the run began. */
+  readonly at: number;
+}
+
+export interface EndedRun extends RunMark {
+  readonly endedAt: number;
+  /** Empty: it has saved everything. */
+  readonly failures: readonly string[];
+  /** How many runs in a row have ended without a manifest. */
+  readonly cuts: number;
+  /** Why old backups were not removed. */
+  readonly pruneError?: string;
+}
+
+/** A claim as it was saved. One name has several lineages if its writers are pinned apart. */
+export interface SavedFolder {
+  readonly volume: string;
+  readonly lineage: string;
+  readonly generation: number;
+  readonly slots: readonly string[];
+}
+
+export interface BackedFolder extends SavedFolder {
+  /** The newest complete run with it. Absent: the store predates the end of its first one. */
+  readonly last?: RunMark;
+}
+
+/** The row of a volume that the repository has, until its owner deletes it. Its id is the name. */
+export interface Backup extends StoreObject {
+  readonly folders: readonly BackedFolder[];
+}

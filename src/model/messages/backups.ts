@@ -1,0 +1,65 @@
+/** What the API says of scheduled backups. */
+
+/** Work of the leader on the repository. */
+export type BackupRequest =
+  | { readonly kind: 'run' | 'check' }
+  | {
+      readonly kind: 'restore';
+      /** `images`: only the pushed images that no manager has, which `all` includes. */
+      readonly of: 'images' | 'all' | { readonly volume: string };
+      /** The id of a run. Absent: the newest that has each volume. */
+      readonly at?: string;
+      readonly node?: string;
+      /** It may replace files that a node has. */
+      readonly force?: boolean;
+    };
+
+/** Only the leader's memory has it. */
+export interface BackupJob {
+  readonly ID: string;
+  readonly IsOver: boolean;
+  /** What it has done so far. */
+  readonly Lines: readonly string[];
+  /** What it does now, with the bytes so far and, if known, in all. */
+  readonly Step?: { readonly Text: string; readonly Bytes: number; readonly Total?: number };
+  readonly Warnings: readonly string[];
+  /** It has failed, unless this is empty. */
+  readonly Failures: readonly string[];
+  /** A restore needs `force` for this, and has changed nothing. */
+  readonly Refusal?: string;
+  /** The names of the services that a restore has given all their volumes. */
+  readonly Services: readonly string[];
+}
+
+/** A complete run in the repository. */
+export interface BackupRun {
+  readonly ID: string;
+  readonly CreatedAt: string;
+  /** Of all its archives, before restic removes duplicates. */
+  readonly Size: number;
+  /** How many volumes, and images as one, it could not save. */
+  readonly Failed: number;
+  readonly Volumes: readonly BackupOfVolume[];
+}
+
+export interface BackupOfVolume {
+  readonly Name: string;
+  readonly Node: string;
+  readonly Slots: readonly string[];
+  readonly Size: number;
+  readonly PausedMs: number;
+}
+
+/** One manager's access to the repository. */
+export interface ClusterBackups {
+  /** Oldest first. */
+  list(): Promise<readonly BackupRun[]>;
+  /**
+   * Creates the repository of this `restic.env` if there is none, and has every manager open it.
+   * Errors: `invalid`; `failed_precondition`, with restic's reason.
+   */
+  prepare(text: string, what: string): Promise<void>;
+}
+
+/** How long restic may take to open a repository. It would retry a dead server for 15 minutes. */
+export const openLimitMs = 30_000;

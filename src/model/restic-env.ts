@@ -1,0 +1,69 @@
+/**
+ * `restic.env`: the address of a repository and its credentials. Only what a shell reads the same
+ * way is accepted, so that `set -a; . ./restic.env` opens the repository without tscluster. No
+ * message quotes a line, since each may hold a password.
+ */
+import { invalid } from '../lib/errors.ts';
+import { backupSettings } from './backup-settings.ts';
+import { secretText } from './routing.ts';
+import type { ClusterView } from './view.ts';
+
+export type ResticEnv = Readonly<Record<string, string>> & { readonly RESTIC_REPOSITORY: string };
+
+const known =
+  /^(RESTIC_(REPOSITORY|PASSWORD|COMPRESSION|PACK_SIZE|CACERT|REST_\w+)|(AWS|AZURE|B2|GOOGLE|OS|RCLONE|ST)_\w+|(HTTPS?|NO)_PROXY)$/;
+const assignment = /^(?:export\s+)?([A-Za-z_]\w*)=(.*)$/;
+const value = /^(?:'([^']*)'|"([^"$`\\]*)"|(?!~)([^\s'"$`\\;&|<>()]*))(?:\s+#.*)?$/;
+const backends = /^(\/|(local):\/|(azure|b2|gs|rclone|rest|s3|sftp|swift):)/;
+const charsMax = 16_384;
+
+/** `what` names the file or secret. Errors: `invalid`. */
+export function parseResticEnv(text: string, what: string): ResticEnv {
+  const wrong = (why: string) => invalid(`${what} is no file of restic's variables: ${why}`);
+  if (text.length > charsMax) throw wrong(`it has more than ${charsMax} characters`);
+  if (/[\0\ufffd]/.test(text)) throw wrong('save it as UTF-8');
+  const env: Record<string, string> = {};
+  for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
+    if (/^\s*(#|$)/.test(line)) continue;
+    const [, name, rest = ''] = assignment.exec(line.trim()) ?? [];
+    if (name === undefined) throw wrong(`line ${at + 1} is not NAME=value`);
+    if (!known.test(name))
+      throw wrong(
+        `line ${at + 1} sets a variable that is not passed on: use RESTIC_REPOSITORY, RESTIC_PASSWORD and those of the storage, such as AWS_ACCESS_KEY_ID`,
+      );
+    const found = value.exec(rest);
+    if (found === null) throw wrong(`put the value of ${name} in line ${at + 1} in single quotes`);
+    env[name] = found[1] ?? found[2] ?? found[3] ?? '';
+  }
+  const { RESTIC_REPOSITORY: address, RESTIC_PASSWORD: password } = env;
+  if (!address || !password) throw wrong(`it lacks ${address ? 'RESTIC_PASSWORD' : 'RESTIC_REPOSITORY'}`);
+  if (!backends.test(address))
+    throw wrong('RESTIC_REPOSITORY must be an absolute path, or begin with its kind, such as s3:, sftp: or rest:');
+  return { ...env, RESTIC_REPOSITORY: address };
+}
+
+/** The name of the secret with the repository. Empty: no backups are set up. */
+export function backupSecretOf(view: ClusterView): string {
+  return backupSettings.backupTo.read(view.cluster()?.spec.Labels);
+}
+
+/** Errors: `invalid`. */
+export function resticEnvOf(view: ClusterView, name = backupSecretOf(view)): ResticEnv {
+  if (name === '') throw invalid('no repository is set: use "tscluster update --backup-to SECRET"');
+  const secret = view.secretByName(name);
+  if (secret === undefined) throw invalid(`secret not found: ${name}`);
+  return parseResticEnv(secretText(secret), `secret ${name}`);
+}
+
+/** Undefined: the repository is on a server. */
+export function localFolderOf({ RESTIC_REPOSITORY: address }: ResticEnv): string | undefined {
+  return /^(?:local:)?(\/.*)$/.exec(address)?.[1];
+}
+
+/** A short password is also a part of ordinary words, so it is hidden only where it stands alone. */
+export function withoutCredentials(text: string, env: ResticEnv): string {
+  const secrets = Object.entries(env).flatMap(([name, one]) => (/PASS|SECRET|KEY|TOKEN|SAS/.test(name) && one) || []);
+  const hide = (rest: string, secret: string) =>
+    secret.length >= 10 ? rest.replaceAll(secret, '***') : rest.replaceAll(`"${secret}"`, '"***"');
+  return secrets.reduce(hide, text).replace(/(\/\/[^/\s:@]*):\S*@/g, '$1:***@');
+}

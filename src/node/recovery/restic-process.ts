@@ -1,0 +1,173 @@
+/** Runs restic once, and passes its bytes. The credentials are in no file and on no command line. */
+
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { createServer, type Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { abortable } from '../../lib/abortable.ts';
+import type { Clock } from '../../lib/clock.ts';
+import { ClusterError, type ErrorKind, messageOf } from '../../lib/errors.ts';
+import { type ResticEnv, withoutCredentials } from '../../model/restic-env.ts';
+import { formatDuration } from '../../model/values/duration.ts';
+import { findProgram, notInstalled } from '../../worker/system/programs.ts';
+import { type Running, start } from '../../worker/system/run.ts';
+
+export interface ResticCall {
+  readonly args: readonly string[];
+  readonly input?: AsyncIterable<Uint8Array>;
+  /** It fails when no byte has passed for this long. */
+  readonly quietMaxMs: number;
+  readonly isNice?: true;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * The daemon's socket brings frames: the environment, the input, and an empty one. restic takes any
+ * end of its input for success, so only that frame closes the input. When the socket closes, as it
+ * does if the daemon dies, restic is interrupted, which lets it remove its lock, and then killed.
+ * If memory runs out, the kernel ends restic before any container.
+ */
+const wrapper = String.raw`
+use Socket;
+my ($path, $nice) = splice @ARGV, 0, 2;
+socket(my $link, AF_UNIX, SOCK_STREAM, 0) or die "socket: $!\n";
+connect($link, pack_sockaddr_un($path)) or die "connect: $!\n";
+sub take { my ($size, $bytes) = (shift, '');
+  while (length $bytes < $size) { sysread($link, $bytes, $size - length $bytes, length $bytes) or return undef }
+  $bytes }
+sub frame { take(unpack 'N', take(4) // return undef) }
+%ENV = split /\0/, frame() // exit(1), -1;
+pipe(my $input, my $feed) or die "pipe: $!\n";
+fcntl($feed, 1031, 1 << 20);
+my $restic = fork // die "fork: $!\n";
+if (!$restic) {
+  if (open my $score, '>', '/proc/self/oom_score_adj') { print $score 1000; close $score }
+  setpriority(0, 0, $nice) if $nice;
+  open STDERR, '>&', STDOUT; open STDOUT, '>&', $link; open STDIN, '<&', $input;
+  exec 'restic', @ARGV or die "exec: $!\n" }
+close $input;
+my $feeder = fork // kill 9, 0;
+if (!$feeder) {
+  while (defined(my $bytes = frame())) { length $bytes ? syswrite $feed, $bytes : close $feed }
+  kill 'INT', $restic; sleep 5; kill 9, $restic; sleep }
+close $feed;
+waitpid $restic, 0; my $status = $?;
+kill 9, $feeder;
+exit 0 unless $status;
+die $status & 127 ? "it was killed\n" : "it ended with code " . ($status >> 8) . "\n";`.replaceAll('\n', ' ');
+
+/** Of the daemon's own variables. */
+const inherited = /^(PATH|HOME|TMPDIR|SSL_CERT_(FILE|DIR)|(HTTPS?|NO)_PROXY)$/i;
+/** After the wrapper's own time for an interrupted restic. */
+const killAfterMs = 7_000;
+const complaintsMax = 3;
+
+/** Yields its standard output. Errors: `deadline`, `failed_precondition`; those of `input` and `signal`. */
+export async function* runRestic(env: ResticEnv, call: ResticCall, clock: Clock): AsyncGenerator<Buffer> {
+  if (findProgram('restic') === undefined) throw new ClusterError('failed_precondition', notInstalled('restic'));
+  const complaints: string[] = [];
+  const failed = (kind: ErrorKind, why: string) =>
+    new ClusterError(kind, withoutCredentials(`restic: ${[...complaints, why].filter(Boolean).join('; ')}`, env));
+  const ended = new AbortController();
+  const signal = AbortSignal.any([call.signal, ended.signal]);
+  const quiet = watchQuiet(clock, call.quietMaxMs, () =>
+    ended.abort(failed('deadline', `no progress for ${formatDuration(call.quietMaxMs * 1e6)}`)),
+  );
+  const onLine = (line: string) => {
+    const text = plainText(line);
+    if (text !== '' && !complaints.includes(text) && complaints.push(text) > complaintsMax) complaints.shift();
+  };
+  try {
+    const { socket, running } = await connect(call, onLine, { clock, signal });
+    feed(socket, env, call.input, quiet.reset).catch((error: unknown) => ended.abort(error));
+    try {
+      for await (const bytes of socket) {
+        yield bytes as Buffer;
+        quiet.reset();
+      }
+    } catch {
+      // restic has left input unread, or has to stop. Its exit or the signal says why.
+    }
+    await abortable(running.ended, signal).catch((cause: unknown) => {
+      signal.throwIfAborted();
+      throw failed('failed_precondition', complaints.length > 0 ? '' : messageOf(cause));
+    });
+    signal.throwIfAborted();
+  } finally {
+    quiet.cancel();
+    ended.abort();
+  }
+}
+
+/** restic stops when `signal` aborts. */
+async function connect(
+  { args, isNice }: ResticCall,
+  onLine: (line: string) => void,
+  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
+): Promise<{ readonly socket: Socket; readonly running: Running }> {
+  // Only root may enter it, and a full disk does not prevent it.
+  const folder = await mkdtemp(join(existsSync('/dev/shm') ? '/dev/shm' : tmpdir(), 'tscluster-restic-'));
+  const server = createServer({ allowHalfOpen: true });
+  try {
+    const path = join(folder, 'socket');
+    await once(server.listen(path), 'listening');
+    signal.throwIfAborted();
+    // Without a cache, nothing stays on a manager's disk.
+    const running = start('perl', ['-e', wrapper, path, isNice ? '19' : '0', '--no-cache', ...args], onLine);
+    signal.addEventListener('abort', () => {
+      const cancel = clock.timer(killAfterMs, running.kill);
+      running.ended.then(cancel, cancel);
+    });
+    const connected = once(server, 'connection', { signal });
+    const [socket] = (await abortable(Promise.race([connected, running.ended.then(() => connected)]), signal)) as [
+      Socket,
+    ];
+    socket.on('error', () => {});
+    signal.addEventListener('abort', () => socket.destroy());
+    return { socket, running };
+  } finally {
+    server.close();
+    void rm(folder, { recursive: true, force: true }).catch(() => {});
+  }
+}
+
+async function feed(socket: Socket, env: ResticEnv, input: ResticCall['input'], onProgress: () => void): Promise<void> {
+  const send = (bytes: Uint8Array) => {
+    const length = Buffer.alloc(4);
+    length.writeUInt32BE(bytes.length);
+    socket.cork();
+    socket.write(length);
+    const sent = new Promise((resolve) => socket.write(bytes, resolve));
+    socket.uncork();
+    return sent;
+  };
+  const own = Object.entries(process.env).filter(([name]) => inherited.test(name));
+  await send(Buffer.from([...own, ...Object.entries(env)].flat().join('\0')));
+  for await (const bytes of input ?? []) {
+    if (bytes.length > 0) await send(bytes);
+    if (socket.destroyed) return;
+    onProgress();
+  }
+  await send(new Uint8Array());
+}
+
+function watchQuiet(clock: Clock, limitMs: number, ring: () => void): { reset(): void; cancel(): void } {
+  let dueAt = clock.monotonic() + limitMs;
+  const look = () => {
+    if (clock.monotonic() >= dueAt) ring();
+    else cancel = clock.timer(Math.ceil(dueAt - clock.monotonic()), look);
+  };
+  let cancel = clock.timer(limitMs, look);
+  return { reset: () => void (dueAt = clock.monotonic() + limitMs), cancel: () => cancel() };
+}
+
+/** With `--json`, later versions also complain in JSON. */
+function plainText(line: string): string {
+  const [, quoted] = /^\{.*"message":("(?:[^"\\]|\\.)*")/.exec(line) ?? [];
+  return (quoted === undefined ? line : String(JSON.parse(quoted)))
+    .replace(/^(Fatal|.* retrying after \S+): /, '')
+    .trim()
+    .slice(0, 400);
+}

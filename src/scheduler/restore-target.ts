@@ -1,0 +1,66 @@
+/** Chooses the node for a volume that is restored from a backup. Pure. */
+
+import type { SavedFolder } from '../model/backup.ts';
+import { claimsKind } from '../model/claim.ts';
+import { kindsReadBy } from '../model/kinds.ts';
+import type { Node } from '../model/objects.ts';
+import type { ClusterView } from '../model/view.ts';
+import { presentFolderOf } from '../tasks/backups.ts';
+import { folderOn, isOutOfReach, usersIn, usersOf } from '../tasks/claims.ts';
+import { homesOf } from '../tasks/home.ts';
+import { hostnameOf, parseSlot } from '../tasks/name.ts';
+import { mayLiveOn, type VolumeUser } from '../tasks/volume-users.ts';
+import { ClusterIndex } from './cluster-index.ts';
+import { refusalAt } from './schedule.ts';
+
+/** The slots that will use the files. */
+export function ownersOfSaved(view: ClusterView, saved: SavedFolder): readonly VolumeUser[] {
+  const present = presentFolderOf(view, saved);
+  const users = present?.claim === undefined ? usersIn(view, saved) : usersOf(view, present);
+  return users.filter(({ own }) => own.includes(saved.volume));
+}
+
+/** Undefined: the files may go there. */
+export function restoreRefusal(view: ClusterView, saved: SavedFolder, node: Node): string | undefined {
+  const host = hostnameOf(node);
+  const { claim, copy } = folderOn(view, node, saved.volume);
+  const isItsOwn = presentFolderOf(view, saved)?.node.id === node.id;
+  if (node.status.state !== 'ready' || node.isUnreported) return `node ${host} is not ready`;
+  if (!kindsReadBy(node).includes(claimsKind)) return `node ${host} runs an older version: upgrade it`;
+  if (copy?.mark !== undefined)
+    return `node ${host} has a copy that a move left: delete it with "tscluster volume rm --node ${host} ${saved.volume}"`;
+  if (isItsOwn) return undefined;
+  if (claim !== undefined) return `other tasks have a volume of this name on node ${host}`;
+  if (node.spec.Availability !== 'active') return `node ${host} is not active`;
+  const misfit = ownersOfSaved(view, saved).find((user) => !mayLiveOn(user, node));
+  return misfit && `node ${host} does not meet the constraints of ${misfit.spec.Name}`;
+}
+
+/** Undefined: every node has a `restoreRefusal`. */
+export function restoreTarget(view: ClusterView, saved: SavedFolder, now: number): Node | undefined {
+  const present = presentFolderOf(view, saved);
+  const owners = ownersOfSaved(view, saved);
+  const index = ClusterIndex.of(view.list('node'), view.list('task'), now);
+  const homes = owners.flatMap((user) => homesOf(view, user)).filter((home) => !isOutOfReach(view, home));
+  const services = new Set(saved.slots.map((slot) => parseSlot(slot).service));
+  const claimsOf = ({ claims = [] }: Node) => claims;
+  // The lowest wins, and each counts only among equals of those before it.
+  const costs: readonly ((node: Node) => number | boolean)[] = [
+    ({ id }) => id !== present?.node.id,
+    ({ id }) => !homes.some(({ node }) => node.id === id),
+    (node) => !claimsOf(node).some(({ slots }) => slots.some((slot) => saved.slots.includes(slot))),
+    ({ id }) => {
+      const info = index.get(id);
+      return owners.filter(({ task }) => info === undefined || refusalAt(info, task) !== undefined).length;
+    },
+    // The members of one database should not share a host.
+    (node) => claimsOf(node).filter(({ slots }) => slots.some((slot) => services.has(parseSlot(slot).service))).length,
+    (node) => claimsOf(node).length,
+  ];
+  const open = [...view.list('node')].filter((node) => restoreRefusal(view, saved, node) === undefined);
+  return costs.reduce((nodes, cost) => {
+    const each = nodes.map((node) => Number(cost(node)));
+    const lowest = Math.min(...each);
+    return nodes.filter((_, at) => each[at] === lowest);
+  }, open)[0];
+}
