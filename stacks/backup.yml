@@ -52,11 +52,12 @@ services:
     deploy:
       mode: global-job
 
+# The job saves the database, so the cluster's own backups need not pause it.
 volumes:
-  data:
-  socket:
-  copy:
-  tools:
+  data: { x-backup: false }
+  socket: { x-backup: false }
+  copy: { x-backup: false }
+  tools: { x-backup: false }
 
 secrets:
   db_password: { external: true }

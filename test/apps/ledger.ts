@@ -44,6 +44,11 @@ export class Ledger {
     });
   }
 
+  /** After a restore, the app has only what was acknowledged before its backup. */
+  returnTo(saved: ReadonlyMap<string, string>): void {
+    for (const key of this.acknowledged.keys()) if (!saved.has(key)) this.acknowledged.delete(key);
+  }
+
   stop(): Promise<void> {
     this.#isStopped = true;
     return this.#writing;

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stringify } from 'yaml';
+import { pushTo } from '../e2e/backup-site.ts';
 import { beCalm, formCluster, nodeTable, running } from '../e2e/cluster.ts';
 import { execute, type Host, Hosts, type HostsOptions, projectDir, type Result, until } from '../e2e/hosts.ts';
 import { pushImages } from './images.ts';
@@ -17,6 +18,13 @@ export interface Request {
   readonly limitMs?: number;
   /** By default, the reachable hosts take turns. */
   readonly via?: Host;
+}
+
+export interface SiteOptions extends Omit<HostsOptions, 'count'> {
+  /** Further hosts, whose daemons do not run yet. */
+  readonly spares?: number;
+  /** False: the images are pushed to the managers. */
+  readonly hasRegistry?: boolean;
 }
 
 export class Site {
@@ -31,17 +39,23 @@ export class Site {
 
   private constructor(hosts: Hosts) {
     this.hosts = hosts;
+    for (const spare of hosts.hosts.slice(3)) this.unreachable.add(spare);
   }
 
   /** A cluster with nothing deployed, and a registry with the images of `stacks`. */
-  static async up(options: Omit<HostsOptions, 'count'>, stacks: readonly StackName[]): Promise<Site> {
-    const hosts = await Hosts.up({ ...options, count: 3 });
+  static async up(
+    { spares = 0, hasRegistry = true, ...options }: SiteOptions,
+    stacks: readonly StackName[],
+  ): Promise<Site> {
+    const hosts = await Hosts.up({ ...options, count: 3 + spares });
     try {
-      const registry = await hosts.startRegistry();
-      hosts.mirrors = [registry];
-      for (const stack of stacks) await pushImages(registry, stack);
-      await formCluster(hosts, 3);
+      if (hasRegistry) hosts.mirrors = [await hosts.startRegistry()];
+      await formCluster(hosts, 3, 3);
       await hosts.host(1).ok(beCalm);
+      const push = async (registry: string) => {
+        for (const stack of stacks) await pushImages(registry, stack);
+      };
+      await (hasRegistry ? push(hosts.mirrors[0]) : pushTo(hosts.host(1), push));
     } catch (error) {
       await hosts.down();
       throw error;

@@ -1,10 +1,9 @@
 /** Makes each test of a file a step in the life of running apps. A step works without those before it. */
 
 import { afterAll, afterEach, beforeAll, expect } from 'vitest';
-import type { HostsOptions } from '../e2e/hosts.ts';
 import { type Client, clients } from './clients.ts';
 import { Messages } from './messages.ts';
-import { Site } from './site.ts';
+import { Site, type SiteOptions } from './site.ts';
 import type { StackName } from './stacks.ts';
 
 export interface Apps {
@@ -16,7 +15,7 @@ export interface Apps {
 }
 
 /** Deploys the stacks before the first step, and lets their clients write until after the last. */
-export function runApps(options: Omit<HostsOptions, 'count'>, stacks: readonly StackName[]): Apps {
+export function runApps(options: SiteOptions, stacks: readonly StackName[]): Apps {
   const apps = { clients: new Map(), messages: new Messages(), expectWhole } as Apps;
   const ledgers = () => [...apps.clients.values()].flatMap((client) => Object.entries(client.ledgers));
 

@@ -4,7 +4,6 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { delimiter, join } from 'node:path';
 import { findProgram } from '../../src/worker/system/programs.ts';
-import { type Image, pushImage } from '../fixtures/images.ts';
 import { debian13Path } from '../support/debian13.ts';
 import { type S3Server, startMinio } from '../support/minio.ts';
 import { execute, type Host, Hosts, type Result, until } from './hosts.ts';
@@ -29,8 +28,11 @@ export function envText(env: Readonly<Record<string, string>>): string {
     .join('');
 }
 
-/** Pushes to a manager as a builder would. */
-export async function pushTo({ socket }: Pick<Host, 'socket'>, name: string, image: Image): Promise<void> {
+/** Gives `push` the URL of the manager's own registry. */
+export async function pushTo(
+  { socket }: Pick<Host, 'socket'>,
+  push: (registry: string) => Promise<void>,
+): Promise<void> {
   const server = createServer((client) => {
     const daemon = connect(socket).on('error', () => client.destroy());
     client
@@ -39,9 +41,7 @@ export async function pushTo({ socket }: Pick<Host, 'socket'>, name: string, ima
       .pipe(client);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  await pushImage(`http://127.0.0.1:${(server.address() as AddressInfo).port}`, name, image).finally(() =>
-    server.close(),
-  );
+  await push(`http://127.0.0.1:${(server.address() as AddressInfo).port}`).finally(() => server.close());
 }
 
 export class BackupSite {

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { createClient } from '../../src/client/index.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
+import { pushImage } from '../fixtures/images.ts';
 import { postgresImage } from '../fixtures/postgres.ts';
 import { lacksDebian13 } from '../support/debian13.ts';
 import { lacksMinio } from '../support/minio.ts';
@@ -79,7 +80,7 @@ async function begin(setup: Setup) {
   await formCluster(site.hosts, 3, 4);
   asked = host(1);
   await asked.ok(beCalm);
-  await pushTo(asked, 'own/db:1', postgresImage());
+  await pushTo(asked, (registry) => pushImage(registry, 'own/db:1', postgresImage()));
   await asked.ok(['secret', 'create', 'word', '-'], 'open sesame');
   for (const name of ['n2', 'n3', 'n4']) await ok(`node update --availability pause ${name}`);
   await create('files', '--secret word --mount source=files,target=/files', 'date +%N >> /files/starts; sleep 1d');

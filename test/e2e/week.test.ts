@@ -10,7 +10,7 @@ import { bundles } from '../../scripts/package/bundle.ts';
 import { type Files, programFiles as packagedFiles, writeFiles } from '../../scripts/package/tree.ts';
 import { version } from '../../src/lib/installation.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
-import { buildImage, busyboxFiles, nginxImage, programFiles, pushImage } from '../fixtures/images.ts';
+import { nginxImage, pushImage } from '../fixtures/images.ts';
 import { postgresImage } from '../fixtures/postgres.ts';
 import { startPebble } from '../support/pebble.ts';
 import { beCalm, containers, running } from './cluster.ts';
@@ -35,9 +35,7 @@ function install(host: Host, files: Files, installed: string): void {
 async function serveImages(hosts: Hosts): Promise<void> {
   await serveLocalImages(hosts);
   const [registry] = hosts.mirrors;
-  const restic = buildImage({ files: { ...busyboxFiles(), ...programFiles('/usr/bin/restic') }, config: {} });
   await pushImage(registry, 'library/nginx:alpine', await nginxImage());
-  await pushImage(registry, 'restic/restic:0.18.0', restic);
   await pushImage(registry, 'library/postgres:17-alpine', postgresImage());
 }
 
@@ -79,15 +77,11 @@ async function setUp(hosts: Hosts): Promise<{ guide: Guide; laptop: Laptop }> {
   await manager.ok(['update', '--acme-directory', pebble.directory, '--acme-eab', 'eab']);
   await pebble.point('shop.example.com', manager.address);
   laptop.write({
+    'restic.env': `RESTIC_REPOSITORY=${await serveRepository(hosts)}\nRESTIC_PASSWORD=two\n`,
     'root.pem': pebble.rootPem,
     '.curlrc': `max-time 30\ncacert root.pem\nconnect-to "::${manager.address}:"\n`,
   });
-  cpSync(join(projectDir, 'stacks'), join(laptop.dir, 'stacks'), { recursive: true });
   cpSync(join(projectDir, 'stacks/shop'), laptop.dir, { recursive: true });
-  await guide.run(
-    'laptop',
-    `export DB_PASSWORD=one RESTIC_PASSWORD=two RESTIC_REPOSITORY=${await serveRepository(hosts)}`,
-  );
   return { guide, laptop };
 }
 
@@ -120,9 +114,8 @@ test.skipIf(lacksPrograms)('the first week works as it is written', async () => 
   await eventually(webTasks).toEqual(goodTasks);
   expect(await page()).toBe('Open\n');
 
-  const [addDatabase, restore] = blocksIn('docs/database-dumps.md');
-  await guide.follow([addDatabase]);
   await day('A database with a nightly backup');
+  await guide.follow(blocksIn('docs/backup.md', 'Set up backups'));
   await sql('insert into orders values (0)'); // a move keeps this row, and the backup lacks it
 
   await day('A new node');
@@ -141,8 +134,6 @@ test.skipIf(lacksPrograms)('the first week works as it is written', async () => 
   await day('A dead host');
   await manager.ok(beCalm);
   await eventually(page).toBe('Open\n');
-  await eventually(() => sql("select to_regclass('orders') is null")).toBe('t\n');
-  await guide.follow([restore]);
   await hasRows(1000);
 
   const processes = async () =>
