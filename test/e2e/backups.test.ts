@@ -226,7 +226,7 @@ function faults() {
     if (step === 'prune' && victim === 'restic') expect(stderr).toContain('old backups were not removed');
     else expect(code).toBe(1);
     await expectTicks();
-    await eventually(() => readdirSync(folder(host(4), '.imports'))).toEqual([]);
+    await eventually(async () => (await execute('ls', ['-A', folder(host(4), '.imports')])).stdout).toBe('');
     await eventually(() => statusOf('n4')).toBe('Ready');
     if (step !== 'prune') await eventually(() => ok('backups ls -q data')).toBe(before);
     expect(await until('the next run works', save)).toContain('is complete');
