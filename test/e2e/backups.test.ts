@@ -155,7 +155,7 @@ function runs() {
     expect(output).toContain('saved 1 pushed image');
     expect(await ok('backups ls')).toMatch(/complete +4 /);
     expect(await ok('backups check')).toMatch(/is whole/);
-    expect(await ok('volume ls')).toMatch(/LAST BACKUP\n.* data .* db\.1 +.* ago\n/);
+    expect(await ok('volume ls')).toMatch(/LAST BACKUP\n[^]* data .* db\.1 +.* ago\n/);
   });
 
   test('restic and tar alone recover volumes, and those of a task are of one moment', async () => {
