@@ -83,6 +83,7 @@ module.exports = {
       ['pki/site.ts', 'manager/store', 'scheduler', 'tasks', 'model', 'lib'],
       'the only door for writes',
     ),
+    only('manager/data-path', ['manager/store', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only('manager/events', ['manager/store', 'tasks', 'model', 'lib'], 'only reads commits; its files are a port'),
     only('manager/legacy', ['manager/store', 'tasks', 'model', 'lib'], 'loops meet in the store'),
     only('manager/roles', ['manager/store', 'model', 'lib'], 'loops meet in the store'),
@@ -127,9 +128,10 @@ module.exports = {
       to: { path: '^packages/raft-ts/' },
     },
     ...Object.entries({
-      kernel: 'host|overlay|dns|proxy',
-      host: 'overlay|dns|proxy',
-      overlay: 'host|dns|proxy',
+      kernel: 'host|overlay|dns|proxy|tunnel',
+      host: 'overlay|dns|proxy|tunnel',
+      overlay: 'host|dns|proxy|tunnel',
+      tunnel: 'overlay|dns|proxy',
       dns: 'overlay|proxy',
       proxy: 'host|overlay|dns',
     }).map(([part, others]) => ({

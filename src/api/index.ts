@@ -42,6 +42,7 @@ import { serviceRoutes } from './services/routes.ts';
 import { scheduleRoutes } from './services/schedule.ts';
 import { verbRoutes } from './services/verbs.ts';
 import { siteRoutes } from './sites/routes.ts';
+import { dataPathRoutes } from './swarm/data-path.ts';
 import { swarmRoutes } from './swarm/routes.ts';
 import { distributionRoutes } from './system/distribution.ts';
 import { systemRoutes } from './system/routes.ts';
@@ -70,6 +71,7 @@ const nouns = [
   systemRoutes,
   distributionRoutes,
   swarmRoutes,
+  dataPathRoutes,
   nodeRoutes,
   serviceRoutes,
   serviceHistoryRoutes,

@@ -149,7 +149,7 @@ export const swarmInitBody = object<SwarmInitBody>(
     DefaultAddrPool: strings,
     SubnetSize: unsigned,
     Spec: clusterSpec,
-    TsCluster: object<SwarmInitBody['TsCluster']>({ GatewayPools: strings, IngressPool: string }),
+    TsCluster: object<SwarmInitBody['TsCluster']>({ GatewayPools: strings, IngressPool: string, DataPath: string }),
   },
   {
     zero: {

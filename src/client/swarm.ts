@@ -1,6 +1,7 @@
 import { Readable } from 'node:stream';
 import { backupsKind, hasBackupSetting } from '../model/backup-settings.ts';
-import type { ApiRecovery, ApiSwarm, InitBody, JoinBody } from '../model/messages/api-types.ts';
+import { type DataPathMode, dataPathKind } from '../model/data-path.ts';
+import type { ApiDataPath, ApiRecovery, ApiSwarm, InitBody, JoinBody } from '../model/messages/api-types.ts';
 import { hasReceiver, notifyKind } from '../model/notify.ts';
 import type { ClusterSpec } from '../model/spec.ts';
 import { requireKind } from './kinds.ts';
@@ -32,7 +33,8 @@ export class SwarmClient {
     return this.#http.json('GET', '/swarm');
   }
 
-  init(body: InitBody): Promise<string> {
+  async init(body: InitBody): Promise<string> {
+    if (body.TsCluster?.DataPath === 'encrypted') await requireKind(this.#http, dataPathKind);
     return this.#http.json('POST', '/swarm/init', { body });
   }
 
@@ -49,6 +51,16 @@ export class SwarmClient {
     if (hasReceiver(spec.Labels)) await requireKind(this.#http, notifyKind);
     if (hasBackupSetting(spec.Labels)) await requireKind(this.#http, backupsKind);
     await this.#http.json('POST', '/swarm/update', { query: rotationQuery(options), body: spec });
+  }
+
+  dataPath(): Promise<ApiDataPath> {
+    return this.#http.json('GET', '/tscluster/data-path');
+  }
+
+  /** Begins the change, and returns its turn. `dataPath` shows how it goes on. */
+  async changeDataPath(mode: DataPathMode): Promise<number> {
+    await requireKind(this.#http, dataPathKind);
+    return (await this.#http.json<{ Turn: number }>('POST', '/tscluster/data-path', { body: { Mode: mode } })).Turn;
   }
 
   /** An encrypted copy of the whole state. Throws when it is not complete. */

@@ -29,6 +29,7 @@ import { Rotation } from './ca/rotation-loop.ts';
 import { Certificates } from './certificates/loop.ts';
 import { type Consensus, noLeaderMessage } from './consensus.ts';
 import { createControlApi } from './controlapi/index.ts';
+import { DataPathLoop } from './data-path/loop.ts';
 import { trialOf } from './dispatcher/assignments.ts';
 import { createDispatcher } from './dispatcher/index.ts';
 import { Leases } from './dispatcher/leases.ts';
@@ -344,6 +345,7 @@ export class Manager {
       roles,
       new Certificates({ ...this.#options, store: attributed(store, 'ca'), log: log.part('certificates') }),
       new Rotation({ store: attributed(store, 'ca'), newToken, clock, log: log.part('rotation') }),
+      new DataPathLoop({ store: attributed(store, 'leader'), clock, log: log.part('data path') }),
       new NetworkKeyRotation({ store: attributed(store, 'ca'), clock, random, log: log.part('rotation') }),
     ];
     const ca = new CertificateAuthority({ store: attributed(store, 'ca'), clock, random });

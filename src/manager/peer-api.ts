@@ -245,7 +245,7 @@ export class PeerApi implements ManagerService {
     await store.transact((tx) => {
       const node = tx.get('node', caller.nodeId);
       if (node === undefined) return;
-      if (node.description !== undefined) {
+      if (node.description !== undefined && node.description.joining !== true) {
         throw new ClusterError('failed_precondition', `node ${caller.nodeId} has joined: a manager has to remove it`);
       }
       takeOutNode(tx, caller.nodeId); // the roles loop removes it from Raft, if it became a member meanwhile

@@ -2,6 +2,7 @@
 
 import type { BackupStatus } from './backup.ts';
 import type { LostClaim } from './claim.ts';
+import type { DataPath } from './data-path.ts';
 import type { NodeNetwork } from './node.ts';
 import { type Rebalancing } from './rebalancing.ts';
 import type { ClusterSpec } from './spec.ts';
@@ -43,6 +44,8 @@ export interface Cluster extends StoreObject {
    * epoch).
    */
   readonly restingPlaces?: Readonly<Record<string, NodeNetwork & { readonly until: number }>>;
+  /** Absent: it was always plain. */
+  readonly dataPath?: DataPath;
   /** Absent: there was no encrypted network yet. */
   readonly networkKeys?: NetworkKeys;
   /** The kinds that were written and that every manager must read (`kinds.ts`). It only grows. */

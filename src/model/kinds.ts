@@ -6,6 +6,7 @@
 import { ClusterError } from '../lib/errors.ts';
 import { backupsKind, hasBackupSetting } from './backup-settings.ts';
 import { claimsKind } from './claim.ts';
+import { dataPathKind } from './data-path.ts';
 import { kindsOfLabels, labelKinds } from './label-kinds.ts';
 import { hasReceiver, notifyKind } from './notify.ts';
 import { type Node, type NodeDescription, tableNames } from './objects.ts';
@@ -37,6 +38,7 @@ export const entryKinds = new Map<string, (change: Change) => boolean>([
   ],
   [notifyKind, ({ table, object }) => table === 'cluster' && hasReceiver(object?.spec.Labels)],
   [backupsKind, ({ table, object }) => table === 'cluster' && hasBackupSetting(object?.spec.Labels)],
+  [dataPathKind, ({ table, object }) => table === 'cluster' && object?.dataPath !== undefined],
   ['rebalancing', ({ table, object }) => table === 'cluster' && object?.rebalancing !== undefined],
   ['one-node label of volumes', ({ table, object }) => table === 'volume' && oneNodeLabel.read(object?.spec.Labels)],
   ...labelKinds.map(

@@ -4,6 +4,7 @@
  * The node applies them to its kernel and its DNS, and acknowledges the version.
  */
 
+import type { DataPathOrder } from './data-path.ts';
 import type { ClusterNetwork, NetworkAddresses, NetworkKey, NetworkSubnet, NodeNetwork, Task } from './objects.ts';
 import type { SiteRecord, TrustRecord } from './proxy.ts';
 import type { EndpointSpec, Labels, TaskSpec } from './spec.ts';
@@ -22,6 +23,8 @@ export interface SelfRecord extends NodeNetwork {
   readonly dataPathPort: number;
   readonly gatewayPools: readonly string[];
   readonly ingressPool: string;
+  /** Absent: the data path is plain. */
+  readonly tunnel?: DataPathOrder;
 }
 
 /**
@@ -36,6 +39,8 @@ export interface PeerRecord extends NodeNetwork {
   readonly managerPort?: number;
   /** The node counts as down. Connections to its tasks are closed at once. */
   readonly down?: boolean;
+  /** Its public WireGuard key. */
+  readonly tunnelKey?: string;
 }
 
 /** A network that a task of this node is on. */

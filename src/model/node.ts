@@ -1,6 +1,7 @@
 /** A node: its spec, and its self-reported description. */
 
 import type { Claim } from './claim.ts';
+import type { TunnelReport } from './data-path.ts';
 import type { Traffic } from './messages/doctor.ts';
 import type { Labels, NodeRole, NodeSpec, Resources } from './spec.ts';
 import type { StoreObject } from './store-object.ts';
@@ -35,6 +36,8 @@ export interface Node extends StoreObject {
    * port.
    */
   readonly networkProblems?: readonly NetworkProblem[];
+  /** Its last report. It stays when the data path becomes plain again. */
+  readonly tunnel?: TunnelReport;
   /** The folders of local volumes that it has reported. Absent: none. */
   readonly volumes?: readonly KnownVolume[];
   /** The cluster was recovered, and the node has not reported its folders since. */
@@ -72,7 +75,7 @@ export interface NetworkProblem {
    */
   readonly kind?: 'disk' | 'manager' | 'firewall' | 'proxy' | 'answers';
   /** What a firewall drops. */
-  readonly traffic?: Traffic | 'routes';
+  readonly traffic?: Traffic | 'routes' | 'tunnel';
   /** The commands on the node that fix it. */
   readonly commands?: readonly string[];
   /** What failed, why, and what to do; at most 500 characters. */
@@ -109,6 +112,8 @@ export interface NodeDescription {
   readonly reads?: readonly string[];
   /** Its host shuts down, so it stops its containers. */
   readonly halting?: true;
+  /** It has not proved its tunnel yet, so it gets no task and may still withdraw. */
+  readonly joining?: true;
   /** Its version knows the leases of exclusive tasks, as an agent and as a manager. */
   readonly leases?: true;
   /** Its version answers for logs, volumes and images on streams (`node-stream.ts`). */

@@ -86,7 +86,8 @@ export function namesOf(nodes: readonly Pick<Examined, 'name'>[]): string {
 
 /** Those for the rule that the node has found itself, or else those for all of its firewall. */
 export function admitCommands({ node, network }: Examined, traffic: Traffic): readonly string[] {
-  const reported = reportsOf(node).flatMap((report) => (report.traffic === traffic && report.commands) || []);
+  const kind = traffic === 'overlay' && network?.hasTunnel === true ? 'tunnel' : traffic;
+  const reported = reportsOf(node).flatMap((report) => (report.traffic === kind && report.commands) || []);
   return reported.length > 0 ? [...new Set(reported)] : (network?.admit[traffic] ?? []);
 }
 

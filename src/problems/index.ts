@@ -11,6 +11,7 @@ import type { Problem } from '../model/problem.ts';
 import { wholeCluster, withMeasured, worstFirst } from '../model/problem.ts';
 import { backupProblems } from './backups.ts';
 import { certificateProblems } from './certificates.ts';
+import { dataPathProblems } from './data-path.ts';
 import { about, type ClusterFacts, hasLeader } from './facts.ts';
 import { managerProblems, noLeader } from './managers.ts';
 import { measuredProblems } from './measured.ts';
@@ -34,6 +35,7 @@ export function problemsOf(
     ...managerProblems(facts),
     ...nodeProblems(facts),
     ...known,
+    ...about(wholeCluster, dataPathProblems(view)),
     ...about(wholeCluster, proxyProblems(view)),
     ...about(wholeCluster, backupProblems(facts)),
     ...[...services].flatMap(serviceProblems(view, now)),

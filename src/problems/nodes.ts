@@ -1,6 +1,7 @@
 /** Problems of single nodes: what the managers see of them, and what they report. Pure. */
 
 import { reportsOf } from '../legacy/reports.ts';
+import { usesTunnel } from '../model/data-path.ts';
 import { kindsReadBy } from '../model/kinds.ts';
 import type { NetworkProblem } from '../model/node.ts';
 import type { Node } from '../model/objects.ts';
@@ -100,6 +101,7 @@ export function dataPathWarnings({
     return [
       `traffic between containers uses ${own} instead of the data path address ${dataPathAddr}: the leader's version does not know data paths, so upgrade all managers`,
     ];
+  if (usesTunnel(networks.state.self.tunnel)) return []; // it passes NAT
   // A node behind NAT joins and looks healthy, because it dials the managers. Overlays then fail.
   const far = [...networks.state.peers.values()].find(({ underlay }) => scopeOf(underlay) === 'public');
   if (far === undefined || scopeOf(own) !== 'private') return [];

@@ -2,6 +2,7 @@
  * Finds the causes of lost packets. It goes from the bottom up, and judges a path only where what
  * it needs works. Pure.
  */
+import { tunnelBytes, tunnelPort } from '../model/data-path.ts';
 import type { Finding, NetworkFacts, Path, ProbeResult, Traffic } from '../model/messages/doctor.ts';
 import { encryptedPort } from '../model/network.ts';
 import { admitCommands, type Examined, namesOf, on, restart } from './facts.ts';
@@ -125,7 +126,7 @@ function overlayFindings(pairs: readonly Pair[]): readonly Finding[] {
   const isPlain = (one: Probed) => one.network.device !== undefined && admitCommands(one, 'overlay').length === 0;
   if (nodes[0] !== undefined && lost.length === pairs.length && nodes.every(isPlain)) {
     const addresses = nodes.map(({ network }) => network.underlay).join(', ');
-    const problem = `no overlay packet passes between any nodes: open udp/${nodes[0].network.dataPathPort} in the firewall of their network or cloud, or give them data path addresses that reach each other (now ${addresses})`;
+    const problem = `no overlay packet passes between any nodes: open udp/${portOf(nodes[0].network)} in the firewall of their network or cloud, or give them data path addresses that reach each other (now ${addresses})`;
     return [{ check: 'overlay', problem, remedy: nodes.flatMap(({ name }) => on(name, rejoin)) }];
   }
   const isCutOff = (one: Probed) =>
@@ -135,7 +136,7 @@ function overlayFindings(pairs: readonly Pair[]): readonly Finding[] {
   );
   return byFirst(lost.map(([from, to]) => (suspects.has(from) ? [from, to] : [to, from]))).map(([one, others]) => {
     const { name, network } = one;
-    const { underlay, dataPathPort: port, device } = network;
+    const [{ underlay, device }, port] = [network, portOf(network)];
     const what = `overlay packets ${suspects.has(one) ? `between ${name} and ${namesOf(others)}` : `from ${namesOf(others)} to ${name}`} are lost`;
     const problem =
       device === undefined
@@ -147,6 +148,15 @@ function overlayFindings(pairs: readonly Pair[]): readonly Finding[] {
   });
 }
 
+/** The port that the hosts' packets go to. */
+function portOf({ hasTunnel, dataPathPort }: NetworkFacts): number {
+  return hasTunnel === true ? tunnelPort : dataPathPort;
+}
+
+function headerBytes({ hasTunnel, underlay }: NetworkFacts): number {
+  return (underlay.includes(':') ? 70 : 50) + (hasTunnel === true ? tunnelBytes(underlay) : 0);
+}
+
 /** One finding, because the nodes of a network need the same MTU. */
 function sizeFindings(narrow: readonly Pair[], nodes: readonly Probed[]): readonly Finding[] {
   const [worst] = narrow.toSorted((a, b) => (bytesOf('overlay', a) ?? 0) - (bytesOf('overlay', b) ?? 0));
@@ -156,8 +166,12 @@ function sizeFindings(narrow: readonly Pair[], nodes: readonly Probed[]): readon
   const problem = `full-sized overlay packets are lost ${ways.join('; ')}, so large transfers hang: ${bytes} of ${worst[0].network.mtu} bytes pass. Raise the MTU of the path, or lower that of the hosts, also in their network settings`;
   const remedy = nodes
     .filter(({ network }) => network.mtu > bytes)
-    .flatMap(({ name, network: { device = 'DEVICE', underlay } }) =>
-      on(name, `ip link set dev ${device} mtu ${Math.max(bytes, 526) + (underlay.includes(':') ? 70 : 50)}`, restart),
+    .flatMap(({ name, network }) =>
+      on(
+        name,
+        `ip link set dev ${network.device ?? 'DEVICE'} mtu ${Math.max(bytes, 526) + headerBytes(network)}`,
+        restart,
+      ),
     );
   return [{ check: 'overlay', problem, remedy }];
 }

@@ -7,6 +7,7 @@
 import { channels, type Frame } from '../lib/byte-stream.ts';
 import { errorKinds, invalid } from '../lib/errors.ts';
 import { isDigest } from '../model/blob-store.ts';
+import { tunnelKeyPattern, unheardMax } from '../model/data-path.ts';
 import type { LogPart, LogsAsk, LogsMessage } from '../model/log-read.ts';
 import { type AgentMessage, type ManagerMessage, networkProblemsMax } from '../model/messages/assignment.ts';
 import { groupNodesMax, probedPortsMax } from '../model/messages/doctor.ts';
@@ -157,6 +158,7 @@ const description = bounded(
       plugins: list(record({ type: short, name: short }), 1000),
     }),
     halting: optional(set),
+    joining: optional(set),
     leases: optional(set),
     streams: optional(set),
     movesVolumes: optional(set),
@@ -180,6 +182,14 @@ const networkProblem = record({
   traffic: optional(short),
   commands: optional(list(short, 16)),
   message: short,
+});
+
+const tunnelReport = record({
+  step: short,
+  turn: whole,
+  key: optional(matching(tunnelKeyPattern, 'a key')),
+  obstacle: optional(short),
+  unheard: optional(list(short, unheardMax)),
 });
 
 const volumeUse = { usedBy: short, usedAt: timestamp };
@@ -249,6 +259,7 @@ const agentMessages: Readonly<Record<AgentMessage['kind'], Check>> = {
     version: count,
     problems: list(networkProblem, networkProblemsMax),
     busyTasks: optional(list(short, busyTasksMax)),
+    tunnel: optional(bounded(tunnelReport, 8 * shortTextMax)),
   }),
   volumes: record({ volumes: list(record(knownVolume), knownVolumesMax) }),
   unusedImages: record({ names: list(short, imagesMax), copies: optional(list(short, imagesMax)) }),
@@ -381,6 +392,7 @@ const networkFacts = record({
   underlay: address,
   device: optional(short),
   dataPathPort: portNumber,
+  hasTunnel: optional(set),
   mtu: count,
   isEncrypted: flag,
   peerIds: list(short, groupNodesMax),
@@ -458,7 +470,7 @@ export function decodeManagerFrame(document: object): Frame<ToNode> {
 
 export function decodeIssueRequest(document: object): IssueRequest {
   const proof = optional(record({ certPem: text, signature: short }));
-  const request = record({ csrPem: text, token: text, availability: text, proof });
+  const request = record({ csrPem: text, token: text, availability: text, proof, reads: optional(list(short, 1000)) });
   return checked('request for a certificate', request, document);
 }
 

@@ -28,6 +28,8 @@ export interface IssueRequest {
   readonly availability: string;
   /** For every further certificate: proves which node asks. Any manager may forward it. */
   readonly proof?: Proof;
+  /** With a token: the kinds that the node's version knows. */
+  readonly reads?: readonly string[];
 }
 
 export interface IssuedCertificate {
@@ -35,6 +37,8 @@ export interface IssuedCertificate {
   readonly role: NodeRole;
   readonly certPem: string;
   readonly caPem: string;
+  /** With the first one: the cluster's data path is encrypted, or becomes so. */
+  readonly isEncrypted?: true;
 }
 
 export interface RaftJoinRequest {

@@ -126,7 +126,8 @@ export function hasPlugin(node: Node, wanted: Plugin): boolean {
 }
 
 function encryptionFilter({ encrypted }: Task): readonly Filter[] {
-  return encrypted === true ? [{ name: 'encryption', passes: ({ node }) => hasPlugin(node, encryptionPlugin) }] : [];
+  const canEncrypt = (node: Node) => node.tunnel?.step === 'sealed' || hasPlugin(node, encryptionPlugin);
+  return encrypted === true ? [{ name: 'encryption', passes: ({ node }) => canEncrypt(node) }] : [];
 }
 
 /** The `--allow` grants that the task needs and the node lacks. */

@@ -167,7 +167,7 @@ function pluginWords(node: Node, task: Task): Words {
 
 const encryptionWords: Words = {
   reason: 'its kernel has no IPsec ESP with AES-GCM, which encrypted networks need',
-  remedy: 'use a kernel with the module esp4, or a network without the option "encrypted"',
+  remedy: 'run "tscluster update --data-path encrypted", or use a kernel with the module esp4',
 };
 
 function accessWords(node: Node, task: Task): Words {

@@ -278,6 +278,7 @@ function guardedNetwork(network: NetworkStateDriver, process: ProcessClock): Net
   return {
     apply: (state) => process.outside(() => network.apply(state)),
     onProblems: (handle) => network.onProblems((problems) => process.enter(() => handle(problems))),
+    tunnel: network.tunnel,
     destroy: () => process.outside(() => network.destroy()),
   };
 }

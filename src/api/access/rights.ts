@@ -97,6 +97,8 @@ export const rights: Readonly<Record<string, 'read' | 'full'>> = {
   'POST /tscluster/backups/restore': 'full',
   'POST /tscluster/backups/resume': 'full',
   'POST /tscluster/backups/run': 'full',
+  'GET /tscluster/data-path': 'read',
+  'POST /tscluster/data-path': 'full',
   'GET /tscluster/doctor': 'full', // starts programs on every node
   'POST /tscluster/halt': 'full',
   'GET /tscluster/health': 'read',

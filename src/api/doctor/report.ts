@@ -35,6 +35,7 @@ function coverageOf(nodes: readonly Examined[]): Pick<DoctorReport, 'checked' | 
   const vague = answering.filter(({ clock }) => (clock?.errorMs ?? 0) > skewLimitMs);
   const [pairs, encrypted] = [pairsOf(probed, 'overlay').length / 2, pairsOf(probed, 'encrypted').length / 2];
   const ports = new Set(probed.flatMap(({ probed: result }) => result.ports.map(({ port }) => port))).size;
+  const hasTunnel = probed.length > 0 && probed.every(({ network }) => network.hasTunnel === true);
   const when = (isSo: boolean, line: string) => (isSo ? [line] : []);
   return {
     checked: [
@@ -49,6 +50,7 @@ function coverageOf(nodes: readonly Examined[]): Pick<DoctorReport, 'checked' | 
         `names and the firewall, from a container's network on ${plural(probed.length, 'node')}`,
       ),
       ...when(pairs > 0, `full-sized packets and the way of published ports between ${plural(pairs, 'pair')} of nodes`),
+      ...when(pairs > 0 && hasTunnel, `the tunnel and its MTU between ${plural(pairs, 'pair')} of nodes`),
       ...when(encrypted > 0, `encrypted networks between ${plural(encrypted, 'pair')} of nodes`),
       ...when(ports > 0, `${plural(ports, 'published port')}, through a node to a task on another`),
     ],
@@ -60,7 +62,7 @@ function coverageOf(nodes: readonly Examined[]): Pick<DoctorReport, 'checked' | 
         pairs < (probed.length * (probed.length - 1)) / 2,
         `other pairs: nodes are checked in groups of at most ${groupNodesMax}`,
       ),
-      ...when(pairs > 0 && encrypted === 0, 'encrypted networks: no two nodes have a task on one'),
+      ...when(pairs > 0 && encrypted === 0 && !hasTunnel, 'encrypted networks: no two nodes have a task on one'),
     ],
   };
 }

@@ -1,4 +1,5 @@
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
+import { dataPathOf, isChanging } from '../../model/data-path.ts';
 import type { ApiTlsInfo } from '../../model/messages/api-types.ts';
 import type { Cluster, RootCa } from '../../model/objects.ts';
 import { issuerOfRoot } from '../../pki/facts.ts';
@@ -6,6 +7,7 @@ import { head, time } from '../common.ts';
 
 export function convertCluster(cluster: Cluster) {
   const { addressPools, subnetSize, dataPathPort, gatewayPools, ingressPool } = clusterNetworkOf(cluster);
+  const order = dataPathOf(cluster);
   return {
     ...head(cluster),
     Spec: cluster.spec,
@@ -17,6 +19,7 @@ export function convertCluster(cluster: Cluster) {
     TsCluster: {
       GatewayPools: gatewayPools,
       IngressPool: ingressPool,
+      DataPath: isChanging(order) ? 'changing' : order.wanted,
       ...(cluster.unlockKeyAt === undefined ? {} : { UnlockKeyMade: time(cluster.unlockKeyAt) }),
     },
   };

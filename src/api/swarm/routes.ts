@@ -14,6 +14,7 @@ import { type ApiContext, freshView, manager } from '../context.ts';
 import { flag, versionParam } from '../query.ts';
 import { clusterSpec, type SwarmInitBody, swarmInitBody, swarmJoinBody, swarmUnlockBody } from '../schemas.ts';
 import { convertSwarm } from './convert.ts';
+import { dataPathMode } from './data-path.ts';
 import { refuseMember } from './member.ts';
 
 export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
@@ -24,6 +25,10 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
   app.post('/swarm/init', async (request, reply) => {
     const body = decodeBody(request.body, swarmInitBody);
     if (body.ForceNewCluster && node.info().state !== 'inactive') {
+      if (body.TsCluster.DataPath)
+        throw invalid(
+          'a recovered cluster keeps its data path: change it afterwards with "tscluster update --data-path"',
+        );
       const { nodeId } = await node.recover(addressesOf(body));
       return respond.json(reply, nodeId);
     }
@@ -34,6 +39,7 @@ export function swarmRoutes(app: FastifyInstance, context: ApiContext): void {
       availability: checkAvailability(body.Availability),
       spec: initialSpec(body),
       network,
+      ...(body.TsCluster.DataPath ? { dataPath: dataPathMode(body.TsCluster.DataPath) } : {}),
     });
     return respond.json(reply, nodeId);
   });

@@ -6,6 +6,7 @@ import { addDaemonFlags, daemonFlagValues } from '../daemon/flags.ts';
 import { CliError } from '../failure.ts';
 import { collect, collectList, duration, uint } from '../options.ts';
 import { printFirstWarnings } from '../output/warnings.ts';
+import { dataPathOption } from './data-path.ts';
 import { withDaemon } from './ensure-daemon.ts';
 import { adoptSocket } from './host-of.ts';
 import { joinCommands } from './join-token.ts';
@@ -16,6 +17,7 @@ interface Options {
   readonly autolock?: boolean;
   readonly availability?: string;
   readonly certExpiry?: number;
+  readonly dataPath?: string;
   readonly dataPathAddr?: string;
   readonly dataPathPort?: number;
   readonly defaultAddrPool?: string[];
@@ -39,6 +41,7 @@ export function define(command: Command, ctx: Context): void {
     .option('--autolock', 'Enable manager autolocking (requiring an unlock key to start a stopped manager)')
     .option('--availability <availability>', 'Availability of the node ("active", "pause", "drain")')
     .option('--cert-expiry <duration>', 'Validity period for node certificates (ns|us|ms|s|m|h)', duration)
+    .addOption(dataPathOption(' (default plain)'))
     .option('--data-path-addr <addr>', dataPathHelp)
     .option('--data-path-port <port>', 'Port number to use for data path traffic (1024 - 49151, default 4789)', uint)
     .option('--default-addr-pool <cidr>', 'Default address pool in CIDR format (default 10.0.0.0/8)', collectList)
@@ -84,7 +87,7 @@ async function init(ctx: Context, options: Options): Promise<void> {
     Availability: options.availability ?? 'active',
     DefaultAddrPool: options.defaultAddrPool ?? [],
     SubnetSize: options.defaultAddrPoolMaskLength ?? 24,
-    ...ownPools(options),
+    ...ownSettings(options),
   });
   ctx.stdout.write(
     `Cluster initialized: current node (${nodeId}) is now a manager.\n\n${await joinCommands(client, nodeId)}`,
@@ -93,13 +96,9 @@ async function init(ctx: Context, options: Options): Promise<void> {
   printFirstWarnings(ctx, await client.info());
 }
 
-function ownPools({ gatewayPool, ingressPool }: Options): Pick<InitBody, 'TsCluster'> {
-  if (gatewayPool === undefined && ingressPool === undefined) return {};
-  return {
-    TsCluster: {
-      ...defined({ GatewayPools: gatewayPool, IngressPool: ingressPool }),
-    },
-  };
+function ownSettings({ gatewayPool, ingressPool, dataPath }: Options): Pick<InitBody, 'TsCluster'> {
+  const TsCluster = defined({ GatewayPools: gatewayPool, IngressPool: ingressPool, DataPath: dataPath });
+  return Object.keys(TsCluster).length === 0 ? {} : { TsCluster };
 }
 
 /** Sends only the given flags. The daemon has the defaults. */

@@ -8,6 +8,7 @@ import {
   nodeGraceLabel,
   rebalanceLabel,
 } from '../../model/cluster-labels.ts';
+import type { DataPathMode } from '../../model/data-path.ts';
 import type { ClusterSpec, Labels } from '../../model/spec.ts';
 import { formatDuration } from '../../model/values/duration.ts';
 import type { Context } from '../context.ts';
@@ -15,6 +16,7 @@ import { CliError } from '../failure.ts';
 import { collect, collectList, duration, uint } from '../options.ts';
 import { logDriver } from '../service/policies.ts';
 import { changeCluster } from './change.ts';
+import { changeDataPath, dataPathOption } from './data-path.ts';
 import { addSettingFlags, withSettings } from './setting-flags.ts';
 import { unlockAdvice } from './unlock-key.ts';
 
@@ -23,6 +25,7 @@ interface Options {
   readonly addrPoolAdd?: string[];
   readonly certExpiry?: number;
   readonly certGrace?: number;
+  readonly dataPath?: DataPathMode;
   readonly dispatcherHeartbeat?: number;
   readonly failoverBrake?: number;
   readonly logDriver?: string;
@@ -43,6 +46,7 @@ export function define(command: Command, ctx: Context): void {
       'How long a node can renew its certificate after it has expired (0s = only after "node readmit")',
       duration,
     )
+    .addOption(dataPathOption())
     .option('--dispatcher-heartbeat <duration>', 'Dispatcher heartbeat period (ns|us|ms|s|m|h)', duration)
     .option(
       '--failover-brake <duration>',
@@ -85,6 +89,8 @@ function changedLabels(
 async function update(ctx: Context, options: Options): Promise<void> {
   if (Object.keys(options).length === 0) throw new CliError('Error: nothing to update: see "tscluster update --help"');
   const client = await ctx.client();
+  if (options.dataPath !== undefined) await changeDataPath(ctx, client, options.dataPath);
+  if (Object.keys(options).join() === 'dataPath') return;
   const before = await changeCluster(client, (spec) => changed(spec, options));
   ctx.stdout.write('Cluster updated.\n');
   const isNewlyLocked = options.autolock === true && !before.EncryptionConfig.AutoLockManagers;

@@ -2,6 +2,7 @@
 import type { Client, JoinBody } from '../../client/index.ts';
 import { assert } from '../../lib/assert.ts';
 import { messageOf } from '../../lib/errors.ts';
+import { tunnelPort } from '../../model/data-path.ts';
 import { backup } from '../cluster/backup.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
@@ -129,6 +130,7 @@ export class Rollout {
       AutoLockManagers: false,
       DefaultAddrPool: [],
       SubnetSize: 24,
+      TsCluster: { DataPath: 'encrypted' },
     });
   }
 
@@ -147,7 +149,8 @@ export class Rollout {
       });
     } catch (cause) {
       const members = nodes.flatMap(({ Status }) => Status.Addr ?? []);
-      const advice = this.#firewallAdvice(members, Swarm.Cluster?.DataPathPort || 4789);
+      const isEncrypted = Swarm.Cluster?.TsCluster?.DataPath === 'encrypted';
+      const advice = this.#firewallAdvice(members, isEncrypted ? tunnelPort : Swarm.Cluster?.DataPathPort || 4789);
       throw new Error(`${messageOf(cause)}\n${advice}`, { cause });
     }
   }

@@ -56,6 +56,7 @@ function addressText({ DefaultAddrPool, SubnetSize, DataPathPort, TsCluster }: A
     row('Subnet size', SubnetSize, 1),
     row('Gateway pools', TsCluster?.GatewayPools?.join(', '), 1),
     row('Ingress pool', TsCluster?.IngressPool, 1),
+    row('Data path', TsCluster?.DataPath, 1),
     row('Data path port', DataPathPort, 1),
   ].join('');
 }

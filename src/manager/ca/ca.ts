@@ -10,6 +10,7 @@ import { ClusterError } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
 import type { Random } from '../../lib/random.ts';
 import { certGraceLabel } from '../../model/cluster-labels.ts';
+import { assertKnowsTunnel } from '../../model/data-path.ts';
 import { nanosToMs } from '../../model/defaults.ts';
 import { isFirstRelease } from '../../model/kinds.ts';
 import type { Access, Cluster, Node } from '../../model/objects.ts';
@@ -83,11 +84,13 @@ export class CertificateAuthority {
     const nodeId = newId(this.#options.random);
     const node = newNode(nodeId, role, availabilityOf(request.availability), this.#options.clock.now());
     const issued = this.#sign(request.csrPem, node);
-    await this.#options.store.transact((tx) => {
+    const isEncrypted = await this.#options.store.transact((tx) => {
       this.#assertFewUnheard();
+      assertKnowsTunnel(tx.cluster(), request.reads);
       tx.create('node', node);
+      return tx.cluster()?.dataPath?.wanted === 'encrypted';
     });
-    return issued;
+    return isEncrypted ? { ...issued, isEncrypted } : issued;
   }
 
   /** Bounds the nodes that a stolen token could add to the store. */

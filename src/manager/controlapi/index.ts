@@ -15,6 +15,7 @@ import { createAccess, removeAccess } from './access.ts';
 import { beginBackupWork, openRepository, resumeBackups, showBackupJob } from './backups.ts';
 import { showUnlockKey, testNotify, updateCluster } from './cluster.ts';
 import type { ControlApiOptions, Handler } from './context.ts';
+import { changeDataPath } from './data-path.ts';
 import { dryRunService } from './dry-run.ts';
 import { listImages, pruneImages } from './images.ts';
 import { createNetwork, removeNetwork } from './network.ts';
@@ -83,6 +84,7 @@ const handlers: { readonly [M in ControlMethod]: Handler<M> } = {
   'node.readmit': readmitNode,
   'node.remove': removeNode,
   'cluster.update': updateCluster,
+  'cluster.dataPath': changeDataPath,
   'cluster.unlockKey': showUnlockKey,
   'cluster.testNotify': testNotify,
   'access.create': createAccess,

@@ -1,5 +1,7 @@
 /** Checks routes against the rest of the cluster: other routes, published ports and secrets. */
+
 import { ClusterError, invalid } from '../../lib/errors.ts';
+import { usesTunnel } from '../../model/data-path.ts';
 import { proxiesWithoutAccessRules } from '../../model/kinds.ts';
 import type { Secret } from '../../model/objects.ts';
 import { routeSettings, whyNoCaSigns } from '../../model/route-settings.ts';
@@ -152,7 +154,7 @@ function encryptionWarnings(view: ClusterView, spec: ServiceSpec): string[] {
   const hasEncrypted = (spec.TaskTemplate.Networks ?? []).some(({ Target }) =>
     isEncrypted(view.get('network', Target)?.spec.Options),
   );
-  if (!hasEncrypted || routesOf(spec).length === 0) return [];
+  if (!hasEncrypted || routesOf(spec).length === 0 || usesTunnel(view.cluster()?.dataPath)) return [];
   return [
     `routes do not use the encrypted network of ${spec.Name}: requests travel unencrypted from a proxy to a task on another node`,
   ];

@@ -16,6 +16,7 @@ import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import type { Duplex } from '../../lib/stream.ts';
 import { nodeGraceLabel } from '../../model/cluster-labels.ts';
+import { assertKnowsTunnel } from '../../model/data-path.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { ImageCopy } from '../../model/image.ts';
 import type {
@@ -124,7 +125,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
       view: store.view,
       clock,
       send: (nodeId, set) => this.sendTo(nodeId, { kind: 'network', set }),
-      writeProblems: (nodeId, networkProblems) => this.#writer.write(nodeId, { networkProblems }),
+      writeReport: (nodeId, report) => this.#writer.write(nodeId, report),
       released: (taskId, nodeId) => this.#updates.taskChanged(nodeId, taskId),
     });
     this.#updates = new Updates({
@@ -194,6 +195,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
     const refusal = this.#admission.refusal(nodeId);
     if (refusal !== undefined) throw refusal;
     this.#admission.charge(nodeId);
+    assertKnowsTunnel(store.view.cluster(), description.reads);
     this.#nodes
       .get(nodeId)
       ?.session.close(new ClusterError('cancelled', 'replaced by a newer session of the same node'));
@@ -348,6 +350,7 @@ class StoreDispatcher implements Dispatcher, SessionEvents {
 
 /** A node whose host shuts down is not ready, so it gets no new tasks. */
 function described(description: NodeDescription): NodeUpdate {
+  if (description.joining === true) return { state: 'disconnected', message: 'it tests its tunnel', description };
   if (description.halting === true) return { state: 'disconnected', message: 'the host shuts down', description };
   return { state: 'ready', message: '', description };
 }

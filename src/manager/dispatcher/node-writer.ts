@@ -3,7 +3,8 @@ import { defined } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
-import type { NetworkProblem, NodeDescription, NodeState, NodeStatus } from '../../model/objects.ts';
+import type { TunnelReport } from '../../model/data-path.ts';
+import type { NetworkProblem, Node, NodeDescription, NodeState, NodeStatus } from '../../model/objects.ts';
 import type { KnownVolume } from '../../model/volume.ts';
 import { applyReport } from '../store/claims.ts';
 import type { Store, Transaction } from '../store/port.ts';
@@ -16,6 +17,7 @@ export interface NodeUpdate {
   readonly braked?: boolean;
   readonly description?: NodeDescription;
   readonly networkProblems?: readonly NetworkProblem[];
+  readonly tunnel?: TunnelReport;
   readonly volumes?: readonly KnownVolume[];
 }
 
@@ -97,15 +99,25 @@ function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined, 
   const isBraked = state === 'down' && (update.braked ?? node.status.braked) === true;
   const status: NodeStatus = { state, message, addr, since, ...(isBraked ? { braked: true } : {}) };
   const readmission = state === 'ready' ? undefined : asked;
-  const stored = [node.status, node.description, reported, asked] as const;
-  if (!evenIfSame && same([status, description, networkProblems, readmission], stored)) return;
+  const tunnel = withOwnKey(tx, node, update.tunnel) ?? node.tunnel;
+  const stored = [node.status, node.description, reported, asked, node.tunnel] as const;
+  if (!evenIfSame && same([status, description, networkProblems, readmission, tunnel], stored)) return;
   tx.update('node', {
     ...rest,
     status,
     ...defined({ description }),
     ...(networkProblems.length === 0 ? {} : { networkProblems }),
-    ...defined({ readmission }),
+    ...defined({ readmission, tunnel }),
   });
+}
+
+/** Peers tell nodes apart by their keys, so a node that named the key of another could cut it off. */
+function withOwnKey(tx: Transaction, node: Node, report: TunnelReport | undefined): TunnelReport | undefined {
+  if (report?.key === undefined || report.key === node.tunnel?.key) return report;
+  if (![...tx.list('node')].some(({ tunnel }) => tunnel?.key === report.key)) return report;
+  const obstacle =
+    'it has the tunnel key of another node: delete network/tunnel.key in its data directory, and restart it';
+  return { step: report.step, turn: report.turn, obstacle };
 }
 
 function same(

@@ -301,7 +301,28 @@ export interface ApiCluster {
   readonly SubnetSize?: number;
   readonly DataPathPort?: number;
   /** A tscluster extension. */
-  readonly TsCluster?: { readonly GatewayPools?: readonly string[]; readonly IngressPool?: string };
+  readonly TsCluster?: {
+    readonly GatewayPools?: readonly string[];
+    readonly IngressPool?: string;
+    /** `plain`, `encrypted`, or `changing`. */
+    readonly DataPath?: string;
+  };
+}
+
+/** The answer of `GET /tscluster/data-path`. */
+export interface ApiDataPath {
+  /** What it is, or is becoming. */
+  readonly Mode: 'plain' | 'encrypted';
+  readonly Step: 'plain' | 'listen' | 'send' | 'sealed';
+  /** Rises with each step. */
+  readonly Turn: number;
+  readonly IsChanging: boolean;
+  /** No traffic has moved yet, and the change may still be refused. */
+  readonly IsTrial: boolean;
+  /** The nodes that have not taken the step. */
+  readonly WaitsFor: readonly { readonly Hostname: string; readonly State: string }[];
+  /** Why the last change was taken back. */
+  readonly Refusal?: string;
 }
 
 export interface ApiInfo {
@@ -437,7 +458,12 @@ export interface InitBody {
   readonly DefaultAddrPool: readonly string[];
   readonly SubnetSize: number;
   /** A tscluster extension. */
-  readonly TsCluster?: { readonly GatewayPools?: readonly string[]; readonly IngressPool?: string };
+  readonly TsCluster?: {
+    readonly GatewayPools?: readonly string[];
+    readonly IngressPool?: string;
+    /** `plain`, the default, or `encrypted`. */
+    readonly DataPath?: string;
+  };
 }
 
 export interface JoinBody {

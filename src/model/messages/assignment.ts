@@ -1,6 +1,7 @@
 /** The messages between dispatcher and agent, which the session stream carries. */
 import { defined } from '../../lib/defined.ts';
 import type { TaskClaim, VolumeStamp } from '../claim.ts';
+import type { TunnelReport } from '../data-path.ts';
 import type { ImageCopy } from '../image.ts';
 import type { LeaseGrant, LeaseRequest } from '../lease.ts';
 import type { NetworkSet } from '../network.ts';
@@ -141,6 +142,8 @@ export type AgentMessage =
        * Tasks that have left their routes, but to which this node's proxy still has requests open.
        */
       readonly busyTasks?: readonly string[];
+      /** Absent: it has no tunnel. */
+      readonly tunnel?: TunnelReport;
     }
   /** Sent after `welcome`, and whenever the node's volumes change. */
   | { readonly kind: 'volumes'; readonly volumes: readonly KnownVolume[] }

@@ -7,6 +7,7 @@
 import type { Histogram } from '../../lib/histogram.ts';
 import type { RunMark } from '../backup.ts';
 import type { ClusterChanges } from '../cluster-spec.ts';
+import type { DataPathMode } from '../data-path.ts';
 import type { ImageSummary } from '../image.ts';
 import type { MoveDocument } from '../move.ts';
 import type { NetworkState } from '../network.ts';
@@ -176,6 +177,8 @@ export interface ControlMethods {
     };
     response: Record<string, never>;
   };
+  /** Begins a change, unless the data path is or becomes so. Answers the turn of its order. */
+  'cluster.dataPath': { request: { mode: DataPathMode }; response: { turn: number } };
   /** Empty without autolock. The leader answers, because a follower may have an old key. */
   'cluster.unlockKey': { request: object; response: { unlockKey: string } };
   'cluster.testNotify': { request: object; response: { accepted: readonly Receiver[] } };
@@ -402,6 +405,8 @@ export interface InitRequest extends AddressRequest {
   readonly spec?: ClusterChanges;
   /** The blocks that the user chose. The others get defaults that suit this host. */
   readonly network?: Partial<ClusterNetwork>;
+  /** Absent: plain. */
+  readonly dataPath?: DataPathMode;
 }
 
 export interface JoinRequest extends AddressRequest {

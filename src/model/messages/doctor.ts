@@ -26,6 +26,8 @@ export interface NetworkFacts {
   /** The host's link with that address. Absent: there is none, as behind NAT. */
   readonly device?: string;
   readonly dataPathPort: number;
+  /** Its packets take the tunnel. */
+  readonly hasTunnel?: true;
   /** Of its overlay networks. */
   readonly mtu: number;
   /** It has a task on an encrypted network, and so the keys. */

@@ -6,7 +6,6 @@
 import { X509Certificate } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { availabilityOf } from '../../manager/ca/ca.ts';
 import { noBackups } from '../../manager/controlapi/backups.ts';
@@ -130,7 +129,7 @@ export class ClusterNode implements NodeBackend {
       const network = planAddresses(request.network ?? {}, hostAddresses(), await knownRoutes(this.#options));
       const { nodeId, identity, bootstrap } = newCluster(request, { clock, random, addresses, network });
       await this.#forget();
-      await this.#begin(identity, { isAlone: true, bootstrap });
+      await this.#begin(identity, { isAlone: true, bootstrap, isEncrypted: request.dataPath === 'encrypted' });
       return { nodeId };
     });
   }
@@ -263,26 +262,30 @@ export class ClusterNode implements NodeBackend {
       clock: this.#options.clock,
       route: this.#options.route,
     });
-    const { nodeId, caPem, certPem } = issued;
+    const { nodeId, caPem, certPem, isEncrypted = false } = issued;
     const managers = [{ nodeId: '', addr: remote }];
     await this.#forget();
-    await this.#begin({ format: 1, caPem, certPem, keyPem, ...addresses, managers }, { isAlone: false });
+    await this.#begin({ format: 1, caPem, certPem, keyPem, ...addresses, managers }, { isAlone: false, isEncrypted });
     return { nodeId };
   }
 
   /** Starts a new membership, and rolls it back completely on failure. */
   async #begin(
     identity: StoredIdentity,
-    { isAlone, bootstrap }: { readonly isAlone: boolean; readonly bootstrap?: Bootstrap },
+    {
+      isAlone,
+      ...start
+    }: { readonly isAlone: boolean; readonly bootstrap?: Bootstrap; readonly isEncrypted?: boolean },
   ): Promise<void> {
     try {
-      await this.#run(identity, { isNew: true, ...defined({ bootstrap }) });
+      await this.#run(identity, { isNew: true, ...start });
     } catch (error) {
       // A group of two could not remove the second voter once it is gone.
       if (!isAlone) await this.#member?.manager?.leave();
       await this.stop();
       if (!isAlone) await withdraw(identity, this.#options);
       await this.#forget();
+      if (start.isEncrypted === true) await this.#options.worker.network?.destroy();
       throw error;
     }
   }

@@ -5,6 +5,7 @@ import type { Random } from '../../lib/random.ts';
 import { availabilityOf, newNode } from '../../manager/ca/ca.ts';
 import type { Store } from '../../manager/store/port.ts';
 import { checkClusterSpec, mergeClusterSpec } from '../../model/cluster-spec.ts';
+import { checkTunnelPort, dataPathKind, encryptedAtInit } from '../../model/data-path.ts';
 import { defaultClusterSpec, nanosToMs } from '../../model/defaults.ts';
 import type { InitRequest } from '../../model/messages/control.ts';
 import type { ClusterNetwork } from '../../model/objects.ts';
@@ -35,6 +36,8 @@ export function newCluster(
   const availability = availabilityOf(request.availability);
   const spec = mergeClusterSpec(defaultClusterSpec, request.spec ?? {});
   checkClusterSpec(spec, defaultClusterSpec);
+  const isEncrypted = request.dataPath === 'encrypted';
+  if (isEncrypted) checkTunnelPort(network.dataPathPort);
   const unlockKey = spec.EncryptionConfig.AutoLockManagers ? newUnlockKey(random) : '';
   const keyPem = generateKey();
   const certPem = issueNodeCertificate(authority, {
@@ -68,6 +71,8 @@ export function newCluster(
         nextRaftId: 2,
         rebalances: true,
         network,
+        // The store would ask the founder whether it reads this kind, before it has described itself.
+        ...(isEncrypted && { dataPath: encryptedAtInit, kinds: [dataPathKind] }),
       });
       tx.create('node', {
         ...newNode(nodeId, 'manager', availability, clock.now()),

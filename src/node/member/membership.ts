@@ -23,6 +23,7 @@ import type { TaskDb } from '../../worker/agent/task-db.ts';
 import type { Examiner } from '../../worker/executor/examiner.ts';
 import type { Executor } from '../../worker/executor/port.ts';
 import type { NetworkStateDriver } from '../../worker/network/network-driver.ts';
+import { proveTunnel } from './first-tunnel.ts';
 import type { LocalManager } from './local-manager.ts';
 import { type Bootstrap, ManagerRole } from './manager-role.ts';
 import type { MemberIdentity } from './member-identity.ts';
@@ -53,6 +54,15 @@ export interface MembershipOptions {
   readonly internet?: Internet;
   /** The daemon cannot continue: stop the process. */
   readonly onFatal: (error: Error) => void;
+}
+
+interface Start {
+  /** The membership is new, not resumed. */
+  readonly isNew: boolean;
+  /** This node creates the cluster. */
+  readonly bootstrap?: Bootstrap;
+  /** The membership is new, and fails unless its tunnel works. */
+  readonly isEncrypted?: boolean;
 }
 
 export type MemberInfo = AddressInfo &
@@ -88,6 +98,7 @@ export class Membership {
   readonly #addresses: OwnAddresses;
   readonly #changes = new SerialQueue();
   readonly #end = new AbortController();
+  #isJoining = false;
 
   constructor(options: MembershipOptions, identity: MemberIdentity) {
     const { clock, route = (addr) => addr } = options;
@@ -152,8 +163,8 @@ export class Membership {
     };
   }
 
-  /** `isNew`: the membership is new, not resumed. `bootstrap`: this node creates the cluster. */
-  async start({ isNew, bootstrap }: { readonly isNew: boolean; readonly bootstrap?: Bootstrap }): Promise<void> {
+  async start({ isNew, bootstrap, isEncrypted = false }: Start): Promise<void> {
+    this.#isJoining = isEncrypted;
     const identity = this.identity;
     const trouble = identity.membership === 'locked' ? lockedMessage : this.#trouble();
     if (trouble !== '') this.#options.log.error('this node cannot take part in its cluster', { reason: trouble });
@@ -176,6 +187,18 @@ export class Membership {
     if (!isNew && role === 'manager') void this.#serveStoredRoutes();
     if (isPromotion && this.#role.desired === undefined) this.#role.follow('manager');
     if (isNew) await this.#addresses.settle();
+    if (isEncrypted) await this.#proveTunnel();
+  }
+
+  async #proveTunnel(): Promise<void> {
+    const { clock, worker } = this.#options;
+    const state = () => this.#agent.networks()?.state;
+    if (worker.network?.tunnel !== undefined)
+      await proveTunnel(worker.network.tunnel, { clock, ended: this.#end.signal, state });
+    this.#isJoining = false;
+    // A session that is being opened just now has the earlier description.
+    if (this.#agent.connected()) await this.#agent.describe();
+    else this.#agent.reconnect();
   }
 
   /**
@@ -300,6 +323,7 @@ export class Membership {
       log: log.part('agent'),
       addr: this.#addresses.nodeAddr,
       dataPathAddr: () => this.identity.current.dataPathAddr,
+      isJoining: () => this.#isJoining,
       managerProblems: this.#role,
       certificate: () => certificateFacts(this.identity.current),
       onRole: (role) => this.#role.follow(role),

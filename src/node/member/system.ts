@@ -5,11 +5,16 @@ import { ClusterError } from '../../lib/errors.ts';
 import type { HostNetwork } from '../../model/address-plan.ts';
 import { parseBlock } from '../../model/values/ip.ts';
 import { ingressLink, linkPrefix } from '../../worker/network/host/names.ts';
+import { isTunnelLink } from '../../worker/network/kernel/tunnel-link.ts';
 import { run } from '../../worker/system/run.ts';
 
 /** A link that this node, or an earlier daemon, made itself. */
 function isOwnLink(name: string): boolean {
-  return name === ingressLink || (name.startsWith(linkPrefix) && /^[0-9a-f]{8}$/.test(name.slice(linkPrefix.length)));
+  return (
+    name === ingressLink ||
+    isTunnelLink(name) ||
+    (name.startsWith(linkPrefix) && /^[0-9a-f]{8}$/.test(name.slice(linkPrefix.length)))
+  );
 }
 
 export interface HostAddress {

@@ -53,6 +53,8 @@ export interface AgentOptions {
   readonly addr: string;
   /** This node's data path address, if it has one of its own. */
   readonly dataPathAddr?: () => string | undefined;
+  /** See `NodeDescription.joining`. */
+  readonly isJoining?: () => boolean;
   readonly dialer: Dialer;
   /** The managers known so far. */
   readonly managers: readonly ManagerPeer[];
@@ -204,7 +206,11 @@ class NodeAgent implements Agent {
       random,
       log,
       describe: async () =>
-        this.#halt.describe({ ...(await executor.describe()), ...defined({ dataPathAddr: options.dataPathAddr?.() }) }),
+        this.#halt.describe({
+          ...(await executor.describe()),
+          ...defined({ dataPathAddr: options.dataPathAddr?.() }),
+          ...(options.isJoining?.() === true && { joining: true }),
+        }),
       certificate: () => options.certificate?.(),
       recoveredAt: options.recoveredAt ?? 0,
       recovered: (recoveredAt) => options.onRecovered?.(recoveredAt),

@@ -4,6 +4,7 @@
  * version: the managers would stop a task that this node still routes to.
  */
 import type { Clock } from '../../lib/clock.ts';
+import { defined } from '../../lib/defined.ts';
 import { messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
 import { Loop } from '../../lib/loop.ts';
@@ -127,6 +128,9 @@ export class NodeNetworks {
     this.#latest = state && { state, problems: all };
     const busyTasks = this.#options.driver?.routeProxy?.busyTasks().slice(0, busyTasksMax) ?? [];
     const busy = busyTasks.length === 0 ? {} : { busyTasks };
-    if (!this.#stopped) this.#options.send({ kind: 'networkAck', version: this.#applied, problems: all, ...busy });
+    // What the driver has from its disk or an earlier leader answers no order of this one.
+    const tunnel = defined({ tunnel: this.#handedOver && this.#options.driver?.tunnel?.report() });
+    if (!this.#stopped)
+      this.#options.send({ kind: 'networkAck', version: this.#applied, problems: all, ...busy, ...tunnel });
   }
 }

@@ -2,14 +2,16 @@
  * A host's networks in memory: the applied state and the containers' attachments. Outlives agents.
  */
 import { type Clock, sleep } from '../../lib/clock.ts';
+import { defined, nonEmpty } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
 import { between, type Random } from '../../lib/random.ts';
 import { Signal } from '../../lib/signal.ts';
+import { isTrial, type TunnelReport, unheardMax } from '../../model/data-path.ts';
 import type { AssignedTask } from '../../model/messages/assignment.ts';
 import { emptyNetworkState, hasIngressPorts, type NetworkState } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
 import { addressAt, contains, parseBlock, withoutPrefix } from '../../model/values/ip.ts';
-import type { NetworkStateDriver } from '../network/network-driver.ts';
+import type { NetworkStateDriver, NodeTunnel } from '../network/network-driver.ts';
 
 export interface MemoryNetworksOptions {
   readonly clock: Clock;
@@ -32,6 +34,10 @@ export class MemoryNetworks implements NetworkStateDriver {
   #handle: (problems: readonly NetworkProblem[]) => void = () => {};
   #calls = 0;
   #applied = 0;
+  /** For the simulator: whether test packets of this node arrive, and why the host has no tunnel. */
+  hears: (nodeId: string) => boolean = () => true;
+  tunnelFault: string | undefined;
+  readonly tunnel: NodeTunnel = { report: () => this.#tunnelReport(), hasHandshake: async () => true };
 
   constructor(options: MemoryNetworksOptions) {
     this.#options = options;
@@ -94,6 +100,20 @@ export class MemoryNetworks implements NetworkStateDriver {
 
   detach(taskId: string): void {
     this.#attached.delete(taskId);
+  }
+
+  /** As with WireGuard, nothing comes through the tunnel from a node whose key is not known. */
+  #tunnelReport(): TunnelReport | undefined {
+    const { self, peers } = this.#state;
+    if (self?.tunnel === undefined) return undefined;
+    const { step, turn, wanted } = self.tunnel;
+    const key = Buffer.alloc(32, self.nodeId.padEnd(32)).toString('base64');
+    const obstacle = wanted === 'encrypted' ? this.tunnelFault : undefined;
+    const unheard = [...(isTrial(self.tunnel) ? peers.values() : [])]
+      .filter(({ nodeId, tunnelKey }) => !this.hears(nodeId) || (wanted === 'encrypted' && tunnelKey === undefined))
+      .map(({ nodeId }) => nodeId)
+      .slice(0, unheardMax);
+    return { step, turn, key, ...defined({ obstacle }), ...nonEmpty({ unheard }) };
   }
 
   #check(networkId: string, address: string): void {

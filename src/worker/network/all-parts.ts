@@ -3,17 +3,27 @@
  * into the networks.
  */
 
-import { messageOf } from '../../lib/errors.ts';
+import { ClusterError, messageOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/log.ts';
+import type { TunnelReport } from '../../model/data-path.ts';
 import type { NetworkProblem } from '../../model/objects.ts';
 import type { RouteAnswers } from '../../model/proxy.ts';
 import type { RouteProxy } from './network-driver.ts';
-import { type Desired, type DriverPart, type Failures, type SandboxRecord, without } from './parts.ts';
+import {
+  allFailed,
+  type Desired,
+  type DriverPart,
+  type Failures,
+  type SandboxRecord,
+  type TunnelPart,
+  without,
+} from './parts.ts';
 
 export interface DriverParts {
   readonly host: DriverPart;
   readonly overlay: DriverPart;
   readonly names: DriverPart;
+  readonly tunnel?: TunnelPart;
   readonly proxy?: DriverPart & RouteProxy & { answers(): Promise<RouteAnswers> };
 }
 
@@ -22,12 +32,15 @@ export interface SyncOutcome {
   readonly needsRetry: boolean;
   /** Part of the data path still reflects an older state. */
   readonly isBehind: boolean;
+  readonly tunnel: TunnelReport | undefined;
 }
 
 export class AllParts {
   readonly #namespaces: DriverPart;
   readonly #parts: DriverParts;
   readonly #log: Log;
+  /** The tunnel's guards are missing, so nothing that sends VXLAN may be made. */
+  #isUnguarded = false;
 
   constructor(namespaces: DriverPart, parts: DriverParts, log: Log) {
     this.#namespaces = namespaces;
@@ -36,6 +49,7 @@ export class AllParts {
   }
 
   async wire(records: readonly SandboxRecord[], desired: Desired): Promise<Failures> {
+    if (this.#isUnguarded) return allFailed(records, unguarded());
     const unnamed = await this.#namespaces.wire(records, desired);
     const broken = records.filter(({ taskId }) => unnamed.has(taskId));
     const wirable = records.filter(({ taskId }) => !unnamed.has(taskId));
@@ -65,25 +79,36 @@ export class AllParts {
   }
 
   async sync(desired: Desired, full: boolean): Promise<SyncOutcome> {
-    const { host, overlay, names, proxy } = this.#parts;
+    const { host, overlay, names, proxy, tunnel } = this.#parts;
     const problems: NetworkProblem[] = [];
     let hasFailed = false;
-    const attempt = async (what: string, part: DriverPart) => {
+    const attempt = async (what: string, part: Pick<DriverPart, 'sync'>) => {
       try {
         problems.push(...(await part.sync(desired, { full })));
+        return true;
       } catch (error) {
         hasFailed = true;
         this.#log.warn(`bringing the ${what} up to date`, { error: messageOf(error) });
         problems.push({ message: `${what}: ${messageOf(error)}` });
+        return false;
       }
     };
     await attempt('namespaces of tasks', this.#namespaces);
-    await Promise.all([attempt("host's network", host), attempt('overlay networks', overlay)]);
+    const known = problems.length;
+    this.#isUnguarded = tunnel !== undefined && !(await attempt('tunnel', { sync: () => tunnel.open(desired, full) }));
+    const isBroken = problems.length > known;
+    if (!this.#isUnguarded) await Promise.all([attempt("host's network", host), attempt('overlay networks', overlay)]);
+    // Encrypted networks leave the tunnel only once their IPsec is back.
+    if (tunnel !== undefined && !hasFailed && overlay.isBehind !== true)
+      await attempt('tunnel', { sync: () => tunnel.tidy(desired).then(() => []) });
+    const report = tunnel?.report();
+    const isStepTaken = !hasFailed && overlay.isBehind !== true;
     await Promise.all([attempt('names', names), proxy && attempt('routes', proxy)]);
     const parts = this.#lastFirst();
     return {
       problems,
-      needsRetry: hasFailed || parts.some(({ needsRetry }) => needsRetry === true),
+      tunnel: report && (isStepTaken ? report : { ...report, turn: 0 }),
+      needsRetry: hasFailed || isBroken || parts.some(({ needsRetry }) => needsRetry === true),
       isBehind: hasFailed || parts.some(({ isBehind }) => isBehind === true),
     };
   }
@@ -92,21 +117,33 @@ export class AllParts {
     return this.#parts.proxy;
   }
 
+  async hasHandshake(): Promise<boolean> {
+    return this.#parts.tunnel?.hasHandshake() ?? false;
+  }
+
   async routeAnswers(): Promise<RouteAnswers> {
     return this.#parts.proxy?.answers() ?? {};
   }
 
   async close(): Promise<void> {
-    const { host, overlay, names, proxy } = this.#parts;
-    for (const part of [host, overlay, names, proxy]) await part?.close();
+    const { host, overlay, names, proxy, tunnel } = this.#parts;
+    for (const part of [host, overlay, names, proxy, tunnel]) await part?.close();
   }
 
   async destroy(): Promise<void> {
     for (const part of this.#lastFirst()) await part.destroy();
+    await this.#parts.tunnel?.destroy();
+    this.#isUnguarded = false;
   }
 
   #lastFirst(): readonly DriverPart[] {
     const { host, overlay, names, proxy } = this.#parts;
     return [proxy, names, overlay, host, this.#namespaces].filter((part) => part !== undefined);
   }
+}
+
+function unguarded(): ClusterError {
+  const message =
+    'the rules of the tunnel could not be written, so packets might leave in clear: see "tscluster node ls"';
+  return new ClusterError('unavailable', message);
 }

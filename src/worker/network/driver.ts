@@ -14,6 +14,7 @@ import { Listeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/log.ts';
 import type { Random } from '../../lib/random.ts';
 import { SerialQueue, SerialQueues } from '../../lib/serial-queue.ts';
+import type { TunnelReport } from '../../model/data-path.ts';
 import { emptyNetworkState, type NetworkState, type ProxyRecords, type SelfRecord } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
 import type { RouteAnswers } from '../../model/proxy.ts';
@@ -29,7 +30,7 @@ import { withNumbers } from './host/reserve-port.ts';
 import { netnsPath } from './kernel/netns.ts';
 import { KnownState, unwanted } from './known-state.ts';
 import { Namespaces } from './namespaces.ts';
-import type { NetworkDriver, RouteProxy, Sandbox, SandboxRequest } from './network-driver.ts';
+import type { NetworkDriver, NodeTunnel, RouteProxy, Sandbox, SandboxRequest } from './network-driver.ts';
 import { createOverlayPart } from './overlay/index.ts';
 import { allFailed, type Desired, type Failures, type SandboxRecord } from './parts.ts';
 import { ProxyPart } from './proxy/index.ts';
@@ -38,6 +39,7 @@ import { StateFile, type TaskFilePaths } from './records.ts';
 import { Sandboxes } from './sandboxes.ts';
 import { SyncSchedule } from './sync-schedule.ts';
 import { taskFiles } from './task-files.ts';
+import { Tunnel } from './tunnel/index.ts';
 
 export interface NetworkDriverOptions {
   readonly stateDir: string;
@@ -71,12 +73,15 @@ export function createNetworkDriver(options: NetworkDriverOptions): NetworkDrive
     host: createHostPart({ clock, log: log.part('host'), again }),
     overlay: createOverlayPart({ prefix, clock, log: log.part('overlay') }),
     names: createNamesPart({ ...names, again, ...defined({ command: namesCommand }) }),
+    tunnel: new Tunnel({ stateDir, clock, random, again }),
     proxy: new ProxyPart({ stateDir, clock, log: log.part('proxy'), again }),
   }));
 }
 
-/** The parts call `again` to request a full sync. */
-export function composeDriver(options: NetworkDriverOptions, parts: (again: () => void) => DriverParts): NetworkDriver {
+/** The parts call `again` to request a sync, by default a full one. */
+type MakeParts = (again: (full?: boolean) => void) => DriverParts;
+
+export function composeDriver(options: NetworkDriverOptions, parts: MakeParts): NetworkDriver {
   return new Driver(options, parts);
 }
 
@@ -97,17 +102,20 @@ class Driver implements NetworkDriver {
   #isFromDisk = true;
   #problems: readonly NetworkProblem[] = [];
   readonly #problemHandlers = new Listeners<[problems: readonly NetworkProblem[]]>();
+  #tunnelReport: TunnelReport | undefined;
+  readonly tunnel: NodeTunnel = { report: () => this.#tunnelReport, hasHandshake: () => this.#parts.hasHandshake() };
+  #isStepUnsaved = false;
   #isClosed = false;
   readonly #log: Log;
 
-  constructor(options: NetworkDriverOptions, parts: (again: () => void) => DriverParts) {
+  constructor(options: NetworkDriverOptions, parts: MakeParts) {
     const { stateDir, clock, log } = options;
     this.#log = log;
     this.#namespaces = new Namespaces(options);
     this.#sandboxes = new Sandboxes(stateDir);
     this.#stateFile = new StateFile(stateDir, clock, log);
     this.#schedule = new SyncSchedule({ clock, queue: this.#queue, sync: (full) => this.#sync(full) });
-    const again = () => void this.#schedule.request(true);
+    const again = (full = true) => void this.#schedule.request(full);
     this.#parts = new AllParts(this.#namespaces, parts(again), log);
   }
 
@@ -147,10 +155,13 @@ class Driver implements NetworkDriver {
   }
 
   async apply(state: NetworkState): Promise<readonly NetworkProblem[]> {
-    this.#stateFile.save(state);
+    // A step of the data path changes MTUs and firewalls. After a power cut, the last one must hold.
+    const isStep = JSON.stringify(state.self?.tunnel) !== JSON.stringify(this.#known.current.self?.tunnel);
+    this.#stateFile.save(state, { durable: isStep });
     this.#isFromDisk = false;
     this.#known.set(state);
-    await this.#schedule.request(false);
+    this.#isStepUnsaved ||= isStep;
+    await this.#schedule.request(isStep);
     return this.#problems;
   }
 
@@ -203,6 +214,7 @@ class Driver implements NetworkDriver {
       await this.#parts.destroy();
       this.#known.set(emptyNetworkState);
       this.#inPlace = undefined;
+      this.#tunnelReport = undefined;
       await this.#sandboxes.forgetAll();
       await this.#stateFile.clear();
       this.#report([], false);
@@ -302,16 +314,22 @@ class Driver implements NetworkDriver {
 
   async #sync(full: boolean): Promise<boolean> {
     const desired = this.#desired();
-    const { problems, needsRetry, isBehind } = await this.#parts.sync(desired, full);
+    if (this.#isStepUnsaved) {
+      this.#isStepUnsaved = false;
+      await this.#stateFile.flush();
+    }
+    const { problems, needsRetry, isBehind, tunnel } = await this.#parts.sync(desired, full);
     const hasCaughtUp = !isBehind && this.#isBehind;
     this.#isBehind = isBehind;
     if (!isBehind) this.#inPlace = desired.state;
-    this.#report(problems, hasCaughtUp);
+    const isOtherReport = JSON.stringify(tunnel) !== JSON.stringify(this.#tunnelReport);
+    this.#tunnelReport = tunnel;
+    this.#report(problems, hasCaughtUp || isOtherReport);
     return !needsRetry;
   }
 
-  #report(problems: readonly NetworkProblem[], hasCaughtUp: boolean): void {
-    if (!hasCaughtUp && JSON.stringify(problems) === JSON.stringify(this.#problems)) return;
+  #report(problems: readonly NetworkProblem[], hasNews: boolean): void {
+    if (!hasNews && JSON.stringify(problems) === JSON.stringify(this.#problems)) return;
     this.#problems = problems;
     this.#problemHandlers.emit(problems);
   }

@@ -4,6 +4,7 @@
  * `driver.ts` is the real driver, `fake.ts` one in memory; both pass the suite in `contract.ts`.
  */
 
+import type { TunnelReport } from '../../model/data-path.ts';
 import type { NetworkState, ProxyRecords } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
 import type { RouteAnswers } from '../../model/proxy.ts';
@@ -65,6 +66,14 @@ export interface RouteProxy {
   onBusyTasks(handle: () => void): void;
 }
 
+/** The node's end of the encrypted data path. */
+export interface NodeTunnel {
+  /** Of the last sync. Undefined: it has no tunnel. `onProblems` also tells when this changes. */
+  report(): TunnelReport | undefined;
+  /** Whether any other node has answered. */
+  hasHandshake(): Promise<boolean>;
+}
+
 /** The part of a driver through which the agent applies the managers' network state. */
 export interface NetworkStateDriver {
   /**
@@ -81,6 +90,8 @@ export interface NetworkStateDriver {
   /** What this node's proxy has answered. */
   routeAnswers?(): Promise<RouteAnswers>;
   readonly routeProxy?: RouteProxy | undefined;
+  /** Absent: it never answers an order for the data path. */
+  readonly tunnel?: NodeTunnel | undefined;
   /** Serves these until the first `apply`, unless a proxy still runs. Errors: `invalid`. */
   assumeSites?(records: ProxyRecords): void;
   /** Ends the proxy, with its keys, because no manager will send another state. */

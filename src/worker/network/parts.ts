@@ -6,11 +6,13 @@
  * - `overlay/`: a namespace for each overlay network, and macvlan and ipvlan links.
  * - `dns/`: the names that containers ask 127.0.0.11 for, answered by a process of its own.
  * - `proxy/`: HAProxy, which serves the routes.
+ * - `tunnel/`: WireGuard under the VXLAN of the first two.
  * - `namespaces.ts`: the network namespaces of tasks.
  */
 import type { NetworkState } from '../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../model/objects.ts';
 import type { HostPort } from '../../model/values/ports.ts';
+import type { NodeTunnel } from './network-driver.ts';
 
 /** A task's sandbox. The record is on disk before the kernel is touched. */
 export interface SandboxRecord {
@@ -68,6 +70,17 @@ export interface DriverPart {
   close(): Promise<void>;
   /** Removes all of this part. */
   destroy(): Promise<void>;
+}
+
+/** It has nothing of any sandbox, and works before and after the other parts. */
+export interface TunnelPart extends NodeTunnel, Pick<DriverPart, 'close' | 'destroy'> {
+  /**
+   * Adds what this step needs, guards first. A device that does not work is a problem. If it
+   * throws, packets might leave in clear.
+   */
+  open(desired: Desired, full: boolean): Promise<readonly NetworkProblem[]>;
+  /** Removes what only the last step needed. */
+  tidy(desired: Desired): Promise<void>;
 }
 
 export function without(gone: readonly { readonly taskId: string }[], desired: Desired): Desired {

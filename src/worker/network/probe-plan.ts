@@ -3,6 +3,7 @@
  * they stand for.
  */
 
+import { tunnelBytes, usesTunnel } from '../../model/data-path.ts';
 import { type Path, probedPortsMax } from '../../model/messages/doctor.ts';
 import { encryptedPort, ingressVni, type NetworkState, type PeerRecord, type SelfRecord } from '../../model/network.ts';
 import { addressAt, canonicalAddress, macOf, parseBlock } from '../../model/values/ip.ts';
@@ -123,8 +124,9 @@ const headerBytes = 28;
 /** The packets for one node and path by their size, the largest first. */
 export function echoQuestions(plan: ProbePlan, path: Path, to: PeerRecord): ReadonlyMap<number, Question> {
   const mtu = mtuOf(plan, path);
+  const less = usesTunnel(plan.self.tunnel) ? tunnelBytes(plan.self.underlay) : 0;
   const sizes = {
-    overlay: [mtu, ...usualBytes.filter((bytes) => bytes < mtu), smallBytes],
+    overlay: [mtu, ...usualBytes.map((bytes) => bytes - less).filter((bytes) => bytes < mtu), smallBytes],
     encrypted: [mtu],
     ingress: [smallBytes],
   };

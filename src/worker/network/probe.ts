@@ -9,6 +9,7 @@ import { type Clock, sleep } from '../../lib/clock.ts';
 import { deferred } from '../../lib/deferred.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError } from '../../lib/errors.ts';
+import { usesTunnel } from '../../model/data-path.ts';
 import type { Echo, NetworkFacts, Path, ProbeResult } from '../../model/messages/doctor.ts';
 import type { NetworkState, PeerRecord } from '../../model/network.ts';
 import { canonicalAddress } from '../../model/values/ip.ts';
@@ -63,13 +64,14 @@ export class Probe {
       throw new ClusterError('failed_precondition', 'it has not set up its network');
     const peers = nodeIds.flatMap((id) => (id === self.nodeId ? [] : (state.peers.get(id) ?? [])));
     const [underlay, pid] = await Promise.all([
-      readUnderlay(this.#kernel, self.underlay),
+      readUnderlay(this.#kernel, self),
       this.#startEcho(),
       deleteLinks(this.#kernel, undefined, [probeLink]), // the kernel may not have got to it yet
     ]);
     const admit = await admitCommands(this.#kernel, needsOf(self, state, underlay));
     const used = (await this.#ownTasks()).flatMap(({ attachments }) => attachments);
-    const hasKeys = used.some(({ networkId }) => isEncrypted(state.networks.get(networkId)?.options));
+    const hasTunnel = usesTunnel(self.tunnel);
+    const hasKeys = !hasTunnel && used.some(({ networkId }) => isEncrypted(state.networks.get(networkId)?.options));
     this.#plan = { self, peers, underlay, isEncrypted: hasKeys };
     await this.#kernel.change('sh', [], wiringScript(this.#plan, pid));
     const address = canonicalAddress(self.underlay);
@@ -78,6 +80,7 @@ export class Probe {
       underlay: address,
       ...defined({ device }),
       dataPathPort: self.dataPathPort,
+      ...(hasTunnel && { hasTunnel }),
       mtu: underlay.innerMtu,
       isEncrypted: hasKeys,
       peerIds: peers.map(({ nodeId }) => nodeId),

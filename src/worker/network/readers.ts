@@ -3,6 +3,7 @@
  * `bridge`, `nft`, `conntrack` and HAProxy. Names are free text, and never reach those tools.
  */
 import { invalid } from '../../lib/errors.ts';
+import { type DataPathOrder, dataPathModes, dataPathSteps, tunnelKeyPattern } from '../../model/data-path.ts';
 import type {
   NetworkRecord,
   PeerRecord,
@@ -26,6 +27,7 @@ import {
   interfaceAddress,
   ipv4Address,
   list,
+  matching,
   oneOf,
   optional,
   port,
@@ -50,8 +52,24 @@ const anyNode = {
 const onNetwork = { networkId: id, addresses: list(interfaceAddress) };
 const attachments = list(record<NetworkAddresses>(onNetwork));
 
-const self = record<SelfRecord>({ ...anyNode, dataPathPort: port, gatewayPools: list(block), ingressPool: block });
-const peer = record<PeerRecord>({ ...anyNode, advertised: optional(address), down: optional(flag) });
+const order = record<DataPathOrder>({
+  step: oneOf(...dataPathSteps),
+  wanted: oneOf(...dataPathModes),
+  turn: wholeNumber(1, Number.MAX_SAFE_INTEGER),
+});
+const self = record<SelfRecord>({
+  ...anyNode,
+  dataPathPort: port,
+  gatewayPools: list(block),
+  ingressPool: block,
+  tunnel: optional(order),
+});
+const peer = record<PeerRecord>({
+  ...anyNode,
+  advertised: optional(address),
+  down: optional(flag),
+  tunnelKey: optional(matching(tunnelKeyPattern, 'a key')),
+});
 const network = record<NetworkRecord>({
   id,
   name: text,

@@ -124,6 +124,7 @@ export class StateFile {
   readonly #clock: Clock;
   readonly #log: Log;
   #next: NetworkState | undefined;
+  #isDurable = false;
   #writing: Promise<void> | undefined;
   #cancelPause: Cancel | undefined;
 
@@ -149,16 +150,23 @@ export class StateFile {
     }
   }
 
-  save(state: NetworkState): void {
+  save(state: NetworkState, { durable = false } = {}): void {
+    this.#isDurable ||= durable;
     this.#next = state;
     if (this.#writing === undefined && this.#cancelPause === undefined) this.#write();
   }
 
-  /** Flushes any pending state. */
-  async close(): Promise<void> {
+  /** Writes a pending state without waiting for the pause. */
+  async flush(): Promise<void> {
     await this.#writing;
+    this.#cancelPause?.();
+    this.#cancelPause = undefined;
     this.#write();
     await this.#writing;
+  }
+
+  async close(): Promise<void> {
+    await this.flush();
     this.#cancelPause?.();
     this.#cancelPause = undefined;
   }
@@ -174,7 +182,9 @@ export class StateFile {
     if (state === undefined) return;
     this.#next = undefined;
     const text = encodeState(state);
-    this.#writing = writeAtomically(this.#path, text, { durable: false })
+    const durable = this.#isDurable;
+    this.#isDurable = false;
+    this.#writing = writeAtomically(this.#path, text, { durable })
       .catch((error: unknown) => {
         this.#log.warn('cannot keep the state of the networks: check that the disk works and has space', {
           path: this.#path,

@@ -96,6 +96,7 @@ export const programs: readonly Program[] = [
     versionMin: '0.14',
   },
   { name: 'rsync', package: 'rsync', use: 'optional', without: 'no volume moves to or from this node' },
+  { name: 'wg', package: 'wireguard-tools', use: 'optional', without: 'this node cannot encrypt the data path' },
   {
     name: 'tini-static',
     or: initPrograms,
@@ -128,6 +129,9 @@ export const programs: readonly Program[] = [
   { name: 'nginx', package: 'nginx-light', use: 'test', without: noImages },
   { name: 'busybox', package: 'busybox-static', use: 'test', without: noImages },
   { name: 'buildah', package: 'buildah', use: 'test', without: 'no image is built from a folder' },
+  // The daemon uses it only where the kernel has no WireGuard.
+  { name: 'wireguard-go', package: 'wireguard-go', use: 'test', without: 'test hosts have no tunnel' },
+  { name: 'tcpdump', package: 'tcpdump', use: 'test', without: 'tests cannot see what crosses between hosts' },
   { name: 'pebble', package: 'pebble', use: 'test', without: 'no real CA issues certificates' },
   { name: 'pebble-challtestsrv', package: 'pebble', use: 'test', without: 'that CA resolves no names' },
   { name: 'curl', package: 'curl', use: 'test', without: 'tests cannot ask published ports' },
@@ -158,6 +162,7 @@ export const programs: readonly Program[] = [
   { name: 'mkfs.xfs', package: 'xfsprogs', use: 'peer', without: 'no volume moves on XFS' },
   { name: 'mkfs.btrfs', package: 'btrfs-progs', use: 'peer', without: 'no volume moves on btrfs' },
   { name: 'keepalived', package: 'keepalived', use: 'peer', without: 'no floating address is tried' },
+  { name: 'iperf3', package: 'iperf3', use: 'peer', without: 'the tunnel is not measured' },
   { name: 'wrk', package: 'wrk', use: 'peer', without: 'routes are not measured' },
   { name: 'rclone', package: 'rclone', use: 'peer', without: 'no real volume plugin is tried' },
   { name: 'fusermount', package: 'fuse3', use: 'peer', without: 'rclone mounts nothing' },
@@ -204,7 +209,10 @@ export function isNeeded({ where }: Program): boolean {
 
 /** `apt-get install` with the packages of these programs, each once. */
 export function installCommand(wanted: readonly Program[]): string {
-  return `apt-get install ${[...new Set(wanted.map((program) => program.package))].join(' ')}`;
+  const packages = [...new Set(wanted.map((program) => program.package))];
+  // It recommends a kernel, which apt would add to a host whose own is not Debian's.
+  const options = packages.includes('wireguard-tools') ? ['--no-install-recommends'] : [];
+  return ['apt-get install', ...options, ...packages].join(' ');
 }
 
 /** For the message about a program that could not be started. */

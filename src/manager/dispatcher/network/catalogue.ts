@@ -221,11 +221,11 @@ function hasAttachments(task: Task): boolean {
 /** The node fields on which peer and task records depend. */
 function factsOf(node: Node | undefined): unknown {
   if (node === undefined) return undefined;
-  const { network, status, description, manager } = node;
+  const { network, status, description, manager, tunnel } = node;
   const alive = status.state === 'ready' || status.state === 'disconnected';
   const { hostname, platform, dataPathAddr, halting } = description ?? {};
   const isDown = status.state === 'down';
-  return [network, status.addr, dataPathAddr, manager?.addr, alive, isDown, hostname, platform, halting];
+  return [network, status.addr, dataPathAddr, manager?.addr, alive, isDown, hostname, platform, halting, tunnel?.key];
 }
 
 function drain(ids: Set<string>): readonly string[] {

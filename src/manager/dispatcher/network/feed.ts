@@ -8,6 +8,7 @@
 
 import { assert } from '../../../lib/assert.ts';
 import type { NetworkSet, SelfRecord, ServiceRecord } from '../../../model/network.ts';
+import type { Cluster } from '../../../model/objects.ts';
 import type { ChangeEvent, ClusterView } from '../../../model/view.ts';
 import { Catalogue, type TrackedTask } from './catalogue.ts';
 import { type Contents, emptyContents, joined, type Part, partsOf } from './parts.ts';
@@ -78,8 +79,7 @@ export class NetworkFeed {
 
   /** True when there may be something to push. */
   mark(event: ChangeEvent): boolean {
-    if (event.table === 'cluster' && JSON.stringify(event.before?.network) !== JSON.stringify(event.after?.network))
-      this.#clusterChanged = true;
+    if (event.table === 'cluster' && settingsOf(event.before) !== settingsOf(event.after)) this.#clusterChanged = true;
     this.#catalogue.mark(event);
     this.#sites.mark(event);
     return this.#clusterChanged || this.#catalogue.stale || this.#sites.stale;
@@ -258,6 +258,11 @@ export class NetworkFeed {
     }
     return partsOf(contents);
   }
+}
+
+/** The cluster's fields on which every node's own record depends. */
+function settingsOf(cluster: Cluster | undefined): string {
+  return JSON.stringify([cluster?.network, cluster?.dataPath]);
 }
 
 function needed(task: TrackedTask | undefined, networks: ReadonlySet<string>): TrackedTask | undefined {

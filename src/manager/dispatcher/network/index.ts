@@ -6,6 +6,8 @@
  */
 
 import type { Cancel, Clock } from '../../../lib/clock.ts';
+import { defined } from '../../../lib/defined.ts';
+import type { TunnelReport } from '../../../model/data-path.ts';
 import { boundedProblems } from '../../../model/messages/assignment.ts';
 import type { NetworkSet } from '../../../model/network.ts';
 import type { NetworkProblem, Node, Task } from '../../../model/objects.ts';
@@ -22,9 +24,15 @@ export interface NetworksOptions {
   readonly view: ClusterView;
   readonly clock: Clock;
   readonly send: (nodeId: string, set: NetworkSet) => void;
-  readonly writeProblems: (nodeId: string, problems: readonly NetworkProblem[]) => void;
+  readonly writeReport: (nodeId: string, report: Report) => void;
   /** Called when the task's stop may be sent to its node. */
   readonly released: (taskId: string, nodeId: string) => void;
+}
+
+/** What a node says of its network. The two are written together, because a trial is judged by both. */
+interface Report {
+  readonly networkProblems: readonly NetworkProblem[];
+  readonly tunnel?: TunnelReport;
 }
 
 /** The shortest time between two writes of one node's problems: each is an entry of the log. */
@@ -32,7 +40,7 @@ const problemsEveryMs = 1_000;
 
 interface Problems {
   written: string;
-  latest: readonly NetworkProblem[];
+  latest: Report;
   /** Whether writes are currently rate-limited. */
   pausing: boolean;
   cancel: Cancel;
@@ -133,14 +141,14 @@ export class Networks {
     this.#gate.left(nodeId);
   }
 
-  acknowledged(nodeId: string, { version, problems, busyTasks = [] }: NetworkAck): void {
+  acknowledged(nodeId: string, { version, problems, busyTasks = [], tunnel }: NetworkAck): void {
     // A node that has applied nothing in this session reports with a version that was never sent.
     if (version <= this.#feed.versionOf(nodeId)) {
       this.#requests.report(nodeId, busyTasks);
       this.#gate.acknowledged(nodeId, version);
       this.#gate.recheck();
     }
-    this.#note(nodeId, problems);
+    this.#note(nodeId, { networkProblems: boundedProblems(problems), ...defined({ tunnel }) });
   }
 
   /** The task keeps running for now, whatever its desired state. */
@@ -162,15 +170,15 @@ export class Networks {
     return attachments.length > 0 || isRemoved || this.#feed.isPublished(serviceId);
   }
 
-  #note(nodeId: string, reported: readonly NetworkProblem[]): void {
-    const problems = boundedProblems(reported);
+  #note(nodeId: string, report: Report): void {
     const known = this.#problems.get(nodeId);
-    const stored = this.#options.view.get('node', nodeId)?.networkProblems ?? [];
+    const { networkProblems = [], tunnel } = this.#options.view.get('node', nodeId) ?? {};
+    const stored = { networkProblems, tunnel: report.tunnel && tunnel };
     if (known !== undefined) {
-      known.latest = problems;
+      known.latest = report;
       if (!known.pausing) this.#writeProblems(nodeId, known);
-    } else if (JSON.stringify(problems) !== JSON.stringify(stored)) {
-      const fresh: Problems = { written: '', latest: problems, pausing: false, cancel: () => {} };
+    } else if (JSON.stringify(report) !== JSON.stringify(stored)) {
+      const fresh: Problems = { written: '', latest: report, pausing: false, cancel: () => {} };
       this.#problems.set(nodeId, fresh);
       this.#writeProblems(nodeId, fresh);
     }
@@ -179,7 +187,7 @@ export class Networks {
   #writeProblems(nodeId: string, problems: Problems): void {
     const text = JSON.stringify(problems.latest);
     if (text === problems.written) return;
-    this.#options.writeProblems(nodeId, problems.latest);
+    this.#options.writeReport(nodeId, problems.latest);
     problems.written = text;
     problems.pausing = true;
     problems.cancel = this.#options.clock.timer(problemsEveryMs, () => {

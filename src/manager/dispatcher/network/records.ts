@@ -2,6 +2,7 @@
 
 import { defined } from '../../../lib/defined.ts';
 import { clusterNetworkOf } from '../../../model/cluster-labels.ts';
+import { dataPathOf } from '../../../model/data-path.ts';
 import {
   type NetworkRecord,
   networksOf,
@@ -32,7 +33,8 @@ export function peerRecord(node: Node): PeerRecord | undefined {
   const managerPort = port === undefined ? {} : { managerPort: Number(port) };
   const isApart = underlay !== status.addr && parseAddress(status.addr) !== undefined;
   const advertised = isApart ? { advertised: status.addr } : {};
-  return { nodeId: node.id, underlay, gatewaySubnet, ingressAddress, ...advertised, ...managerPort, ...down };
+  const key = defined({ tunnelKey: node.tunnel?.key });
+  return { nodeId: node.id, underlay, gatewaySubnet, ingressAddress, ...advertised, ...managerPort, ...down, ...key };
 }
 
 /** An older leader stores a data path address without checking it. */
@@ -44,8 +46,10 @@ function underlayOf({ description, status }: Node): string | undefined {
 
 export function selfRecord(peer: PeerRecord, cluster: Cluster | undefined): SelfRecord {
   const { dataPathPort, gatewayPools, ingressPool } = clusterNetworkOf(cluster);
-  const { down: _, advertised: __, ...own } = peer;
-  return { ...own, dataPathPort, gatewayPools, ingressPool };
+  const { down: _, advertised: __, tunnelKey: ___, ...own } = peer;
+  const { step, wanted, turn } = dataPathOf(cluster);
+  const tunnel = step === 'plain' ? {} : { tunnel: { step, wanted, turn } };
+  return { ...own, dataPathPort, gatewayPools, ingressPool, ...tunnel };
 }
 
 export function networkRecord(

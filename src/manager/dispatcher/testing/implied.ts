@@ -41,6 +41,7 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
     !given.some((other) => other.serviceId === task.serviceId && serves(other));
   const active = (task: Task) => runs(task, nodeOf(task)) && (isUp(task) || isLast(task));
   const cluster = view.cluster()?.network;
+  const { step = 'plain', wanted, turn } = view.cluster()?.dataPath ?? {};
   const self = nodes.filter(({ id }) => id === nodeId).flatMap(nodeRecord)[0];
   return {
     self: self && {
@@ -48,6 +49,7 @@ export function impliedState(view: ClusterView, nodeId: string): ImpliedState {
       dataPathPort: cluster?.dataPathPort ?? 4789,
       gatewayPools: cluster?.gatewayPools ?? ['10.248.0.0/14'],
       ingressPool: cluster?.ingressPool ?? '10.255.0.0/16',
+      ...(step === 'plain' ? {} : { tunnel: { step, wanted, turn } }),
     },
     peers: nodes.filter(({ id }) => id !== nodeId).flatMap(peer),
     networks: [...view.list('network')]
@@ -124,7 +126,8 @@ function nodeRecord({ id, network, status, manager }: Node): readonly Item[] {
 }
 
 function peer(node: Node): readonly Item[] {
-  return nodeRecord(node).map((item) => (node.status.state === 'down' ? { ...item, down: true } : item));
+  const down = node.status.state === 'down' ? { down: true } : {};
+  return nodeRecord(node).map((item) => ({ ...item, ...down, ...defined({ tunnelKey: node.tunnel?.key }) }));
 }
 
 function runs({ status, desired }: Task, node: Node | undefined): boolean {

@@ -12,6 +12,7 @@ import { canonicalAddress, contains, parseBlock } from '../../../model/values/ip
 import { isEncrypted } from '../../../model/values/network-options.ts';
 import type { IngressPort } from '../../../model/values/ports.ts';
 import { branchName, type TablePlan, type TableView } from '../kernel/table.ts';
+import { tunnelLinks } from '../kernel/tunnel-link.ts';
 import type { Desired } from '../parts.ts';
 import type { GatewayLink } from './gateway-link.ts';
 import {
@@ -125,14 +126,17 @@ function guardOfPort(family: 'ip' | 'ip6', port: number): string {
 
 /**
  * Encrypted networks send and accept nothing in clear, even if another program removes the policies
- * that encrypt.
+ * that encrypt. The tunnel encrypts too.
  */
 function sealOf(self: SelfRecord, { state }: Desired): readonly (readonly [string, readonly string[]])[] {
   if (!hasEncrypted(state)) return [];
   const port = `udp dport ${encryptedPort(self)}`;
   return [
-    ['seal', ['type filter hook output priority filter;', `${port} rt ipsec missing drop`]],
-    ['seal_in', ['type filter hook input priority filter;', `${port} meta ipsec missing drop`]],
+    ['seal', ['type filter hook output priority filter;', `${port} oifname != ${tunnelLinks} rt ipsec missing drop`]],
+    [
+      'seal_in',
+      ['type filter hook input priority filter;', `${port} iifname != ${tunnelLinks} meta ipsec missing drop`],
+    ],
   ];
 }
 

@@ -20,7 +20,7 @@ export interface HostView {
 
 export async function readHost(kernel: Kernel, self: SelfRecord, desired: Desired): Promise<HostView> {
   const [underlay, { observed, routes }, names] = await Promise.all([
-    readUnderlay(kernel, self.underlay),
+    readUnderlay(kernel, self),
     readObserved(kernel),
     namesProblems(kernel),
   ]);

@@ -28,7 +28,7 @@ export interface Watched {
 export const firewallRules: Watched = {
   program: 'nft monitor',
   matters: new RegExp(
-    `^(?<ours>delete rule ip6? ${tableName} (?!${branchPrefix}))|^\\w+ (rule|chain|table) \\w+ (?!${tableName}( |$))`,
+    `^(?<ours>delete rule (?:ip6?|inet) ${tableName} (?!${branchPrefix}))|^\\w+ (rule|chain|table) \\w+ (?!${tableName}( |$))`,
   ),
   settleMs: 500,
   isLasting: true,

@@ -3,6 +3,8 @@
  * names for protocols, tables and scopes come from files that differ between hosts.
  */
 import { defined } from '../../../lib/defined.ts';
+import { tunnelBytes } from '../../../model/data-path.ts';
+import type { SelfRecord } from '../../../model/network.ts';
 import { canonicalAddress } from '../../../model/values/ip.ts';
 import { type Kernel, type Netns, type Settings, within } from './kernel.ts';
 import { loopbackLabel, routeProtocols, ruleProtocols } from './names.ts';
@@ -22,6 +24,7 @@ import {
   type Vxlan,
   vxlanIdentity,
 } from './state.ts';
+import { isTunnelLink } from './tunnel-link.ts';
 
 interface LinkJson {
   readonly ifname: string;
@@ -147,6 +150,8 @@ export interface Underlay {
   readonly isLocal: boolean;
   /** The largest packet that fits into VXLAN on the way to other nodes. */
   readonly innerMtu: number;
+  /** That of the interface. */
+  readonly mtu?: number;
   /** The interface by which other nodes reach this one. */
   readonly device?: string;
   /** The interface of the default route. */
@@ -163,18 +168,33 @@ export function sourceOf({ address, isLocal }: Underlay): Pick<Vxlan, 'local'> {
 const overheadBytes = { 4: 50, 6: 70 } as const;
 const mtuMax = 65_535;
 
-/** Derives the MTU from the interface that has the address, or else from the default route's. */
-export async function readUnderlay(kernel: Kernel, address: string): Promise<Underlay> {
+/** The largest packet that fits into the tunnel. IPv6 allows no less than 1280. */
+export function tunnelMtu({ address, mtu = 1500 }: Pick<Underlay, 'address' | 'mtu'>): number {
+  return Math.max(mtu - tunnelBytes(address), address.includes(':') ? 1280 : 0);
+}
+
+/**
+ * Derives the MTU from the interface that has the address, or else from the default route's. Until
+ * the tunnel is sealed it stays that of the plain path, and the tunnel carries fragments.
+ */
+export async function readUnderlay(
+  kernel: Kernel,
+  { underlay: address, tunnel }: Pick<SelfRecord, 'underlay' | 'tunnel'>,
+): Promise<Underlay> {
   const [links, routes] = await Promise.all([
     readLinks(kernel, undefined),
     readList<RouteJson>(kernel, undefined, 'ip', [address.includes(':') ? '-6' : '-4', 'route', 'show', 'default']),
   ]);
   const wanted = canonicalAddress(address);
-  const own = links.find(({ addr_info = [] }) => addr_info.some(({ local }) => local === wanted));
+  const own = links.find(
+    ({ ifname, addr_info = [] }) => !isTunnelLink(ifname) && addr_info.some(({ local }) => local === wanted),
+  );
   const uplink = routes[0]?.dev;
-  const { mtu = 1500, ifname: device } = own ?? links.find(({ ifname }) => ifname === uplink) ?? {};
-  const innerMtu = Math.min(mtu, mtuMax) - overheadBytes[wanted.includes(':') ? 6 : 4];
-  return { address, isLocal: own !== undefined, innerMtu, ...defined({ device, uplink }) };
+  const { mtu: given = 1500, ifname: device } = own ?? links.find(({ ifname }) => ifname === uplink) ?? {};
+  const mtu = Math.min(given, mtuMax);
+  const innerMtu =
+    (tunnel?.step === 'sealed' ? tunnelMtu({ address, mtu }) : mtu) - overheadBytes[wanted.includes(':') ? 6 : 4];
+  return { address, isLocal: own !== undefined, innerMtu, mtu, ...defined({ device, uplink }) };
 }
 
 function linkOf({ flags, mtu, address = '', master, ifalias = '', linkinfo = {} }: LinkJson): Link {
@@ -232,7 +252,7 @@ function words(parts: readonly (string | number | false | undefined)[]): string 
 }
 
 /** The tools print nothing at all for an empty list. */
-async function readList<T>(
+export async function readList<T>(
   kernel: Kernel,
   netns: Netns,
   program: 'ip' | 'bridge',

@@ -6,7 +6,7 @@
 import { isMissing, type Kernel, type Netns, within } from './kernel.ts';
 import { hash8, tableName } from './names.ts';
 
-export type TableFamily = 'ip' | 'ip6' | 'bridge';
+export type TableFamily = 'ip' | 'ip6' | 'inet' | 'bridge';
 
 export interface TablePlan {
   readonly family: TableFamily;

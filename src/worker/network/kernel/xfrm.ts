@@ -11,8 +11,9 @@ export function aead(key: string): string {
 }
 
 /** Requires ESP for a UDP port. `ip` knows the name of protocol 17 from /etc/protocols only. */
-export function policyEntry(ends: string, port: number, way: string): Entry {
-  return [`policy ${ends} proto 17 dport ${port} dir ${way}`, `tmpl proto esp ${ours}`];
+export function policyEntry(ends: string, port: number, way: string, sourcePort?: number): Entry {
+  const from = sourcePort === undefined ? '' : ` sport ${sourcePort}`;
+  return [`policy ${ends} proto 17${from} dport ${port} dir ${way}`, `tmpl proto esp ${ours}`];
 }
 
 /** Reads what `ip xfrm state` and `ip xfrm policy` print. */
@@ -21,8 +22,10 @@ export function parseEncryption(text: string): Entries {
   return new Map(
     blocks.flatMap((block): readonly Entry[] => {
       if (!block.includes(ours)) return [];
-      const [, ends, port, way = ''] = /^(src \S+ dst \S+) proto \S+ dport (\d+) .*?dir (\w+) /.exec(block) ?? [];
-      if (ends !== undefined) return [policyEntry(ends, Number(port), way)];
+      const [, ends, from, port, way = ''] =
+        /^(src \S+ dst \S+) proto \S+(?: sport (\d+))? dport (\d+) .*?dir (\w+) /.exec(block) ?? [];
+      if (ends !== undefined)
+        return [policyEntry(ends, Number(port), way, from === undefined ? undefined : Number(from))];
       const [, source, id, key] = /^src (\S+) (dst \S+ proto esp spi \S+) .*?(aead \S+ \S+ \d+) /.exec(block) ?? [];
       // An SA has 2^32 sequence numbers. Recreate it once half are used.
       const isWorn = /oseq 0x[89a-f]\w{7}\b/.test(block);

@@ -5,11 +5,13 @@
  */
 import { createHmac } from 'node:crypto';
 import { ClusterError } from '../../../lib/errors.ts';
+import { isTrial, usesTunnel } from '../../../model/data-path.ts';
 import { encryptedPort, type NetworkState, type PeerRecord, type SelfRecord } from '../../../model/network.ts';
 import type { NetworkKey } from '../../../model/objects.ts';
 import { canonicalAddress, parseAddress } from '../../../model/values/ip.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { Entries, Entry } from '../kernel/state.ts';
+import { probePort } from '../kernel/tunnel-link.ts';
 import { aead, canEncrypt, ours, policyEntry, Xfrm } from '../kernel/xfrm.ts';
 
 /** ESP overhead: header, IV, trailer and authentication tag. */
@@ -23,8 +25,7 @@ export function encryptedMtu(innerMtu: number): number {
 
 /** The desired policies and SAs, in `ip xfrm` syntax. Existing SAs stay until the keys arrive. */
 export function encryptionEntries(self: SelfRecord, state: NetworkState, observed: Entries): Entries {
-  const any = self.underlay.includes(':') ? '::/0' : '0.0.0.0/0';
-  const policy = (way: string) => policyEntry(`src ${any} dst ${any}`, encryptedPort(self), way);
+  if (self.tunnel?.step === 'sealed') return new Map();
   const keys = [...state.networks.values()].find((network) => network.keys !== undefined)?.keys;
   const peers = [...state.peers.values()].filter(({ nodeId }) => nodeId !== self.nodeId);
   const states =
@@ -34,7 +35,20 @@ export function encryptionEntries(self: SelfRecord, state: NetworkState, observe
           ...keys.slice(0, 1).map((key) => stateEntry(key, self, peer)),
           ...keys.map((key) => stateEntry(key, peer, self)),
         ]);
-  return new Map([policy('out'), policy('in'), ...states]);
+  return new Map([...states, ...policiesOf(self)]);
+}
+
+/**
+ * On the way into the tunnel, receivers stop requiring ESP a step before senders stop using it. The
+ * host's table still drops what has neither. On the way back, test packets use it first.
+ */
+function policiesOf(self: SelfRecord): readonly Entry[] {
+  const { underlay, tunnel } = self;
+  const any = underlay.includes(':') ? '::/0' : '0.0.0.0/0';
+  const policy = (way: string, from?: number) => policyEntry(`src ${any} dst ${any}`, encryptedPort(self), way, from);
+  if (tunnel === undefined) return [policy('out'), policy('in')];
+  if (tunnel.step === 'listen') return [policy('out')];
+  return isTrial(tunnel) ? [policy('out', probePort)] : [];
 }
 
 function stateEntry({ number, secret }: NetworkKey, from: PeerRecord, to: PeerRecord): Entry {
@@ -68,7 +82,7 @@ export class Encryption {
 
   /**
    * Applies the IPsec configuration, once per network state. Errors: `failed_precondition` when
-   * this kernel has no ESP.
+   * this kernel has no ESP, and no tunnel replaces it.
    */
   bring(self: SelfRecord, state: NetworkState): Promise<void> {
     if (this.#latest?.state !== state) {
@@ -76,7 +90,8 @@ export class Encryption {
         .write((observed) => encryptionEntries(self, state, observed))
         .catch(async (error: unknown) => {
           this.forget();
-          throw (await canEncrypt(this.#kernel)) ? error : noEsp(error);
+          if (await canEncrypt(this.#kernel)) throw error;
+          if (!usesTunnel(self.tunnel)) throw noEsp(error);
         });
       this.#latest = { state, work };
     }

@@ -8,6 +8,7 @@ import type { Clock } from '../../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/log.ts';
 import { Semaphore } from '../../../lib/semaphore.ts';
+import { usesTunnel } from '../../../model/data-path.ts';
 import type { NetworkRecord, NetworkState, SelfRecord } from '../../../model/network.ts';
 import type { NetworkAddresses, NetworkProblem } from '../../../model/objects.ts';
 import { canonicalAddress, withoutPrefix } from '../../../model/values/ip.ts';
@@ -175,10 +176,10 @@ class OverlayPart implements DriverPart {
   /** Reconciles one network. Runs no command if the cached state already matches. */
   async #reconcile(network: NetworkRecord, self: SelfRecord, desired: Desired): Promise<void> {
     if (this.#underlay?.address !== self.underlay) {
-      this.#underlay = await readUnderlay(this.#kernel, self.underlay);
+      this.#underlay = await readUnderlay(this.#kernel, self);
     }
     if (isEncrypted(network.options)) {
-      if (!this.#underlay.isLocal) throw notLocal(self);
+      if (!this.#underlay.isLocal && !usesTunnel(self.tunnel)) throw notLocal(self);
       await this.#encryption.bring(self, desired.state);
     }
     const plan = planNetwork(network, self, {
@@ -297,7 +298,7 @@ function selfOf({ state }: Desired): SelfRecord {
 
 /** Our IPsec does not traverse NAT. */
 function notLocal({ underlay }: SelfRecord): ClusterError {
-  const message = `encrypted networks do not work on this node: other nodes reach it at ${underlay}, which is not an address of this host, and encryption does not pass NAT; connect the nodes by a VPN, and join with its address as --data-path-addr`;
+  const message = `encrypted networks do not work on this node: other nodes reach it at ${underlay}, which is not an address of this host, and IPsec does not pass NAT; run "tscluster update --data-path encrypted"`;
   return new ClusterError('failed_precondition', message);
 }
 

@@ -59,7 +59,7 @@ export function planNetwork(network: NetworkRecord, self: SelfRecord, context: N
     vxlan,
     ports,
     state: {
-      links: linksOf(network, { vxlan, ports, mtu: mtuOf(network, underlay) }),
+      links: linksOf(network, { vxlan, ports, mtu: mtuOf(network, self, underlay) }),
       entries: new Map([
         ...[...gateways, ...vips.addresses.map(alone)].map((address) => addressEntry(address, bridge)),
         ...ports.map(({ mac, name }) => portEntry(mac, name)),
@@ -161,6 +161,6 @@ function alone(address: string): string {
   return `${bare}/${parseAddress(bare)?.family === 6 ? 128 : 32}`;
 }
 
-function mtuOf({ options }: NetworkRecord, { innerMtu }: Underlay): number {
-  return chosenMtu(options) ?? (isEncrypted(options) ? encryptedMtu(innerMtu) : innerMtu);
+function mtuOf({ options }: NetworkRecord, { tunnel }: SelfRecord, { innerMtu }: Underlay): number {
+  return chosenMtu(options) ?? (isEncrypted(options) && tunnel?.step !== 'sealed' ? encryptedMtu(innerMtu) : innerMtu);
 }

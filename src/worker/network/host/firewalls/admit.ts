@@ -4,7 +4,7 @@
  */
 import { ruleComment } from '../names.ts';
 import { type Iptables, linesOf } from './iptables.ts';
-import { blocksOf, iptablesMatch, type Need, ourLinks, zoneChain } from './needs.ts';
+import { blocksOf, iptablesMatch, type Need, ourLinks, tunnelLinks, zoneChain } from './needs.ts';
 import type { Rule, Ruleset } from './rules.ts';
 
 export type Command = readonly [program: string, ...args: string[]];
@@ -62,9 +62,8 @@ export const richRule = 'rule priority="5450"';
  * has not saved. A link that the administrator has put into another zone stays there.
  */
 export function firewalldAdditions(ruleset: Ruleset, needs: readonly Need[]): readonly Command[] {
-  const rules = [...ruleset.chains.values()].flat();
-  const hasZone = (link: string) => rules.some((rule) => names(rule, link.replace('+', '*')));
-  const links = needs.length === 0 ? [] : ourLinks.filter((link) => !hasZone(link));
+  const wanted = [...ourLinks, ...(needs.some(({ kind }) => kind === 'tunnel') ? [tunnelLinks] : [])];
+  const links = needs.length === 0 ? [] : wanted.filter((link) => !hasZone(ruleset, link));
   const encrypted = needs.filter(({ kind }) => kind === 'encrypted');
   const richRules = blocksOf([ruleset], encrypted).flatMap(({ need, zone }): readonly Command[] => {
     const options = need.openings.map(({ protocol, port }) => {
@@ -76,7 +75,15 @@ export function firewalldAdditions(ruleset: Ruleset, needs: readonly Need[]): re
   return [...(links.length === 0 ? [] : [trustLinks('add', links)]), ...richRules];
 }
 
-export function trustLinks(verb: 'add' | 'remove', links: readonly string[] = ourLinks): Command {
+export function firewalldRemoval(ruleset: Ruleset): Command {
+  return trustLinks('remove', [...ourLinks, ...(hasZone(ruleset, tunnelLinks) ? [tunnelLinks] : [])]);
+}
+
+function hasZone({ chains }: Ruleset, link: string): boolean {
+  return [...chains.values()].flat().some((rule) => names(rule, link.replace('+', '*')));
+}
+
+function trustLinks(verb: 'add' | 'remove', links: readonly string[]): Command {
   return ['firewall-cmd', '--zone=trusted', ...links.map((link) => `--${verb}-interface=${link}`)];
 }
 

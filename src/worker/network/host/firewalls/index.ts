@@ -11,7 +11,14 @@ import { findProgram } from '../../../system/programs.ts';
 import type { Kernel } from '../../kernel/kernel.ts';
 import { tableName } from '../../kernel/names.ts';
 import { entries, field, text } from '../../kernel/table.ts';
-import { type Command, firewalldAdditions, iptablesChanges, richRule, trustLinks, zonesWithEsp } from './admit.ts';
+import {
+  type Command,
+  firewalldAdditions,
+  firewalldRemoval,
+  iptablesChanges,
+  richRule,
+  zonesWithEsp,
+} from './admit.ts';
 import { type Iptables, parseIptables } from './iptables.ts';
 import { blocksOf, type Need, ownerOf, reportOf } from './needs.ts';
 import { parseNft } from './nft.ts';
@@ -67,8 +74,8 @@ export class Firewalls {
       this.#options.log.warn("our rules stay in the host's firewall", { error: messageOf(error) });
     });
     if (observed === undefined) return;
-    const hasFirewalld = observed.rulesets.some((ruleset) => ownerOf(ruleset) === 'firewalld');
-    await this.#run([...(await this.#changes(observed, [])), ...(hasFirewalld ? [trustLinks('remove')] : [])]);
+    const firewalld = observed.rulesets.filter((ruleset) => ownerOf(ruleset) === 'firewalld').slice(0, 1);
+    await this.#run([...(await this.#changes(observed, [])), ...firewalld.map(firewalldRemoval)]);
   }
 
   /** For when a firewall has changed. It costs less than a full sync of the node. */

@@ -1,11 +1,13 @@
 /** What a node needs of the host's firewall, and the commands that grant it. Pure. */
 
 import { defined } from '../../../../lib/defined.ts';
+import { tunnelPort } from '../../../../model/data-path.ts';
 import { encryptedPort, type NetworkState, type SelfRecord } from '../../../../model/network.ts';
 import type { NetworkProblem } from '../../../../model/node.ts';
 import { proxyPorts } from '../../../../model/proxy.ts';
 import { canonicalAddress } from '../../../../model/values/ip.ts';
 import type { Underlay } from '../../kernel/read.ts';
+import { tunnelLink, tunnelPrefix } from '../../kernel/tunnel-link.ts';
 import { dnsPort, gatewayAddress, ingressLink, linkPrefix } from '../names.ts';
 import { familyOf, hasEncrypted } from '../nftables.ts';
 import { type BaseChain, dropTrail, type Hook, type Packet, type Ruleset } from './rules.ts';
@@ -27,9 +29,9 @@ export interface Need {
   readonly traffic?: NetworkProblem['traffic'];
   /**
    * `links`: traffic of our own links, which our table filters; `encrypted`: traffic that the
-   * kernel authenticates; `port`: whom to admit is the administrator's choice, so we never do.
+   * kernel authenticates; `tunnel`: what has come through it; `port`: whom to admit is the administrator's choice, so we never do.
    */
-  readonly kind: 'links' | 'encrypted' | 'port';
+  readonly kind: 'links' | 'encrypted' | 'tunnel' | 'port';
   readonly family: Packet['family'];
   readonly hook: Hook;
   readonly openings: readonly Opening[];
@@ -38,6 +40,7 @@ export interface Need {
 }
 
 export const ourLinks = [`${linkPrefix}+`, ingressLink] as const;
+export const tunnelLinks = `${tunnelPrefix}+`;
 
 export function needsOf(self: SelfRecord, state: NetworkState, underlay: Underlay): readonly Need[] {
   return [...linkNeeds(self, underlay), ...nodeNeeds(self, state, underlay), ...routeNeeds(state, underlay)];
@@ -108,16 +111,28 @@ function nodeNeeds(self: SelfRecord, state: NetworkState, underlay: Underlay): r
   const target = isLocal ? { target: canonicalAddress(self.underlay) } : {};
   const packet = ({ protocol = '', port }: { readonly protocol?: string; readonly port?: number }) =>
     ({ ...first, family, protocol, from: device, ...(port === undefined ? {} : { port: `${port}` }) }) as const;
-  const fromPeers = (traffic: 'overlay' | 'encrypted', what: string, openings: readonly Opening[]): Need => {
+  const fromPeers = (traffic: 'overlay' | 'encrypted' | 'tunnel', what: string, openings: readonly Opening[]): Need => {
     const packets = openings.flatMap((one) => sources.map((source) => [{ ...packet(one), ...source, ...target }]));
-    return { what, traffic, kind: traffic === 'overlay' ? 'port' : traffic, family, hook: 'input', openings, packets };
+    return {
+      what,
+      traffic,
+      kind: traffic === 'encrypted' ? traffic : 'port',
+      family,
+      hook: 'input',
+      openings,
+      packets,
+    };
   };
-  const { dataPathPort, managerPort } = self;
-  const needs = [
-    fromPeers('overlay', `udp/${dataPathPort}, so networks and published ports do not work between nodes`, [
-      { name: 'data path', protocol: 'udp', port: dataPathPort },
-    ]),
-  ];
+  const { dataPathPort, managerPort, tunnel } = self;
+  const effect = 'so networks and published ports do not work between nodes';
+  const plain = fromPeers('overlay', `udp/${dataPathPort}, ${effect}`, [
+    { name: 'data path', protocol: 'udp', port: dataPathPort },
+  ]);
+  const outer = fromPeers('tunnel', `udp/${tunnelPort}, ${effect}`, [
+    { name: 'tunnel', protocol: 'udp', port: tunnelPort },
+  ]);
+  const isSealed = tunnel?.step === 'sealed';
+  const needs = [...(tunnel === undefined ? [] : [outer, innerNeed(plain, self, state)]), ...(isSealed ? [] : [plain])];
   if (managerPort !== undefined) {
     // Nodes may reach a manager by other links and addresses than those of the data path.
     const opening = { name: 'manager', protocol: 'tcp', port: managerPort } as const;
@@ -125,13 +140,29 @@ function nodeNeeds(self: SelfRecord, state: NetworkState, underlay: Underlay): r
     const what = `tcp/${managerPort}, so other nodes cannot reach this manager`;
     needs.unshift({ what, kind: 'port', family, hook: 'input', openings: [opening], packets });
   }
-  if (!hasEncrypted(state)) return needs;
+  if (!hasEncrypted(state) || isSealed) return needs;
   // A decrypted packet passes the firewall once more.
   const encrypted = fromPeers('encrypted', `ESP or udp/${encryptedPort(self)}, so encrypted networks fail`, [
     { name: 'encrypted', protocol: 'esp' },
     { name: 'decrypted', protocol: 'udp', port: encryptedPort(self) },
   ]);
   return [...needs, encrypted];
+}
+
+/** VXLAN passes the firewall when it leaves the tunnel, which only nodes can send into. */
+function innerNeed(plain: Need, self: SelfRecord, state: NetworkState): Need {
+  const ports = [self.dataPathPort, ...(hasEncrypted(state) ? [encryptedPort(self)] : [])];
+  const from = tunnelLink(self.nodeId);
+  return {
+    ...plain,
+    what: `udp/${ports.join(' and ')} from the tunnel, so networks and published ports do not work between nodes`,
+    traffic: 'tunnel',
+    kind: 'tunnel',
+    openings: ports.map((port) => ({ name: `${port} from the tunnel`, from: tunnelLinks, protocol: 'udp', port })),
+    packets: ports.flatMap((port) =>
+      plain.packets.map((ways) => ways.map((one) => ({ ...one, from, port: `${port}` }))),
+    ),
+  };
 }
 
 /** A need that a base chain certainly does not meet. */

@@ -1,0 +1,24 @@
+/** The next step of a change of the data path. Pure. */
+import { clusterNetworkOf } from '../../model/cluster-labels.ts';
+import { type DataPath, dataPathOf, isChanging, isTrial, nextOrder, otherMode } from '../../model/data-path.ts';
+import type { ClusterView } from '../../model/view.ts';
+import { knownObstacles, lateNodes, refusalText, reportedObstacles, silences } from '../../tasks/data-path.ts';
+
+/**
+ * Undefined: nothing changes now. Only a trial is ever taken back. After it, traffic has begun to
+ * move, and the change waits for every node: one that is behind would be cut off by the next step.
+ */
+export function decideDataPath(view: ClusterView, isOverdue: boolean): DataPath | undefined {
+  const order = dataPathOf(view.cluster());
+  if (!isChanging(order)) return undefined;
+  const isDone = lateNodes(view, order).length === 0;
+  const obstacles = isTrial(order)
+    ? [
+        ...knownObstacles(view, order.wanted),
+        ...reportedObstacles(view, order),
+        ...(isOverdue ? silences(view, order, clusterNetworkOf(view.cluster()).dataPathPort) : []),
+      ]
+    : [];
+  if (obstacles.length > 0) return { ...nextOrder(order, otherMode(order.wanted)), refusal: refusalText(obstacles) };
+  return isDone ? nextOrder(order, order.wanted) : undefined;
+}

@@ -1,0 +1,43 @@
+/** A new member of an encrypted cluster proves its tunnel before it gets a task. */
+import { sleep } from '../../lib/clock.ts';
+import { ClusterError } from '../../lib/errors.ts';
+import { tunnelPort } from '../../model/data-path.ts';
+import type { NetworkState } from '../../model/network.ts';
+import type { NodeTunnel } from '../../worker/network/network-driver.ts';
+import { type Waiting, waitUntil } from './wait.ts';
+
+const setUpLimitMs = 120_000;
+/** WireGuard repeats a handshake every five seconds, and the others first have to learn the key. */
+const handshakeLimitMs = 20_000;
+const lookMs = 100;
+
+/**
+ * One handshake is enough: a node that has died unnoticed must not keep others out. Errors:
+ * `failed_precondition`; `deadline` if no records arrive.
+ */
+export async function proveTunnel(
+  tunnel: NodeTunnel,
+  { state, ...waiting }: Waiting & { readonly state: () => NetworkState | undefined },
+): Promise<void> {
+  const { clock, ended } = waiting;
+  if (!(await waitUntil(waiting, setUpLimitMs, () => state()?.self !== undefined)))
+    throw new ClusterError('deadline', "this node has not set up its tunnel in time: see the daemon's log");
+  for (const end = clock.monotonic() + handshakeLimitMs; ; await sleep(clock, lookMs)) {
+    const { self, peers = [] } = state() ?? {};
+    if (self?.tunnel?.wanted !== 'encrypted') return; // the cluster has changed its mind
+    const obstacle = tunnel.report()?.obstacle;
+    if (obstacle !== undefined) throw refusal(obstacle);
+    const others = [...peers.values()].filter(
+      ({ down, tunnelKey, underlay }) => down !== true && tunnelKey !== undefined && underlay !== self.underlay,
+    );
+    if (others.length === 0 || (await tunnel.hasHandshake())) return;
+    if (clock.monotonic() < end && !ended.aborted) continue;
+    throw refusal(
+      `no other node answers through the tunnel: open udp/${tunnelPort} between ${self.underlay} and the nodes, such as ${others[0]?.underlay}, also in your provider's firewall`,
+    );
+  }
+}
+
+function refusal(reason: string): ClusterError {
+  return new ClusterError('failed_precondition', `this node cannot be part of an encrypted data path: ${reason}`);
+}

@@ -1,0 +1,19 @@
+/** What several parts have to know of the WireGuard tunnel. */
+import { tunnelPort } from '../../../model/data-path.ts';
+import { hash8 } from './names.ts';
+
+export const tunnelPrefix = 'tscw';
+/** For `nft`. */
+export const tunnelLinks = `"${tunnelPrefix}*"`;
+
+/** Unique on the machine: `wireguard-go` names a socket in /run after it, whatever its namespace. */
+export function tunnelLink(nodeId: string): string {
+  return tunnelPrefix + hash8(nodeId);
+}
+
+export function isTunnelLink(name: string): boolean {
+  return new RegExp(`^${tunnelPrefix}[0-9a-f]{8}$`).test(name);
+}
+
+/** Test packets come from this UDP port. Those of VXLAN come from the host's ephemeral ports. */
+export const probePort = tunnelPort + 1;

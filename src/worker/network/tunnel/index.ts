@@ -1,0 +1,155 @@
+/**
+ * The node's part of the encrypted data path: a WireGuard device, the routing rules that send VXLAN
+ * into it, and a table that lets nothing pass beside it. No VXLAN device knows of it. design/network.md
+ */
+import type { Clock } from '../../../lib/clock.ts';
+import { defined, nonEmpty } from '../../../lib/defined.ts';
+import { ClusterError, messageOf } from '../../../lib/errors.ts';
+import type { Random } from '../../../lib/random.ts';
+import { type DataPathOrder, isTrial, type TunnelReport, unheardMax } from '../../../model/data-path.ts';
+import type { NetworkState, SelfRecord } from '../../../model/network.ts';
+import type { NetworkProblem } from '../../../model/objects.ts';
+import { canonicalAddress } from '../../../model/values/ip.ts';
+import { hasEncrypted } from '../host/nftables.ts';
+import { Watch, type Watched } from '../host/watch.ts';
+import { createKernel, type Kernel } from '../kernel/kernel.ts';
+import { readUnderlay, tunnelMtu, type Underlay } from '../kernel/read.ts';
+import { Tables } from '../kernel/table.ts';
+import { tunnelPrefix } from '../kernel/tunnel-link.ts';
+import type { Desired, TunnelPart } from '../parts.ts';
+import { TunnelDevice } from './device.ts';
+import { KeyFile } from './key.ts';
+import { heardSet, preferences, probesOf, rulesOf, tunnelGuards } from './plan.ts';
+import { TunnelRules } from './rules.ts';
+import { Trial } from './trial.ts';
+
+export interface TunnelOptions {
+  readonly stateDir: string;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Requests a sync. `full`: something in the kernel may have changed. */
+  readonly again: (full: boolean) => void;
+}
+
+/** Traffic stops while the device or a rule is gone, so this does not wait as the host's part does. */
+const tunnelChanges: Watched = {
+  program: 'ip monitor link address route rule',
+  matters: new RegExp(`${tunnelPrefix}|\\b(${Object.values(preferences).join('|')}):`),
+  settleMs: 200,
+  isLasting: true,
+};
+
+export class Tunnel implements TunnelPart {
+  readonly #options: TunnelOptions;
+  readonly #kernel: Kernel = createKernel();
+  readonly #tables = new Tables(this.#kernel, undefined);
+  readonly #device = new TunnelDevice(this.#kernel);
+  readonly #rules = new TunnelRules(this.#kernel);
+  readonly #keyFile: KeyFile;
+  readonly #watch: Watch;
+  #trial: Trial | undefined;
+  #self: SelfRecord | undefined;
+  #key: string | undefined;
+  #underlay: Underlay | undefined;
+  #obstacle: string | undefined;
+  /** An earlier daemon may have left a tunnel, too. */
+  #mayExist = true;
+
+  constructor(options: TunnelOptions) {
+    this.#options = options;
+    this.#keyFile = new KeyFile(options.stateDir, options.random);
+    this.#watch = new Watch(options.clock, tunnelChanges, () => options.again(true));
+  }
+
+  async open({ state }: Desired, full: boolean): Promise<readonly NetworkProblem[]> {
+    const { self } = state;
+    const order = self?.tunnel;
+    if (full || self?.underlay !== this.#self?.underlay) this.#forget();
+    if (order === undefined || this.#trial?.set !== heardSet(order)) this.#endTrial();
+    this.#self = self;
+    this.#obstacle = undefined;
+    if (self === undefined || order === undefined) return [];
+    this.#mayExist = true;
+    this.#watch.start();
+    await this.#tables.write([tunnelGuards(self, order)]);
+    const fault = await this.#bringDevice(self, state).catch(messageOf);
+    await this.#rules.add(self, rulesOf(self, order));
+    // A broken tunnel is no obstacle on the way out of it.
+    this.#obstacle = order.wanted === 'encrypted' ? fault : undefined;
+    if (isTrial(order)) this.#obstacle ??= await this.#try(self, order, state).catch(messageOf);
+    return fault === undefined ? [] : [{ message: `the tunnel to the other nodes does not work: ${fault}` }];
+  }
+
+  async tidy({ state: { self } }: Desired): Promise<void> {
+    if (self?.tunnel !== undefined) await this.#rules.keepOnly(rulesOf(self, self.tunnel));
+    else if (self !== undefined && this.#mayExist) await this.destroy();
+  }
+
+  report(): TunnelReport | undefined {
+    const order = this.#self?.tunnel;
+    if (order === undefined) return undefined;
+    const unheard = this.#trial?.unheard.slice(0, unheardMax) ?? [];
+    const { step, turn } = order;
+    return { step, turn, ...defined({ key: this.#key, obstacle: this.#obstacle }), ...nonEmpty({ unheard }) };
+  }
+
+  async hasHandshake(): Promise<boolean> {
+    return this.#self !== undefined && this.#device.hasHandshake(this.#self.nodeId);
+  }
+
+  async close(): Promise<void> {
+    this.#watch.stop();
+    this.#endTrial();
+  }
+
+  /** The seal goes first. It would drop what the rules no longer send into the tunnel. */
+  async destroy(): Promise<void> {
+    await this.close();
+    this.#forget();
+    [this.#self, this.#key] = [undefined, undefined];
+    await this.#tables.remove(['inet']);
+    await this.#rules.keepOnly(new Map());
+    await this.#device.remove();
+    await this.#keyFile.remove();
+    this.#mayExist = false;
+  }
+
+  async #bringDevice(self: SelfRecord, state: NetworkState): Promise<undefined> {
+    if (!this.#device.isKnown) {
+      const pair = await this.#keyFile.load();
+      this.#key = pair.key;
+      this.#underlay = await readUnderlay(this.#kernel, self);
+      await this.#device.bring(self, pair, tunnelMtu(this.#underlay));
+    }
+    await this.#device.writePeers(self, state);
+  }
+
+  async #try(self: SelfRecord, order: DataPathOrder, state: NetworkState): Promise<undefined> {
+    const { clock, again } = this.#options;
+    const { isLocal } = this.#underlay ?? (await readUnderlay(this.#kernel, self));
+    const isBehindNat = order.wanted === 'plain' && !isLocal;
+    if (isBehindNat && hasEncrypted(state)) throw noIpsec();
+    // Outside the tunnel, NAT expects the host's own address.
+    const any = self.underlay.includes(':') ? '::' : '0.0.0.0';
+    const address = isBehindNat ? any : canonicalAddress(self.underlay);
+    const heardMore = () => again(false);
+    this.#trial ??= await Trial.start({ kernel: this.#kernel, clock, set: heardSet(order), address, heardMore });
+    this.#trial.probes = probesOf(self, order, state);
+  }
+
+  #endTrial(): void {
+    this.#trial?.stop();
+    this.#trial = undefined;
+  }
+
+  #forget(): void {
+    this.#underlay = undefined;
+    for (const part of [this.#tables, this.#device, this.#rules]) part.forget();
+  }
+}
+
+function noIpsec(): ClusterError {
+  const message =
+    'it is behind NAT and has a task on an encrypted network, but only the tunnel passes NAT: take the task off that node';
+  return new ClusterError('failed_precondition', message);
+}

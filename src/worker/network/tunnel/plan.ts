@@ -1,0 +1,130 @@
+/** What a node has at each step of the data path: rules, guards and peers. Pure. */
+import { type DataPathOrder, isTrial, tunnelPort, usesTunnel } from '../../../model/data-path.ts';
+import { encryptedPort, type NetworkState, type PeerRecord, type SelfRecord } from '../../../model/network.ts';
+import { canonicalAddress } from '../../../model/values/ip.ts';
+import { isEncrypted } from '../../../model/values/network-options.ts';
+import type { TablePlan } from '../kernel/table.ts';
+import { probePort, tunnelLinks } from '../kernel/tunnel-link.ts';
+
+/** It has one route, into the tunnel. */
+export const tunnelTable = 5449;
+/** They end where those of the host's part begin. */
+export const preferences = { plainProbes: 5445, probes: 5446, all: 5447, neverClear: 5448, end: 5449 } as const;
+
+/**
+ * Routing rules by preference, in an order in which they can be added. Test packets take the way
+ * that the traffic does not take yet. `iif lo` leaves out what containers send to these ports.
+ */
+export function rulesOf(self: SelfRecord, order: DataPathOrder): ReadonlyMap<number, string> {
+  const vxlan = `iif lo ipproto 17 dport ${self.dataPathPort}-${encryptedPort(self)}`;
+  const probes = `${vxlan} sport ${probePort}`;
+  if (!usesTunnel(order))
+    return new Map(isTrial(order) ? [[preferences.probes, `${probes} lookup ${tunnelTable}`]] : []);
+  const rules = new Map<number, string>([
+    [preferences.all, `${vxlan} lookup ${tunnelTable}`],
+    // The route goes with its device.
+    [preferences.neverClear, `${vxlan} unreachable`],
+  ]);
+  if (isTrial(order))
+    rules.set(preferences.end, 'nop').set(preferences.plainProbes, `${probes} goto ${preferences.end}`);
+  return rules;
+}
+
+/** A set for each trial, so that none begins with what an earlier one heard. */
+export function heardSet({ turn }: DataPathOrder): string {
+  return `heard_${turn}`;
+}
+
+/** The tunnel carries only VXLAN. Once it is sealed, nothing else does. */
+export function tunnelGuards(self: SelfRecord, order: DataPathOrder): TablePlan {
+  const vxlan = `udp dport { ${self.dataPathPort}, ${encryptedPort(self)} }`;
+  const seal = (link: string) => (order.step === 'sealed' ? [`${link} != "lo" ${vxlan} drop`] : []);
+  const chains = new Map<string, readonly string[]>([
+    [
+      'input',
+      [
+        'type filter hook input priority filter;',
+        `iifname ${tunnelLinks} ${vxlan} accept`,
+        // While encrypted networks change over, some of their packets have both.
+        `iifname ${tunnelLinks} meta l4proto 50 accept`,
+        // IPv6 reassembles after this hook, and only a first fragment has a port.
+        `iifname ${tunnelLinks} frag frag-off != 0 accept`,
+        `iifname ${tunnelLinks} drop`,
+        ...seal('iifname'),
+      ],
+    ],
+    ['forward', ['type filter hook forward priority filter;', `iifname ${tunnelLinks} drop`]],
+    ['output', ['type filter hook output priority filter;', `oifname ${tunnelLinks} accept`, ...seal('oifname')]],
+  ]);
+  const table = { family: 'inet', sets: new Map(), chains, branches: new Map(), elements: new Map() } as const;
+  if (!isTrial(order)) return table;
+  const [family, type] = self.underlay.includes(':') ? ['ip6', 'ipv6_addr'] : ['ip', 'ipv4_addr'];
+  const way = `iifname ${order.wanted === 'encrypted' ? '' : '!= '}${tunnelLinks}`;
+  chains.set('hear', [
+    // After every other firewall, so that only what they admit counts.
+    'type filter hook input priority 10000;',
+    `${way} ${vxlan} add @${heardSet(order)} { ${family} saddr . udp dport }`,
+  ]);
+  const set = { kind: 'set', type: `type ${type} . inet_service; flags dynamic; size 65535;` } as const;
+  return { ...table, sets: new Map([[heardSet(order), set]]) };
+}
+
+/** A node and a port, between which test packets travel in both directions. */
+export interface Probed {
+  readonly nodeId: string;
+  readonly address: string;
+  readonly port: number;
+}
+
+/** On the way back to plain, IPsec is tried with the nodes that share an encrypted network. */
+export function probesOf(self: SelfRecord, order: DataPathOrder, state: NetworkState): readonly Probed[] {
+  const isSealed = ({ networkId }: { readonly networkId: string }) =>
+    isEncrypted(state.networks.get(networkId)?.options);
+  const tasks = order.wanted === 'plain' ? [...state.tasks.values()] : [];
+  const sharing = new Set(tasks.filter(({ attachments }) => attachments.some(isSealed)).map(({ nodeId }) => nodeId));
+  return othersOf(self, state).flatMap(({ nodeId, underlay }) =>
+    [self.dataPathPort, ...(sharing.has(nodeId) ? [encryptedPort(self)] : [])].map((port) => ({
+      nodeId,
+      address: canonicalAddress(underlay),
+      port,
+    })),
+  );
+}
+
+/** A host that has left and joined again is in the records twice. */
+function othersOf(self: SelfRecord, { peers }: NetworkState): readonly PeerRecord[] {
+  const own = canonicalAddress(self.underlay);
+  return [...peers.values()].filter(({ underlay }) => canonicalAddress(underlay) !== own);
+}
+
+/** The data path address of each peer, by its public key. */
+export type Peers = ReadonlyMap<string, string>;
+
+/**
+ * An address can belong to one key. Its present owner keeps it unless that node is down, so no node
+ * gets the traffic of another by naming its address.
+ */
+export function peersOf(self: SelfRecord, state: NetworkState, present: Peers): Peers {
+  const rank = ({ down, tunnelKey = '', underlay }: PeerRecord) =>
+    (down === true ? 0 : 2) + (present.get(tunnelKey) === canonicalAddress(underlay) ? 1 : 0);
+  const owners = new Map<string, string>();
+  for (const { underlay, tunnelKey } of othersOf(self, state).toSorted((one, other) => rank(one) - rank(other)))
+    if (tunnelKey !== undefined) owners.set(canonicalAddress(underlay), tunnelKey);
+  return new Map([...owners].map(([address, key]) => [key, address]));
+}
+
+/** Keeps the way open through NAT and stateful firewalls, and makes a new device greet its peers. */
+const keepaliveS = 25;
+
+/** For `wg addconf`. Only changed peers are in it, because the others may have a learned endpoint. */
+export function peerSections(wanted: Peers, present: Peers): readonly string[] {
+  return [...wanted]
+    .filter(([key, address]) => present.get(key) !== address)
+    .flatMap(([key, address]) => [
+      '[Peer]',
+      `PublicKey = ${key}`,
+      `AllowedIPs = ${address}`,
+      `Endpoint = ${address.includes(':') ? `[${address}]` : address}:${tunnelPort}`,
+      `PersistentKeepalive = ${keepaliveS}`,
+    ]);
+}

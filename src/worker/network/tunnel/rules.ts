@@ -1,0 +1,75 @@
+/** The routing rules that lead into the tunnel. A preference has one meaning, so it identifies its rule. */
+import type { SelfRecord } from '../../../model/network.ts';
+import type { Kernel } from '../kernel/kernel.ts';
+import { ruleProtocol } from '../kernel/names.ts';
+import { readList } from '../kernel/read.ts';
+import { preferences } from './plan.ts';
+
+interface Rule {
+  readonly family: '-4' | '-6';
+  readonly preference: number;
+  /** The first of the ports that it matches. */
+  readonly port: number | undefined;
+}
+
+interface RuleJson {
+  readonly priority: number;
+  readonly protocol?: string | number;
+  readonly dport_start?: number;
+}
+
+export class TunnelRules {
+  readonly #kernel: Kernel;
+  /** Undefined: the kernel has to be read. */
+  #observed: readonly Rule[] | undefined;
+
+  constructor(kernel: Kernel) {
+    this.#kernel = kernel;
+  }
+
+  forget(): void {
+    this.#observed = undefined;
+  }
+
+  async add(self: SelfRecord, wanted: ReadonlyMap<number, string>): Promise<void> {
+    // A host that was in another cluster may have them with another port.
+    await this.#remove(
+      ({ family, port }) => family !== familyOf(self) || (port ?? self.dataPathPort) !== self.dataPathPort,
+    );
+    const observed = await this.#read();
+    const missing = [...wanted].filter(([preference]) => !observed.some((rule) => rule.preference === preference));
+    if (missing.length === 0) return;
+    this.forget();
+    for (const [preference, rule] of missing) await this.#change(familyOf(self), `add pref ${preference} ${rule}`);
+  }
+
+  keepOnly(wanted: ReadonlyMap<number, string>): Promise<void> {
+    return this.#remove(({ preference }) => !wanted.has(preference));
+  }
+
+  /** The last goes first, or the rule that refuses would see packets. */
+  async #remove(isStale: (rule: Rule) => boolean): Promise<void> {
+    const stale = (await this.#read()).filter(isStale).toSorted((one, other) => other.preference - one.preference);
+    if (stale.length > 0) this.forget();
+    for (const { family, preference } of stale) await this.#change(family, `delete pref ${preference}`);
+  }
+
+  async #change(family: Rule['family'], line: string): Promise<void> {
+    await this.#kernel.change('ip', [family, 'rule', ...line.split(' '), 'protocol', ruleProtocol]);
+  }
+
+  async #read(): Promise<readonly Rule[]> {
+    const ours: readonly number[] = Object.values(preferences);
+    const read = async (family: Rule['family']) =>
+      (await readList<RuleJson>(this.#kernel, undefined, 'ip', [family, '-d', 'rule', 'show']))
+        .filter(({ priority, protocol }) => ours.includes(priority) && `${protocol}` === ruleProtocol)
+        .map(({ priority, dport_start }): Rule => ({ family, preference: priority, port: dport_start }));
+    // A kernel may have no IPv6.
+    this.#observed ??= (await Promise.all([read('-4'), read('-6').catch(() => [])])).flat();
+    return this.#observed;
+  }
+}
+
+function familyOf({ underlay }: SelfRecord): Rule['family'] {
+  return underlay.includes(':') ? '-6' : '-4';
+}
