@@ -27,7 +27,7 @@ const more = {
     'test/integration/{claims,clients,crowd,dashboard,demo,manual,volume-move,own-images}.test.ts',
   ],
   sim: [
-    'test/sim/{sim,notifications,reworded,leases,migrations,rebalance,shutdown}.test.ts',
+    'test/sim/{sim,data-path,notifications,reworded,leases,migrations,rebalance,shutdown}.test.ts',
     'test/sim/{seeds-*,moves,mutants,restores,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
   ],
   contract: [

@@ -9,9 +9,9 @@ import { isOnNode } from './task.ts';
 
 const shownMax = 5;
 
-/** A node that has never connected carries no traffic. */
+/** A node that has never connected has no address, and carries no traffic. */
 export function membersOf(view: ClusterView): readonly Node[] {
-  return [...view.list('node')].filter(({ description }) => description !== undefined);
+  return [...view.list('node')].filter(({ description, status }) => description !== undefined && status.addr !== '');
 }
 
 export function hasCarriedOut({ tunnel }: Node, { step, turn }: DataPathOrder): boolean {

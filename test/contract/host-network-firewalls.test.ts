@@ -14,11 +14,11 @@ function on(index: number, line: string): Promise<string> {
   return must(program, args);
 }
 
-/** The block of the manual that begins so, for our nodes. */
+/** The block of the manual that begins so, for our nodes, whose data path is plain. */
 function shown(begin: string): string {
   const blocks = blocksOf(readFileSync(new URL('../../docs/firewalls.md', import.meta.url), 'utf8'));
   const { text } = blocks.find((block) => block.text.startsWith(begin)) ?? expect.fail();
-  return text.replaceAll('192.0.2.0/24', '10.99.0.0/24');
+  return text.replaceAll('192.0.2.0/24', '10.99.0.0/24').replace(/2377(?= proto(col)?.udp)/, '4789');
 }
 
 const problemsOf = (index: number) => lab.node(index).call<readonly string[]>('problems');

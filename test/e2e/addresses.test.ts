@@ -1,5 +1,6 @@
 /** Nodes with a data path of their own, nodes behind NAT, and addresses that are mistyped. */
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { capture, switchOf } from './capture.ts';
 import { beCalm, containerMap, page, running } from './cluster.ts';
 import { type Host, Hosts, must, until } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
@@ -11,13 +12,14 @@ const withoutDataPaths = '3f7fa91162dec287e94640ea2c9b6639a22c7d83';
 let hosts: Hosts;
 
 beforeAll(async () => {
-  hosts = await Hosts.up({ prefix: 'tsnat', network: '10.173.0', count: 7 });
+  hosts = await Hosts.up({ prefix: 'tsnat', network: '10.173.0', count: 9 });
   await serveLocalImages(hosts);
   await serveWhoami(hosts);
   await ip('tsnatsw', 'link add br1 type bridge', 'link set br1 up');
   for (const host of [1, 2, 3].map((index) => hosts.host(index))) await plugSecondLink(host);
   await putBehindNat(hosts.host(4), hosts.host(6));
   await putBehindNat(hosts.host(5), hosts.host(7));
+  await putBehindNat(hosts.host(8), hosts.host(9), 'shared');
 });
 afterAll(() => hosts?.down());
 afterEach(async () => {
@@ -94,6 +96,37 @@ test('a manager and a worker behind 1:1 NAT without hairpin have overlays, publi
   expect(await worker.ok(['service', 'logs', '--raw', 'on-n4'])).toBe(logs);
 });
 
+test('the tunnel carries full-sized packets through both kinds of NAT', async () => {
+  const [open, mapped, hidden] = [hosts.host(3), hosts.host(4), hosts.host(8)];
+  await Promise.all([open, mapped, hidden].map((host) => host.start()));
+  await open.ok(['init', '--data-path', 'encrypted']);
+  for (const host of [mapped, hidden]) expect((await join(host, open)).code).toBe(0);
+  const tasks = await deploy(open, [open, mapped, hidden]);
+  const seen = await capture(switchOf(hosts), [], () => expectFullSize(open, tasks, 1390));
+  expect(seen.kinds).not.toContain('fragment');
+  expect(seen.kinds).not.toContain('udp/4789');
+  for (const via of [open, mapped]) expect(await until('n8 answers', () => page(via.address, 8088))).toMatch(/^n8 /);
+});
+
+test.for([
+  { family: 'IPv4', addressOf: dataPathOf, mtu: 1290, plainMtu: 1350 },
+  { family: 'IPv6', addressOf: ({ index }: Host) => `fd00:173::${index}`, mtu: 1250, plainMtu: 1330 },
+])('the tunnel carries full-sized packets over $family with an MTU of 1400', async ({ addressOf, mtu, plainMtu }) => {
+  const [one, two] = [hosts.host(1), hosts.host(2)];
+  for (const host of [one, two]) await ip(host.namespace, `addr replace fd00:173::${host.index}/64 dev eth1 nodad`);
+  await Promise.all([one.start(), two.start()]);
+  await one.ok(['init', '--data-path-addr', addressOf(one)]);
+  expect((await join(two, one, '--data-path-addr', addressOf(two))).code).toBe(0);
+  const tasks = await deploy(one, [one, two]);
+  await one.ok(['update', '--data-path', 'encrypted']);
+  const seen = await capture(switchOf(hosts, 'br1'), [], () => expectFullSize(one, tasks, mtu));
+  expect(seen.kinds).toEqual(['udp/2377']);
+  await expectConnected(one, tasks);
+  expect(await one.ok(['doctor'])).toContain('the tunnel and its MTU');
+  await one.ok(['update', '--data-path', 'plain']);
+  await expectFullSize(one, tasks, plainMtu);
+});
+
 test('init refuses an address that cannot work and names a mistyped one, and its advice mends that', async () => {
   const one = hosts.host(1);
   await one.start();
@@ -155,8 +188,11 @@ async function plugSecondLink(host: Host): Promise<void> {
   await ip(host.namespace, `addr add ${dataPathOf(host)}/24 dev eth1`, 'link set eth1 mtu 1400 up');
 }
 
-/** `router` takes the host's address, and translates only what passes it from one side to the other. */
-async function putBehindNat(host: Host, router: Host): Promise<void> {
+/**
+ * `router` takes the host's address, and translates only what passes it from one side to the other.
+ * A `shared` one lets in only answers, and gives each flow another port.
+ */
+async function putBehindNat(host: Host, router: Host, kind: '1:1' | 'shared' = '1:1'): Promise<void> {
   const lan = `192.168.7${host.index}`;
   await ip(
     router.namespace,
@@ -173,11 +209,13 @@ async function putBehindNat(host: Host, router: Host): Promise<void> {
     `route add default via ${lan}.1`,
   );
   await router.run('sh', ['-c', 'echo 1 >/proc/sys/net/ipv4/ip_forward']);
+  const inward = kind === '1:1' ? `iifname eth0 ip daddr ${host.address} dnat to ${lan}.2;` : '';
+  const outward = `oifname eth0 ip saddr ${lan}.2 snat to ${host.address}${kind === '1:1' ? '' : ' random'};`;
   await nft(
     router,
     `table ip router {
-      chain inward { type nat hook prerouting priority dstnat; iifname eth0 ip daddr ${host.address} dnat to ${lan}.2; }
-      chain outward { type nat hook postrouting priority srcnat; oifname eth0 ip saddr ${lan}.2 snat to ${host.address}; }
+      chain inward { type nat hook prerouting priority dstnat; ${inward} }
+      chain outward { type nat hook postrouting priority srcnat; ${outward} }
     }\n`,
   );
 }
@@ -215,6 +253,17 @@ async function expectConnected(manager: Host, tasks: ReadonlyMap<Host, string>):
       expect(await until(`${from.name} reaches ${to.name}`, () => manager.ok(get))).toMatch(`${to.name} `);
       const answer = await until(`${to.name} through ${from.name}`, () => page(from.address, 8080 + to.index));
       expect(answer).toBe(`${to.name} ${hosts.outside}\n`);
+    }
+  }
+}
+
+/** Each task's link has this MTU, and a packet of that size reaches each other task and comes back. */
+async function expectFullSize(manager: Host, tasks: ReadonlyMap<Host, string>, mtu: number): Promise<void> {
+  for (const taskId of tasks.values()) {
+    expect(await manager.ok(['exec', taskId, 'cat', '/sys/class/net/eth0/mtu'])).toBe(`${mtu}\n`);
+    for (const { name } of tasks.keys()) {
+      const ping = ['exec', taskId, 'ping', '-c', '1', '-W', '2', '-s', `${mtu - 28}`, `tasks.on-${name}`];
+      expect(await until(`${name} answers`, () => manager.ok(ping))).toContain(`${mtu - 20} bytes from`);
     }
   }
 }

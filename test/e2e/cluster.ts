@@ -31,11 +31,16 @@ export interface TaskRow {
  * Makes host 1 a cluster and joins `nodes` hosts in all: `managers` become managers, the rest
  * workers. Waits until all are ready.
  */
-export async function formCluster(hosts: Hosts, managers: number, nodes = hosts.hosts.length): Promise<void> {
+export async function formCluster(
+  hosts: Hosts,
+  managers: number,
+  nodes = hosts.hosts.length,
+  initFlags: readonly string[] = [],
+): Promise<void> {
   const first = hosts.host(1);
   const members = hosts.hosts.slice(0, nodes);
   await Promise.all(members.filter((host) => !host.alive).map((host) => host.start()));
-  await first.ok(['init']);
+  await first.ok(['init', ...initFlags]);
   const tokens = {
     manager: (await first.ok(['join-token', 'manager', '-q'])).trim(),
     worker: (await first.ok(['join-token', 'worker', '-q'])).trim(),

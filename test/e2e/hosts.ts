@@ -557,12 +557,21 @@ async function removeProxy(host: Host): Promise<void> {
   for (const parent of ['/run', '/dev/shm']) rmSync(join(parent, folder), { recursive: true, force: true });
 }
 
+/** `wireguard-go` ends with its device. Until then it keeps the host's namespace alive. */
+async function removeTunnel({ namespace }: Host): Promise<void> {
+  const [name] = /\btscw[0-9a-f]{8}/.exec((await execute('ip', ['-n', namespace, '-brief', 'link'])).stdout) ?? [];
+  if (name === undefined) return;
+  await execute('ip', ['-n', namespace, 'link', 'delete', name]);
+  await until('wireguard-go ends', async () => !existsSync(`/run/wireguard/${name}.sock`) || undefined);
+}
+
 /**
  * Removes the leftovers of killed daemons and shims: secrets in memory, runc's state, empty
  * cgroups.
  */
 async function removeRemains(host: Host): Promise<void> {
   await removeProxy(host);
+  await removeTunnel(host);
   const folder = memoryFolderName(join(host.dir, 'data/worker'));
   for (const parent of ['/run', '/dev/shm']) rmSync(join(parent, folder), { recursive: true, force: true });
   rmSync(`/run/containerd/runc/${host.containerdNamespace}`, { recursive: true, force: true });

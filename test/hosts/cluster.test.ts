@@ -6,8 +6,10 @@
 import { createServer } from 'node:http';
 import { afterAll, expect, test } from 'vitest';
 import { version } from '../../src/lib/installation.ts';
+import { capture } from '../e2e/capture.ts';
 import { nodeTable, running } from '../e2e/cluster.ts';
 import { must } from '../e2e/hosts.ts';
+import { underLoad } from '../e2e/route-load.ts';
 import {
   bePatient,
   converged,
@@ -21,14 +23,16 @@ import {
   pids,
 } from './checks.ts';
 import { eventually, Guest } from './guest.ts';
-import { Reader, setUp, stepsOf } from './guide.ts';
-import { outside } from './lab.ts';
+import { openingOf, Reader, setUp, stepsOf } from './guide.ts';
+import { lab, outside } from './lab.ts';
 import { onLaptop } from './laptop.ts';
 
 const [host1, host2, host3] = [new Guest(1), new Guest(2), new Guest(3)];
 const two = [host1, host2];
 const three = [...two, host3];
 const reader = new Reader(three);
+const firewallOf = (guest: Guest) => (guest === host3 ? 'firewalld' : 'ufw');
+const wire = { enter: [], bridge: 'switch', outside: [lab.outside, outside.address] };
 
 function once<T>(work: () => Promise<T>): () => Promise<T> {
   let done: Promise<T> | undefined;
@@ -36,7 +40,7 @@ function once<T>(work: () => Promise<T>): () => Promise<T> {
 }
 
 const installed = once(async () => {
-  await Promise.all(three.map((guest) => setUp(guest, guest === host3 ? 'firewalld' : 'ufw', 'bare')));
+  await Promise.all(three.map((guest) => setUp(guest, firewallOf(guest), 'bare')));
   for (const guest of three) await guest.sh('! command -v containerd haproxy tscluster');
   await Promise.all([install(three), eventually(() => host1.ok(bePatient))]);
 });
@@ -71,8 +75,17 @@ async function allReady(guests: readonly Guest[]): Promise<void> {
 
 /** A task on each node finds each of them by name, and sends it more than one packet. */
 async function expectOverlay(name: string, flags: readonly string[]): Promise<void> {
+  await createOverlay(name, flags);
+  await expectConnected(name);
+  await host1.ok(['service', 'rm', name]);
+}
+
+async function createOverlay(name: string, flags: readonly string[]): Promise<void> {
   await host1.ok(['network', 'create', '--driver', 'overlay', ...flags, name]);
   await create(host1, name, ['--mode', 'global', '--network', name, 'busybox', 'httpd', '-f', '-h', '/bin']);
+}
+
+async function expectConnected(name: string): Promise<void> {
   const tasks = await running(host1, name);
   expect(tasks.length).toBeGreaterThan(1);
   const fetchAll = `for at in ${name} $(nslookup -type=a tasks.${name} | awk '/^Address: /{print $2}'); do
@@ -82,7 +95,6 @@ async function expectOverlay(name: string, flags: readonly string[]): Promise<vo
       expect((await inside(host1, id, fetchAll)).split('\n')).toHaveLength(tasks.length + 1),
     );
   for (const { id } of tasks) await expectWayOut(host1, id);
-  await host1.ok(['service', 'rm', name]);
 }
 
 afterAll(() => Promise.all(three.map((guest) => guest.destroy())));
@@ -144,9 +156,71 @@ test('containers reach each other and the outside by name', async () => {
   await expectOverlay('plain', []);
 });
 
-test('an encrypted network works without a further rule in ufw', async () => {
+const markers = ['Welcome to nginx!', shop['index.html'], 'BusyBox'];
+const withSealed = once(async () => {
+  await deployed();
   await threeNodes();
-  await expectOverlay('sealed', ['--opt', 'encrypted']);
+  await createOverlay('sealed', ['--opt', 'encrypted']);
+});
+
+function overhear() {
+  return capture(wire, markers, async () => {
+    await expectShop();
+    await expectNginx(three, 8080);
+    await expectConnected('sealed');
+  });
+}
+
+test("the kernel's tunnel hides routes, published ports and an encrypted network, without ESP", async () => {
+  await withSealed();
+  expect(await overhear()).toEqual({ kinds: ['tcp/2377', 'udp/2377'], markers: [] });
+  for (const guest of three) expect(await guest.sh('ip -brief link show type wireguard')).toMatch(/^tscw/);
+});
+
+test('a deleted tunnel lets nothing leave in clear, and comes back', async () => {
+  await withSealed();
+  await expectShop();
+  const remove = (guest: Guest) => guest.sh('ip link delete "$(wg show interfaces)"');
+  const addresses = three.map(({ address }) => address);
+  const repaired = () => Promise.all([host2, host3].map(remove)).then(() => expectNginx(three, 8080));
+  const seen = await capture(wire, markers, () => underLoad(addresses, 'shop.example.com', repaired, 20));
+  expect(seen.markers).toEqual([]);
+  expect(seen.kinds).not.toContain('udp/4789');
+});
+
+test('the tunnel stays while a firewall closes the plain port', async () => {
+  await withSealed();
+  const { code, stderr } = await host1.cli(['update', '--data-path', 'plain']);
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/stays encrypted:\n.*node host\d: .*udp\/4789/s)]);
+  await eventually(() => expectNoWarning(host1));
+});
+
+test('on a plain path IPsec needs no further rule, and the tunnel needs its module; changes lose no request', async () => {
+  await withSealed();
+  for (const guest of three) await guest.sh(openingOf(firewallOf(guest), 'plain').join('\n'));
+  await eventually(() => expectNoWarning(host1));
+  await expectShop();
+  await expectNginx(three, 8080);
+  const before = await Promise.all(three.map(pids));
+  const change = async (mode: string) => {
+    const addresses = three.map(({ address }) => address);
+    const load = await underLoad(addresses, 'shop.example.com', () => host1.ok(['update', '--data-path', mode]), 20);
+    expect(load.lost).toEqual([]);
+    expect(load.sent).toBeGreaterThan(0);
+  };
+  await change('plain');
+  expect(await overhear()).toEqual({ kinds: ['esp', 'tcp/2377', 'udp/4789'], markers: markers.slice(0, 2) });
+
+  await host2.sh('modprobe -r wireguard; echo install wireguard /bin/false >/etc/modprobe.d/none.conf');
+  expect((await host1.cli(['update', '--data-path', 'encrypted'])).stderr).toContain(
+    'node host2: its kernel has no WireGuard',
+  );
+  await host2.sh('rm /etc/modprobe.d/none.conf');
+  await change('encrypted');
+  await expectConnected('sealed');
+  for (const guest of three) expect(await guest.sh('ip xfrm state; ip xfrm policy')).toBe('');
+  expect(await Promise.all(three.map(pids))).toEqual(before);
+  await host1.ok(['service', 'rm', 'sealed']);
 });
 
 /** The processes of `web`. */

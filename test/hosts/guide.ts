@@ -1,6 +1,7 @@
 /** Follows docs/first-cluster.md on guests, word for word. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { DataPathMode } from '../../src/model/data-path.ts';
 import { projectDir } from '../e2e/hosts.ts';
 import { blocksOf, commandsOf, missingLines } from '../support/markdown.ts';
 import { bePatient } from './checks.ts';
@@ -38,21 +39,32 @@ export function stepsOf(heading: string): readonly Step[] {
   });
 }
 
-/** Creates the guest, and opens its firewall for the cluster and its routes as the manual says. */
-export async function setUp(guest: Guest, firewall: Firewall, content: Content): Promise<void> {
+/** The manual's commands that open the cluster's ports. A plain data path has another UDP port. */
+export function openingOf(firewall: Firewall, dataPath: DataPathMode): readonly string[] {
   const program = { ufw: 'ufw', firewalld: 'firewall-cmd' }[firewall];
   const opening = blocksOf(read('firewalls')).find(({ text }) => text.startsWith(program));
   if (opening === undefined) throw new Error(`docs/firewalls.md has no commands for ${firewall}`);
+  const lines = commandsOf(opening).map(({ line }) => line);
+  return dataPath === 'plain' ? lines.map((line) => line.replace(/2377(?= proto(col)?.udp)/, '4789')) : lines;
+}
+
+/** Creates the guest, and opens its firewall for the cluster and its routes as the manual says. */
+export async function setUp(
+  guest: Guest,
+  firewall: Firewall,
+  content: Content,
+  dataPath: DataPathMode = 'encrypted',
+): Promise<void> {
   const routes = {
     ufw: 'ufw allow 80,443/tcp',
     firewalld: 'firewall-cmd --permanent --add-service=http --add-service=https',
   }[firewall];
-  await guest.create(firewall, [routes, ...commandsOf(opening).map(({ line }) => line)], content);
+  await guest.create(firewall, [routes, ...openingOf(firewall, dataPath)], content);
 }
 
 /** A cluster of one guest, whose package is installed by hand. */
 export async function foundAlone(guest: Guest): Promise<void> {
-  await setUp(guest, 'ufw', 'dependencies');
+  await setUp(guest, 'ufw', 'dependencies', 'plain');
   await guest.copyPackage();
   for (const { line } of stepsOf('Install')) await guest.sh(line);
   await guest.ok(['init', '--advertise-addr', guest.address]);

@@ -20,7 +20,7 @@ describe.skipIf(!Object.values(oldDebs).every(existsSync))('after an upgrade fro
   }
 
   beforeAll(async () => {
-    await Promise.all(guests.map((one) => setUp(one, 'ufw', one === worker ? '3f7fa91' : 'd540bd71')));
+    await Promise.all(guests.map((one) => setUp(one, 'ufw', one === worker ? '3f7fa91' : 'd540bd71', 'plain')));
     await guest.ok(['init', '--advertise-addr', guest.address]);
     await guest.ok(bePatient);
     await join(worker, 'worker');
@@ -52,6 +52,10 @@ describe.skipIf(!Object.values(oldDebs).every(existsSync))('after an upgrade fro
   test('all nodes have this version, and the same processes run', async () => {
     expect(await guest.ok(['node', 'ls', '--format', '{{.EngineVersion}}'])).toBe(`${version}\n`.repeat(3));
     expect(await allPids()).toEqual(before);
+  });
+
+  test('the data path stays plain', async () => {
+    expect(await guest.ok(['info'])).toContain('Data path: plain\n');
   });
 
   test('no request was lost', async ({ annotate }) => {

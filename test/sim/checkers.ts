@@ -92,6 +92,7 @@ export class Checkers {
     this.#world.files.committed(commit.events);
     this.failovers.committed(commit.events);
     this.#world.stops.committed(commit.events);
+    this.#world.dataPaths.committed(commit.events);
     for (const event of commit.events) this.#world.trace(`${host} v${commit.version} ${describe(event)}`);
   }
 
@@ -101,6 +102,7 @@ export class Checkers {
     this.#doubles.step();
     this.#oneWriter.step();
     this.#world.files.step();
+    this.#world.dataPaths.step();
     this.failovers.step();
     this.#noLongDoubles();
     this.#absenceIsNoticed();

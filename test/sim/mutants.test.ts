@@ -10,6 +10,7 @@ import * as slots from '../../src/manager/orchestrator/reconcile/slot.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import * as affinity from '../../src/scheduler/volume-affinity.ts';
 import * as home from '../../src/tasks/home.ts';
+import * as dataPath from '../../src/tasks/data-path.ts';
 import { ClaimGate } from '../../src/worker/agent/claim-gate.ts';
 import { Run, specOf } from './run.ts';
 import { cutOff, overload } from './storms.ts';
@@ -17,6 +18,7 @@ import { cutOff, overload } from './storms.ts';
 afterEach(() => void vi.restoreAllMocks());
 
 const { decideSlot } = slots;
+const { hasCarriedOut, lateNodes } = dataPath;
 const { sendHome } = affinity;
 const Ports = [{ TargetPort: 80, PublishedPort: 7000, Protocol: 'tcp', PublishMode: 'ingress' }] as const;
 
@@ -157,6 +159,29 @@ const mutants: readonly Mutant[] = [
       await run.put(specOf('postgres'), 10_000);
     },
     complaint: /postgres\.1 .* starts beside the departing writer db\.1/,
+  },
+  {
+    name: 'a change of the data path that waits for no node',
+    mutate: () => vi.spyOn(dataPath, 'lateNodes').mockReturnValue([]),
+    async scenario(run) {
+      run.host('a2').crash();
+      await run.call('cluster.dataPath', { mode: 'encrypted' });
+      await run.world.pass(2_000);
+    },
+    complaint: /a\d sends (by tunnel|in clear), which a\d drops/,
+  },
+  {
+    name: 'a trial that ignores lost test packets',
+    mutate: () =>
+      vi
+        .spyOn(dataPath, 'lateNodes')
+        .mockImplementation((view, order) => lateNodes(view, order).filter((node) => !hasCarriedOut(node, order))),
+    async scenario(run) {
+      run.world.dataPaths.closed.add(1);
+      await run.call('cluster.dataPath', { mode: 'encrypted' });
+      await run.world.pass(5_000);
+    },
+    complaint: /traffic moves in turn 2, although test packets were lost/,
   },
 ];
 

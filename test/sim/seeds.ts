@@ -9,7 +9,7 @@ export interface SeedGroup {
 }
 
 export function optionsOf(seed: number): WorldOptions {
-  return { hasAgentOnManager: seed % 3 === 0, hasOperator: seed % 5 < 2 };
+  return { hasAgentOnManager: seed % 3 === 0, hasOperator: seed % 5 < 2, changesDataPath: seed % 5 === 4 };
 }
 
 /** Every `step`th seed from `first` to `last`. */

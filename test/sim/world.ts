@@ -25,6 +25,7 @@ import { AgentHost } from './agent-host.ts';
 import { Checkers } from './checkers.ts';
 import { Client } from './client.ts';
 import { Owners } from './data.ts';
+import { DataPaths } from './data-path.ts';
 import { Faults } from './faults.ts';
 import { Files } from './files.ts';
 import { ManagerAgent } from './manager-agent.ts';
@@ -57,6 +58,8 @@ export interface WorldOptions {
   readonly hasAgentOnManager?: boolean;
   /** An operator of applications with data takes the place of the other users. */
   readonly hasOperator?: boolean;
+  /** One of those other users turns the tunnel on and off. */
+  readonly changesDataPath?: boolean;
 }
 
 const stepMs = 20;
@@ -83,9 +86,10 @@ export class World {
   readonly root: Authority | undefined;
   readonly client: Client;
   readonly faults: Faults;
+  readonly dataPaths: DataPaths;
   readonly files = new Files(this);
   readonly #operator: Operator | undefined;
-  readonly #users: readonly (Client | Owners | Operator)[];
+  readonly #users: readonly (Client | Owners | Operator | DataPaths)[];
   /** By Raft group: members of one do not hear those of another. */
   readonly #buses = new Map<number, MemoryBus>();
   readonly #checkers = new Map<number, Checkers>();
@@ -116,7 +120,9 @@ export class World {
     this.client = new Client(this, seed);
     this.faults = new Faults(this, seed);
     this.#operator = options.hasOperator === true ? new Operator(this, seed) : undefined;
-    this.#users = this.#operator === undefined ? [this.client, new Owners(this, seed)] : [this.#operator];
+    this.dataPaths = new DataPaths(this, seed);
+    const changers = options.changesDataPath === true ? [this.dataPaths] : [];
+    this.#users = this.#operator === undefined ? [this.client, new Owners(this, seed), ...changers] : [this.#operator];
     new Workload(this, seed).start();
     const skews = seededRandom(seed * 8 + 7);
     for (const { name } of [...this.managers, ...this.agents])
@@ -340,7 +346,8 @@ export class World {
       ({ replaces, desired, status }) =>
         replaces !== undefined && desired <= TaskState.running && status.state < TaskState.running,
     );
-    return this.wrongService() ?? (next && `${next.id} has yet to take over`) ?? this.#wrongContainer(view);
+    const wrong = this.wrongService() ?? (next && `${next.id} has yet to take over`) ?? this.#wrongContainer(view);
+    return wrong ?? this.dataPaths.unfinished();
   }
 
   /** Why a service does not run as it should. */

@@ -24,7 +24,7 @@ import type {
   ManagerPeer,
 } from '../../model/messages/assignment.ts';
 import type { NodeRequest } from '../../model/messages/node-request.ts';
-import type { NodeCertificate, TaskStatus } from '../../model/objects.ts';
+import type { NodeCertificate, NodeDescription, TaskStatus } from '../../model/objects.ts';
 import type { NodeRole } from '../../model/spec.ts';
 import { TaskState } from '../../model/task-state.ts';
 import type { Dialer } from '../../rpc/port.ts';
@@ -205,12 +205,7 @@ class NodeAgent implements Agent {
       clock,
       random,
       log,
-      describe: async () =>
-        this.#halt.describe({
-          ...(await executor.describe()),
-          ...defined({ dataPathAddr: options.dataPathAddr?.() }),
-          ...(options.isJoining?.() === true && { joining: true }),
-        }),
+      describe: async () => this.#halt.describe(await descriptionOf(options)),
       certificate: () => options.certificate?.(),
       recoveredAt: options.recoveredAt ?? 0,
       recovered: (recoveredAt) => options.onRecovered?.(recoveredAt),
@@ -413,4 +408,12 @@ class NodeAgent implements Agent {
     if (set === 'gap') this.#session.restart('assignments are missing');
     else if (set !== 'incomplete') this.#tasks.apply(set);
   }
+}
+
+async function descriptionOf({ executor, dataPathAddr, isJoining }: AgentOptions): Promise<NodeDescription> {
+  return {
+    ...(await executor.describe()),
+    ...defined({ dataPathAddr: dataPathAddr?.() }),
+    ...(isJoining?.() === true && { joining: true }),
+  };
 }

@@ -1,0 +1,88 @@
+/** A user who turns the tunnel on and off, and the invariants of those changes. */
+import { sleep } from '../../src/lib/clock.ts';
+import { ClusterError } from '../../src/lib/errors.ts';
+import { between, type Random, seededRandom } from '../../src/lib/random.ts';
+import type { DataPathMode, DataPathOrder } from '../../src/model/data-path.ts';
+import type { ChangeEvent } from '../../src/model/view.ts';
+import type { AgentHost } from './agent-host.ts';
+import type { World } from './world.ts';
+
+/** Where a node's packets go at each step, and from where it accepts them. */
+const ways = {
+  plain: { sends: 'in clear', accepts: ['in clear'] },
+  listen: { sends: 'in clear', accepts: ['in clear', 'by tunnel'] },
+  send: { sends: 'by tunnel', accepts: ['in clear', 'by tunnel'] },
+  sealed: { sends: 'by tunnel', accepts: ['by tunnel'] },
+} as const;
+
+const orderOf = ({ executor }: AgentHost) => executor.networks?.state.self?.tunnel;
+
+export class DataPaths {
+  /** The turns during which the first agent gets no test packet. */
+  readonly closed = new Set<number>();
+  readonly #world: World;
+  readonly #random: Random;
+  #isStopped = false;
+
+  constructor(world: World, seed: number) {
+    this.#world = world;
+    this.#random = seededRandom(-seed);
+    const [first] = world.agents;
+    if (first?.executor.networks !== undefined)
+      first.executor.networks.hears = () => !this.closed.has(orderOf(first)?.turn ?? 0);
+  }
+
+  start(): void {
+    for (let turn = 1; turn < 100; turn++) if (between(this.#random, 0, 5) === 0) this.closed.add(turn);
+    this.#world.run(this.#toggle());
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Call once per commit. */
+  committed(events: readonly ChangeEvent[]): void {
+    for (const event of events)
+      if (event.table === 'cluster' && event.before?.dataPath !== undefined && event.after?.dataPath !== undefined)
+        this.#triedFirst(event.before.dataPath, event.after.dataPath);
+  }
+
+  /** After every step: each node accepts what each other one sends. A host that is off counts too. */
+  step(): void {
+    const nodes = this.#world.agents.filter(({ executor }) => executor.networks?.state.self !== undefined);
+    const waysOf = (agent: AgentHost) => ways[orderOf(agent)?.step ?? 'plain'];
+    for (const from of nodes) {
+      const { sends } = waysOf(from);
+      const deaf = nodes.find((to) => !waysOf(to).accepts.some((way) => way === sends));
+      if (deaf !== undefined) this.#world.fail(`${from.name} sends ${sends}, which ${deaf.name} drops`);
+    }
+  }
+
+  /** Why a change has not ended. */
+  unfinished(): string | undefined {
+    const { step = 'plain', wanted = 'plain' } = this.#world.leader()?.process?.store.view.cluster()?.dataPath ?? {};
+    const last = wanted === 'plain' ? 'plain' : 'sealed';
+    const late = this.#world.agents.find((agent) => (orderOf(agent)?.step ?? 'plain') !== last);
+    return step === last && late === undefined ? undefined : `the data path is at ${step} on its way to ${wanted}`;
+  }
+
+  #triedFirst(before: DataPathOrder, after: DataPathOrder): void {
+    if (ways[before.step].sends !== ways[after.step].sends && this.closed.has(before.turn))
+      this.#world.fail(`traffic moves in turn ${after.turn}, although test packets were lost`);
+  }
+
+  async #toggle(): Promise<void> {
+    const world = this.#world;
+    for (;;) {
+      await sleep(world.clock, between(this.#random, 100, 4_000));
+      if (this.#isStopped) return;
+      const process = world.leader()?.process;
+      if (process?.clock.frozen !== false) continue;
+      const mode: DataPathMode = process.store.view.cluster()?.dataPath?.wanted === 'encrypted' ? 'plain' : 'encrypted';
+      process.manager.backend.call('cluster.dataPath', { mode }).catch((error: unknown) => {
+        if (!(error instanceof ClusterError) || error.kind === 'internal') world.fail(String(error));
+      });
+    }
+  }
+}
