@@ -1,10 +1,11 @@
 /**
- * Networks, measured: `npm run bench:networks -- [driver|cluster]`. Prints a table and a JSON line
+ * Networks, measured: `npm run bench:networks -- [driver|cluster|tunnel]`. Prints a table and a JSON line
  * per result. Needs root.
  */
 import { measureCluster } from './cluster.ts';
 import { measureDriver } from './driver.ts';
 import type { Result } from './result.ts';
+import { measureTunnel } from './tunnel.ts';
 
 const results: Result[] = [];
 
@@ -20,10 +21,9 @@ function describe({ case: name, value, unit, ratio, must, note }: Result): strin
 }
 
 const [only] = process.argv.slice(2);
-if (only !== undefined && only !== 'driver' && only !== 'cluster')
-  throw new Error(`"${only}" is neither driver nor cluster`);
-if (only !== 'cluster') await measureDriver(say);
-if (only !== 'driver') await measureCluster(say);
+const parts = { driver: measureDriver, cluster: measureCluster, tunnel: measureTunnel };
+if (only !== undefined && !(only in parts)) throw new Error(`"${only}" is none of ${Object.keys(parts).join(', ')}`);
+for (const [name, measure] of Object.entries(parts)) if ((only ?? name) === name) await measure(say);
 
 process.stdout.write('\n| what | figure | compared | |\n|---|---|---|---|\n');
 for (const result of results) process.stdout.write(`| ${describe(result).join(' | ')} |\n`);

@@ -1,7 +1,7 @@
 export interface Result {
   readonly case: string;
   readonly value: number;
-  readonly unit: 'ms' | '1/s';
+  readonly unit: 'ms' | '1/s' | 'Mbit/s';
   readonly ratio?: number;
   readonly must?: string;
   readonly note?: string;

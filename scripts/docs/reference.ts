@@ -3,6 +3,7 @@
 import { allCommands, type CommandInfo, commandTree, type FlagInfo } from '../../src/cli/command-tree.ts';
 import { exitCodes } from '../../src/cli/failure.ts';
 import { assert } from '../../src/lib/assert.ts';
+import { tunnelPort } from '../../src/model/data-path.ts';
 import {
   defaultClusterSpec,
   defaultHealthcheck,
@@ -188,13 +189,15 @@ function ports(): readonly string[] {
       'Raft and tasks, over mutual TLS',
       '`--listen-addr`',
     ],
+    [`udp/${tunnelPort}`, 'every node to every node, on an encrypted data path', 'WireGuard', ''],
+    [`udp/${tunnelPort + 1}`, 'sends only, while the data path changes', 'Test packets', ''],
     [
       `udp/${defaultClusterNetwork.dataPathPort}`,
-      'every node to every node, and nobody else',
+      'every node to every node and nobody else, on a plain data path',
       'VXLAN, neither encrypted nor authenticated',
       '`init --data-path-port`',
     ],
-    ['IP protocol 50', 'every node to every node', 'ESP, for encrypted networks', ''],
+    ['IP protocol 50', 'every node to every node, on a plain data path', 'ESP, for encrypted networks', ''],
     [
       `udp/${defaultClusterNetwork.dataPathPort + 1}`,
       'within each node, after decryption',

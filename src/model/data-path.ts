@@ -44,6 +44,8 @@ export interface TunnelReport {
 export const unheardMax = 16;
 /** UDP. The managers' port has the same number in TCP. */
 export const tunnelPort = 2377;
+/** Test packets come from this UDP port. Those of VXLAN come from the host's ephemeral ports. */
+export const probePort = tunnelPort + 1;
 /** An older leader would order no tunnel, and an older node would send in clear. */
 export const dataPathKind = 'encrypted data path';
 
@@ -95,9 +97,9 @@ export function assertKnowsTunnel(cluster: WithDataPath, reads: readonly string[
 
 /** VXLAN uses the data path port and the next one. Errors: `invalid`. */
 export function checkTunnelPort(dataPathPort: number): void {
-  if (dataPathPort !== tunnelPort && dataPathPort + 1 !== tunnelPort) return;
+  if (dataPathPort + 1 < tunnelPort || dataPathPort > probePort) return;
   throw invalid(
-    `the tunnel needs udp/${tunnelPort}, which a cluster with --data-path-port ${dataPathPort} uses for VXLAN`,
+    `the tunnel needs udp/${tunnelPort} and udp/${probePort}, and a cluster with --data-path-port ${dataPathPort} uses one of them for VXLAN: create it with another port`,
   );
 }
 

@@ -26,7 +26,6 @@ function* publicPath(view: ClusterView): Iterable<Found> {
     code: 'data-path-plain',
     level: 'advice',
     check: 'encrypted',
-    text: `traffic between containers, and from routes and published ports to them, reaches the public address ${open} in clear text: open udp/${tunnelPort} between the nodes, and encrypt it`,
-    remedy: [{ run: 'tscluster update --data-path encrypted' }],
+    text: `traffic between containers, and from routes and published ports to them, reaches the public address ${open} in clear text: open udp/${tunnelPort} between the nodes, and run "tscluster update --data-path encrypted"`,
   };
 }

@@ -1,5 +1,6 @@
 /** What an operator does to the three apps on purpose. */
 import { expect, onTestFinished, test } from 'vitest';
+import { capture, switchOf } from '../e2e/capture.ts';
 import { running, taskTable } from '../e2e/cluster.ts';
 import type { Host } from '../e2e/hosts.ts';
 import { urls } from './clients.ts';
@@ -37,6 +38,31 @@ async function emptied(host: Host): Promise<void> {
 }
 
 test('the first deploy gives the users of a volume one folder', () => apps.expectWhole());
+
+test('the switch sees no text of the apps, and does on a plain data path', async () => {
+  const { site } = apps;
+  const probes = { 'by-route': `${urls.orders}/?`, 'by-port': `${urls.etcd}/version?` };
+  // The members of etcd pass a key on over their overlay network.
+  const markers = [...Object.keys(probes), 'by-overlay'];
+  const overhear = () =>
+    capture(switchOf(site.hosts), markers, async () => {
+      // Three times through each host, so that one request crosses to another.
+      for (const [marker, url] of Object.entries(probes))
+        for (const via of site.reachable.flatMap((host) => [host, host, host])) await site.ask(url + marker, { via });
+      await site.ask(`${urls.etcd}/v3/kv/put`, { method: 'POST', body: JSON.stringify({ key: btoa('by-overlay') }) });
+      await Promise.all(ledgers.map((ledger) => ledger.progress()));
+    });
+  const ledgers = [...apps.clients.values()].flatMap((client) => Object.values(client.ledgers));
+  const failures = () => ledgers.flatMap((ledger) => ledger.failures);
+  await site.settled();
+  const before = failures();
+  expect(await overhear()).toEqual({ kinds: ['tcp/2377', 'udp/2377'], markers: [] });
+  await site.manager.ok(['update', '--data-path', 'plain']);
+  expect((await overhear()).markers).toEqual(markers);
+  await site.manager.ok(['update', '--data-path', 'encrypted']);
+  expect(failures()).toEqual(before);
+  await apps.expectWhole();
+});
 
 test('a release and its rollback keep all data, and fail no order', async () => {
   const { site } = apps;

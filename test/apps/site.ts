@@ -42,7 +42,7 @@ export class Site {
     for (const spare of hosts.hosts.slice(3)) this.unreachable.add(spare);
   }
 
-  /** A cluster with nothing deployed, and a registry with the images of `stacks`. */
+  /** An encrypted cluster with nothing deployed, and a registry with the images of `stacks`. */
   static async up(
     { spares = 0, hasRegistry = true, ...options }: SiteOptions,
     stacks: readonly StackName[],
@@ -50,7 +50,7 @@ export class Site {
     const hosts = await Hosts.up({ ...options, count: 3 + spares });
     try {
       if (hasRegistry) hosts.mirrors = [await hosts.startRegistry()];
-      await formCluster(hosts, 3, 3);
+      await formCluster(hosts, 3, 3, ['--data-path', 'encrypted']);
       await hosts.host(1).ok(beCalm);
       const push = async (registry: string) => {
         for (const stack of stacks) await pushImages(registry, stack);

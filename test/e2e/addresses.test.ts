@@ -1,5 +1,5 @@
 /** Nodes with a data path of their own, nodes behind NAT, and addresses that are mistyped. */
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { capture, switchOf } from './capture.ts';
 import { beCalm, containerMap, page, running } from './cluster.ts';
 import { type Host, Hosts, must, until } from './hosts.ts';
@@ -125,6 +125,23 @@ test.for([
   expect(await one.ok(['doctor'])).toContain('the tunnel and its MTU');
   await one.ok(['update', '--data-path', 'plain']);
   await expectFullSize(one, tasks, plainMtu);
+});
+
+test('info warns of a plain data path between public addresses, until its advice is followed', async () => {
+  const [one, two] = [hosts.host(1), hosts.host(2)];
+  // The second switch leads nowhere.
+  const publicOf = ({ index }: Host) => `11.173.1.${index}`;
+  for (const host of [one, two]) await ip(host.namespace, `addr add ${publicOf(host)}/24 dev eth1`);
+  onTestFinished(async () => {
+    for (const host of [one, two]) await ip(host.namespace, `addr delete ${publicOf(host)}/24 dev eth1`);
+  });
+  await Promise.all([one.start(), two.start()]);
+  await one.ok(['init', '--data-path-addr', publicOf(one)]);
+  await join(two, one, '--data-path-addr', publicOf(two));
+  const warnings = async () => (await one.cli(['info'])).stderr;
+  await expect.poll(warnings).toMatch(/public address 11\.173\.1\.\d in clear text/);
+  await one.ok(['update', '--data-path', 'encrypted']);
+  expect(await warnings()).toBe('');
 });
 
 test('init refuses an address that cannot work and names a mistyped one, and its advice mends that', async () => {

@@ -31,7 +31,10 @@ export async function capture(wire: Wire, markers: readonly string[], work: () =
   const inSwitch = (...command: readonly string[]) => [...wire.enter, ...command];
   const between = wire.outside.map((address) => `not host ${address}`).join(' and ');
   const filter = `udp dst port ${lastPort} or ((ip or ip6) and not multicast and not icmp6 and ${between})`;
-  const child = spawn('env', inSwitch('tcpdump', '-i', wire.bridge, '-Z', 'root', '-B', '131072', '-U', '-w', '-', filter));
+  const child = spawn(
+    'env',
+    inSwitch('tcpdump', '-i', wire.bridge, '-Z', 'root', '-B', '131072', '-U', '-w', '-', filter),
+  );
   const closed = once(child, 'close');
   const [kinds, found] = [new Set<string>(), new Set<string>()];
   let said = '';

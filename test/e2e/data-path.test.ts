@@ -10,11 +10,21 @@ import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { ApiDataPath } from '../../src/model/messages/api-types.ts';
 import { openBackup } from '../../src/pki/backup.ts';
-import { canEncrypt } from '../../src/worker/network/kernel/xfrm.ts';
 import { createKernel } from '../../src/worker/network/kernel/kernel.ts';
+import { canEncrypt } from '../../src/worker/network/kernel/xfrm.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
 import { capture, switchOf } from './capture.ts';
-import { beCalm, beQuick, containerMap, containers, formCluster, leaderOf, nodeTable, page, running } from './cluster.ts';
+import {
+  beCalm,
+  beQuick,
+  containerMap,
+  containers,
+  formCluster,
+  leaderOf,
+  nodeTable,
+  page,
+  running,
+} from './cluster.ts';
 import { execute, type Host, Hosts, must, projectDir, until } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
 import { failuresOf, Load } from './load.ts';

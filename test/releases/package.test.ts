@@ -87,6 +87,32 @@ describe.skipIf(lacks('dpkg-deb'))('the packages', () => {
     expect(await ok('dpkg-deb', '-f', packages[0], 'Depends')).not.toMatch(/haproxy|crun/);
   });
 
+  test.skipIf(lacks('apt-get'))("bring WireGuard's tools, but not the kernel that those recommend", async () => {
+    const needed = (await ok('dpkg-deb', '-f', packages[0], 'Depends')).match(/(?<=^|, )[\w.+-]+/g) ?? [];
+    expect(needed).toContain('wireguard-tools');
+    // As in Debian.
+    const fields = {
+      'wireguard-tools': 'Recommends: wireguard-modules (>= 0.0.20171001) | wireguard-dkms (>= 0.0.20191219)\n',
+      'linux-image': 'Provides: wireguard-modules (= 1.0.0)\n',
+    };
+    const stanza = (name: string) =>
+      `Package: ${name}\nVersion: 99\nArchitecture: all\nFilename: ${name}.deb\nSize: 1\n${fields[name] ?? ''}`;
+    writeFiles(`${dir}/apt`, {
+      'mirror/Packages': [...needed, 'linux-image'].map(stanza).join('\n'),
+      'etc/apt/sources.list': `deb [trusted=yes] file:${dir}/apt/mirror ./`,
+      'var/lib/dpkg/status': '',
+      'var/lib/apt/lists/partial/.keep': '',
+      'var/cache/apt/archives/partial/.keep': '',
+      config: `Dir "${dir}/apt"; APT::Architecture "amd64"; APT::Sandbox::User "root";`,
+    });
+    const apt = (...args: string[]) => execute('apt-get', args, { env: { ...env, APT_CONFIG: `${dir}/apt/config` } });
+    expect(await apt('update')).toMatchObject({ code: 0 });
+    const installed = async (what: string) =>
+      (await apt('--simulate', '--install-recommends', 'install', what)).stdout.match(/(?<=^Inst )\S+/gm)?.toSorted();
+    expect(await installed('wireguard-tools')).toEqual(['linux-image', 'wireguard-tools']);
+    expect(await installed(packages[0])).toEqual([...needed, 'tscluster'].toSorted());
+  });
+
   test('refuse to install the .deb where the archive would hide it', async () => {
     await ok('dpkg-deb', '--control', packages[0], `${dir}/control`);
     const preinst = () => execute(`${dir}/control/preinst`, ['install'], { env: { DPKG_ROOT: dir } });

@@ -17,7 +17,10 @@ test.each([1, 2, 4])('a change ends although the leader dies at each step (seed 
   const before = containers();
   for (const mode of ['encrypted', 'plain'] as const) {
     const first = order().turn + 1;
-    world.leader()?.process?.manager.backend.call('cluster.dataPath', { mode }).catch(() => {});
+    world
+      .leader()
+      ?.process?.manager.backend.call('cluster.dataPath', { mode })
+      .catch(() => {});
     for (const turn of [first, first + 1, first + 2]) {
       await run.until(`turn ${turn}`, () => world.leader() !== undefined && order().turn >= turn);
       const leader = world.leader() ?? expect.fail();
@@ -49,13 +52,17 @@ test('lost test packets and a missing module take the trial back, and a later on
 
 test('once traffic moves, the change waits for a node that dies, and goes on with its return', async () => {
   const { run, world, order, settled } = await setUp();
-  world.leader()?.process?.manager.backend.call('cluster.dataPath', { mode: 'encrypted' }).catch(() => {});
+  world
+    .leader()
+    ?.process?.manager.backend.call('cluster.dataPath', { mode: 'encrypted' })
+    .catch(() => {});
   await run.until('traffic moves', () => order().step === 'send');
-  run.host('a2').powerOff();
+  const late = world.agents.find(({ executor }) => executor.networks?.state.self?.tunnel?.step === 'listen');
+  late.powerOff();
   await world.pass(30_000);
   expect(order().step).toBe('send');
   expect(await run.call('cluster.dataPath', { mode: 'plain' })).toContain('still becoming encrypted');
-  run.host('a2').start();
+  late.start();
   await settled();
   expect(order().step).toBe('sealed');
 });

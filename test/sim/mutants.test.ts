@@ -9,8 +9,8 @@ import * as replacement from '../../src/manager/orchestrator/reconcile/replaceme
 import * as slots from '../../src/manager/orchestrator/reconcile/slot.ts';
 import { TaskState } from '../../src/model/task-state.ts';
 import * as affinity from '../../src/scheduler/volume-affinity.ts';
-import * as home from '../../src/tasks/home.ts';
 import * as dataPath from '../../src/tasks/data-path.ts';
+import * as home from '../../src/tasks/home.ts';
 import { ClaimGate } from '../../src/worker/agent/claim-gate.ts';
 import { Run, specOf } from './run.ts';
 import { cutOff, overload } from './storms.ts';

@@ -1,5 +1,4 @@
 /** Checks routes against the rest of the cluster: other routes, published ports and secrets. */
-
 import { ClusterError, invalid } from '../../lib/errors.ts';
 import { usesTunnel } from '../../model/data-path.ts';
 import { proxiesWithoutAccessRules } from '../../model/kinds.ts';

@@ -496,6 +496,19 @@ describe('acknowledgements', () => {
     expect(cluster.store.view.get('node', 'n1')?.networkProblems).toEqual(problems);
   });
 
+  test("bring a node's tunnel key to the others, unless it is already another node's", async () => {
+    const cluster = await twoTasks();
+    const [n1, n2] = await connected(cluster);
+    const tunnel = { step: 'listen', turn: 1, key: Buffer.alloc(32, 1).toString('base64') } as const;
+    for (const session of [n1, n2]) {
+      session.left.send({ kind: 'networkAck', version: 1, problems: [], tunnel });
+      await cluster.clock.advance(500);
+    }
+    expect(JSON.stringify(networkSets(n2.received))).toContain(tunnel.key);
+    expect(JSON.stringify(networkSets(n1.received))).not.toContain(tunnel.key);
+    expect(cluster.store.view.get('node', 'n2')?.tunnel?.obstacle).toContain('the tunnel key of another node');
+  });
+
   test('bring problems, which are stored once, bounded in pace and length, and cleared when they are gone', async () => {
     const cluster = await twoTasks();
     const [n1] = await connected(cluster);

@@ -1,5 +1,4 @@
 /** What several parts have to know of the WireGuard tunnel. */
-import { tunnelPort } from '../../../model/data-path.ts';
 import { hash8 } from './names.ts';
 
 export const tunnelPrefix = 'tscw';
@@ -14,6 +13,3 @@ export function tunnelLink(nodeId: string): string {
 export function isTunnelLink(name: string): boolean {
   return new RegExp(`^${tunnelPrefix}[0-9a-f]{8}$`).test(name);
 }
-
-/** Test packets come from this UDP port. Those of VXLAN come from the host's ephemeral ports. */
-export const probePort = tunnelPort + 1;

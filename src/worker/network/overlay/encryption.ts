@@ -5,13 +5,12 @@
  */
 import { createHmac } from 'node:crypto';
 import { ClusterError } from '../../../lib/errors.ts';
-import { isTrial, usesTunnel } from '../../../model/data-path.ts';
+import { isTrial, probePort, usesTunnel } from '../../../model/data-path.ts';
 import { encryptedPort, type NetworkState, type PeerRecord, type SelfRecord } from '../../../model/network.ts';
 import type { NetworkKey } from '../../../model/objects.ts';
 import { canonicalAddress, parseAddress } from '../../../model/values/ip.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import type { Entries, Entry } from '../kernel/state.ts';
-import { probePort } from '../kernel/tunnel-link.ts';
 import { aead, canEncrypt, ours, policyEntry, Xfrm } from '../kernel/xfrm.ts';
 
 /** ESP overhead: header, IV, trailer and authentication tag. */

@@ -1,10 +1,10 @@
 /** What a node has at each step of the data path: rules, guards and peers. Pure. */
-import { type DataPathOrder, isTrial, tunnelPort, usesTunnel } from '../../../model/data-path.ts';
+import { type DataPathOrder, isTrial, probePort, tunnelPort, usesTunnel } from '../../../model/data-path.ts';
 import { encryptedPort, type NetworkState, type PeerRecord, type SelfRecord } from '../../../model/network.ts';
 import { canonicalAddress } from '../../../model/values/ip.ts';
 import { isEncrypted } from '../../../model/values/network-options.ts';
 import type { TablePlan } from '../kernel/table.ts';
-import { probePort, tunnelLinks } from '../kernel/tunnel-link.ts';
+import { tunnelLinks } from '../kernel/tunnel-link.ts';
 
 /** It has one route, into the tunnel. */
 export const tunnelTable = 5449;

@@ -6,10 +6,10 @@ import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import type { Cancel, Clock } from '../../../lib/clock.ts';
 import { ClusterError, messageOf } from '../../../lib/errors.ts';
+import { probePort } from '../../../model/data-path.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { tableName } from '../kernel/names.ts';
 import { parseTable } from '../kernel/table.ts';
-import { probePort } from '../kernel/tunnel-link.ts';
 import type { Probed } from './plan.ts';
 
 export interface TrialOptions {
