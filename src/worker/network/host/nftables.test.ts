@@ -245,7 +245,7 @@ test('an encrypted network sends nothing in clear, whatever the policies of the 
     const { plan } = hostTable({ self: me, desired, ...planOf({ self: me }), refused: new Set(), view: undefined });
     return [plan, hostTable6(me, desired)].map((table) => table?.chains.get('seal')?.[1]);
   };
-  const rule = 'udp dport 4790 rt ipsec missing drop';
+  const rule = 'udp dport 4790 oifname != "tscw*" rt ipsec missing drop';
   expect(sealOf({ encrypted: '' })).toEqual([rule, undefined]);
   expect(sealOf({ encrypted: '' }, { ...self, underlay: 'fd00::1' })).toEqual([rule, rule]);
   expect(sealOf({})).toEqual([undefined, undefined]);

@@ -43,9 +43,9 @@ test('of each new state only the difference is written, and new keys come before
   };
   const sealed = 'reqid 54500084 mode transport aead rfc4106(gcm(aes))';
   expect(await lines([key(1)])).toEqual([
-    ...policies,
     `xfrm state add dst 192.168.0.2 proto esp spi 0x002f0001 src 192.168.0.1 ${sealed} 0xd98956cf5f92a656e9fe3550a2bdc4c37b1fb532 128`,
     `xfrm state add dst 192.168.0.1 proto esp spi 0x002f0002 src 192.168.0.2 ${sealed} 0x9a8400d213098934f6a197f83235031a493c5602 128`,
+    ...policies,
   ]);
   const short = (all: readonly string[]) => all.map((line) => line.replace(/ src .*| proto esp/g, ''));
   expect(short(await lines([key(1), key(2)]))).toEqual(['xfrm state add dst 192.168.0.1 spi 0x003f0002']);
@@ -132,4 +132,21 @@ test('after another program has removed states, the kernel is read again', async
 
 test('a full packet fits into what the hosts carry', () => {
   expect([1450, 1430, 8950, 1449].map(encryptedMtu)).toEqual([1416, 1396, 8916, 1412]);
+});
+
+test.each([
+  ['listen', 'encrypted', ['dport 4790 dir out']],
+  ['send', 'encrypted', []],
+  ['send', 'plain', ['sport 2378 dport 4790 dir out']],
+  ['listen', 'plain', ['dport 4790 dir out']],
+] as const)('at %s on the way to %s the keys are there, and the policies are %j', (step, wanted, expected) => {
+  const self = { ...node(1), tunnel: { step, wanted, turn: 1 } };
+  const ids = [...encryptionEntries(self, stateOf(1, [key(1)]), new Map()).keys()];
+  expect(ids.filter((id) => id.startsWith('state'))).toHaveLength(2);
+  expect(ids.flatMap((id) => id.split(' proto 17 ')[1] ?? [])).toEqual(expected);
+});
+
+test('a sealed tunnel leaves nothing of IPsec', () => {
+  const self = { ...node(1), tunnel: { step: 'sealed', wanted: 'encrypted', turn: 1 } } as const;
+  expect(encryptionEntries(self, stateOf(1, [key(1)]), new Map()).size).toBe(0);
 });
