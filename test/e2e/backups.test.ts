@@ -83,7 +83,7 @@ async function begin(setup: Setup) {
   await pushTo(asked, (registry) => pushImage(registry, 'own/db:1', postgresImage()));
   await asked.ok(['secret', 'create', 'word', '-'], 'open sesame');
   for (const name of ['n2', 'n3', 'n4']) await ok(`node update --availability pause ${name}`);
-  await create('files', '--secret word --mount source=files,target=/files', 'date +%N >> /files/starts; sleep 1d');
+  await create('files', '--secret word --mount source=files,target=/files', 'date +%s >> /files/starts; sleep 1d');
   await ok('node update --availability pause n1');
   await ok('node update --availability active n4');
   const twoVolumes = '--mount source=first,target=/first --mount source=second,target=/second';
