@@ -12,7 +12,9 @@ export type RestoreOptions = ({ readonly volume: string } | { readonly all: true
   readonly force?: boolean | undefined;
 };
 
-/** Scheduled backups. `run`, `check` and `restore` begin the work, and `job` tells how far it is. */
+/**
+ * Scheduled backups. `run`, `check` and `restore` begin the work, and `job` tells how far it is.
+ */
 export class BackupsClient {
   readonly #http: Transport;
 

@@ -87,7 +87,10 @@ export class SwarmClient {
     return this.#http.json('POST', '/tscluster/restore', { query, headers, upload: Readable.from([file]) });
   }
 
-  /** The same from the repository of this `restic.env`. `at`: the id of a backup, by default the newest. */
+  /**
+   * The same from the repository of this `restic.env`. `at`: the id of a backup, by default the
+   * newest.
+   */
   restoreFrom(
     env: Buffer,
     { at, ...addresses }: Addresses & { readonly at?: string | undefined },

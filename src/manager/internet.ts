@@ -1,7 +1,9 @@
 import type { ResticEnv } from '../model/restic-env.ts';
 import type { Repository } from './backups/repository.ts';
 
-/** What is outside the cluster: the CA, the hosts of routes, the receivers of messages, and backups. */
+/**
+ * What is outside the cluster: the CA, the hosts of routes, the receivers of messages, and backups.
+ */
 export interface Internet {
   /** Follows no redirect. Fails if no answer came. */
   send(request: WebRequest, signal: AbortSignal): Promise<WebAnswer>;

@@ -7,7 +7,9 @@ import { parseCron } from './values/cron.ts';
 
 /** The second retry comes after the half hour for which the lock of a dead restic holds. */
 const retry = { afterMs: 20 * 60_000, timesMax: 2 };
-/** A time that is further ahead comes from a clock that was wrong, and must not put off all runs. */
+/**
+ * A time that is further ahead comes from a clock that was wrong, and must not put off all runs.
+ */
 const aheadMaxMs = 3_600_000;
 
 /** Errors: `invalid`. */

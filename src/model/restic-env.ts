@@ -13,7 +13,8 @@ export type ResticEnv = Readonly<Record<string, string>> & { readonly RESTIC_REP
 const known =
   /^(RESTIC_(REPOSITORY|PASSWORD|COMPRESSION|PACK_SIZE|CACERT|REST_\w+)|(AWS|AZURE|B2|GOOGLE|OS|RCLONE|ST)_\w+|(HTTPS?|NO)_PROXY)$/;
 const assignment = /^(?:export\s+)?([A-Za-z_]\w*)=(.*)$/;
-const value = /^(?:'([^']*)'|"([^"$`\\]*)"|(?!~)([^\s'"$`\\;&|<>()]*))(?:\s+#.*)?$/;
+/** A shell expands `~` also after a colon. Curly quotes come from a word processor. */
+const value = /^(?:'([^']*)'|"([^"$`\\]*)"|(?![~\u2018-\u201e]|\S*:~)([^\s'"$`\\;&|<>()]*))(?:\s+#.*)?$/;
 const backends = /^(\/|(local):\/|(azure|b2|gs|rclone|rest|s3|sftp|swift):)/;
 const charsMax = 16_384;
 
@@ -60,7 +61,9 @@ export function localFolderOf({ RESTIC_REPOSITORY: address }: ResticEnv): string
   return /^(?:local:)?(\/.*)$/.exec(address)?.[1];
 }
 
-/** A short password is also a part of ordinary words, so it is hidden only where it stands alone. */
+/**
+ * A short password is also a part of ordinary words, so it is hidden only where it stands alone.
+ */
 export function withoutCredentials(text: string, env: ResticEnv): string {
   const secrets = Object.entries(env).flatMap(([name, one]) => (/PASS|SECRET|KEY|TOKEN|SAS/.test(name) && one) || []);
   const hide = (rest: string, secret: string) =>

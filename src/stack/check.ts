@@ -139,7 +139,8 @@ function conformKey(
   if (item === null && known !== undefined && protections.includes(key))
     throw new PathError(inner.path, ' has no value: give one, or remove the key');
   if (item === null) return undefined;
-  if (known?.kind === 'choice' && !position.raw && !known.words.includes(String(item))) return ignore();
+  if (known?.kind === 'choice' && !position.raw && (typeof item === 'object' || !known.words.includes(String(item))))
+    return ignore();
   if (known !== undefined) {
     if (known.kind === 'anything' && known.later === undefined) ignore();
     return conform(item, known, inner);

@@ -11,7 +11,9 @@ export type Shape =
   | { readonly kind: 'number' | 'boolean' | 'scalar' | 'integer' }
   /** `later`: the shape that the command checks which uses the value. */
   | { readonly kind: 'anything'; readonly later?: Shape }
-  /** Of a key that files could use freely in an earlier release: other values only get a warning. */
+  /**
+   * Of a key that files could use freely in an earlier release: other values only get a warning.
+   */
   | { readonly kind: 'choice'; readonly words: readonly string[] }
   | { readonly kind: 'text'; check?(text: string): void }
   | { readonly kind: 'list'; readonly item: Shape }

@@ -33,7 +33,9 @@ export function asSaved({ volume, claim }: Folder): SavedFolder | undefined {
   return { volume, lineage: claim.stamp.lineage, generation: claim.stamp.generation, slots: claim.slots };
 }
 
-/** The node's volumes that a run saves. Those that tasks join, also by way of others, are a group. */
+/**
+ * The node's volumes that a run saves. Those that tasks join, also by way of others, are a group.
+ */
 export function groupsToSave(view: ClusterView, node: Node): readonly (readonly string[])[] {
   const folders = claimedOn(view, node).filter((folder) => asSaved(folder) && backupModeOf(view, folder) !== 'false');
   const live = folders.filter((folder) => backupModeOf(view, folder) === 'live');
@@ -82,7 +84,8 @@ export function needsBackup(view: ClusterView, user: VolumeUser, saved: SavedFol
 export function awaitedBackups(view: ClusterView, user: VolumeUser): readonly BackedFolder[] {
   return user.own.flatMap((volume) => {
     const lost = backedFolders(view, volume).filter((saved) => presentFolderOf(view, saved) === undefined);
-    if (lost.length === 0 || recordedFolder(view, user, volume) !== undefined) return [];
+    // The folder that another replica has left does not take the place of the slot's own.
+    if (lost.length === 0 || recordedFolder(view, user, volume)?.claim?.slots.includes(user.slot)) return [];
     // A service that was renamed meanwhile is in no record.
     const hasOwnedFolder = homeOf(view, user, volume)?.claim?.stamp !== undefined;
     const saved = lost.find(({ slots }) => slots.includes(user.slot)) ?? (hasOwnedFolder ? undefined : lost[0]);

@@ -110,7 +110,7 @@ test('restore sends the backup and the secret that opens it, and prints the ways
     .on('GET', '/_ping', () => ({}))
     .on('GET', '/info', () => ({ Swarm: { TsCluster: { AddressNotes: ['it is behind NAT'] } } }))
     .on('POST', '/tscluster/restore', () => '"n1"' as unknown)
-    .on('GET', '/swarm', () => ({ JoinTokens: { Worker: 'SWMTKN-1-w', Manager: 'SWMTKN-1-m' } }))
+    .on('GET', '/swarm', () => ({ Spec: {}, JoinTokens: { Worker: 'SWMTKN-1-w', Manager: 'SWMTKN-1-m' } }))
     .on('GET', /^\/nodes/, () => ({ ManagerStatus: { Addr: '10.0.0.9:2377' } }));
   expect((await daemon.run(['restore', 'a.backup'], { stdin: 'SWMTKN-1-wrong' })).stderr).toContain('copied whole?');
   expect(daemon.requests).toEqual([]);

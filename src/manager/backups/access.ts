@@ -82,7 +82,8 @@ export class RepositoryAccess implements ClusterBackups {
 
   /**
    * Creating comes first, and leaves a repository that exists as it is. Opening could not tell that
-   * there is none: restic 0.14 says so only in words, and 0.18 asks for a missing bucket for minutes.
+   * there is none: restic 0.14 says so only in words, and 0.18 asks for a missing bucket for
+   * minutes.
    */
   async #openOrCreate(env: ResticEnv): Promise<string> {
     const repository = this.#options.repositoryOf(env);

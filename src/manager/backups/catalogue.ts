@@ -38,8 +38,12 @@ export interface SavedVolume extends VolumeNote, Part {
 
 export interface Run extends RunMark {
   readonly clusterId: string;
+  /** It orders a cluster's runs, because a leader's clock may have been wrong. */
+  readonly number: number;
   readonly failed: number;
-  /** How many snapshots that its manifest names are gone. Retention removes none of the newest run. */
+  /**
+   * How many snapshots that its manifest names are gone. Retention removes none of the newest run.
+   */
   readonly removed: number;
   /** The manifest. */
   readonly state: Snapshot;
@@ -53,10 +57,13 @@ type Tags = Readonly<Record<string, string | number | readonly string[]>>;
 export class RunWriter {
   readonly #clusterId: string;
   readonly #run: RunMark;
+  readonly #number: number;
 
-  constructor(clusterId: string, run: RunMark) {
+  /** `present`: the snapshots that the repository has before the run. */
+  constructor(clusterId: string, run: RunMark, present: readonly Snapshot[]) {
     this.#clusterId = clusterId;
     this.#run = run;
+    this.#number = (runsIn(ownSnapshots(present, clusterId)).at(-1)?.number ?? 0) + 1;
   }
 
   volume(part: number, { volume, lineage, generation, slots, createdAt, hostname }: VolumeNote): Header {
@@ -70,7 +77,7 @@ export class RunWriter {
 
   manifest(parts: readonly PartNote[], failed: number): Header {
     const holds = parts.map(({ part, bytes, pausedMs }) => [part, bytes, pausedMs].join(':'));
-    return this.#header(statePath, { at: this.#run.at, failed, holds });
+    return this.#header(statePath, { number: this.#number, at: this.#run.at, failed, holds });
   }
 
   #header(path: string, own: Tags): Header {
@@ -90,7 +97,9 @@ export function ownSnapshots(snapshots: readonly Snapshot[], clusterId: string):
 export function runsIn(snapshots: readonly Snapshot[]): readonly Run[] {
   const ours = snapshots.filter(({ host, tags }) => host.startsWith(hostPrefix) && tags.includes(formatTag));
   const byRun = groupBy(ours, (snapshot) => `${snapshot.host} ${tagOf(snapshot, 'run')}`);
-  return [...byRun.values()].flatMap((all) => runOf(all) ?? []).sort((one, other) => one.at - other.at);
+  return [...byRun.values()]
+    .flatMap((all) => runOf(all) ?? [])
+    .sort((one, other) => one.number - other.number || one.at - other.at);
 }
 
 function runOf(snapshots: readonly Snapshot[]): Run | undefined {
@@ -108,7 +117,8 @@ function runOf(snapshots: readonly Snapshot[]): Run | undefined {
   const volumes = parts.filter((part) => part !== images).map((part) => ({ ...part, ...noteOf(part.snapshot), run }));
   const failed = Number(tagOf(state, 'failed')) || 0;
   const removed = named.length - parts.length;
-  return { ...run, clusterId: state.host.slice(hostPrefix.length), failed, removed, state, images, volumes };
+  const number = Number(tagOf(state, 'number')) || 0;
+  return { ...run, clusterId: state.host.slice(hostPrefix.length), number, failed, removed, state, images, volumes };
 }
 
 function noteOf(snapshot: Snapshot): VolumeNote {

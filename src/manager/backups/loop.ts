@@ -4,6 +4,7 @@ import { sleep } from '../../lib/clock.ts';
 import { defined } from '../../lib/defined.ts';
 import { ClusterError, messageOf } from '../../lib/errors.ts';
 import { newId } from '../../lib/ids.ts';
+import { listed } from '../../lib/listed.ts';
 import { plural } from '../../lib/text.ts';
 import { type RunMark } from '../../model/backup.ts';
 import { nextBackupAt } from '../../model/backup-schedule.ts';
@@ -12,7 +13,7 @@ import type { BackupJob, BackupRequest } from '../../model/messages/backups.ts';
 import { type ResticEnv, resticEnvOf } from '../../model/restic-env.ts';
 import { changeBackupStatus, noteNewest } from '../store/backups.ts';
 import type { LeaderLoop, Transaction } from '../store/port.ts';
-import { newestIn, ownSnapshots, type Run, runsIn } from './catalogue.ts';
+import { newestIn, ownSnapshots, type Run, RunWriter, runsIn } from './catalogue.ts';
 import { check } from './check.ts';
 import { Job, type LeaderPorts, type Work } from './job.ts';
 import type { Repository, Snapshot } from './repository.ts';
@@ -121,7 +122,9 @@ export class BackupLoop implements LeaderLoop {
 
   async #carryOut(work: Work, request: BackupRequest): Promise<void> {
     if (request.kind === 'run') return this.#run(work);
-    const { runs } = await readCatalogue(work);
+    const { runs, doubt } = await readCatalogue(work);
+    // A restore has to make do with the rest.
+    if (doubt !== undefined) work.job[request.kind === 'restore' ? 'warnings' : 'failures'].push(doubt);
     if (request.kind === 'restore') await restore(work, request, { runs, stopSaving: () => this.#stopSaving() });
     else await check(work, runs.at(-1));
   }
@@ -133,7 +136,7 @@ export class BackupLoop implements LeaderLoop {
   }
 
   async #run(work: Work): Promise<void> {
-    const { store, clock, repository, job, signal } = work;
+    const { store, clock, repository, clusterId, job, signal } = work;
     const run = { id: job.id, at: clock.now() };
     await store.transact((tx) => changeBackupStatus(tx, (status) => ({ ...status, running: run })));
     let [isOpen, isCut] = [false, true];
@@ -142,8 +145,9 @@ export class BackupLoop implements LeaderLoop {
       job.begin('opening the repository');
       await repository.open(signal);
       await repository.unlock(signal);
+      const writer = new RunWriter(clusterId, run, await repository.snapshots(signal));
       isOpen = true;
-      await new Saving(work, run).run();
+      await new Saving(work, writer).run();
       isCut = false;
     } catch (error) {
       job.failures.unshift(messageOf(signal.aborted ? signal.reason : error));
@@ -173,22 +177,35 @@ function endRun(tx: Transaction, run: RunMark, { failures, isCut, pruneError }: 
   });
 }
 
+interface Catalogue {
+  readonly snapshots: readonly Snapshot[];
+  readonly runs: readonly Run[];
+  /** Why runs may be missing. */
+  readonly doubt: string | undefined;
+}
+
 /** The repository is the truth about each volume's newest backup, and the store only a copy. */
-async function readCatalogue(work: Work): Promise<{ snapshots: readonly Snapshot[]; runs: readonly Run[] }> {
+async function readCatalogue(work: Work): Promise<Catalogue> {
   const { store, repository, clusterId, job, signal } = work;
   job.begin('reading the list of backups');
-  const snapshots = ownSnapshots(await repository.snapshots(signal), clusterId);
+  const unread = new Set(await repository.ids(signal));
+  const all = await repository.snapshots(signal);
+  for (const { id } of all) unread.delete(id);
+  const doubt = `restic cannot read the snapshot ${listed([...unread].map((id) => id.slice(0, 8)))}, so a backup may be missing: if that lasts, run "restic check"`;
+  const snapshots = ownSnapshots(all, clusterId);
   const runs = runsIn(snapshots);
   const newest = new Map(newestIn(runs).map(({ volume, lineage, run }) => [`${volume} ${lineage}`, run]));
   await store.batch([...store.view.list('backup')], (tx, { id }) =>
     noteNewest(tx, id, (lineage) => newest.get(`${id} ${lineage}`)),
   );
-  return { snapshots, runs };
+  return { snapshots, runs, doubt: unread.size === 0 ? undefined : doubt };
 }
 
 async function prune(work: Work): Promise<void> {
   const { store, clock, repository, clusterId, job, signal, confirmLead } = work;
-  const { snapshots } = await readCatalogue(work);
+  const { snapshots, doubt } = await readCatalogue(work);
+  // Without its manifest, a complete run looks like one that was cut.
+  if (doubt !== undefined) throw new ClusterError('failed_precondition', doubt);
   const keep = backupSettings.backupKeep.read(store.view.cluster()?.spec.Labels);
   const ids = expiredSnapshots(snapshots, { clusterId, keep, now: clock.now() }).map(({ id }) => id);
   if (ids.length === 0) return;

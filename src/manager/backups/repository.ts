@@ -5,6 +5,9 @@ export interface Repository {
   open(signal: AbortSignal): Promise<string>;
   /** Fails if there is one already. */
   create(signal: AbortSignal): Promise<void>;
+  /** Of all snapshots. */
+  ids(signal: AbortSignal): Promise<readonly string[]>;
+  /** It leaves out those that it cannot read. */
   snapshots(signal: AbortSignal): Promise<readonly Snapshot[]>;
   /** Makes a snapshot of one file. If `bytes` throws, or the daemon dies, it makes none. */
   save(snapshot: Omit<Snapshot, 'id'>, bytes: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<void>;

@@ -32,7 +32,8 @@ export function liveFolderOf(view: ClusterView, saved: SavedFolder): Folder | un
 }
 
 /** By the store's records, so that a volume which its owner has deleted stays deleted. */
-export function chooseAll(view: ClusterView, runs: readonly Run[]): RestorePlan {
+export function chooseAll(view: ClusterView, runs: readonly Run[], at?: string): RestorePlan {
+  const lacks = at === undefined ? 'no complete backup has it' : `backup ${at} does not have it: leave out --at`;
   const newest = newestIn(runs);
   const plan = { volumes: [] as SavedVolume[], skipped: [] as string[], failures: [] as string[] };
   for (const backed of [...view.list('backup')].flatMap(({ folders }) => folders)) {
@@ -40,7 +41,7 @@ export function chooseAll(view: ClusterView, runs: readonly Run[]): RestorePlan 
     const live = liveFolderOf(view, backed);
     const saved = newest.find((one) => one.volume === volume && one.lineage === lineage);
     if (live !== undefined) plan.skipped.push(`skipped ${volume}: node ${hostnameOf(live.node)} has it`);
-    else if (saved === undefined) plan.failures.push(`cannot restore ${volume}: no complete backup has it`);
+    else if (saved === undefined) plan.failures.push(`cannot restore ${volume}: ${lacks}`);
     else plan.volumes.push({ ...saved, ...backed });
   }
   const unsaved = [...view.list('node')]
@@ -51,7 +52,9 @@ export function chooseAll(view: ClusterView, runs: readonly Run[]): RestorePlan 
   return plan;
 }
 
-/** Of several folders under the name: the one for `reference`, a node, or else the one that is lost. */
+/**
+ * Of several folders under the name: the one for `reference`, a node, or else the one that is lost.
+ */
 export function chooseOne(view: ClusterView, runs: readonly Run[], volume: string, reference?: string): RestorePlan {
   const known = backedFolders(view, volume);
   // The record has the slots and the generation of today.

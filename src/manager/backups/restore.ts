@@ -2,7 +2,7 @@
 
 import { channels } from '../../lib/byte-stream.ts';
 import { sleep } from '../../lib/clock.ts';
-import { ClusterError, messageOf } from '../../lib/errors.ts';
+import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import { humanSize, plural } from '../../lib/text.ts';
 import { isJobSpec } from '../../model/job.ts';
@@ -11,6 +11,7 @@ import type { Node, Service } from '../../model/objects.ts';
 import { isStopped, started, stopped } from '../../model/stopped.ts';
 import { ownersOfSaved } from '../../scheduler/index.ts';
 import { ageText } from '../../tasks/backups.ts';
+import type { Folder } from '../../tasks/claims.ts';
 import { copyOn, refuseMoving } from '../../tasks/moves.ts';
 import { hostnameOf } from '../../tasks/name.ts';
 import { definitionOf } from '../../tasks/volumes.ts';
@@ -28,8 +29,12 @@ const pollMs = 200;
 const reportsLimitMs = 10 * 60_000;
 const stopLimitMs = 15 * 60_000;
 const listedLimitMs = 30_000;
+/** The node of a run that has given way is busy until it has removed its local copy. */
+const busy = { tries: 20, afterMs: 3_000 };
 
-/** `stopSaving` ends a run that is under way: it may be busy with the volume, or prune the backup. */
+/**
+ * `stopSaving` ends a run that is under way: it may be busy with the volume, or prune the backup.
+ */
 export async function restore(
   work: Work,
   request: Request,
@@ -43,7 +48,8 @@ export async function restore(
   // A node that has outlived the managers may have later files than the backup.
   job.begin('waiting for the nodes of the backup to report, or to count as down');
   await until(work, reportsLimitMs, () => view.unreportedNodes().every(({ status }) => status.state === 'down'));
-  const plan = request.of === 'all' ? chooseAll(view, runs) : chooseOne(view, runs, request.of.volume, request.node);
+  const plan =
+    request.of === 'all' ? chooseAll(view, runs, request.at) : chooseOne(view, runs, request.of.volume, request.node);
   job.lines.push(...plan.skipped);
   job.failures.push(...plan.failures);
   for (const saved of plan.volumes) {
@@ -59,7 +65,7 @@ export async function restore(
       }
       await stopSaving();
       job.lines.push(`restoring ${saved.volume} on node ${hostnameOf(node)}: ${backup}, ${humanSize(saved.bytes)}`);
-      await restoreVolume(work, saved, node);
+      await restoreVolume(work, saved, node, request.force === true);
     } catch (error) {
       signal.throwIfAborted();
       job.failures.push(`cannot restore ${saved.volume}: ${messageOf(error)}`);
@@ -89,24 +95,29 @@ async function restoreImages({ images, repository, store, job, signal }: Work, r
   if (names.length > 0) job.failures.push(`the backup lacks the image ${listed(names)}: push it again, or remove it`);
 }
 
-async function restoreVolume(work: Work, saved: SavedVolume, node: Node): Promise<void> {
-  const { store, job, confirmLead } = work;
+async function restoreVolume(work: Work, saved: SavedVolume, node: Node, force: boolean): Promise<void> {
+  const { store, job } = work;
   const { view } = store;
   const { volume } = saved;
   const live = liveFolderOf(view, saved);
   const hadFiles = copyOn(node, volume) !== undefined;
   try {
-    await store.transact((tx) => stopUsers(tx, saved, node));
+    await store.transact((tx) => {
+      if (!force) refuseReturned(saved, liveFolderOf(tx, saved));
+      stopUsers(tx, saved, node);
+    });
     job.begin(`waiting for the tasks of ${volume} to stop`);
     if (!(await until(work, stopLimitMs, () => tasksInTheWay(view, saved, node).length === 0)))
       throw new ClusterError('failed_precondition', 'its tasks have not stopped');
-    await confirmLead();
-    await send(work, saved, node);
+    await sendWhenFree(work, saved, node);
     await until(work, listedLimitMs, () => copyOn(view.get('node', node.id), volume) !== undefined);
     await store.transact((tx) => {
       refuseMoving(tx, volume);
       const target = tx.get('node', node.id);
       if (target === undefined) throw new ClusterError('failed_precondition', 'the node was removed meanwhile');
+      const present = liveFolderOf(tx, saved);
+      const left = `, or delete the restored copy with "tscluster volume rm --node ${hostnameOf(node)} ${volume}"`;
+      if (!force && present?.node.id !== node.id) refuseReturned(saved, present, left);
       adoptRestored(tx, saved, target);
     });
   } finally {
@@ -117,13 +128,23 @@ async function restoreVolume(work: Work, saved: SavedVolume, node: Node): Promis
     job.lines.push(`the files that it had on node ${host} stay as an old copy: see "tscluster volume ls"`);
 }
 
+/** A host that returns during the restore has later files than the backup. */
+function refuseReturned({ volume }: SavedVolume, live: Folder | undefined, advice = ''): void {
+  if (live === undefined) return;
+  throw new ClusterError(
+    'failed_precondition',
+    `node ${hostnameOf(live.node)} has the volume by now, and its files stay in use: replace them with "tscluster volume restore --force ${volume}"${advice}`,
+  );
+}
+
 function stopUsers(tx: Transaction, saved: SavedVolume, node: Node): void {
   refuseMoving(tx, saved.volume);
   const ids = new Set(tasksInTheWay(tx, saved, node).map(({ serviceId }) => serviceId));
   const services = [...ids].flatMap((id): Service | [] => tx.get('service', id) ?? []).filter((one) => !isStopped(one));
   for (const service of services) tx.update('service', stopped(service));
-  if (services.length > 0)
-    changeBackupStatus(tx, (status) => ({ ...status, stoppedServices: services.map(({ id }) => id) }));
+  // An earlier leader's restore may have left some.
+  const stoppedServices = [...(tx.cluster()?.backups?.stoppedServices ?? []), ...services.map(({ id }) => id)];
+  if (services.length > 0) changeBackupStatus(tx, (status) => ({ ...status, stoppedServices }));
 }
 
 /** Starts the services that a restore has stopped. */
@@ -133,6 +154,18 @@ export function startStopped(tx: Transaction): void {
   for (const service of ids.flatMap((id) => tx.get('service', id) ?? []))
     if (isStopped(service)) tx.update('service', started(service));
   changeBackupStatus(tx, ({ stoppedServices: _, ...status }) => status);
+}
+
+async function sendWhenFree(work: Work, saved: SavedVolume, node: Node): Promise<void> {
+  for (let tries = 1; ; tries++) {
+    await work.confirmLead();
+    try {
+      return await send(work, saved, node);
+    } catch (error) {
+      if (!isKind(error, 'conflict') || tries === busy.tries) throw error;
+    }
+    await sleep(work.clock, busy.afterMs, work.signal);
+  }
 }
 
 /** The node takes the files only after the empty bytes, which follow restic's success. */

@@ -31,10 +31,11 @@ export function expiredSnapshots(all: readonly Snapshot[], retention: Retention)
   const keptRuns = chosen(runs, ({ at }) => at, retention);
   const oldest = Math.min(...keptRuns.map(({ at }) => at));
   // Each volume has its own turn, since it may have failed in the run that stands for a week.
-  const volumes = seriesIn(runs).flatMap((series) => [
+  const ownTurns = seriesIn(runs).flatMap((series) => [
     ...chosen(series, ({ run }) => run.at, retention).filter(({ run }) => run.at >= oldest),
     ...lastOfEachFolder(series),
   ]);
+  const volumes = [...ownTurns, ...keptRuns.flatMap((run) => run.volumes)];
   const runIds = new Set([
     ...keptRuns.map(({ id }) => id),
     ...volumes.map(({ run }) => run.id),

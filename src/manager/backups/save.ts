@@ -5,7 +5,6 @@ import { ClusterError, isKind, messageOf } from '../../lib/errors.ts';
 import { listed } from '../../lib/listed.ts';
 import { unlessStalled } from '../../lib/stall.ts';
 import { humanSize, plural } from '../../lib/text.ts';
-import { type RunMark } from '../../model/backup.ts';
 import { backupSettings } from '../../model/backup-settings.ts';
 import type { NodeStream } from '../../model/messages/node-stream.ts';
 import type { Node } from '../../model/objects.ts';
@@ -13,8 +12,8 @@ import { asSaved, backupModeOf, groupsToSave } from '../../tasks/backups.ts';
 import { defectOf, folderOn } from '../../tasks/claims.ts';
 import { activeMoveOf } from '../../tasks/moves.ts';
 import { hostnameOf } from '../../tasks/name.ts';
-import { noteSaved } from '../store/backups.ts';
-import { type PartNote, RunWriter, type VolumeNote } from './catalogue.ts';
+import { noteUnlessDeleted } from '../store/backups.ts';
+import type { PartNote, RunWriter, VolumeNote } from './catalogue.ts';
 import type { Work } from './job.ts';
 import { brokenStream, withNodeStream } from './node-stream.ts';
 import type { Snapshot } from './repository.ts';
@@ -31,30 +30,31 @@ export class Saving {
   readonly #writer: RunWriter;
   readonly #parts: PartNote[] = [];
   readonly #volumes: VolumeNote[] = [];
+  /** Each folder that has had its turn, by node and name. */
+  readonly #tried = new Set<string>();
   #begunParts = 0;
   #failed = 0;
 
-  constructor(work: Work, run: RunMark) {
+  constructor(work: Work, writer: RunWriter) {
     this.#work = work;
-    this.#writer = new RunWriter(work.clusterId, run);
+    this.#writer = writer;
   }
 
   /** Resolves when the manifest is written. The job has the failures of what it lacks. */
   async run(): Promise<void> {
     const { store, clock, job, images, confirmLead } = this.#work;
-    const tried = new Set<string>();
     // Until none is left, because a volume may move to a node that has had its turn.
-    for (let next = this.#nextNode(tried); next !== undefined; next = this.#nextNode(tried)) {
+    for (let next = this.#nextNode(); next !== undefined; next = this.#nextNode()) {
       const { node, groups } = next;
       for (const names of groups) {
-        for (const name of names) tried.add(`${node.id} ${name}`);
+        for (const name of names) this.#tried.add(`${node.id} ${name}`);
         await this.#attempt(`${listed(names)} on node ${hostnameOf(node)}`, names.length, () =>
           this.#saveGroup(node.id, names),
         );
       }
     }
     // Before the state is read, so that a cluster from it starts none of these empty.
-    await store.batch(this.#volumes, noteSaved);
+    await store.batch(this.#volumes, noteUnlessDeleted);
     const imageIds = [...store.view.list('image')].map(({ id }) => id);
     const state = await packState(store, clock.now());
     if (images !== undefined && imageIds.length > 0)
@@ -65,10 +65,12 @@ export class Saving {
     job.lines.push(`saved the state of the cluster: ${humanSize(job.bytes)}`);
   }
 
-  #nextNode(tried: ReadonlySet<string>): { node: Node; groups: readonly (readonly string[])[] } | undefined {
+  /** A group that has gained a volume gets a second turn. */
+  #nextNode(): { node: Node; groups: readonly (readonly string[])[] } | undefined {
     const { view } = this.#work.store;
     for (const node of view.list('node')) {
-      const groups = groupsToSave(view, node).filter((names) => !names.some((name) => tried.has(`${node.id} ${name}`)));
+      const isDue = (name: string) => !this.#tried.has(`${node.id} ${name}`);
+      const groups = groupsToSave(view, node).filter((names) => names.some(isDue));
       if (groups.length > 0) return { node, groups };
     }
     return undefined;
@@ -91,7 +93,9 @@ export class Saving {
     }
   }
 
-  /** The manifest names all of the group or none, so the newest backups of a task are of one moment. */
+  /**
+   * The manifest names all of the group or none, so the newest backups of a task are of one moment.
+   */
   async #saveGroup(nodeId: string, names: readonly string[]): Promise<void> {
     const { store, job } = this.#work;
     const { notes, isLive } = await this.#describe(nodeId, names);
@@ -133,6 +137,7 @@ export class Saving {
       const folder = folderOn(view, node, name);
       const [saved, facts] = [asSaved(folder), known.find((one) => one.name === name)];
       const mode = backupModeOf(view, folder, facts?.labels);
+      if (saved === undefined) this.#tried.delete(`${nodeId} ${name}`); // it may come back
       if (saved === undefined || mode === 'false') return [];
       if ((activeMoveOf(view, name)?.phase ?? 'copying') !== 'copying')
         throw new ClusterError('conflict', `${name} is moving to another node`);

@@ -37,7 +37,9 @@ export function noBackups(): ClusterError {
   return new ClusterError('failed_precondition', 'a cluster of "tscluster dev" makes no backups');
 }
 
-/** The status that goes with the cluster's next labels. A new schedule makes up for no earlier run. */
+/**
+ * The status that goes with the cluster's next labels. A new schedule makes up for no earlier run.
+ */
 export function backupStatusFor({ spec, backups }: Cluster, labels: Labels, now: number): Pick<Cluster, 'backups'> {
   const changes = ({ name }: { readonly name: string }) => spec.Labels[name] !== labels[name];
   if (!changes(backupSettings.backupTo) && !changes(backupSettings.backupSchedule)) return {};

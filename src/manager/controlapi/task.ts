@@ -91,8 +91,8 @@ function findSlot(view: ClusterView, reference: string): VolumeUser {
 }
 
 /**
- * The nodes on which a waiting task would start without the volumes that it waits for. `lost`: those
- * that only a backup has.
+ * The nodes on which a waiting task would start without the volumes that it waits for. `lost`:
+ * those that only a backup has.
  */
 function emptyNodes(
   view: Transaction,

@@ -193,7 +193,8 @@ export const removeVolume: Handler<'volume.remove'> = async (options, { name, no
   const hasBackup = only === undefined && view.get('backup', name) !== undefined;
   const claims = await store.transact((tx) => {
     const givenUp = force ? silent : [];
-    // The owner wants the files gone, so nothing waits for their restore. The repository keeps them.
+    // The owner wants the files gone, so nothing waits for their restore. The repository keeps
+    // them.
     for (const node of moveId === undefined ? [...cleared, ...givenUp] : []) forgetBackup(tx, name, node);
     if (hasBackup && failures.length === 0 && givenUp.length === silent.length) forgetBackup(tx, name);
     for (const { id } of givenUp) forgetCopy(tx, id, name);

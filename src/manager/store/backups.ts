@@ -1,7 +1,10 @@
-/** Every change of the records of backups (`model/backup.ts`). Each belongs into one transaction. */
+/**
+ * Every change of the records of backups (`model/backup.ts`). Each belongs into one transaction.
+ */
 
 import { defined } from '../../lib/defined.ts';
 import type { BackedFolder, BackupStatus, RunMark, SavedFolder } from '../../model/backup.ts';
+import type { Claim } from '../../model/claim.ts';
 import { sameSpec } from '../../model/equal.ts';
 import type { Node } from '../../model/objects.ts';
 import { backupSecretOf } from '../../model/restic-env.ts';
@@ -30,8 +33,14 @@ function putFolders(tx: Transaction, id: string, folders: readonly BackedFolder[
   else if (!sameSpec(row.folders, folders)) tx.update('backup', { id, folders });
 }
 
+/** For the end of a run, during which the owner may have deleted a folder that it has saved. */
+export function noteUnlessDeleted(tx: Transaction, saved: SavedFolder): void {
+  const isIts = ({ volume, stamp }: Claim) => volume === saved.volume && stamp?.lineage === saved.lineage;
+  if (presentFolderOf(tx, saved) !== undefined || tx.cluster()?.lostClaims?.some(isIts)) noteSaved(tx, saved);
+}
+
 /** From now on no owner of the folder starts empty by itself. */
-export function noteSaved(tx: Transaction, { volume, lineage, generation, slots }: SavedFolder): void {
+function noteSaved(tx: Transaction, { volume, lineage, generation, slots }: SavedFolder): void {
   const saved = { volume, lineage, generation, slots };
   const all = backedFolders(tx, volume);
   const present = presentFolderOf(tx, saved);
@@ -47,7 +56,10 @@ export function noteNewest(tx: Transaction, volume: string, newest: (lineage: st
   putFolders(tx, volume, folders);
 }
 
-/** Its owner has deleted the folder, or without a node the whole volume. Call it before the claim ends. */
+/**
+ * Its owner has deleted the folder, or without a node the whole volume. Call it before the claim
+ * ends.
+ */
 export function forgetBackup(tx: Transaction, volume: string, node?: Node): void {
   const meant = node && backupOf(tx, { volume, node });
   putFolders(tx, volume, node === undefined ? [] : backedFolders(tx, volume).filter((one) => one !== meant));

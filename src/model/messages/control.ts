@@ -119,7 +119,9 @@ export interface ControlMethods {
   /** `from`: how many of its lines to leave out. */
   'backups.job': { request: { id: string; from: number }; response: BackupJob };
   'backups.resume': { request: object; response: { wasHeld: boolean } };
-  /** Any manager answers this itself: the id of the repository that this `restic.env` opens there. */
+  /**
+   * Any manager answers this itself: the id of the repository that this `restic.env` opens there.
+   */
   'backups.open': { request: { text: string }; response: { id: string } };
   /** The manager `nodeId` has received a push. `names` move to it. */
   'image.record': {
@@ -368,7 +370,10 @@ export interface NodeBackend {
   restore(
     request: AddressRequest & { readonly file: Uint8Array; readonly secret: string },
   ): Promise<{ nodeId: string }>;
-  /** The same from the repository of this `restic.env`. `at`: the id of a run, or empty for the newest. */
+  /**
+   * The same from the repository of this `restic.env`. `at`: the id of a run, or empty for the
+   * newest.
+   */
   restoreFrom(
     request: AddressRequest & { readonly text: string; readonly at: string },
   ): Promise<{ nodeId: string; run: RunMark }>;

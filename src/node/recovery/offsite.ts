@@ -6,7 +6,10 @@ import type { Repository } from '../../manager/backups/repository.ts';
 import { readState } from '../../manager/backups/state-archive.ts';
 import type { RunMark } from '../../model/backup.ts';
 
-/** `at`: the id of a run, or empty for the newest. Errors: `not_found`, `invalid`, and the repository's. */
+/**
+ * `at`: the id of a run, or empty for the newest. Errors: `not_found`, `invalid`, and the
+ * repository's.
+ */
 export async function fetchState(
   repository: Repository,
   at: string,

@@ -1,4 +1,6 @@
-/** Runs restic once, and passes its bytes. The credentials are in no file and on no command line. */
+/**
+ * Runs restic once, and passes its bytes. The credentials are in no file and on no command line.
+ */
 
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -25,9 +27,10 @@ export interface ResticCall {
 
 /**
  * The daemon's socket brings frames: the environment, the input, and an empty one. restic takes any
- * end of its input for success, so only that frame closes the input. When the socket closes, as it
- * does if the daemon dies, restic is interrupted, which lets it remove its lock, and then killed.
- * If memory runs out, the kernel ends restic before any container.
+ * end of its input for success, so only that frame closes the input, which two processes hold in
+ * case one is killed. When the socket closes, as it does if the daemon dies, restic is interrupted,
+ * which lets it remove its lock, and then killed. If memory runs out, the kernel ends restic before
+ * any container.
  */
 const wrapper = String.raw`
 use Socket;
@@ -48,13 +51,13 @@ if (!$restic) {
   open STDERR, '>&', STDOUT; open STDOUT, '>&', $link; open STDIN, '<&', $input;
   exec 'restic', @ARGV or die "exec: $!\n" }
 close $input;
+my $parent = $$; $SIG{USR1} = sub { close $feed };
 my $feeder = fork // kill 9, 0;
 if (!$feeder) {
-  while (defined(my $bytes = frame())) { length $bytes ? syswrite $feed, $bytes : close $feed }
+  while (defined(my $bytes = frame())) { length $bytes ? syswrite $feed, $bytes : close($feed) && kill('USR1', $parent) }
   kill 'INT', $restic; sleep 5; kill 9, $restic; sleep }
-close $feed;
-waitpid $restic, 0; my $status = $?;
-kill 9, $feeder;
+if (wait == $feeder) { kill 9, $restic; wait } else { kill 9, $feeder }
+my $status = $?;
 exit 0 unless $status;
 die $status & 127 ? "it was killed\n" : "it ended with code " . ($status >> 8) . "\n";`.replaceAll('\n', ' ');
 
@@ -64,7 +67,10 @@ const inherited = /^(PATH|HOME|TMPDIR|SSL_CERT_(FILE|DIR)|(HTTPS?|NO)_PROXY)$/i;
 const killAfterMs = 7_000;
 const complaintsMax = 3;
 
-/** Yields its standard output. Errors: `deadline`, `failed_precondition`; those of `input` and `signal`. */
+/**
+ * Yields its standard output. Errors: `deadline`, `failed_precondition`; those of `input` and
+ * `signal`.
+ */
 export async function* runRestic(env: ResticEnv, call: ResticCall, clock: Clock): AsyncGenerator<Buffer> {
   if (findProgram('restic') === undefined) throw new ClusterError('failed_precondition', notInstalled('restic'));
   const complaints: string[] = [];

@@ -49,6 +49,11 @@ export class Restic implements Repository {
     await textOf(this.#run({ args: ['init'], quietMaxMs: openLimitMs, signal }));
   }
 
+  async ids(signal: AbortSignal): Promise<readonly string[]> {
+    const args = ['list', 'snapshots', '--quiet', '--no-lock'];
+    return (await textOf(this.#run({ args, quietMaxMs: listLimitMs, signal }))).match(/^[\da-f]{64}$/gm) ?? [];
+  }
+
   async snapshots(signal: AbortSignal): Promise<readonly Snapshot[]> {
     const list = await this.#json({ args: ['snapshots', '--json', '--no-lock'], quietMaxMs: listLimitMs, signal });
     return asList(list)
