@@ -8,6 +8,7 @@ import { volumesOf } from '../../src/tasks/volumes.ts';
 import { type MemoryExecutor, memoryDescription } from '../../src/worker/executor/memory.ts';
 import { MemoryVolumes } from '../../src/worker/executor/memory-volumes.ts';
 import type { Executor, Transfer } from '../../src/worker/executor/port.ts';
+import { HostArchives } from './archives.ts';
 import { Terminal } from './operator/terminal.ts';
 import { moveTask } from './operator/volumes.ts';
 import type { ProcessClock } from './process-clock.ts';
@@ -36,7 +37,7 @@ export class HostVolumes {
   readonly disk: MemoryVolumes;
   /** Set it before the host starts. */
   hasRsync = false;
-  /** What goes wrong when it receives a volume. */
+  /** What goes wrong when it receives a volume, or copies one for a backup. */
   fault: 'full' | 'corrupt' | undefined;
   /** The longest pass over a volume. */
   passMs = 1_500;
@@ -54,15 +55,17 @@ export class HostVolumes {
   addTo(executor: Executor, process: ProcessClock): Executor {
     const { disk, users } = this;
     this.#releaseEnded();
+    const archives = new HostArchives(this.#world, this, process);
     return {
       ...executor,
       ...(this.hasRsync && { describe: async () => ({ ...(await executor.describe()), movesVolumes: true }) }),
       volumes: {
-        list: (withSizes) => process.outside(() => disk.list(withSizes)),
+        list: (withSizes) => process.outside(() => disk.list(withSizes).then((all) => archives.withArriving(all))),
         remove: (...which) => process.outside(() => disk.remove(...which)),
-        has: (name) => process.outside(() => disk.has(name)),
+        has: (name) => archives.whenImported([name], () => process.outside(() => disk.has(name))),
         stamp: (name, stamp) => process.outside(() => disk.stamp(name, stamp)),
-        onChange: (handle) => disk.onChange(handle),
+        onChange: (handle) => (disk.onChange(handle), archives.onChange(handle)),
+        archives,
         moves: {
           facts: (name, withSize) => process.outside(() => disk.moves.facts(name, withSize)),
           create: (original, mark) => process.outside(() => disk.moves.create(original, mark)),
@@ -80,7 +83,8 @@ export class HostVolumes {
         const release = <T>(result: T) => (disk.release(task.id), result);
         return {
           ...controller,
-          prepare: async (signal) => (disk.use(task), controller.prepare(signal)),
+          prepare: (signal) =>
+            archives.whenImported(users.get(task.id) ?? [], async () => (disk.use(task), controller.prepare(signal))),
           wait: (signal) => controller.wait(signal).then(release),
           shutdown: () => controller.shutdown().then(release),
           halt: () => controller.halt().then(release),

@@ -92,6 +92,11 @@ export class Files {
     return last && this.#world.agents.filter(({ volumes }) => volumes.disk.contents.get(volume) === last.text);
   }
 
+  /** Whether a container that starts now may find this. */
+  isLatest(volume: string, found: string): boolean {
+    return this.#of(volume).some(({ endedAt, text = found }) => endedAt === never && text === found);
+  }
+
   /** The time of the first write to the present data. */
   existsSince(volume: string): number {
     return this.#of(volume).findLast(({ isReal }) => isReal)?.realSince ?? never;

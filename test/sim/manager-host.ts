@@ -180,12 +180,16 @@ export class ManagerHost {
     await this.start();
   }
 
-  /** Like `tscluster restore` on a machine that replaces this one. */
-  async restore(file: Uint8Array): Promise<void> {
+  /**
+   * Like `tscluster restore` on a machine that replaces this one. `isNewNode`: the backup does not
+   * know its id, as with a real one. Only a host with an agent can then report.
+   */
+  async restore(file: Uint8Array, isNewNode = false): Promise<void> {
     this.crash();
     const { clock } = this.#world;
-    const store = new MemoryStore({ now: () => clock.now() });
+    const store = new MemoryStore({ proposer: null, now: () => clock.now() });
     await store.restore(openBackup(file, managerToken).snapshot());
+    if (isNewNode) await store.transact((tx) => tx.remove('node', this.name));
     const raftId = store.view.cluster()?.nextRaftId ?? 0;
     this.#founder = false;
     this.disk.wipe();

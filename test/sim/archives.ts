@@ -1,0 +1,119 @@
+/** One daemon's backups and imports of volumes, which follow the rules of `worker/storage/archives.ts`. */
+import { text as textOf } from 'node:stream/consumers';
+import { sleep } from '../../src/lib/clock.ts';
+import { ClusterError } from '../../src/lib/errors.ts';
+import { between } from '../../src/lib/random.ts';
+import { checkUnmarked, importUser, type VolumeFacts } from '../../src/model/volume.ts';
+import type { VolumeArchives, VolumeImport, VolumesSave } from '../../src/worker/executor/port.ts';
+import type { HostVolumes } from './data.ts';
+import type { ProcessClock } from './process-clock.ts';
+import type { World } from './world.ts';
+
+/** As JSON, so a part of one cannot be read. All but `text` is there for the checks. */
+export interface Archive {
+  readonly volume: string;
+  readonly text: string;
+  /** By the world's clock. */
+  readonly copiedAt: number;
+  /** An empty start or an import makes a new folder. */
+  readonly folder: number;
+  readonly wasLatest: boolean;
+}
+
+export class HostArchives implements VolumeArchives {
+  readonly #world: World;
+  readonly #host: HostVolumes;
+  readonly #process: ProcessClock;
+  readonly #busy = new Set<string>();
+  readonly #imports = new Map<string, { readonly facts: VolumeFacts; readonly done: Promise<void> }>();
+  #changed = () => {};
+
+  constructor(world: World, host: HostVolumes, process: ProcessClock) {
+    this.#world = world;
+    this.#host = host;
+    this.#process = process;
+  }
+
+  onChange(handle: () => void): void {
+    this.#changed = handle;
+  }
+
+  withArriving(present: readonly VolumeFacts[]): readonly VolumeFacts[] {
+    const arriving = [...this.#imports.values()].map(({ facts }) => facts);
+    return [...present, ...arriving.filter(({ name }) => !present.some((one) => one.name === name))];
+  }
+
+  /** A task that came for an import must not start without it. */
+  whenImported<T>(names: readonly string[], work: () => Promise<T>): Promise<T> {
+    const imports = names.flatMap((name) => this.#imports.get(name)?.done ?? []);
+    if (imports.length === 0) return work();
+    return Promise.all(imports).then(work, async () => {
+      await sleep(this.#process, 2_000);
+      throw new ClusterError('failed_precondition', 'the import has failed');
+    });
+  }
+
+  export(): Promise<void> {
+    throw new Error('no simulated user exports a volume');
+  }
+
+  save({ names, signal, write, onCopied }: VolumesSave): Promise<void> {
+    return this.#alone(names, async () => {
+      await this.#pass(signal);
+      if (this.#host.fault === 'full') throw new ClusterError('failed_precondition', 'its disk is too full');
+      const archives = await Promise.all(names.map((name) => this.#archiveOf(name)));
+      onCopied(100);
+      for (const bytes of archives.map((archive) => Buffer.from(JSON.stringify(archive)))) {
+        await write(bytes.subarray(0, 20));
+        await this.#pass(signal);
+        await write(bytes.subarray(20));
+        await write(new Uint8Array());
+      }
+    });
+  }
+
+  async #archiveOf(volume: string): Promise<Archive> {
+    const { disk } = this.#host;
+    const facts = await disk.moves.facts(volume, false);
+    if (facts === undefined) throw new ClusterError('not_found', 'it has no such plain volume');
+    if (facts.mark?.state !== 'old' && facts.mark?.replaces === undefined) checkUnmarked(volume, facts.mark);
+    const text = disk.contents.get(volume) ?? '';
+    // A move may have overtaken the request.
+    const wasLatest = facts.mark !== undefined || this.#world.files.isLatest(volume, text);
+    return { volume, text, copiedAt: this.#world.clock.now(), folder: facts.createdAt, wasLatest };
+  }
+
+  import({ name, labels, input, replaces, signal }: VolumeImport): Promise<void> {
+    const fill = async () => {
+      const json = await textOf(input);
+      await this.#pass(signal);
+      if (!json.endsWith('}')) throw new ClusterError('invalid', 'the archive is cut off');
+      const { text } = JSON.parse(json) as Archive;
+      this.#host.disk.import(name, text, replaces);
+      this.#world.files.giveUp(name, { text });
+    };
+    return this.#alone([name], async () => {
+      const now = this.#process.now();
+      const facts = { name, labels, options: {}, createdAt: now, usedBy: importUser, usedAt: now };
+      const done = fill();
+      this.#imports.set(name, { facts, done });
+      this.#changed();
+      await done.finally(() => (this.#imports.delete(name), this.#changed()));
+    });
+  }
+
+  async #alone(names: readonly string[], work: () => Promise<void>): Promise<void> {
+    if (names.some((name) => this.#busy.has(name)))
+      throw new ClusterError('conflict', 'an export, import or backup of the volume is under way: try again after it');
+    for (const name of names) this.#busy.add(name);
+    await work().finally(async () => {
+      await this.#pass(); // it removes its draft
+      for (const name of names) this.#busy.delete(name);
+    });
+  }
+
+  #pass(signal?: AbortSignal): Promise<void> {
+    const { passMs } = this.#host;
+    return sleep(this.#process, between(this.#world.random, passMs / 2, passMs), signal);
+  }
+}

@@ -1,0 +1,409 @@
+/**
+ * Scheduled backups and restores. `Files` checks what each container finds, so a task that starts
+ * empty fails a test by itself. `SimRepository` checks what runs offer and retention removes.
+ */
+import { describe, expect, test } from 'vitest';
+import { between, seededRandom } from '../../src/lib/random.ts';
+import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
+import { backupsKind } from '../../src/model/backup-settings.ts';
+import { createAuthority } from '../../src/pki/root.ts';
+import { BackupRun, withBackup } from './backup-run.ts';
+import { specOf } from './run.ts';
+
+const replicas = (Replicas: number) => ({ Mode: { Replicated: { Replicas } } });
+const empty = () => new BackupRun(2, 5, { hasAgentOnManager: true }).setUp();
+const volumesOf = (run: BackupRun) => run.repository.runs.at(-1)?.volumes.map(({ volume }) => volume);
+const removeDb = async (run: BackupRun) => {
+  await run.call('service.remove', { id: run.view.serviceByName('db').id });
+  await run.world.pass(6_000);
+};
+const deleteData = async (run: BackupRun) => {
+  for (const host of run.world.agents) run.world.files.destroyed('data', host);
+  run.world.files.giveUp('data', { text: '' });
+  expect(await run.call('volume.remove', { name: 'data', force: false })).toBe('');
+};
+
+const [firstSeed = 1, seedCount = 6] = (process.env['BACKUP_SEEDS'] ?? '').match(/\d+/g)?.map(Number) ?? [];
+
+test.each(Array.from({ length: seedCount }, (_, at) => firstSeed + at))(
+  'under all faults no volume starts empty, and each comes back (seed %i)',
+  async (seed) => {
+    const run = new BackupRun(seed);
+    const { world, repository } = run;
+    const random = seededRandom(seed + 99);
+    const pick = <T>(items: readonly T[]) => items[between(random, 0, items.length - 1)] as T;
+    const [node, volume] = [() => pick(world.agents).name, () => pick(world.files.volumes)];
+    const burnt: string[] = [];
+    const burn = () => {
+      const name = world.files.hostsWith(volume())?.[0]?.name ?? '';
+      if (name.startsWith('a') && burnt.length < 2 && burnt.push(name)) run.burn(name);
+    };
+    const removeBurnt = async () => {
+      for (const id of burnt) await run.call('node.remove', { id, force: true });
+    };
+    const actions = [
+      ...Array.from({ length: 3 }, () => () => run.begin({ kind: 'run' })),
+      () => run.begin({ kind: 'restore', of: 'all' }),
+      () => run.begin({ kind: 'restore', of: { volume: volume() }, force: pick([true, false]) }),
+      () => run.begin({ kind: 'restore', of: { volume: volume() }, force: true, node: node() }),
+      () => run.move(node(), volume()),
+      () => pick([burn, removeBurnt, removeBurnt])(),
+      () => repository.age(pick([0, 2])),
+      () => (repository.fault = pick(['stalls', 'fails', 'full', 'damaged', ...Array.from({ length: 12 })])),
+      () => (pick(world.agents).volumes.fault = pick(['full', ...Array.from({ length: 5 })])),
+    ];
+    await run.setUp();
+    for (const { volumes } of world.agents) volumes.passMs = 400;
+    repository.add({ host: 'tscluster-other', path: '/volume-data.tar', tags: ['tscluster=1'] }, Buffer.of());
+    await run.put(specOf('db', ['data', 'log']), 0);
+    await run.put(specOf('shards', ['shard-{{.Task.Slot}}'], [], replicas(2)));
+    await run.save();
+
+    world.faults.start();
+    for (const end = world.clock.monotonic() + 90_000; world.clock.monotonic() < end; await world.pass(700))
+      if (world.leader() !== undefined) await pick(actions)();
+    world.faults.stop();
+    world.network.healAll();
+    repository.fault = undefined;
+    await world.until(() => (world.faults.none ? undefined : 'faults go on'), 30_000);
+    for (const manager of world.managers) world.run(manager.start());
+    for (const agent of world.agents) agent.start();
+    for (const { volumes } of world.agents) volumes.fault = undefined;
+    await world.pass(25_000);
+
+    await removeBurnt();
+    await run.until('no work is left', () => !run.view.cluster().backups.running);
+    expect([...run.view.list('service')].filter(({ stopped }) => stopped)).toEqual([]);
+    // A cut restore or move leaves a copy, which may keep the volumes of `db` from joining.
+    for (const { id, volumes = [], claims = [] } of [...run.view.list('node')])
+      for (const { name, mark } of volumes.filter((one) => !claims.some((claim) => claim.volume === one.name)))
+        if (!world.files.hostsWith(name)?.includes(run.host(id)))
+          await run.call('volume.remove', { name, node: id, moveId: mark?.moveId, force: false });
+    expect((await run.restore('all')).Failures).toEqual([]);
+    await world.until(() => world.wrongService(), 120_000);
+    await run.save();
+    expect(volumesOf(run)?.sort()).toEqual([...world.files.volumes].sort());
+    expect((await run.work({ kind: 'check' })).Failures).toEqual([]);
+    world.files.final();
+    await world.pass(20);
+  },
+);
+
+describe('a run', () => {
+  test('begins at its time, once, whoever leads', async () => {
+    const run = await empty();
+    await run.deploy('db', ['data'], 'a1');
+    const due = new Date(Math.ceil(run.world.clock.now() / 60_000 + 0.3) * 60_000);
+    await run.configure({ 'backup-schedule': `${due.getUTCMinutes()} ${due.getUTCHours()} * * *` });
+    await run.elect();
+    await run.until('it has ended', () => run.view.cluster().backups.last);
+    await run.elect();
+    await run.world.pass(15_000);
+    expect(run.repository.runs.map(({ at }) => Math.floor((at - due.getTime()) / 10_000))).toEqual([0]);
+    expect(run.problems()).toEqual([]);
+  });
+
+  test('that is cut, fails or is overdue is a problem and a message, until one succeeds', async () => {
+    const run = await withBackup({ options: { root: createAuthority(new VirtualClock().now()) } });
+    await run.call('secret.create', { spec: { Name: 'hook', Data: btoa('https://chat.test/x') } });
+    await run.configure({ notify: 'hook' });
+    await run.step(await run.begin({ kind: 'run' }), 'saving data');
+    await run.elect();
+    await run.until('a message', () => /its leader stopped leading/.test(run.messages.join()), 120_000);
+    expect([run.problems(), run.repository.runs.length]).toEqual([['backup-failed'], 1]);
+
+    run.repository.fault = 'stalls';
+    for (const host of [...run.world.managers, ...run.world.agents]) run.world.setClock(host, 4 * 3_600_000);
+    await run.until('a message', () => /was due .* has not ended/.test(run.messages.join()), 120_000);
+    run.repository.fault = undefined;
+    await run.until('all is well', () => run.problems().length === 0);
+    expect(run.repository.snapshots).toHaveLength(4);
+  });
+
+  test.each(['down', 'full'])(
+    'saves the other volumes while a node is %s, and keeps its last backup',
+    async (state) => {
+      const run = await withBackup();
+      await run.deploy('other', ['files'], 'a2');
+      if (state === 'down') await run.powerOff('a1');
+      else run.host('a1').volumes.fault = 'full';
+      for (let day = 0; day < 3; day++) {
+        run.repository.age(2);
+        const { Failures } = await run.work({ kind: 'run' });
+        expect(Failures).toEqual([expect.stringMatching(`cannot save data on node a1: .*${state}`)]);
+      }
+      expect(run.repository.archives().map(({ volume }) => volume)).toEqual(['data', 'files']);
+      expect((await run.work({ kind: 'check' })).Failures).toEqual([
+        expect.stringContaining('could not save 1 volume'),
+      ]);
+      await run.remove('a1');
+      const at = run.repository.runs.at(-1)?.id;
+      expect((await run.restore('all', { at })).Failures).toEqual([expect.stringContaining('leave out --at')]);
+      expect((await run.restore('all')).Services).toEqual(['db']);
+    },
+  );
+
+  test('saves a volume that joins another which has had its turn', async () => {
+    const run = await withBackup();
+    await run.deploy('other', ['files'], 'a2');
+    run.host('a2').volumes.passMs = 20_000;
+    const job = await run.begin({ kind: 'run' });
+    await run.step(job, 'copying files');
+    await run.put(specOf('db', ['data', 'log']), 0);
+    await run.until('it has both', () => run.at('log'));
+    expect((await run.end(job)).Failures).toEqual([]);
+    expect(volumesOf(run)).toContain('log');
+    // It has `data` twice, and is still whole after the retention of a later day.
+    run.repository.age(2);
+    run.repository.fault = 'full';
+    await run.work({ kind: 'run' });
+    expect((await run.work({ kind: 'check' })).Failures).toEqual([]);
+  });
+
+  test('removes nothing while a snapshot cannot be read, which may be a manifest', async () => {
+    const run = await withBackup();
+    run.repository.unreadable.add(run.repository.runs[0].state.id);
+    run.host('a1').volumes.fault = 'full';
+    expect((await run.work({ kind: 'run' })).Warnings).toEqual([expect.stringContaining('cannot read the snapshot')]);
+    expect(run.repository.archives('data')).toHaveLength(1);
+    expect((await run.work({ kind: 'check' })).Failures.join()).toContain('cannot read the snapshot');
+  });
+
+  test('of a leader whose clock was far ahead is not the newest for ever', async () => {
+    const run = await withBackup();
+    run.repository.age(-400);
+    const id = await run.save();
+    run.repository.age(2);
+    run.repository.fault = 'full';
+    await run.work({ kind: 'run' });
+    await run.remove('a1');
+    expect((await run.restore('data')).Lines[0]).toContain(`backup ${id}`);
+  });
+
+  test("leaves another cluster's snapshots alone, and restores none of them", async () => {
+    const run = await withBackup();
+    const theirs = run.repository.snapshots.map((one) =>
+      run.repository.add({ ...one, host: 'tscluster-other' }, Buffer.from('theirs')),
+    );
+    run.repository.age(9);
+    const id = await run.save();
+    expect(run.repository.snapshots.map((one) => one.id).slice(0, -2)).toEqual(theirs.map((one) => one.id));
+    run.repository.snapshots = run.repository.snapshots.filter(({ tags }) => !tags.includes(`run=${id}`));
+    expect((await run.restore('data')).Failures).toEqual([expect.stringContaining('no backup has a volume "data"')]);
+  });
+
+  test('cannot be set up while a manager is of an older version', async () => {
+    const run = new BackupRun(2);
+    await run.world.setUp();
+    const change = run.world.leader().process.store.transact((tx) => {
+      const { description, ...node } = tx.get('node', 'm3');
+      const reads = description.reads.filter((kind) => kind !== backupsKind);
+      tx.update('node', { ...node, description: { ...description, reads } });
+    });
+    run.world.run(change);
+    await run.world.pass(1_000);
+    expect(await run.configure({ 'backup-keep': '1d' })).toContain('upgrade tscluster on m3');
+  });
+});
+
+describe('after node rm', () => {
+  test('a task waits for its restore, also under another name', async () => {
+    const run = await withBackup({ volumes: ['data', 'log'] });
+    await run.remove('a1');
+    expect(run.waits()).toMatch(/backup from less than a minute ago: tscluster volume restore data/);
+    await removeDb(run);
+    await run.put(specOf('renamed', ['data', 'log']), 10_000);
+    expect((await run.restore('data')).Failures).toEqual([]);
+    await run.world.pass(8_000);
+    expect(run.at()).toBeUndefined();
+    expect((await run.restore('all')).Lines[0]).toMatch(/skipped data: node \w+ has it/);
+    await run.until('it runs', () => run.at());
+  });
+
+  test('each slot gets its own volume back, on a node without another', async () => {
+    const run = await empty();
+    await run.put(specOf('db', ['data-{{.Task.Slot}}'], ['node.hostname!=m1'], replicas(3)));
+    await run.save();
+    await run.remove(run.at('data-2'));
+    const { Lines, Services } = await run.restore('all');
+    expect(Lines.filter((line) => line.startsWith('restored'))).toEqual([expect.stringContaining('data-2')]);
+    expect(Services).toEqual(['db']);
+    await run.until('it runs', () => run.at('data-2'));
+    expect(new Set([1, 2, 3].map((slot) => run.at(`data-${slot}`))).size).toBe(3);
+  });
+
+  test('a task does not start on the folder that another replica has left', async () => {
+    const run = await empty();
+    const shared = specOf('db', ['data'], ['node.hostname!=m1'], { Labels: { 'tscluster.failover-delay': '0s' } });
+    await run.put({ ...shared, ...replicas(3) });
+    await run.put(shared);
+    await run.put({ ...shared, Labels: {} });
+    await run.save();
+    await run.remove(run.at());
+    expect([run.at(), run.waits()]).toEqual([undefined, expect.stringContaining('tscluster volume restore data')]);
+    expect((await run.restore('all')).Failures).toEqual([]);
+    await run.until('it runs', () => run.at());
+    expect(run.host(run.at()).name).toBe(
+      [...run.view.list('node')].find(({ claims }) => claims?.some(({ stamp }) => stamp))?.id,
+    );
+  });
+
+  test.each([
+    ['a failover delay', { 'tscluster.failover-delay': '1s' }],
+    ['x-sticky: false', { 'tscluster.sticky': 'false' }],
+  ])('a task with %s starts empty', async (_, Labels) => {
+    const run = await withBackup();
+    await run.put(specOf('db', ['data'], [], { Labels }), 1_000);
+    run.world.files.giveUp('data', { text: '' });
+    await run.remove('a1');
+    expect(run.at()).toBeDefined();
+  });
+
+  test('a task starts empty on request, and the backup from before stays for --at', async () => {
+    const run = await withBackup();
+    const [{ id }] = run.repository.runs;
+    await run.remove('a1');
+    expect(await run.call('task.move', { task: 'db.1', node: 'a2', withoutData: false })).toContain('--without-data');
+    run.world.files.giveUp('data', { text: '' });
+    expect(await run.call('task.move', { task: 'db.1', withoutData: true })).toBe('');
+    await run.until('it runs', () => run.at());
+    for (let day = 0; day < 3; day++) await run.save().then(() => run.repository.age(2));
+    expect(run.repository.runs).toHaveLength(2);
+    await run.call('service.act', { verb: 'stop', of: 'service', id: 'db' });
+    const host = run.host(run.at() ?? run.world.files.hostsWith('data')[0].name);
+    await run.world.pass(5_000);
+    expect((await run.restore('data', { at: id.slice(0, 6), force: true })).Failures).toEqual([]);
+    expect(host.volumes.disk.contents.get('data')).toBe(run.repository.archives('data')[0].text);
+    expect(run.view.serviceByName('db').stopped).toBe(true);
+  });
+});
+
+describe('a volume that its owner has deleted', () => {
+  async function startsAnew(run: BackupRun): Promise<void> {
+    expect((await run.restore('all')).Lines.join()).not.toContain('data');
+    await run.put(specOf('db'));
+    expect(run.at()).toBeDefined();
+  }
+
+  test.each(['is well', 'was removed'])('starts anew if its node %s, and can be restored by name', async (state) => {
+    const run = await withBackup();
+    if (state === 'was removed') await run.remove('a1');
+    await removeDb(run);
+    await deleteData(run);
+    await startsAnew(run);
+    expect((await run.restore('data', { force: true })).Failures).toEqual([]);
+  });
+
+  test('starts anew if a run had just saved it', async () => {
+    const run = await withBackup();
+    await run.deploy('other', ['files'], 'a2');
+    await removeDb(run);
+    run.host('a2').volumes.passMs = 10_000;
+    const job = await run.begin({ kind: 'run' });
+    await run.step(job, 'copying files');
+    await deleteData(run);
+    await run.end(job);
+    await startsAnew(run);
+  });
+});
+
+describe('a restore', () => {
+  test('outranks the copy of a host that returns, also once its own node is removed', async () => {
+    const run = await withBackup();
+    await run.powerOff('a1');
+    await run.restore('data', { node: 'a2' });
+    await run.until('it runs', () => run.at() === 'a2');
+    await run.remove('a2');
+    run.host('a1').start();
+    await run.world.pass(15_000);
+    expect([run.at(), run.waits()]).toEqual([undefined, expect.stringContaining('tscluster volume restore data')]);
+  });
+
+  test('does not replace the later files of a host that returns meanwhile', async () => {
+    const run = await withBackup();
+    await run.powerOff('a1');
+    run.host('a2').volumes.passMs = 20_000;
+    const job = await run.begin({ kind: 'restore', of: 'all', node: 'a2' });
+    await run.step(job, 'restoring data');
+    run.host('a1').start();
+    expect((await run.end(job)).Failures).toEqual([expect.stringMatching(/node a1 has .* --force/)]);
+    await run.world.pass(8_000);
+    expect(run.at()).toBe('a1');
+  });
+
+  test('changes nothing without force, or if the repository is damaged', async () => {
+    const run = await withBackup();
+    expect((await run.restore('data')).Refusal).toContain('A restore stops db meanwhile');
+    run.repository.fault = 'damaged';
+    expect((await run.restore('data', { force: true })).Failures).toEqual([expect.stringContaining('verification')]);
+    expect((await run.work({ kind: 'check' })).Failures).toHaveLength(2);
+    await run.until('it runs', () => run.at() === 'a1');
+  });
+
+  test('ends a run that is busy with its volume, and then succeeds', async () => {
+    const run = await withBackup();
+    await removeDb(run);
+    const job = await run.begin({ kind: 'run' });
+    await run.step(job, 'copying data');
+    expect((await run.restore('data', { force: true })).Failures).toEqual([]);
+    expect(job().Failures).toEqual(['it gave way to a restore']);
+  });
+
+  test.each(['waiting for the tasks', 'restoring data'])(
+    'that loses its leader while %s leaves db running',
+    async (step) => {
+      const run = await withBackup();
+      await run.step(await run.begin({ kind: 'restore', of: { volume: 'data' }, force: true }), step);
+      await run.until('db is stopped', () => run.view.serviceByName('db').stopped);
+      await run.elect();
+      await run.world.until(() => run.world.wrongService(), 30_000);
+      expect(run.view.cluster().backups.stoppedServices).toBeUndefined();
+    },
+  );
+
+  test('also starts what an earlier one had to leave stopped', async () => {
+    const run = await withBackup();
+    await run.deploy('other', ['files'], 'a2');
+    await run.save();
+    const stop = run.world.leader().process.store.transact((tx) => {
+      const [cluster, db] = [tx.cluster(), tx.serviceByName('db')];
+      tx.update('service', { ...db, stopped: true });
+      tx.update('cluster', { ...cluster, backups: { ...cluster.backups, stoppedServices: [db.id] } });
+    });
+    run.world.run(stop);
+    await run.restore('files', { force: true });
+    await run.until('both run', () => run.at() && run.at('files'), 30_000);
+  });
+});
+
+describe('a restored cluster', () => {
+  test('gets its volumes back, and neither saves nor prunes until it is told to', async () => {
+    const run = await withBackup();
+    await run.configure({ 'backup-schedule': '* * * * *' });
+    await run.until(
+      'a second run has ended',
+      () => run.repository.runs.length > 1 && !run.view.cluster().backups.running,
+    );
+    run.burn('a1');
+    await run.restoreCluster();
+    run.repository.age(9);
+    run.repository.changes.length = 0;
+    expect((await run.work({ kind: 'run' })).Failures).toEqual([expect.stringContaining('tscluster backups resume')]);
+    expect((await run.restore('all')).Failures).toEqual([]);
+    await run.world.pass(65_000);
+    expect([run.problems(), run.repository.changes]).toEqual([['backups-held'], []]);
+    expect(run.at()).toBeDefined();
+    await run.call('backups.resume', {});
+    await run.until('it has pruned', () => run.repository.changes.includes('forget'));
+  });
+
+  test('keeps the later files of a node that has outlived the managers', async () => {
+    const run = await withBackup();
+    await run.move('a2');
+    await run.reaches('done');
+    run.burn('a1');
+    await run.restoreCluster();
+    expect((await run.restore('all')).Lines).toEqual(['skipped data: node a2 has it']);
+    await run.until('it runs', () => run.at() === 'a2');
+  });
+});
