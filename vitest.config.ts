@@ -27,11 +27,11 @@ const more = {
     'test/integration/{claims,clients,crowd,dashboard,demo,manual,volume-move,own-images}.test.ts',
   ],
   sim: [
-    'test/sim/{sim,data-path,notifications,reworded,leases,migrations,rebalance,shutdown}.test.ts',
+    'test/sim/{sim,backups,data-path,notifications,reworded,leases,migrations,rebalance,shutdown}.test.ts',
     'test/sim/{seeds-*,moves,mutants,restores,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
   ],
   contract: [
-    'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy*,volume-archives,volume-move,volume-passes,volume-plugins}.test.ts',
+    'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy*,restic,volume-archives,volume-move,volume-passes,volume-saves,volume-plugins}.test.ts',
   ],
   e2e: ['test/e2e/!(cluster).test.ts'],
 };

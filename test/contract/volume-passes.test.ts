@@ -1,5 +1,5 @@
 /** The passes of a move, by the leader's and the agents' code on real file systems. Needs root. */
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -17,6 +17,7 @@ import { settleMs } from '../../src/worker/storage/changed-files.ts';
 import { runConfined } from '../../src/worker/storage/confined.ts';
 import { Volumes } from '../../src/worker/storage/volumes.ts';
 import { lacks } from '../support/ability.ts';
+import { mapped } from './mapped.ts';
 
 let directory: string;
 const sh = (folder: string, script: string) =>
@@ -64,16 +65,6 @@ async function complete(phase: string): Promise<number> {
 const rewrite = (file: string, text: string) => sh(original, `echo ${text} 1<>${file}; touch -d @1000 ${file}`);
 const archive = 'tar -c --sort=name --numeric-owner . | sha256sum';
 const expectEqual = () => expect(sh(copy, archive)).toBe(sh(original, archive));
-
-/** Keeps the file mapped. The result writes three letters into its first page. */
-function mapped(file: string): (letters: string) => Promise<unknown> {
-  const [mmap, read] = process.arch === 'x64' ? [9, 0] : [222, 63];
-  const script = `open F, '+<', shift or die; $| = 1; $page = syscall ${mmap}, 0, 4096, 3, 1, fileno F, 0;
-    print 'done' while syscall(${read}, 0, $page, 3) == 3`;
-  const child = spawn('perl', ['-e', script, join(directory, original, file)]);
-  onTestFinished(async () => void (await once(child.stdin.end() && child, 'exit')));
-  return (letters) => (child.stdin.write(letters), once(child.stdout, 'data'));
-}
 
 /** The disk comes back with what had reached it: nothing that was only in the page cache. */
 async function cutPower(name: string): Promise<void> {
@@ -139,7 +130,7 @@ for (const type of ['ext4', 'xfs', 'btrfs', 'tmpfs']) {
 
     test('writes through a memory map arrive, after whichever pass they come', async () => {
       for (const file of ['early', 'late']) rewrite(file, 'nil');
-      const [early, late] = ['early', 'late'].map(mapped);
+      const [early, late] = ['early', 'late'].map((file) => mapped(join(directory, original, file)));
       await Promise.all([early('one'), late('one')]);
       await complete('copying');
       await Promise.all([early('two'), late('two')]);
