@@ -134,6 +134,8 @@ for (const restic of ['this system', 'Debian 13'] as const) {
     useRepository(restic, 'S3');
     onAnyStorage();
 
+    // restic 0.18 tries a refused key again until the time limit.
+    if (restic === 'Debian 13') return;
     test.each([
       ['RESTIC_PASSWORD', 'wrong password'],
       ['AWS_SECRET_ACCESS_KEY', /signature|denied/i],

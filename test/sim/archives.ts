@@ -1,4 +1,4 @@
-/** One daemon's backups and imports of volumes, which follow the rules of `worker/storage/archives.ts`. */
+/** One daemon's backups and imports of volumes, by the rules of `worker/storage/archives.ts`. */
 import { text as textOf } from 'node:stream/consumers';
 import { sleep } from '../../src/lib/clock.ts';
 import { ClusterError } from '../../src/lib/errors.ts';

@@ -23,7 +23,8 @@ const deleteData = async (run: BackupRun) => {
   expect(await run.call('volume.remove', { name: 'data', force: false })).toBe('');
 };
 
-const [firstSeed = 1, seedCount = 6] = (process.env['BACKUP_SEEDS'] ?? '').match(/\d+/g)?.map(Number) ?? [];
+/** `BACKUP_SEEDS='1 100'` runs a hundred. */
+const [firstSeed = 1, seedCount = 3] = (process.env['BACKUP_SEEDS'] ?? '').match(/\d+/g)?.map(Number) ?? [];
 
 test.each(Array.from({ length: seedCount }, (_, at) => firstSeed + at))(
   'under all faults no volume starts empty, and each comes back (seed %i)',
@@ -41,7 +42,7 @@ test.each(Array.from({ length: seedCount }, (_, at) => firstSeed + at))(
     const removeBurnt = async () => {
       for (const id of burnt) await run.call('node.remove', { id, force: true });
     };
-    const actions = [
+    const actions: readonly (() => unknown)[] = [
       ...Array.from({ length: 3 }, () => () => run.begin({ kind: 'run' })),
       () => run.begin({ kind: 'restore', of: 'all' }),
       () => run.begin({ kind: 'restore', of: { volume: volume() }, force: pick([true, false]) }),

@@ -1,8 +1,10 @@
 /**
  * A restic repository on a bad day. It checks that
  *
- * - a run offers only whole archives of what its volumes held after it began, those of a task from one moment;
- * - nothing removes a volume's last good backup, the last of an earlier folder, or a stranger's snapshot.
+ * - a run offers only whole archives of what its volumes held after it began, those of a task from
+ *   one moment;
+ * - nothing removes a volume's last good backup, the last of an earlier folder, or a stranger's
+ *   snapshot.
  */
 import { buffer } from 'node:stream/consumers';
 import { abortable } from '../../src/lib/abortable.ts';
