@@ -22,6 +22,18 @@ function commitTimeS(): number {
   }
 }
 
+/** Without the checkout's scripts: npm would warn of `prepare` at each install. */
+function packForNpm(folder: string): void {
+  const pack = (cwd: string) =>
+    execFileSync('npm', ['pack', '--loglevel=error', '--pack-destination', folder], { cwd });
+  pack(installedPath(''));
+  execFileSync('tar', ['-xzf', `tscluster-${versionNumber}.tgz`], { cwd: folder });
+  const unpacked = join(folder, 'package');
+  execFileSync('npm', ['pkg', 'delete', 'scripts'], { cwd: unpacked });
+  pack(unpacked);
+  rmSync(unpacked, { recursive: true });
+}
+
 async function main(): Promise<void> {
   const { arch, fast } = parseArgs({
     options: {
@@ -37,7 +49,7 @@ async function main(): Promise<void> {
   mkdirSync(folder);
   for (const runtime of runtimes)
     for (const write of [writeDeb, writeArchive]) await write({ ...common, runtime }, { folder, fast });
-  execFileSync('npm', ['pack', '--loglevel=error', '--pack-destination', folder], { cwd: installedPath('') });
+  packForNpm(folder);
   writeFileSync(join(folder, `tscluster_${versionNumber}.cdx.json`), billOfMaterials(common.bundles));
   sealRelease(folder);
   for (const name of readdirSync(folder))
