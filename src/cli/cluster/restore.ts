@@ -74,15 +74,9 @@ async function fromRepository(ctx: Context, file: string, options: Options): Pro
   ctx.stdout.write(
     `The cluster goes on as of backup ${BackupID} from ${CreatedAt}, with this node as its only manager.\n`,
   );
-  // The repository may have moved, or got other keys, since the backup.
-  const { ID, Version, Spec } = await client.secrets.inspect(await backupSecretName(ctx));
-  await client.secrets.roll(ID, Version.Index, {
-    Name: Spec.Name,
-    Labels: Spec.Labels ?? {},
-    Data: env.toString('base64'),
-  });
-  await followJob(ctx, await client.backups.restore({ images: true, at: BackupID }));
-  ctx.stdout.write(`
+  // The cluster runs by now, so the next steps hold also after a failure.
+  await restoreImages(ctx, env, BackupID).finally(async () => {
+    ctx.stdout.write(`
 Join the other hosts:
 
 ${await joinCommands(client, NodeID)}Services with volumes wait for their data. When the hosts have joined, bring it back:
@@ -90,7 +84,16 @@ ${await joinCommands(client, NodeID)}Services with volumes wait for their data. 
     tscluster volume restore --all${options.at === undefined ? '' : ` --at ${BackupID}`}
 
 ${heldText}`);
+  });
   printFirstWarnings(ctx, await client.info());
+}
+
+async function restoreImages(ctx: Context, env: Buffer, at: string): Promise<void> {
+  const { secrets, backups } = await ctx.client();
+  // The repository may have moved, or got other keys, since the backup.
+  const { ID, Version, Spec } = await secrets.inspect(await backupSecretName(ctx));
+  await secrets.roll(ID, Version.Index, { Name: Spec.Name, Labels: Spec.Labels ?? {}, Data: env.toString('base64') });
+  await followJob(ctx, await backups.restore({ images: true, at }));
 }
 
 const heldText = `This cluster neither saves nor prunes backups. When the cluster that made them is gone for good:
