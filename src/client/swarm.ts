@@ -4,7 +4,7 @@ import { type DataPathMode, dataPathKind } from '../model/data-path.ts';
 import type { ApiDataPath, ApiRecovery, ApiSwarm, InitBody, JoinBody } from '../model/messages/api-types.ts';
 import { hasReceiver, notifyKind } from '../model/notify.ts';
 import type { ClusterSpec } from '../model/spec.ts';
-import { requireKind } from './kinds.ts';
+import { knownKinds, requireKind } from './kinds.ts';
 import { enc } from './request.ts';
 import { apiVersion, type Query, type Transport } from './transport.ts';
 
@@ -51,6 +51,11 @@ export class SwarmClient {
     if (hasReceiver(spec.Labels)) await requireKind(this.#http, notifyKind);
     if (hasBackupSetting(spec.Labels)) await requireKind(this.#http, backupsKind);
     await this.#http.json('POST', '/swarm/update', { query: rotationQuery(options), body: spec });
+  }
+
+  /** Whether the daemon's version has an encrypted data path. */
+  async knowsTunnel(): Promise<boolean> {
+    return (await knownKinds(this.#http)).includes(dataPathKind);
   }
 
   dataPath(): Promise<ApiDataPath> {

@@ -85,7 +85,10 @@ describe.skipIf(isSkipped)('install on bare hosts', () => {
     const wall = 'table ip wall { chain in { type filter hook input priority 0; iif eth0 tcp dport 2377 reject; }; }';
     ssh.restart = startOld;
     await n1.run('nft', [wall]);
-    await expectFailure(line, /n2: trying again.*n1# ufw allow from 10.205.51.2 to any port 2377 proto tcp/s);
+    await expectFailure(
+      line,
+      /n1: founding a cluster with a plain data path.*n2: trying again.*n1# ufw allow from 10.205.51.2 to any port 2377 proto tcp/s,
+    );
     expect(await n1.run('nft', ['delete table ip wall'])).toMatchObject({ code: 0 });
     await n1.ok(beCalm);
     expectDone(await ssh.run(line));
@@ -97,6 +100,7 @@ describe.skipIf(isSkipped)('install on bare hosts', () => {
     await n4.ok(beCalm);
     expectDone(await ssh.run(install('new', n4, n5)));
     expect(await roles(n4)).toEqual(['manager', 'worker']);
+    expect(await n4.ok(['info'])).toContain('Data path: encrypted\n');
     expect(restarted.sort()).toEqual(['n4', 'n5']);
   });
 

@@ -121,8 +121,13 @@ export class Rollout {
   }
 
   async #found(target: Target): Promise<void> {
-    this.#say(target, 'founding a cluster');
-    await target.host.client.swarm.init({
+    const { swarm } = target.host.client;
+    const isEncrypted = await swarm.knowsTunnel();
+    this.#say(
+      target,
+      `founding a cluster${isEncrypted ? '' : ' with a plain data path: this version cannot encrypt it'}`,
+    );
+    await swarm.init({
       ...this.#nodeSettings(target),
       DataPathPort: 0,
       ForceNewCluster: false,
@@ -130,7 +135,7 @@ export class Rollout {
       AutoLockManagers: false,
       DefaultAddrPool: [],
       SubnetSize: 24,
-      TsCluster: { DataPath: 'encrypted' },
+      ...(isEncrypted && { TsCluster: { DataPath: 'encrypted' } }),
     });
   }
 
