@@ -1,6 +1,6 @@
 /**
- * Networks, measured: `npm run bench:networks -- [driver|cluster|tunnel]`. Prints a table and a JSON line
- * per result. Needs root.
+ * Networks, measured: `npm run bench:networks -- [driver|cluster|tunnel]`. Prints a table and a
+ * JSON line per result. Needs root.
  */
 import { measureCluster } from './cluster.ts';
 import { measureDriver } from './driver.ts';

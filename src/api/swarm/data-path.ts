@@ -14,7 +14,9 @@ import { type ApiContext, freshView } from '../context.ts';
 
 const changeBody = object<{ readonly Mode: string }>({ Mode: string }, { zero: { Mode: '' } });
 
-/** The mode is no part of the cluster's spec, where a client that replaces the labels could drop it. */
+/**
+ * The mode is no part of the cluster's spec, where a client that replaces the labels could drop it.
+ */
 export function dataPathRoutes(app: FastifyInstance, context: ApiContext): void {
   app.get('/tscluster/data-path', (_request, reply) => context.respond.json(reply, convert(freshView(context))));
 

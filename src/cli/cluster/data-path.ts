@@ -20,7 +20,10 @@ const doings: Readonly<Record<DataPathMode, Readonly<Record<string, string>>>> =
   plain: { send: 'Testing the plain path between all nodes', listen: 'Moving the traffic out of the tunnel' },
 };
 
-/** Follows the change to its end, also through elections. The managers complete it without this process. */
+/**
+ * Follows the change to its end, also through elections. The managers complete it without this
+ * process.
+ */
 export async function changeDataPath(ctx: Context, client: Client, mode: DataPathMode): Promise<void> {
   const turn = await client.swarm.changeDataPath(mode);
   for (let told: string | undefined; ; await sleep(ctx.clock, lookMs)) {

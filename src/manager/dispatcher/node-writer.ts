@@ -111,7 +111,9 @@ function apply(tx: Transaction, nodeId: string, update: NodeUpdate | undefined, 
   });
 }
 
-/** Peers tell nodes apart by their keys, so a node that named the key of another could cut it off. */
+/**
+ * Peers tell nodes apart by their keys, so a node that named the key of another could cut it off.
+ */
 function withOwnKey(tx: Transaction, node: Node, report: TunnelReport | undefined): TunnelReport | undefined {
   if (report?.key === undefined || report.key === node.tunnel?.key) return report;
   if (![...tx.list('node')].some(({ tunnel }) => tunnel?.key === report.key)) return report;

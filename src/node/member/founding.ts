@@ -71,7 +71,8 @@ export function newCluster(
         nextRaftId: 2,
         rebalances: true,
         network,
-        // The store would ask the founder whether it reads this kind, before it has described itself.
+        // The store would ask the founder whether it reads this kind, before it has described
+        // itself.
         ...(isEncrypted && { dataPath: encryptedAtInit, kinds: [dataPathKind] }),
       });
       tx.create('node', {

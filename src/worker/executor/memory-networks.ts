@@ -34,7 +34,9 @@ export class MemoryNetworks implements NetworkStateDriver {
   #handle: (problems: readonly NetworkProblem[]) => void = () => {};
   #calls = 0;
   #applied = 0;
-  /** For the simulator: whether test packets of this node arrive, and why the host has no tunnel. */
+  /**
+   * For the simulator: whether test packets of this node arrive, and why the host has no tunnel.
+   */
   hears: (nodeId: string) => boolean = () => true;
   tunnelFault: string | undefined;
   readonly tunnel: NodeTunnel = { report: () => this.#tunnelReport(), hasHandshake: async () => true };

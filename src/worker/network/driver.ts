@@ -155,7 +155,8 @@ class Driver implements NetworkDriver {
   }
 
   async apply(state: NetworkState): Promise<readonly NetworkProblem[]> {
-    // A step of the data path changes MTUs and firewalls. After a power cut, the last one must hold.
+    // A step of the data path changes MTUs and firewalls. After a power cut, the last one must
+    // hold.
     const isStep = JSON.stringify(state.self?.tunnel) !== JSON.stringify(this.#known.current.self?.tunnel);
     this.#stateFile.save(state, { durable: isStep });
     this.#isFromDisk = false;

@@ -29,7 +29,9 @@ export interface NetworksOptions {
   readonly released: (taskId: string, nodeId: string) => void;
 }
 
-/** What a node says of its network. The two are written together, because a trial is judged by both. */
+/**
+ * What a node says of its network. The two are written together, because a trial is judged by both.
+ */
 interface Report {
   readonly networkProblems: readonly NetworkProblem[];
   readonly tunnel?: TunnelReport;

@@ -5,7 +5,9 @@ export const tunnelPrefix = 'tscw';
 /** For `nft`. */
 export const tunnelLinks = `"${tunnelPrefix}*"`;
 
-/** Unique on the machine: `wireguard-go` names a socket in /run after it, whatever its namespace. */
+/**
+ * Unique on the machine: `wireguard-go` names a socket in /run after it, whatever its namespace.
+ */
 export function tunnelLink(nodeId: string): string {
   return tunnelPrefix + hash8(nodeId);
 }

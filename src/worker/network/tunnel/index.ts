@@ -1,6 +1,7 @@
 /**
  * The node's part of the encrypted data path: a WireGuard device, the routing rules that send VXLAN
- * into it, and a table that lets nothing pass beside it. No VXLAN device knows of it. design/network.md
+ * into it, and a table that lets nothing pass beside it. No VXLAN device knows of it.
+ * design/network.md
  */
 import type { Clock } from '../../../lib/clock.ts';
 import { defined, nonEmpty } from '../../../lib/defined.ts';
@@ -31,7 +32,9 @@ export interface TunnelOptions {
   readonly again: (full: boolean) => void;
 }
 
-/** Traffic stops while the device or a rule is gone, so this does not wait as the host's part does. */
+/**
+ * Traffic stops while the device or a rule is gone, so this does not wait as the host's part does.
+ */
 const tunnelChanges: Watched = {
   program: 'ip monitor link address route rule',
   matters: new RegExp(`${tunnelPrefix}|\\b(${Object.values(preferences).join('|')}):`),

@@ -1,4 +1,7 @@
-/** The node's WireGuard key. The private half goes to its file and to `wg`'s input, and nowhere else. */
+/**
+ * The node's WireGuard key. The private half goes to its file and to `wg`'s input, and nowhere
+ * else.
+ */
 import { createPrivateKey, createPublicKey } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -113,10 +113,14 @@ export function peersOf(self: SelfRecord, state: NetworkState, present: Peers): 
   return new Map([...owners].map(([address, key]) => [key, address]));
 }
 
-/** Keeps the way open through NAT and stateful firewalls, and makes a new device greet its peers. */
+/**
+ * Keeps the way open through NAT and stateful firewalls, and makes a new device greet its peers.
+ */
 const keepaliveS = 25;
 
-/** For `wg addconf`. Only changed peers are in it, because the others may have a learned endpoint. */
+/**
+ * For `wg addconf`. Only changed peers are in it, because the others may have a learned endpoint.
+ */
 export function peerSections(wanted: Peers, present: Peers): readonly string[] {
   return [...wanted]
     .filter(([key, address]) => present.get(key) !== address)

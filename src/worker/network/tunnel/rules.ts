@@ -1,4 +1,7 @@
-/** The routing rules that lead into the tunnel. A preference has one meaning, so it identifies its rule. */
+/**
+ * The routing rules that lead into the tunnel. A preference has one meaning, so it identifies its
+ * rule.
+ */
 import type { SelfRecord } from '../../../model/network.ts';
 import type { Kernel } from '../kernel/kernel.ts';
 import { ruleProtocol } from '../kernel/names.ts';

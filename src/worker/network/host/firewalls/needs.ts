@@ -29,7 +29,8 @@ export interface Need {
   readonly traffic?: NetworkProblem['traffic'];
   /**
    * `links`: traffic of our own links, which our table filters; `encrypted`: traffic that the
-   * kernel authenticates; `tunnel`: what has come through it; `port`: whom to admit is the administrator's choice, so we never do.
+   * kernel authenticates; `tunnel`: what has come through it; `port`: whom to admit is the
+   * administrator's choice, so we never do.
    */
   readonly kind: 'links' | 'encrypted' | 'tunnel' | 'port';
   readonly family: Packet['family'];
