@@ -37,9 +37,10 @@ test('none is due without a repository, in a restored cluster, or by a schedule 
 });
 
 test.each([
+  ['schedule', '3:30', 'use five fields'],
   ['schedule', '61 * * * *', 'invalid value for minute'],
   ['schedule', '0 0 30 2 *', 'never comes'],
-  ['pause', '0s', '1ms or more'],
+  ['pause', '0s', '--backup-pause "0s"'],
   ['pause', 'long', 'long'],
 ])('the %s %j is refused', (name, value, why) => {
   expect(() => checkBackupSettings({ [`tscluster.backup-${name}`]: value })).toThrow(why);

@@ -1,5 +1,4 @@
 /** When the next backup is due. Pure. */
-import { invalid } from '../lib/errors.ts';
 import { backupSettings } from './backup-settings.ts';
 import type { Cluster } from './cluster.ts';
 import type { Labels } from './spec.ts';
@@ -16,7 +15,6 @@ const aheadMaxMs = 3_600_000;
 export function checkBackupSettings(labels: Labels): void {
   for (const { parse } of Object.values(backupSettings)) parse(labels);
   parseCron(backupSettings.backupSchedule.read(labels), 'UTC');
-  if (backupSettings.backupPause.read(labels) < 1) throw invalid('--backup-pause must be 1ms or more');
 }
 
 /** Ms since the epoch, and in the past while that run has not ended. Infinite: none is due. */

@@ -1,9 +1,12 @@
 /** Scheduled backups in a restic repository: their settings. See `design/backups.md`. */
+
 import { invalid } from '../lib/errors.ts';
 import { quote } from '../lib/text.ts';
 import { secretValue } from './route-settings.ts';
 import type { Labels } from './spec.ts';
-import { choice, duration, type LabelValue, label } from './values/label.ts';
+import { cronText } from './values/calendar.ts';
+import { durationMs } from './values/duration.ts';
+import { choice, type LabelValue, label } from './values/label.ts';
 
 /** An older leader would accept the settings, and save nothing. */
 export const backupsKind = 'scheduled backups';
@@ -25,14 +28,27 @@ const keepValue: LabelValue<Keep> = {
   },
 };
 
+const pauseValue: LabelValue<number> = {
+  form: 'duration',
+  parse(text) {
+    const ms = durationMs(text) ?? 0;
+    if (ms >= 1 && ms <= 3_600_000) return ms;
+    throw invalid(`invalid --backup-pause ${quote(text)}: write a duration from 1ms to 1h, such as 2m`);
+  },
+};
+
 /** Labels of the cluster, by the flag of `update` that sets each. */
 export const backupSettings = {
   backupTo: label('tscluster.backup-to', secretValue, ''),
-  /** In UTC. `backup-schedule.ts` checks it, because most commands must not load the parser. */
-  backupSchedule: label<string>('tscluster.backup-schedule', { form: 'text', parse: (text) => text }, '30 3 * * *'),
+  /** In UTC. `backup-schedule.ts` checks its fields, because most commands must not load the parser. */
+  backupSchedule: label<string>(
+    'tscluster.backup-schedule',
+    { form: 'text', parse: cronText, tolerate: (text) => text },
+    '30 3 * * *',
+  ),
   backupKeep: label<Keep>('tscluster.backup-keep', keepValue, { d: 7, w: 8 }),
   /** The longest pause of a task. */
-  backupPause: label('tscluster.backup-pause', duration('1h'), 60_000),
+  backupPause: label('tscluster.backup-pause', pauseValue, 60_000),
 };
 
 export function hasBackupSetting(labels: Labels | undefined = {}): boolean {

@@ -27,6 +27,11 @@ of their data directory. "verify" starts a manager from a backup, without a netw
     .action((file: string, verified: string | undefined) => {
       if (file === 'verify' && verified === undefined)
         throw new CliError('Error: the file is missing: tscluster backup verify FILE');
+      // Scripts may use these as names of files, so they cannot be refused.
+      if (['run', 'ls', 'list', 'check', 'resume'].includes(file) && verified === undefined)
+        ctx.stderr.write(
+          `WARNING: this saves no volume, only the cluster's state to the file "${file}". Did you mean "tscluster backups ${file}"?\n`,
+        );
       if (verified === undefined) return backup(ctx, file);
       if (file === 'verify') return verify(ctx, verified);
       throw new CliError(`Error: unknown command "${file}": use tscluster backup FILE or tscluster backup verify FILE`);

@@ -24,6 +24,7 @@ test('backup writes a file, or to standard output, and says what opens it', asyn
   `);
   expect(readFileSync(join(daemon.dir, 'a.backup'), 'utf8')).toBe('sealed');
   expect((await daemon.run(['backup', '-'])).stdout).toBe('sealed');
+  expect((await daemon.run(['backup', 'run'])).stderr).toContain('Did you mean "tscluster backups run"?');
 });
 
 test('a backup that fails leaves the last one as it was', async () => {

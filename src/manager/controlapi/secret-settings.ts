@@ -52,7 +52,8 @@ function check({ form, parse }: Setting, secret: Content): void {
 
 export function secretNamed(view: ClusterView, name: string): Secret {
   const secret = view.secretByName(name);
-  if (secret?.spec.Name !== name) throw invalid(`secret not found: ${name}`);
+  if (secret?.spec.Name !== name)
+    throw invalid(`secret not found: ${name}: make it with "tscluster secret create ${name} FILE"`);
   if (secret.spec.Templating !== undefined) throw invalid(`secret ${name} is a template, which only a task can expand`);
   return secret;
 }
