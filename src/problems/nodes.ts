@@ -10,6 +10,8 @@ import { wholeCluster } from '../model/problem.ts';
 import { routesOf } from '../model/routing.ts';
 import { scopeOf } from '../model/values/ip.ts';
 import type { ClusterView } from '../model/view.ts';
+import type { KnownVolume } from '../model/volume.ts';
+import { backedFolders } from '../tasks/backups.ts';
 import { hostnameOf } from '../tasks/name.ts';
 import { isOnNode } from '../tasks/task.ts';
 import type { OwnFacts } from './facts.ts';
@@ -43,9 +45,10 @@ function* ofNode({ node, name }: Examined, { view, manager, own }: ClusterFacts)
       remedy,
     };
   } else if (node.status.state === 'down') {
-    const removal = `${node.role === 'manager' ? 'demote it and ' : ''}remove it with "tscluster node rm ${node.id}"`;
-    const hasData = node.volumes?.some(({ mark }) => mark === undefined) === true;
-    const loss = hasData ? '. That gives up its volumes, which "tscluster volume ls" lists' : '';
+    const removal = `${node.role === 'manager' ? `demote it with "tscluster node demote ${node.id}", and ` : ''}remove it with "tscluster node rm ${node.id}"`;
+    const isUnsaved = ({ name: volume }: KnownVolume) => backedFolders(view, volume).length === 0;
+    const hasData = node.volumes?.some((copy) => copy.mark === undefined && isUnsaved(copy)) === true;
+    const loss = hasData ? '. That gives up its volumes without a backup, which "tscluster volume ls" lists' : '';
     const text = `node ${name} is down. If it is gone for good, ${removal}${loss}`;
     yield { code: 'node-down', level: 'critical', check: 'nodes', text, remedy: on(name, 'systemctl start tscluster') };
   } else yield* unrouted(node, view);

@@ -105,6 +105,9 @@ function otherCopyText(view: ClusterView, user: VolumeUser, home: Folder, other:
   }
   const isReplaced = replacementOf(view, other) !== undefined;
   if (!isReplaced && sharersOf(view, user, volume).some(({ own }) => !own.includes(volume))) return undefined;
+  // The commands below need that node.
+  if (other.node.status.state === 'down')
+    return `${uses}, and node ${host} has another copy, but is down; removing that node gives the copy up`;
   const text = `${uses}, and node ${host} has another copy; to return to that copy: ${takeIt}`;
   // The other copy may be all that is left of the data, and only its owner can tell.
   return `${text}; to see what it holds: tscluster volume export --node ${host} ${volume} | tar -tv`;

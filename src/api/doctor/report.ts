@@ -1,7 +1,9 @@
 /** The list of problems as `doctor` answers it, with what was and was not checked. Pure. */
+
 import { plural } from '../../lib/text.ts';
 import { type DoctorReport, type Finding, groupNodesMax } from '../../model/messages/doctor.ts';
 import { isFault } from '../../model/problem.ts';
+import { backupSecretOf } from '../../model/restic-env.ts';
 import { clusterRoutes } from '../../model/routing.ts';
 import { type ClusterFacts, type Examined, hasLeader, isSilent, namesOf } from '../../problems/facts.ts';
 import { problemsOf } from '../../problems/index.ts';
@@ -25,7 +27,8 @@ export function reportOf(facts: ClusterFacts): DoctorReport {
   const { checked, unchecked } = coverageOf(facts.nodes);
   const services = facts.view.count('service') === 0 ? [] : ['the tasks and volumes of services'];
   const routes = clusterRoutes(facts.view).length === 0 ? [] : ['the certificates of routes'];
-  return { findings, problems, checked: [...checked, ...services, ...routes], unchecked };
+  const backups = backupSecretOf(facts.view) === '' ? [] : ['the last backup, and what it covers'];
+  return { findings, problems, checked: [...checked, ...services, ...routes, ...backups], unchecked };
 }
 
 function coverageOf(nodes: readonly Examined[]): Pick<DoctorReport, 'checked' | 'unchecked'> {

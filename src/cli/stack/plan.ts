@@ -92,7 +92,12 @@ export async function planDeploy(
     const running = services.find(({ Spec }) => Spec.Name === service.spec.Name)?.Spec;
     if (options.build !== true && !loaded.file.services[service.key]?.image) {
       if (running !== undefined) return { ...service, spec: withImageOf(running, service.spec) };
-      throw loaded.located(new PathError(['services', service.key], ' has no image yet: use "stack deploy --build"'));
+      throw loaded.located(
+        new PathError(
+          ['services', service.key],
+          ' has no image yet: use "stack deploy --build", also beside --dry-run',
+        ),
+      );
     }
     const how = { running, when: options.resolveImage ?? 'always', auth: logins.get(service.spec.Name) };
     return { ...service, spec: await resolved(ctx, service.spec, how) };

@@ -155,8 +155,7 @@ export class BackupLoop implements LeaderLoop {
     // Also after a failure, which may be that the repository is full.
     const pruneError = isOpen && !signal.aborted ? await prune(work).then(() => undefined, messageOf) : undefined;
     if (pruneError !== undefined) job.warnings.push(`old backups were not removed: ${pruneError}`);
-    if (!isCut)
-      job.lines.push(`backup ${run.id} is ${job.failures.length === 0 ? 'complete' : 'written, but not whole'}`);
+    if (!isCut) job.lines.push(`backup ${run.id} is ${job.failures.length === 0 ? 'complete' : 'incomplete'}`);
     await store.transact((tx) => endRun(tx, run, { failures: job.failures, isCut, ...defined({ pruneError }) }));
   }
 }
