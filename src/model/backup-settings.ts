@@ -40,7 +40,7 @@ const pauseValue: LabelValue<number> = {
 /** Labels of the cluster, by the flag of `update` that sets each. */
 export const backupSettings = {
   backupTo: label('tscluster.backup-to', secretValue, ''),
-  /** In UTC. `backup-schedule.ts` checks its fields, because most commands must not load the parser. */
+  /** In UTC. `backup-schedule.ts` checks its fields: most commands must not load the parser. */
   backupSchedule: label<string>(
     'tscluster.backup-schedule',
     { form: 'text', parse: cronText, tolerate: (text) => text },
