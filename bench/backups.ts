@@ -1,6 +1,6 @@
 /**
  * Times a backup and a restore of one volume beside restic alone, on real hosts with a repository in
- * a local folder. Needs root, a build and 10 GB of disk.
+ * a local folder. The arguments are sizes in GB. Needs root, a build and 10 GB of disk.
  */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { loadavg } from 'node:os';
@@ -80,7 +80,7 @@ try {
   await formCluster(hosts, 1);
   await leader.ok(beCalm);
   console.log((await must('restic', ['version'])).trim());
-  for (const gb of [0.5, 2]) await round(gb);
+  for (const gb of process.argv.length > 2 ? process.argv.slice(2).map(Number) : [0.5, 2]) await round(gb);
   console.log(`load average: ${loadavg()[0]?.toFixed(1)}`);
 } finally {
   await hosts.down();

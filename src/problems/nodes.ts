@@ -82,7 +82,7 @@ function* unrouted(node: Node, view: ClusterView): Iterable<Found> {
 function* braked({ nodes }: ClusterFacts): Iterable<Found> {
   const count = nodes.filter(({ node }) => node.status.braked === true).length;
   if (count === 0) return;
-  const text = `many nodes fell silent together, so the tasks of ${count} of them are not replaced yet: check the network of the managers; to replace the tasks of a node now, drain it`;
+  const text = `many nodes fell silent together, so the tasks of ${count} of them are not replaced yet: if they still run, check the network of the managers; to replace the tasks of a node now, drain it`;
   yield { code: 'failover-braked', level: 'critical', check: 'nodes', text };
 }
 

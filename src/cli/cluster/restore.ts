@@ -47,6 +47,8 @@ function addressesOf({ advertiseAddr = '', listenAddr = '', dataPathAddr }: Opti
 }
 
 async function fromFile(ctx: Context, file: string, options: Options): Promise<void> {
+  if (file.endsWith('.env'))
+    ctx.stderr.write(`For the repository of scheduled backups, use "tscluster restore --from ${file}".\n`);
   const bytes = await readBackup(ctx, file);
   const secret = await ctx.readLine(secretPrompt);
   const { madeAt } = openBackup(bytes, secret); // before a daemon is started
@@ -83,6 +85,7 @@ ${await joinCommands(client, NodeID)}Services with volumes wait for their data. 
 
     tscluster volume restore --all${options.at === undefined ? '' : ` --at ${BackupID}`}
 
+Then remove the nodes that are lost, with "tscluster node demote" and "tscluster node rm".
 ${heldText}`);
   });
   printFirstWarnings(ctx, await client.info());

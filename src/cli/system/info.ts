@@ -1,6 +1,8 @@
 import type { Command } from 'commander';
 import type { ApiCluster, ApiInfo } from '../../client/index.ts';
 import { printableLines } from '../../lib/text.ts';
+import { backupSettings } from '../../model/backup-settings.ts';
+import type { Labels } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
 import { inspectFormatHelp } from '../options.ts';
 import { compileTemplate } from '../output/template.ts';
@@ -61,6 +63,14 @@ function addressText({ DefaultAddrPool, SubnetSize, DataPathPort, TsCluster }: A
   ].join('');
 }
 
+function backupsText(labels: Labels | undefined): string {
+  const { backupTo, backupSchedule, backupKeep } = backupSettings;
+  if (backupTo.read(labels) === '') return '';
+  const keep = Object.entries(backupKeep.read(labels)).map(([unit, count]) => `${count}${unit}`);
+  const text = `secret ${backupTo.read(labels)}, schedule "${backupSchedule.read(labels)}" (UTC), keep ${keep.join()}`;
+  return row('Backups', text, 1);
+}
+
 /** Abbreviates the list: excluding a host's network can split 10/8 into many pools. */
 function some(list: readonly string[]): string {
   const [shown, rest] = [list.slice(0, shownMax).join(', '), list.length - shownMax];
@@ -78,7 +88,7 @@ function clusterText(swarm: ApiInfo['Swarm']): string {
     swarm.ControlAvailable
       ? row('Cluster ID', swarm.Cluster?.ID, 1) + row('Managers', swarm.Managers, 1) + row('Nodes', swarm.Nodes, 1)
       : '',
-    swarm.ControlAvailable ? addressText(swarm.Cluster ?? {}) : '',
+    swarm.ControlAvailable ? addressText(swarm.Cluster ?? {}) + backupsText(swarm.Cluster?.Spec?.Labels) : '',
     active ? row('Node address', swarm.NodeAddr, 1) : '',
     row('Data path address', swarm.TsCluster?.DataPathAddr, 1),
     ...(swarm.TsCluster?.AddressNotes ?? []).map((note) => row('Note', note, 1)),

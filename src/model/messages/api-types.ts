@@ -294,6 +294,7 @@ export interface ApiSwarm extends ApiObject {
 
 /** The cluster, without its join tokens. */
 export interface ApiCluster {
+  readonly Spec?: { readonly Labels?: Labels };
   readonly ID?: string;
   readonly TLSInfo?: ApiTlsInfo;
   readonly RootRotationInProgress?: boolean;

@@ -11,6 +11,8 @@ import { runConfined } from './confined.ts';
 const tar = "cd _data && TAR_OPTIONS= tar --file - --numeric-owner --xattrs --xattrs-include='*'";
 /** The end of an archive: two empty blocks, and what fills their record of twenty. */
 const endBytesMax = 21 * blockBytes;
+/** tar writes 10 kB at a time, and a small message to a manager costs as much as a full one. */
+const writeBytes = 256 * 1024;
 const complaintsMax = 3;
 
 export interface Packing extends VolumeExport {
@@ -28,11 +30,16 @@ export async function pack(
   );
   // Code 1: files have changed meanwhile.
   const script = `${tar} --create --format=posix --sparse ${quiet.join(' ')} . 2>&1 >&3 || [ $? = 1 ]`;
-  let end = Buffer.alloc(0);
+  let held: Uint8Array[] = [];
+  let heldBytes = 0;
   const writeAllButEnd = async (bytes: Uint8Array) => {
-    const all = Buffer.concat([end, bytes]);
-    end = all.subarray(-endBytesMax);
-    if (all.length > endBytesMax) await write(all.subarray(0, -endBytesMax));
+    held.push(bytes);
+    heldBytes += bytes.length;
+    if (heldBytes < writeBytes + endBytesMax) return;
+    const all = Buffer.concat(held);
+    heldBytes = endBytesMax + ((all.length - endBytesMax) % writeBytes);
+    held = [all.subarray(-heldBytes)];
+    await write(all.subarray(0, -heldBytes));
   };
   const complaints: string[] = [];
   const onLine = (line: string) => void (complaints.length < complaintsMax && complaints.push(line));
@@ -42,7 +49,7 @@ export async function pack(
       if (complaints.length > 0) throw new ClusterError('failed_precondition', complaints.join('; '));
     },
   );
-  return end;
+  return Buffer.concat(held);
 }
 
 export async function unpack(folder: string, { input: bytes, signal }: VolumeImport, clock: Clock): Promise<void> {
