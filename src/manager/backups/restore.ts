@@ -124,8 +124,11 @@ async function restoreVolume(work: Work, saved: SavedVolume, node: Node, force: 
     await store.transact(startStopped);
   }
   job.lines.push(`restored ${volume} on node ${hostnameOf(node)}`);
-  for (const host of new Set([live?.node, hadFiles ? node : undefined].flatMap((one) => (one ? hostnameOf(one) : []))))
-    job.lines.push(`the files that it had on node ${host} stay as an old copy: see "tscluster volume ls"`);
+  if (hadFiles)
+    job.lines.push(`the files that it had on node ${hostnameOf(node)} stay as an old copy: see "tscluster volume ls"`);
+  if (live === undefined || live.node.id === node.id) return;
+  const host = hostnameOf(live.node);
+  job.lines.push(`its earlier files stay on node ${host}, until "tscluster volume rm --node ${host} ${volume}"`);
 }
 
 /** A host that returns during the restore has later files than the backup. */

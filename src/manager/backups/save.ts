@@ -8,7 +8,7 @@ import { humanSize, plural } from '../../lib/text.ts';
 import { backupSettings } from '../../model/backup-settings.ts';
 import type { NodeStream } from '../../model/messages/node-stream.ts';
 import type { Node } from '../../model/objects.ts';
-import { asSaved, backupModeOf, groupsToSave } from '../../tasks/backups.ts';
+import { asSaved, backupModeOf, groupsToSave, presentFolderOf } from '../../tasks/backups.ts';
 import { defectOf, folderOn } from '../../tasks/claims.ts';
 import { activeMoveOf } from '../../tasks/moves.ts';
 import { hostnameOf } from '../../tasks/name.ts';
@@ -53,6 +53,9 @@ export class Saving {
         );
       }
     }
+    for (const saved of [...store.view.list('backup')].flatMap(({ folders }) => folders))
+      if (presentFolderOf(store.view, saved) === undefined)
+        job.lines.push(`skipped ${saved.volume}: no node has it, and its last backup stays`);
     // Before the state is read, so that a cluster from it starts none of these empty.
     await store.batch(this.#volumes, noteUnlessDeleted);
     const imageIds = [...store.view.list('image')].map(({ id }) => id);
