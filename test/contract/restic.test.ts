@@ -125,7 +125,9 @@ for (const restic of ['this system', 'Debian 13'] as const) {
     });
 
     test('a full disk fails the snapshot', async () => {
-      await expect(repository.save(header, Readable.from(randomBytes(3e6)), signal)).rejects.toThrow('no space left');
+      // So much that restic fails while its input still comes.
+      const input = Readable.from(Array.from({ length: 200 }, () => randomBytes(1e6)));
+      await expect(repository.save(header, input, signal)).rejects.toThrow('no space left');
       expect(sh('ls disk/repository/snapshots')).toBe('');
     });
   });

@@ -81,7 +81,7 @@ async function fromRepository(ctx: Context, file: string, options: Options): Pro
     ctx.stdout.write(`
 Join the other hosts:
 
-${await joinCommands(client, NodeID)}Services with volumes wait for their data. When the hosts have joined, bring it back:
+${await joinCommands(client, NodeID)}Services with volumes wait for their data. When the hosts have joined and have their labels, bring it back:
 
     tscluster volume restore --all${options.at === undefined ? '' : ` --at ${BackupID}`}
 

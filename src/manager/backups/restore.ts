@@ -9,6 +9,7 @@ import { isJobSpec } from '../../model/job.ts';
 import type { BackupRequest } from '../../model/messages/backups.ts';
 import type { Node, Service } from '../../model/objects.ts';
 import { isStopped, started, stopped } from '../../model/stopped.ts';
+import type { ClusterView } from '../../model/view.ts';
 import { ownersOfSaved } from '../../scheduler/index.ts';
 import { ageText } from '../../tasks/backups.ts';
 import type { Folder } from '../../tasks/claims.ts';
@@ -60,7 +61,7 @@ export async function restore(
       if (live !== undefined && request.force !== true) {
         const users = [...new Set(tasksInTheWay(view, saved, node).map(({ serviceName }) => serviceName))];
         const stops = users.length === 0 ? '' : ` stops ${listed(users)} meanwhile, and`;
-        job.refusal = `node ${hostnameOf(live.node)} has the files of volume "${saved.volume}". A restore${stops} replaces them by the ${backup}. The present files stay as an old copy.`;
+        job.refusal = `node ${hostnameOf(live.node)} has the files of volume "${saved.volume}". A restore${stops} replaces them by the ${backup}. The present files stay as an old copy.${othersText(view, saved)}`;
         return;
       }
       await stopSaving();
@@ -72,6 +73,13 @@ export async function restore(
     }
   }
   noteServices(work, plan.volumes);
+}
+
+/** A database with its log on a second volume does not survive files of two moments. */
+function othersText(view: ClusterView, saved: SavedVolume): string {
+  const others = new Set(ownersOfSaved(view, saved).flatMap(({ own }) => own.filter((name) => name !== saved.volume)));
+  if (others.size === 0) return '';
+  return ` Its tasks also use ${listed([...others])}: if those files belong together, stop the services, and restore each volume with --at ${saved.run.id}.`;
 }
 
 async function restoreImages({ images, repository, store, job, signal }: Work, runs: readonly Run[]): Promise<void> {

@@ -30,7 +30,8 @@ export interface ResticCall {
  * end of its input for success, so only that frame closes the input, which two processes hold in
  * case one is killed. When the socket closes, as it does if the daemon dies, restic is interrupted,
  * which lets it remove its lock, and then killed. If memory runs out, the kernel ends restic before
- * any container.
+ * any container. A restic that fails closes its input before it says why, so the feeder has to
+ * outlive that.
  */
 const wrapper = String.raw`
 use Socket;
@@ -54,6 +55,7 @@ close $input;
 my $parent = $$; $SIG{USR1} = sub { close $feed };
 my $feeder = fork // kill 9, 0;
 if (!$feeder) {
+  $SIG{PIPE} = 'IGNORE';
   while (defined(my $bytes = frame())) { length $bytes ? syswrite $feed, $bytes : close($feed) && kill('USR1', $parent) }
   kill 'INT', $restic; sleep 5; kill 9, $restic; sleep }
 if (wait == $feeder) { kill 9, $restic; wait } else { kill 9, $feeder }
