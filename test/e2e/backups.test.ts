@@ -1,6 +1,6 @@
 /**
  * Scheduled backups on real hosts: three managers, and a worker with the data. The tests build on
- * each other. `npm run test:backups` runs them with each restic on each storage.
+ * each other. `npm run test:backups` runs them with each restic on each storage, and with all kills.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,10 +16,11 @@ import { beCalm, beQuick, formCluster, leaderOf, nodeTable, running, taskTable }
 import { execute, type Host, must, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
+const isAll = process.env['BACKUPS'] === 'all';
 const setups = (['Debian 13', 'this system'] as const)
   .flatMap((restic) => (['S3', 'a local folder'] as const).map((storage): Setup => ({ restic, storage })))
   .filter(({ restic, storage }) => !(restic === 'Debian 13' && lacksDebian13()) && !(storage === 'S3' && lacksMinio()))
-  .slice(0, process.env['BACKUPS'] === 'all' ? undefined : 1);
+  .slice(0, isAll ? undefined : 1);
 const lacks = ['restic', 'pg_ctlcluster'].some((name) => findProgram(name) === undefined);
 
 let site: BackupSite;
@@ -197,18 +198,22 @@ function runs() {
   });
 }
 
+const kills = [
+  ['pause', 'node'],
+  ['upload', 'leader'],
+  ['manifest', 'restic'],
+] as const;
+const furtherKills = [
+  ['pause', 'leader'],
+  ['upload', 'node'],
+  ['upload', 'restic'],
+  ['manifest', 'leader'],
+  ['prune', 'leader'],
+  ['prune', 'restic'],
+] as const;
+
 function faults() {
-  test.each([
-    ['pause', 'node'],
-    ['pause', 'leader'],
-    ['upload', 'node'],
-    ['upload', 'leader'],
-    ['upload', 'restic'],
-    ['manifest', 'leader'],
-    ['manifest', 'restic'],
-    ['prune', 'leader'],
-    ['prune', 'restic'],
-  ] as const)('at the %s, the %s is killed', async (step, victim) => {
+  test.each(isAll ? [...kills, ...furtherKills] : kills)('at the %s, the %s is killed', async (step, victim) => {
     const leader = await leaderOf(site.hosts, asked);
     asked = host((leader.index % 3) + 1);
     const before = await ok('backups ls -q data');
