@@ -93,8 +93,12 @@ function decide(kept: readonly Task[], tasks: readonly Task[], context: SlotCont
   if (stale.length > 0) return { actions: stale.map((task) => desire(task, TaskState.remove)) };
 
   // Two tasks are wanted on purpose while one takes over from the other.
-  const handover = intent === 'keep' ? decideHandover(kept, context) : undefined;
-  if (handover !== undefined) return handover;
+  const handover = decideHandover(kept, context);
+  if (handover !== undefined) {
+    // A further attempt waits until the node takes tasks again.
+    const mustWait = intent === 'pause' && handover.actions.some(({ kind }) => kind === 'create');
+    return mustWait ? { actions: [] } : handover;
+  }
 
   // One task is enough, and needs no replacement if it can stay.
   const best = pickBest(wanted, context);

@@ -896,6 +896,36 @@ describe('global services', () => {
     expect(names(world).sort()).toEqual(['n1 nginx:2', 'n2 nginx:2', 'n3 nginx:2']);
     await stays(world);
   });
+
+  test('finish on a node that returns from a shutdown, which had reached only the new task', async () => {
+    const world = await globalWorld();
+    world.agent = (task) => (task.nodeId === 'n1' ? undefined : obedient(task));
+    await world.spec('web', { ...global, ...change('nginx:2') });
+    await world.store.transact((tx) => {
+      const [fresh] = made(world, 'nginx:2');
+      tx.update('task', { ...fresh, status: { ...fresh.status, halted: true } });
+    });
+    await world.node('n1', { state: 'disconnected' });
+    await world.advance(1_000);
+    expect(names(world).sort()).toEqual(['n1 nginx:1', 'n2 nginx:2', 'n3 nginx:2']);
+    world.agent = obedient;
+    await world.node('n1', { state: 'ready' });
+    await world.advance(1_000);
+    expect(names(world).sort()).toEqual(['n1 nginx:2', 'n2 nginx:2', 'n3 nginx:2']);
+    await stays(world);
+  });
+
+  test('keep the old task while a node that has not prepared the new one is out of touch', async () => {
+    const world = await globalWorld();
+    world.agent = () => undefined;
+    await world.spec('web', { ...global, ...change('bad') });
+    await world.node('n1', { state: 'unknown' });
+    rejectBad(world);
+    await world.node('n1', { state: 'ready' });
+    await world.advance(1_000);
+    expect(stateOf(world)).toBe('paused');
+    expect(names(world).sort()).toEqual(['n1 nginx:1', 'n2 nginx:1', 'n3 nginx:1']);
+  });
 });
 
 function watchStates(world: World): string[] {
