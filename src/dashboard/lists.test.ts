@@ -14,3 +14,11 @@ test('an anonymous volume offers no move, and a move is no warning', async () =>
     notes: [{ text: 'node n3 does not answer' }],
   });
 });
+
+test('a volume on a node that is down is marked, has no user and offers no move', async () => {
+  const Nodes = [{ Node: 'n1', Size: -1, UsedBy: ['db.1'], NodeDown: true }];
+  const list = async () => ({ Volumes: [{ Name: 'data', Driver: 'local', Status: { Nodes } }] });
+  expect((await lists.volumes({ volumes: { list } }, { now: 0, measure: false })).rows).toMatchObject([
+    { canMove: false, cells: { Node: { text: 'n1', level: 'critical' }, 'Used by': '(node is down)' } },
+  ]);
+});

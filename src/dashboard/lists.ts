@@ -41,11 +41,12 @@ export const lists: Readonly<Record<ListKind, Lister>> = {
         canMove:
           copy !== undefined &&
           !copy.Mark &&
+          !copy.NodeDown &&
           Driver === 'local' &&
           Object.keys(Options ?? {}).length === 0 &&
           Labels?.[anonymousLabel] === undefined,
         cells: {
-          Node: copy?.Node ?? '',
+          Node: copy?.NodeDown ? ({ text: copy.Node, level: 'critical' } as const) : (copy?.Node ?? ''),
           Size: { text: sizeText(copy), order: copy?.Size ?? -1 },
           'Used by': usersText(copy),
           'Home of': claimText(copy),

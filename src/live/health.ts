@@ -106,7 +106,7 @@ export function health(state: ClusterState): Status {
 
 /** How many more managers may fail before the cluster accepts no changes. */
 export function quorumText({ nodes }: ClusterState): string {
-  const managers = [...nodes.values()].filter(({ manager }) => manager !== '');
+  const managers = [...nodes.values()].filter(({ votes }) => votes);
   if (managers.length === 1) return 'One manager: if it fails, tasks keep running but nothing can change.';
   const reachable = managers.filter(({ manager, state }) => manager !== 'unreachable' && state !== 'down').length;
   const spare = reachable - Math.floor(managers.length / 2) - 1;

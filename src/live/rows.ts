@@ -19,6 +19,7 @@ export function nodeRow({ ID, Spec, Description, Status, ManagerStatus }: ApiNod
     message: Status.Message ?? '',
     availability: Spec.Availability,
     manager: ManagerStatus?.Leader === true ? 'leader' : (ManagerStatus?.Reachability ?? ''),
+    votes: Boolean(ManagerStatus) && ManagerStatus?.TsCluster?.NoVote !== true,
     address: Status.Addr ?? '',
     platform: [Description.Platform?.OS, Description.Platform?.Architecture].filter(Boolean).join('/'),
     version: Description.Engine?.EngineVersion ?? '',

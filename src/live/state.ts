@@ -21,6 +21,8 @@ export interface NodeRow {
   readonly availability: string;
   /** `leader`, `reachable`, `unreachable` or `unknown`. Empty for a worker. */
   readonly manager: string;
+  /** It counts for the quorum. */
+  readonly votes: boolean;
   readonly address: string;
   readonly platform: string;
   readonly version: string;

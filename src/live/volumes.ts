@@ -8,7 +8,8 @@ export function sizeText(copy: ApiVolumeOnNode | undefined): string {
 }
 
 export function usersText(copy: ApiVolumeOnNode | undefined): string {
-  return copy?.Mark ? `(${copy.Mark} copy)` : (copy?.UsedBy ?? []).join(', ');
+  if (copy?.Mark) return `(${copy.Mark} copy)`;
+  return copy?.NodeDown ? '(node is down)' : (copy?.UsedBy ?? []).join(', ');
 }
 
 /** The slots whose next task uses this folder. */

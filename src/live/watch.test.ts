@@ -56,6 +56,13 @@ test('a manager that becomes unreachable is noticed without an event', async () 
   expect(quorumText(await after(5_000))).toBe('2 of 3 managers are reachable: none may fail.');
 });
 
+test('managers that a restore has left out do not count for the quorum', async () => {
+  const { source, after } = await watched();
+  const ManagerStatus = { Reachability: 'unknown', TsCluster: { NoVote: true } };
+  for (const id of ['n2', 'n3']) source.tables.node.set(id, apiNode(id, { ManagerStatus }));
+  expect(quorumText(await after(5_000))).toMatch(/^One manager:/);
+});
+
 test('an outage keeps the rows and says why, and what changed during it appears afterwards', async () => {
   const { source, after, first } = await watched();
   source.failure = new Error('no leader');

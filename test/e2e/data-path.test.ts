@@ -175,7 +175,7 @@ test('the switch sees routes, published ports and overlays on a plain cluster, a
   await expectNoLoss(() => become('encrypted'));
   expect(await capture(switchOf(hosts), markers, expectAnswers)).toEqual(tunnelOnly);
   expect(await inside('near.1', 'cat /sys/class/net/eth0/mtu')).toBe('1390\n');
-  expect(await one.ok(['info'])).toContain('Data path: encrypted\n');
+  expect(await one.ok(['info'])).toContain('Data path: encrypted\n Data path port: 2377\n');
 });
 
 test('doctor checks the tunnel and its MTU, and names its port when that is closed', async () => {

@@ -2,6 +2,7 @@
 
 import { plural } from '../../lib/text.ts';
 import { type DoctorReport, type Finding, groupNodesMax } from '../../model/messages/doctor.ts';
+import { receiverUrl } from '../../model/notify.ts';
 import { isFault } from '../../model/problem.ts';
 import { backupSecretOf } from '../../model/restic-env.ts';
 import { clusterRoutes } from '../../model/routing.ts';
@@ -28,7 +29,8 @@ export function reportOf(facts: ClusterFacts): DoctorReport {
   const services = facts.view.count('service') === 0 ? [] : ['the tasks and volumes of services'];
   const routes = clusterRoutes(facts.view).length === 0 ? [] : ['the certificates of routes'];
   const backups = backupSecretOf(facts.view) === '' ? [] : ['the last backup, and what it covers'];
-  return { findings, problems, checked: [...checked, ...services, ...routes, ...backups], unchecked };
+  const messages = receiverUrl(facts.view, 'notify') === undefined ? [] : ['the delivery of the last notification'];
+  return { findings, problems, checked: [...checked, ...services, ...routes, ...backups, ...messages], unchecked };
 }
 
 function coverageOf(nodes: readonly Examined[]): Pick<DoctorReport, 'checked' | 'unchecked'> {

@@ -76,5 +76,6 @@ export function managerStatus(node: Node, member: RaftMemberInfo | undefined) {
     ...(member?.leader ? { Leader: true } : {}),
     Reachability: member?.leader ? 'reachable' : (member?.reachability ?? 'unknown'),
     Addr: member?.addr ?? node.manager?.addr ?? '',
+    ...(member === undefined && { TsCluster: { NoVote: true } }),
   };
 }

@@ -28,6 +28,7 @@ export interface VolumeDocument {
 export interface NodeDocument {
   readonly Node: string;
   readonly NodeID: string;
+  readonly NodeDown?: true;
   readonly CreatedAt: string;
   readonly UsedAt: string;
   /** Tasks that currently use the volume. */
@@ -74,6 +75,7 @@ function nodeDocument(view: ClusterView, found: VolumeOnNode): NodeDocument {
   return {
     Node: hostname,
     NodeID: nodeId,
+    ...(node?.status.state === 'down' && { NodeDown: true }),
     CreatedAt: timeText(createdAt),
     UsedAt: timeText(usedAt),
     UsedBy: tasks,

@@ -17,7 +17,7 @@ import {
   nextRole,
   upgradeRank,
 } from './plan.ts';
-import { installScript, journalScript } from './scripts.ts';
+import { aptLog, installScript, journalScript } from './scripts.ts';
 import type { Survey, Target } from './survey.ts';
 
 /** New hosts run no tasks yet, so several may install at once. */
@@ -86,7 +86,8 @@ export class Rollout {
     if (facts.installed === version) return;
     const file = packages.get(facts.arch);
     assert(file !== undefined, 'the survey has found a package for each host');
-    this.#say(target, info === undefined ? `installing ${version}` : `upgrading ${info.ServerVersion} to ${version}`);
+    const step = info === undefined ? `installing ${version}` : `upgrading ${info.ServerVersion} to ${version}`;
+    this.#say(target, `${step} (apt may take minutes, and writes to ${aptLog})`);
     await host.run(installScript(file.sha256), file.path);
   }
 

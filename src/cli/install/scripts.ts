@@ -22,7 +22,7 @@ export interface Facts {
   readonly addresses: readonly { readonly name: string; readonly address: string }[];
 }
 
-const aptLog = '/var/log/tscluster-install.log';
+export const aptLog = '/var/log/tscluster-install.log';
 const lock = '/run/tscluster-install.lock';
 /** A new cloud host often runs apt by itself. */
 const lockLimitS = 600;

@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import type { ApiCluster, ApiInfo } from '../../client/index.ts';
 import { printableLines } from '../../lib/text.ts';
 import { backupSettings } from '../../model/backup-settings.ts';
+import { tunnelPort } from '../../model/data-path.ts';
 import type { Labels } from '../../model/spec.ts';
 import type { Context } from '../context.ts';
 import { inspectFormatHelp } from '../options.ts';
@@ -59,7 +60,7 @@ function addressText({ DefaultAddrPool, SubnetSize, DataPathPort, TsCluster }: A
     row('Gateway pools', TsCluster?.GatewayPools?.join(', '), 1),
     row('Ingress pool', TsCluster?.IngressPool, 1),
     row('Data path', TsCluster?.DataPath, 1),
-    row('Data path port', DataPathPort, 1),
+    row('Data path port', TsCluster?.DataPath === 'encrypted' ? tunnelPort : DataPathPort, 1),
   ].join('');
 }
 

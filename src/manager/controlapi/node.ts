@@ -92,7 +92,7 @@ export const removeNode: Handler<'node.remove'> = async ({ store }, request) => 
     if (node.manager !== undefined || node.role === 'manager') {
       throw new ClusterError(
         'failed_precondition',
-        `node ${node.id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal`,
+        `node ${node.id} is a cluster manager and is a member of the raft cluster. It must be demoted to worker before removal: tscluster node demote ${node.id}`,
       );
     }
     if (!request.force && node.status.state === 'ready') {

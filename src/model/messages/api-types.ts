@@ -184,7 +184,13 @@ export interface ApiNode extends ApiObject {
     readonly TLSInfo?: ApiTlsInfo;
   };
   readonly Status: { readonly State?: string; readonly Message?: string; readonly Addr?: string };
-  readonly ManagerStatus?: { readonly Leader?: boolean; readonly Reachability?: string; readonly Addr?: string } | null;
+  readonly ManagerStatus?: {
+    readonly Leader?: boolean;
+    readonly Reachability?: string;
+    readonly Addr?: string;
+    /** `NoVote`: a recovery or restore has left it out of the Raft group. */
+    readonly TsCluster?: { readonly NoVote?: boolean };
+  } | null;
   /** A tscluster extension. */
   readonly TsCluster?: {
     readonly GatewaySubnet?: string;
@@ -270,6 +276,7 @@ export interface ApiVolumeOnNode {
   readonly Mark?: 'old' | 'partial';
   readonly Node: string;
   readonly NodeID?: string;
+  readonly NodeDown?: true;
   readonly CreatedAt: string;
   /** Tasks that currently use the volume. */
   readonly UsedBy: readonly string[];
