@@ -44,7 +44,7 @@ export const ownLabels = {
     default: undefined,
     flag: '--failover-delay <duration>',
     stackKey: 'x-failover-delay',
-    help: 'Time to wait for a node that is down before its tasks are replaced (default 0s; no limit for a task with its own volume)',
+    help: 'Time to wait for a node that is down before its tasks are replaced (unset: none, but no limit for a task with its own volume; any value lets that task start empty)',
   }),
   // SwarmKit has no limit, so one hanging pull blocks an update.
   progressDeadline: row('tscluster.update.progress-deadline', {

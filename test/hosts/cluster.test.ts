@@ -9,7 +9,7 @@ import { version } from '../../src/lib/installation.ts';
 import { capture } from '../e2e/capture.ts';
 import { nodeTable, running } from '../e2e/cluster.ts';
 import { must } from '../e2e/hosts.ts';
-import { underLoad } from '../e2e/route-load.ts';
+import { askRoute, underLoad } from '../e2e/route-load.ts';
 import {
   bePatient,
   converged,
@@ -161,6 +161,16 @@ const withSealed = once(async () => {
   await deployed();
   await threeNodes();
   await createOverlay('sealed', ['--opt', 'encrypted']);
+  // The load consists of POSTs, which the shop's server refuses.
+  await create(host1, 'site', [
+    '--constraint',
+    'node.hostname==host2',
+    '--route',
+    'site.test:80,tls=internal',
+    'whoami',
+  ]);
+  for (const { address } of three)
+    await eventually(async () => expect(await askRoute(address, 'site.test')).toMatch(/^200 /));
 });
 
 function overhear() {
@@ -183,7 +193,7 @@ test('a deleted tunnel lets nothing leave in clear, and comes back', async () =>
   const remove = (guest: Guest) => guest.sh('ip link delete "$(wg show interfaces)"');
   const addresses = three.map(({ address }) => address);
   const repaired = () => Promise.all([host2, host3].map(remove)).then(() => expectNginx(three, 8080));
-  const seen = await capture(wire, markers, () => underLoad(addresses, 'shop.example.com', repaired, 20));
+  const seen = await capture(wire, markers, () => underLoad(addresses, 'site.test', repaired, 20));
   expect(seen.markers).toEqual([]);
   expect(seen.kinds).not.toContain('udp/4789');
 });
@@ -204,8 +214,8 @@ test('on a plain path IPsec needs no further rule, and the tunnel needs its modu
   const before = await Promise.all(three.map(pids));
   const change = async (mode: string) => {
     const addresses = three.map(({ address }) => address);
-    const load = await underLoad(addresses, 'shop.example.com', () => host1.ok(['update', '--data-path', mode]), 20);
-    expect(load.lost).toEqual([]);
+    const load = await underLoad(addresses, 'site.test', () => host1.ok(['update', '--data-path', mode]), 20);
+    expect(load.lost, load.lost.slice(0, 10).join('\n')).toEqual([]);
     expect(load.sent).toBeGreaterThan(0);
   };
   await change('plain');
@@ -220,7 +230,7 @@ test('on a plain path IPsec needs no further rule, and the tunnel needs its modu
   await expectConnected('sealed');
   for (const guest of three) expect(await guest.sh('ip xfrm state; ip xfrm policy')).toBe('');
   expect(await Promise.all(three.map(pids))).toEqual(before);
-  await host1.ok(['service', 'rm', 'sealed']);
+  await host1.ok(['service', 'rm', 'sealed', 'site']);
 });
 
 /** The processes of `web`. */
