@@ -219,6 +219,8 @@ test('on a plain path IPsec needs no further rule, and the tunnel needs its modu
     expect(load.sent).toBeGreaterThan(0);
   };
   await change('plain');
+  // The command does not wait until the idle tunnels are gone, and they send keepalives.
+  for (const guest of three) await eventually(async () => expect(await guest.sh('wg show interfaces')).toBe(''));
   expect(await overhear()).toEqual({ kinds: ['esp', 'tcp/2377', 'udp/4789'], markers: markers.slice(0, 2) });
 
   await host2.sh('modprobe -r wireguard; echo install wireguard /bin/false >/etc/modprobe.d/none.conf');
