@@ -49,7 +49,7 @@ function* ofNode({ node, name }: Examined, { view, manager, own }: ClusterFacts)
     const isUnsaved = ({ name: volume }: KnownVolume) => backedFolders(view, volume).length === 0;
     const hasData = node.volumes?.some((copy) => copy.mark === undefined && isUnsaved(copy)) === true;
     const loss = hasData ? '. That gives up its volumes without a backup, which "tscluster volume ls" lists' : '';
-    const text = `node ${name} is down. If it is gone for good, ${removal}${loss}`;
+    const text = `node ${name} is down. If it is gone for good, ${removal}${loss}. Otherwise start it again`;
     yield { code: 'node-down', level: 'critical', check: 'nodes', text, remedy: on(name, 'systemctl start tscluster') };
   } else yield* unrouted(node, view);
   // The reports of a node that is down are out of date, unless it is this one.

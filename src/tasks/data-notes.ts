@@ -110,7 +110,9 @@ function otherCopyText(view: ClusterView, user: VolumeUser, home: Folder, other:
     return `${uses}, and node ${host} has another copy, but is down; removing that node gives the copy up`;
   const text = `${uses}, and node ${host} has another copy; to return to that copy: ${takeIt}`;
   // The other copy may be all that is left of the data, and only its owner can tell.
-  return `${text}; to see what it holds: tscluster volume export --node ${host} ${volume} | tar -tv`;
+  const look = `${text}; to see what it holds: tscluster volume export --node ${host} ${volume} | tar -tv`;
+  const remove = `if you are sure that you need none of it: tscluster volume rm --node ${host} ${volume}`;
+  return isReplaced ? `${look}; ${remove}` : look;
 }
 
 /**

@@ -137,7 +137,7 @@ describe.skipIf(lacksDebian13())('a host with a firewall', () => {
     const problems = await problemsOf(2);
     expect(problems).toEqual([
       `firewall: firewalld blocks tcp/2377, so other nodes cannot reach this manager. ${commands('2377/tcp')}`,
-      `firewall: firewalld blocks udp/4789, so networks and published ports do not work between nodes. ${commands('4789/udp')}`,
+      `firewall: firewalld blocks udp/4789, which networks and published ports need between nodes. ${commands('4789/udp')}`,
     ]);
     await follow(2, problems);
     await reports(2);

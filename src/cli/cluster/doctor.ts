@@ -4,6 +4,7 @@ import { type DoctorReport, type Finding, groupNodesMax } from '../../model/mess
 import { isFault } from '../../model/problem.ts';
 import type { Context } from '../context.ts';
 import { CliError } from '../failure.ts';
+import { problemLine } from '../output/warnings.ts';
 
 export function define(command: Command, ctx: Context): void {
   command
@@ -31,7 +32,7 @@ function reportText({ findings, problems = [], checked, unchecked }: DoctorRepor
   const list = (title: string, lines: readonly string[]) =>
     lines.length === 0 ? [] : [`${title}:\n${lines.map((line) => `  ${printable(line)}\n`).join('')}`];
   const faults = findings.length === 0 ? ['No faults found.\n'] : findings.map(findingText);
-  const advice = problems.filter((one) => !isFault(one)).map(({ text }) => text);
+  const advice = problems.filter((one) => !isFault(one)).map(problemLine);
   return [...list('Checked', checked), ...list('Not checked', unchecked), ...list('Advice', advice), ...faults].join(
     '\n',
   );

@@ -63,6 +63,13 @@ test.each([
   expect(decide(trial, node('b', trial, more))).toEqual({ step: 'plain', wanted: 'plain', turn: 5, refusal });
 });
 
+test('a reported obstacle waits for the reports of the other nodes, and all are named', () => {
+  const order = { ...trial, obstacle: 'no module' };
+  expect(decide(order, node('b', undefined))).toBeUndefined();
+  expect(decide(order, node('b', order))?.refusal).toBe('node a: no module\nnode b: no module');
+  expect(decide(order, node('b', undefined), { isOverdue: true })?.refusal).toMatch(/^node a: no module\nnode b has/);
+});
+
 test('a firewall that closes only the way that is left is no obstacle', () => {
   const networkProblems = [{ traffic: 'tunnel', message: 'ufw blocks udp/2377' }];
   expect(decide(trialBack, node('b', trialBack, { networkProblems }))?.step).toBe('listen');

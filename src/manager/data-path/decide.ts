@@ -2,7 +2,14 @@
 import { clusterNetworkOf } from '../../model/cluster-labels.ts';
 import { type DataPath, dataPathOf, isChanging, isTrial, nextOrder, otherMode } from '../../model/data-path.ts';
 import type { ClusterView } from '../../model/view.ts';
-import { knownObstacles, lateNodes, refusalText, reportedObstacles, silences } from '../../tasks/data-path.ts';
+import {
+  hasCarriedOut,
+  knownObstacles,
+  lateNodes,
+  refusalText,
+  reportedObstacles,
+  silences,
+} from '../../tasks/data-path.ts';
 
 /**
  * Undefined: nothing changes now. Only a trial is ever taken back. After it, traffic has begun to
@@ -11,14 +18,16 @@ import { knownObstacles, lateNodes, refusalText, reportedObstacles, silences } f
 export function decideDataPath(view: ClusterView, isOverdue: boolean): DataPath | undefined {
   const order = dataPathOf(view.cluster());
   if (!isChanging(order)) return undefined;
-  const isDone = lateNodes(view, order).length === 0;
+  const late = lateNodes(view, order);
+  // One refusal should name every node that needs work, not only the quickest.
+  const haveAllReported = late.every((node) => hasCarriedOut(node, order));
   const obstacles = isTrial(order)
     ? [
         ...knownObstacles(view, order.wanted),
-        ...reportedObstacles(view, order),
+        ...(haveAllReported || isOverdue ? reportedObstacles(view, order) : []),
         ...(isOverdue ? silences(view, order, clusterNetworkOf(view.cluster()).dataPathPort) : []),
       ]
     : [];
   if (obstacles.length > 0) return { ...nextOrder(order, otherMode(order.wanted)), refusal: refusalText(obstacles) };
-  return isDone ? nextOrder(order, order.wanted) : undefined;
+  return late.length === 0 ? nextOrder(order, order.wanted) : undefined;
 }

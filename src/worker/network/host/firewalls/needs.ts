@@ -125,7 +125,7 @@ function nodeNeeds(self: SelfRecord, state: NetworkState, underlay: Underlay): r
     };
   };
   const { dataPathPort, managerPort, tunnel } = self;
-  const effect = 'so networks and published ports do not work between nodes';
+  const effect = 'which networks and published ports need between nodes';
   const plain = fromPeers('overlay', `udp/${dataPathPort}, ${effect}`, [
     { name: 'data path', protocol: 'udp', port: dataPathPort },
   ]);
@@ -156,7 +156,7 @@ function innerNeed(plain: Need, self: SelfRecord, state: NetworkState): Need {
   const from = tunnelLink(self.nodeId);
   return {
     ...plain,
-    what: `udp/${ports.join(' and ')} from the tunnel, so networks and published ports do not work between nodes`,
+    what: `udp/${ports.join(' and ')} from the tunnel, which networks and published ports need between nodes`,
     traffic: 'tunnel',
     kind: 'tunnel',
     openings: ports.map((port) => ({ name: `${port} from the tunnel`, from: tunnelLinks, protocol: 'udp', port })),
