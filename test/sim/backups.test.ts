@@ -7,6 +7,7 @@ import { between, seededRandom } from '../../src/lib/random.ts';
 import { VirtualClock } from '../../src/lib/testing/virtual-clock.ts';
 import { backupsKind } from '../../src/model/backup-settings.ts';
 import { createAuthority } from '../../src/pki/root.ts';
+import { serviceProblems } from '../../src/problems/services.ts';
 import { BackupRun, withBackup } from './backup-run.ts';
 import { specOf } from './run.ts';
 
@@ -318,6 +319,18 @@ describe('a restore', () => {
     run.host('a1').start();
     await run.world.pass(15_000);
     expect([run.at(), run.waits()]).toEqual([undefined, expect.stringContaining('tscluster volume restore data')]);
+  });
+
+  test('says how to remove the copy of a host that returns', async () => {
+    const run = await withBackup();
+    await run.powerOff('a1');
+    await run.restore('data', { node: 'a2' });
+    await run.until('it runs', () => run.at() === 'a2');
+    run.host('a1').start();
+    await run.world.pass(15_000);
+    expect(serviceProblems(run.view, 0)(run.view.serviceByName('db'))).toMatchObject([
+      { code: 'second-copy', text: expect.stringMatching(/need none of it: tscluster volume rm --node a1 data$/) },
+    ]);
   });
 
   test('does not replace the later files of a host that returns meanwhile', async () => {

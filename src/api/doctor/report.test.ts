@@ -121,5 +121,7 @@ test('the advice to remove a dead node says when that gives up data', () => {
   const advice = (volume: object) =>
     report([examined('a'), examined('b', {}, { ...down, volumes: [volume] } as Partial<Node>)]).findings[0]?.problem;
   expect(advice({ name: 'data' })).toContain('That gives up its volumes');
-  expect(advice({ name: 'data', mark: { state: 'old', moveId: 'm' } })).toMatch(/node rm id-b"$/);
+  expect(advice({ name: 'data', mark: { state: 'old', moveId: 'm' } })).toMatch(
+    /node rm id-b"\. Otherwise start it again$/,
+  );
 });
