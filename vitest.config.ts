@@ -36,6 +36,9 @@ const more = {
   e2e: ['test/e2e/!(cluster).test.ts'],
 };
 
+/** What CI leaves to `npm run test:slow`: each of these takes minutes. */
+const slow = ['test/e2e/{addresses,backups,data-path,doctor,own-volume,week}.test.ts'];
+
 const suites = {
   /**
    * Beside the sources. Many small files: loading the sources anew for each would take longer than
@@ -81,7 +84,7 @@ function project(suite: Suite, isMore: boolean) {
       ...(isMore ? {} : suites[suite]),
       name: isMore ? `more-${suite}` : suite,
       include: isMore ? more[suite] : [...suites[suite].include],
-      exclude: isMore ? [] : more[suite],
+      exclude: isMore ? slow : more[suite],
       maxWorkers: availableParallelism(), // one less by default: half of a small machine
       testTimeout: limitMs,
       hookTimeout: limitMs,
@@ -91,6 +94,11 @@ function project(suite: Suite, isMore: boolean) {
       ...(needsHosts && lacking !== undefined ? { runner: './test/support/skipped.ts' } : {}),
     },
   };
+}
+
+function slowProject() {
+  const base = project('e2e', true);
+  return { ...base, test: { ...base.test, name: 'slow-e2e', include: slow, exclude: [] } };
 }
 
 /** The network contracts once more, last, with Debian 13's `ip`, `bridge`, `ss`, `nft`, HAProxy and Pebble. */
@@ -112,6 +120,7 @@ export default defineConfig({
     cache: false, // a run by root would leave files that its next user cannot write
     projects: [
       ...(Object.keys(suites) as Suite[]).flatMap((suite) => [project(suite, false), project(suite, true)]),
+      slowProject(),
       withDebian13(),
     ],
     reporters: ['default', new SkippedNote(lacking)],

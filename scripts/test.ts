@@ -1,7 +1,7 @@
 /**
- * `npm test` (`quick`), `npm run test:more`, `test:all` and `test:apps`; further arguments go to
- * vitest. Tests run on the Node.js that the packages carry, because hosts do. `npm run test:own-node`
- * runs the quick ones on the Node.js of this machine, which a checkout uses.
+ * `npm test` (`quick`), `npm run test:more`, `test:slow`, `test:all` and `test:apps`; further
+ * arguments go to vitest. Tests run on the Node.js that the packages carry, because hosts do.
+ * `npm run test:own-node` runs the quick ones on the Node.js of this machine, which a checkout uses.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
@@ -16,6 +16,7 @@ const selections: Readonly<Record<string, readonly string[]>> = {
   quick,
   'own-node': quick,
   more: ['--project=more-*'],
+  slow: ['--project=slow-*'],
   all: [],
   apps: ['--config=test/apps/vitest.config.ts'],
 };
