@@ -1,0 +1,5 @@
+/**
+ * CI and `npm run test:all` test the same subjects, and differ in how many cases they try.
+ * `scripts/test.ts` sets the variable.
+ */
+export const isAll = process.env['TESTS'] === 'all';
