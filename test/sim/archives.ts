@@ -18,7 +18,11 @@ export interface Archive {
   /** An empty start or an import makes a new folder. */
   readonly folder: number;
   readonly wasLatest: boolean;
+  /** No container could write while the files were read. */
+  readonly wasPaused: boolean;
 }
+
+const pauseMs = 100;
 
 export class HostArchives implements VolumeArchives {
   readonly #world: World;
@@ -57,18 +61,28 @@ export class HostArchives implements VolumeArchives {
     throw new Error('no simulated user exports a volume');
   }
 
-  save({ names, signal, write, onCopied }: VolumesSave): Promise<void> {
+  save({ names, isLive, signal, write, onCopied }: VolumesSave): Promise<void> {
     return this.#alone(names, async () => {
       await this.#pass(signal);
       if (this.#host.fault === 'full') throw new ClusterError('failed_precondition', 'its disk is too full');
-      const archives = await Promise.all(names.map((name) => this.#archiveOf(name)));
-      onCopied(100);
+      const copy = () => Promise.all(names.map((name) => this.#archiveOf(name)));
+      const archives = await (isLive ? copy() : this.#whilePaused(names, copy));
+      onCopied(isLive ? 0 : pauseMs);
       for (const bytes of archives.map((archive) => Buffer.from(JSON.stringify(archive)))) {
         await write(bytes.subarray(0, 20));
         await this.#pass(signal);
         await write(bytes.subarray(20));
         await write(new Uint8Array());
       }
+    });
+  }
+
+  async #whilePaused<T>(names: readonly string[], work: () => Promise<T>): Promise<T> {
+    const { paused } = this.#host;
+    for (const name of names) paused.add(name);
+    await sleep(this.#process, pauseMs);
+    return work().finally(() => {
+      for (const name of names) paused.delete(name);
     });
   }
 
@@ -80,7 +94,8 @@ export class HostArchives implements VolumeArchives {
     const text = disk.contents.get(volume) ?? '';
     // A move may have overtaken the request.
     const wasLatest = facts.mark !== undefined || this.#world.files.isLatest(volume, text);
-    return { volume, text, copiedAt: this.#world.clock.now(), folder: facts.createdAt, wasLatest };
+    const wasPaused = this.#host.paused.has(volume);
+    return { volume, text, copiedAt: this.#world.clock.now(), folder: facts.createdAt, wasLatest, wasPaused };
   }
 
   import({ name, labels, input, replaces, signal }: VolumeImport): Promise<void> {

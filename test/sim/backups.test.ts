@@ -81,6 +81,8 @@ test.each(Array.from({ length: seedCount }, (_, at) => firstSeed + at))(
       for (const { name, mark } of volumes.filter((one) => !claims.some((claim) => claim.volume === one.name)))
         if (!world.files.hostsWith(name)?.includes(run.host(id)))
           await run.call('volume.remove', { name, node: id, moveId: mark?.moveId, force: false });
+    await world.pass(5_000);
+    await run.until('moves end', () => run.moves.every(({ phase }) => phase === 'done' || phase === 'failed'));
     expect((await run.restore('all')).Failures).toEqual([]);
     await world.until(() => world.wrongService(), 120_000);
     await run.save();
@@ -144,6 +146,18 @@ describe('a run', () => {
       expect((await run.restore('all')).Services).toEqual(['db']);
     },
   );
+
+  test.each([
+    ['pauses the writers of a volume', {}, true, /paused for 0.1 s/],
+    ['lets the writers of a live volume go on', { 'tscluster.backup': 'live' }, false, /not paused/],
+  ])('%s', async (_, Labels, wasPaused, line) => {
+    const run = await empty();
+    const spec = specOf('db');
+    Object.assign(spec.TaskTemplate.ContainerSpec.Mounts[0], { VolumeOptions: { Labels } });
+    await run.put(spec);
+    expect((await run.work({ kind: 'run' })).Lines[0]).toMatch(line);
+    expect(run.repository.archives()).toMatchObject([{ volume: 'data', wasPaused }]);
+  });
 
   test('saves a volume that joins another which has had its turn', async () => {
     const run = await withBackup();

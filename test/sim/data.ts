@@ -43,6 +43,8 @@ export class HostVolumes {
   passMs = 1_500;
   /** The names of the volumes, by task. */
   readonly users = new Map<string, readonly string[]>();
+  /** The volumes whose containers a backup has paused. */
+  readonly paused = new Set<string>();
   readonly #world: World;
   readonly #containers: MemoryExecutor;
 
@@ -55,6 +57,7 @@ export class HostVolumes {
   addTo(executor: Executor, process: ProcessClock): Executor {
     const { disk, users } = this;
     this.#releaseEnded();
+    this.paused.clear(); // a daemon that starts resumes what the last one has left paused
     const archives = new HostArchives(this.#world, this, process);
     return {
       ...executor,

@@ -216,7 +216,7 @@ export class Files {
       const last = open.findLast(({ isReal }) => isReal)?.text;
       return this.#world.fail(`${nameOf(use)} sees ${found || 'nothing'} in "${volume}" instead of ${last}`);
     }
-    if (!use.writes) return;
+    if (!use.writes || host.volumes.paused.has(volume)) return;
     this.#realize(volume, history);
     history.text = `write ${++this.#writes} on ${host.name}`;
     history.isDeleted = false;
