@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { canEncrypt } from '../../src/worker/network/kernel/xfrm.ts';
 import { formCluster, taskTable } from './cluster.ts';
-import { execute, type Host, Hosts, projectDir, until } from './hosts.ts';
+import { execute, type Host, Hosts, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -211,13 +211,7 @@ describe('stack files', () => {
 
 describe('the daemon', () => {
   const daemon = (args: readonly string[], program = process.execPath) =>
-    execute('nsenter', [
-      `--net=/run/netns/${stranger.namespace}`,
-      program,
-      join(projectDir, 'bin/tscluster'),
-      'daemon',
-      ...args,
-    ]);
+    execute('nsenter', [`--net=/run/netns/${stranger.namespace}`, program, tscluster, 'daemon', ...args]);
 
   test('without containerd says so', async () => {
     const result = await daemon([
@@ -238,7 +232,7 @@ describe('the daemon', () => {
       '--regid=65534',
       '--clear-groups',
       process.execPath,
-      join(projectDir, 'bin/tscluster'),
+      tscluster,
       'daemon',
       '--data-dir',
       '/tmp/tsc-nobody',
@@ -257,13 +251,7 @@ describe('the daemon', () => {
   });
 
   test('a client without a daemon says how to start one', async () => {
-    const result = await execute(process.execPath, [
-      join(projectDir, 'bin/tscluster'),
-      '-H',
-      'unix:///run/no-such.sock',
-      'node',
-      'ls',
-    ]);
+    const result = await execute(process.execPath, [tscluster, '-H', 'unix:///run/no-such.sock', 'node', 'ls']);
     expect(result.code).toBe(1);
     expect(result.stderr).toContain('Is it running? Start it with: tscluster daemon');
   });

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { type Browser, chromium, type Locator, type Page } from 'playwright-core';
 import { findProgram } from '../../src/worker/system/programs.ts';
-import { hangMs, projectDir } from './hosts.ts';
+import { hangMs, projectDir, tscluster } from './hosts.ts';
 
 const executablePath = findProgram('chromium') ?? '';
 
@@ -39,7 +39,7 @@ export async function newPage(browser: Browser, errors: string[] = []): Promise<
 
 /** Runs `tscluster dashboard`. */
 export async function startDashboard(socket: string, flags: readonly string[] = []) {
-  const child = spawn(process.execPath, [join(projectDir, 'bin/tscluster'), ...flags, 'dashboard'], {
+  const child = spawn(process.execPath, [tscluster, ...flags, 'dashboard'], {
     env: { ...process.env, TSCLUSTER_HOST: `unix://${socket}` },
     stdio: ['pipe', 'pipe', 'inherit'],
   });

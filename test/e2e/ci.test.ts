@@ -1,11 +1,11 @@
 /** The CI job of docs/deploying.md on real containers, with a good release and a bad one. */
 import { readFile, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { buildImage, busyboxFiles, pushImage } from '../fixtures/images.ts';
 import { blocksOf, missingLines } from '../support/markdown.ts';
 import { beCalm, formCluster, running } from './cluster.ts';
-import { execute, Hosts, projectDir } from './hosts.ts';
+import { execute, Hosts, projectDir, tscluster } from './hosts.ts';
 
 test('the job passes with a good release, and fails with a bad one, whose output it shows', async () => {
   const hosts = await Hosts.up({ prefix: 'pla', network: '10.202.10', count: 1 });
@@ -27,7 +27,7 @@ test('the job passes with a good release, and fails with a bad one, whose output
   const section = page.slice(page.indexOf('## In scripts and CI'));
   const [file = '', script = '', goodEnd = '', badEnd = ''] = blocksOf(section).map(({ text }) => text);
   await writeFile(join(hosts.dir, 'shop.yml'), file);
-  const env = { PATH: `${projectDir}/bin:${process.env['PATH']}`, TSCLUSTER_HOST: `unix://${host.socket}` };
+  const env = { PATH: `${dirname(tscluster)}:${process.env['PATH']}`, TSCLUSTER_HOST: `unix://${host.socket}` };
   const job = (IMAGE: string) => execute('sh', ['-c', `cd ${hosts.dir}\n${script}`], { env: { ...env, IMAGE } });
 
   const good = await job('shop:good');

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { findProgram } from '../../src/worker/system/programs.ts';
 import { composeProgram } from '../support/compose.ts';
 import { beCalm, formCluster } from './cluster.ts';
-import { Hosts, projectDir } from './hosts.ts';
+import { Hosts, tscluster } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 import { Laptop } from './laptop.ts';
 
@@ -64,7 +64,7 @@ const names = 'for n in web.app db my-db database; do nslookup -type=a $n. | gre
 
 /** The folder is at `hidden` for this command alone. */
 function inFolder(command: string): Promise<string> {
-  const cli = `${process.execPath} ${projectDir}/bin/tscluster`;
+  const cli = `${process.execPath} ${tscluster}`;
   return laptop.ok(`unshare --mount sh -c 'mount --bind shop hidden && cd hidden && ${cli} ${command}'`);
 }
 

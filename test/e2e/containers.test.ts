@@ -9,7 +9,7 @@ import { basename, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { dockerClients } from '../support/docker-client.ts';
 import { beCalm, formCluster, page, running } from './cluster.ts';
-import { execute, type Host, Hosts, projectDir, until } from './hosts.ts';
+import { execute, type Host, Hosts, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -160,7 +160,7 @@ describe('our client', () => {
   });
 
   test('gives a command this terminal, and ends with it', async () => {
-    const command = `stty rows 33 cols 99; ${join(projectDir, 'bin/tscluster')} exec -it web.3 sh -c "stty size; exit 5"`;
+    const command = `stty rows 33 cols 99; ${tscluster} exec -it web.3 sh -c "stty size; exit 5"`;
     const env = { ...process.env, TSCLUSTER_HOST: `unix://${host.socket}` };
     const { code, stdout } = await execute('script', ['-qec', command, '/dev/null'], { env });
     expect([code, stdout]).toEqual([5, expect.stringContaining('33 99\r\n')]);
@@ -214,7 +214,7 @@ describe('our client', () => {
     const serve = 'mkdir -p /tmp/www; echo from inside > /tmp/www/index.html; httpd -f -h /tmp/www -p 127.0.0.1:7000';
     await host.ok(['exec', '-d', task?.name ?? '', 'sh', '-c', serve]);
     const env = { ...process.env, TSCLUSTER_HOST: `unix://${host.socket}` };
-    const args = [join(projectDir, 'bin/tscluster'), 'port-forward', task?.name ?? '', '17000:7000'];
+    const args = [tscluster, 'port-forward', task?.name ?? '', '17000:7000'];
     const forward = spawn(process.execPath, args, { env, stdio: ['ignore', 'pipe', 'inherit'] });
     await once(forward.stdout, 'data');
     expect(await until('an answer', () => page('127.0.0.1', 17_000))).toBe('from inside\n');

@@ -9,9 +9,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { execute, projectDir, type Result } from './hosts.ts';
-
-const program = join(projectDir, 'bin/tscluster');
+import { execute, type Result, tscluster } from './hosts.ts';
 
 export class DevHost {
   readonly name: string;
@@ -25,7 +23,7 @@ export class DevHost {
   }
 
   cli(args: readonly string[], input?: string): Promise<Result> {
-    return execute(process.execPath, [program, ...args], {
+    return execute(process.execPath, [tscluster, ...args], {
       env: this.#env,
       ...(input === undefined ? {} : { input }),
     });
@@ -78,7 +76,7 @@ export class DevHosts {
    */
   static async up(count: number, dir?: string): Promise<DevHosts> {
     const tempDir = dir ?? (await mkdtemp(join(tmpdir(), 'tsd-')));
-    const child = spawn(process.execPath, [program, 'dev', '--nodes', String(count)], {
+    const child = spawn(process.execPath, [tscluster, 'dev', '--nodes', String(count)], {
       env: environment(tempDir),
       stdio: ['ignore', 'pipe', 'inherit'],
     });

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { DoctorReport, Finding } from '../../src/model/messages/doctor.ts';
 import { beCalm, formCluster, nodeTable, page } from './cluster.ts';
-import { type Host, Hosts, must, projectDir, until } from './hosts.ts';
+import { type Host, Hosts, must, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 import { buildPrevious, hasPreviousCommit, releases } from './previous-version.ts';
 
@@ -240,7 +240,7 @@ test('a network that closes the data path port between all hosts', async () => {
 test('a manager whose clock is far ahead blames that clock, and no certificate', async () => {
   // Namespaces share the machine's clock, so the daemon's own jumps, at a signal.
   const jump = `process.on('SIGUSR2', () => { const { now } = Date; Date.now = () => now() + 80 * 86_400_000; })`;
-  const daemon = [join(projectDir, 'bin/tscluster'), 'daemon', ...n1.daemonFlags];
+  const daemon = [tscluster, 'daemon', ...n1.daemonFlags];
   await n1.stop();
   await n1.startEngine(process.execPath, ['--import', `data:text/javascript,${jump}`, ...daemon]);
   onTestFinished(() =>

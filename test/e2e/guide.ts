@@ -6,7 +6,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Block, blocksOf, commandsOf, missingLines, sectionOf } from '../support/markdown.ts';
 import { nodeTable } from './cluster.ts';
-import { execute, type Host, type Hosts, projectDir, type Result, until } from './hosts.ts';
+import { execute, type Host, type Hosts, projectDir, type Result, tscluster, until } from './hosts.ts';
 import type { Laptop } from './laptop.ts';
 
 /** A reader repeats these until the cluster has caught up. All others must work at once. */
@@ -140,7 +140,7 @@ export class Guide {
   }
 
   #command(host: Host): string {
-    return this.#options.command?.(host) ?? join(projectDir, 'bin/tscluster');
+    return this.#options.command?.(host) ?? tscluster;
   }
 
   #hostNamed(name: string): Host {

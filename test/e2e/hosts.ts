@@ -20,7 +20,8 @@ import { proxyFolderName } from '../../src/worker/network/proxy/index.ts';
 import { memoryFolderName } from '../../src/worker/system/memory-folder.ts';
 
 export const projectDir = fileURLToPath(new URL('../..', import.meta.url));
-const tscluster = join(projectDir, 'bin/tscluster');
+/** The bundled program, which users get. The build writes it. */
+export const tscluster = join(projectDir, 'dist/bundle/bin/tscluster');
 const world = realWorld();
 
 export interface Result {

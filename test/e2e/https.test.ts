@@ -17,7 +17,7 @@ import { startPebble } from '../support/pebble.ts';
 import { traefikProgram } from '../support/traefik.ts';
 import { hasBrowser, launchBrowser, newPage } from './browser.ts';
 import { beCalm, formCluster } from './cluster.ts';
-import { execute, type Host, Hosts, projectDir } from './hosts.ts';
+import { execute, type Host, Hosts, projectDir, tscluster } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -33,14 +33,7 @@ function start(host: Host): Promise<void> {
   return host.startEngine('env', [
     ...[`SSL_CERT_FILE=${pebble.caFile}`, `TEST_DNS=${pebble.dns}`, 'NO_PROXY=*', 'no_proxy=*'],
     `NODE_OPTIONS=--import=${join(projectDir, 'test/e2e/own-dns.mjs')}`,
-    ...[
-      process.execPath,
-      join(projectDir, 'bin/tscluster'),
-      'daemon',
-      ...host.daemonFlags,
-      '--metrics-addr',
-      host.address,
-    ],
+    ...[process.execPath, tscluster, 'daemon', ...host.daemonFlags, '--metrics-addr', host.address],
   ]);
 }
 

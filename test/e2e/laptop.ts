@@ -4,7 +4,7 @@
  */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { execute, Host, type Hosts, projectDir, type Result } from './hosts.ts';
+import { execute, Host, type Hosts, type Result, tscluster } from './hosts.ts';
 
 /** `Hosts.down` ends it. */
 export class Laptop {
@@ -79,7 +79,7 @@ export class Laptop {
       CONTAINERS_REGISTRIES_CONF: join(dir, 'registries.conf'),
       BUILDAH_ISOLATION: 'chroot',
     };
-    const script = `tscluster() { "${process.execPath}" "${projectDir}/bin/tscluster" "$@"; }; cd "$HOME" && ${line}`;
+    const script = `tscluster() { "${process.execPath}" "${tscluster}" "$@"; }; cd "$HOME" && ${line}`;
     return execute('nsenter', [`--net=/run/netns/${namespace}`, 'sh', '-c', script], { env });
   }
 

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { buildImage, busyboxFiles, programFiles, pushImage } from '../fixtures/images.ts';
 import { beCalm, containers, formCluster, nodeTable, taskTable } from './cluster.ts';
-import { execute, type Host, Hosts, projectDir, until } from './hosts.ts';
+import { execute, type Host, Hosts, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -39,7 +39,7 @@ async function untilLog(service: string, pattern: RegExp): Promise<void> {
 }
 
 async function halt(host: Host): Promise<void> {
-  const command = [join(projectDir, 'bin/tscluster'), 'daemon', '--halt', ...host.daemonFlags];
+  const command = [tscluster, 'daemon', '--halt', ...host.daemonFlags];
   const { code, stderr } = await host.run(process.execPath, command);
   expect(code, stderr).toBe(0);
   expect(await containers(hosts, host)).toEqual(new Map());

@@ -1,9 +1,8 @@
 /** Routes behind Debian 13's ufw and firewalld, from daemons that may gain no privileges. */
-import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { lacksDebian13, startDebian13, startFirewalld } from '../support/debian13.ts';
 import { beCalm, formCluster } from './cluster.ts';
-import { Hosts, must, projectDir } from './hosts.ts';
+import { Hosts, must, tscluster } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
 import { askRoute } from './route-load.ts';
 
@@ -24,7 +23,7 @@ test.skipIf(lacksDebian13())('the commands that node ls prints are all it takes'
   await serveWhoami(hosts);
   for (const [at, host] of hosts.hosts.entries()) {
     await on(at, firewalls[at]);
-    const daemon = [process.execPath, join(projectDir, 'bin/tscluster'), 'daemon', ...host.daemonFlags];
+    const daemon = [process.execPath, tscluster, 'daemon', ...host.daemonFlags];
     await host.startEngine('setpriv', ['--no-new-privs', 'env', `PATH=${systems[at].path}`, ...daemon]);
   }
   await formCluster(hosts, 1);

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { mkdtempSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { beCalm, formCluster, running } from './cluster.ts';
-import { execute, type Host, Hosts, projectDir } from './hosts.ts';
+import { execute, type Host, Hosts, tscluster } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
 import { askRoute, underLoad } from './route-load.ts';
 
@@ -107,7 +107,7 @@ test('allow keeps other clients out, and route logs -f shows each request once',
   const host = 'office.test';
   await ok(`service update -d --route-add ${host}:80,tls=internal,allow=${worker.address},allow=::1 web`);
   await expect.poll(() => askRoute(manager.address, host)).toMatch(/^403/);
-  const args = [`${projectDir}/bin/tscluster`, '-H', `unix://${manager.socket}`, 'route', 'logs', '-f', host];
+  const args = [tscluster, '-H', `unix://${manager.socket}`, 'route', 'logs', '-f', host];
   const follower = spawn(process.execPath, args);
   onTestFinished(() => void follower.kill());
   let log = '';

@@ -9,7 +9,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { writeFiles } from '../../scripts/package/tree.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
-import { execute, type Host, type Hosts, must, projectDir, type Result, until } from './hosts.ts';
+import { execute, type Host, type Hosts, must, type Result, tscluster, until } from './hosts.ts';
 
 export const lacksSshd = ['sshd', 'sudo'].some((name) => findProgram(name) === undefined);
 /** Of the group `tscluster` on these hosts. */
@@ -113,7 +113,7 @@ export class SshHosts {
   run(line: string, input = ''): Promise<Result> {
     const { dir } = this.#hosts;
     const env = { PATH: `${dir}/bin:${process.env['PATH']}`, HOME: dir, NODE_COMPILE_CACHE: join(dir, 'cache') };
-    const script = `tscluster() { exec "${process.execPath}" "${projectDir}/bin/tscluster" "$@"; }; cd; ${line}`;
+    const script = `tscluster() { exec "${process.execPath}" "${tscluster}" "$@"; }; cd; ${line}`;
     return execute('sh', ['-c', script], { env, input });
   }
 }

@@ -5,13 +5,12 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { beCalm, containers, formCluster, running } from './cluster.ts';
-import { execute, type Host, Hosts, must, projectDir, until } from './hosts.ts';
+import { execute, type Host, Hosts, must, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
 let manager: Host;
 
-const tscluster = join(projectDir, 'bin/tscluster');
 const idle = { image: 'busybox', command: 'sleep 1000', stop_grace_period: '100ms' };
 const quick = { update_config: { monitor: '100ms' }, rollback_config: { monitor: '100ms' } };
 const ok = (line: string, input?: string) => manager.ok(line.split(' '), input);
