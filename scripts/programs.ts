@@ -91,7 +91,8 @@ rmSync(links, { recursive: true, force: true });
 if (tools.length > 0) {
   mkdirSync(links, { recursive: true });
   const npm = ['npm', 'npx'].map(findProgram);
-  const declared = wanted.map(({ name }) => findProgram(name));
+  // Not only the wanted ones: a plain set-up would hide from tests what `setup peer` has installed.
+  const declared = programs.map(({ name }) => findProgram(name));
   const paths = new Map(
     [...tools, ...npm, ...declared, process.execPath].flatMap((p) => (p ? [[basename(p), p]] : [])),
   );

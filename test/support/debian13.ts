@@ -3,14 +3,12 @@
  * `scripts/setup peer` builds it. None of its services is ever started outside a test's namespace.
  */
 import { spawn, spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 
-const folder = fileURLToPath(new URL('../../.cache/debian13', import.meta.url));
-export const debian13Root = join(folder, 'root');
 const packages = 'iproute2 nftables conntrack mount iptables ufw firewalld dbus apparmor haproxy pebble ntfy restic';
 
 /** The programs that can stand in for the machine's. They see the machine's files. */
@@ -28,20 +26,20 @@ const standIns = {
   umount: 'usr/bin',
 };
 
-const contents = JSON.stringify({ packages, standIns });
-
 /** One that was built from other lists does not count: the machine's programs would fill its gaps. */
+const digest = createHash('sha256').update(JSON.stringify({ packages, standIns })).digest('hex').slice(0, 12);
+/** Outside the clone, so that a machine builds it once. */
+const folder = `/var/cache/tscluster-test-debian13/${digest}`;
+export const debian13Root = join(folder, 'root');
+
 export function hasDebian13(): boolean {
-  const path = join(folder, 'contents.json');
-  return existsSync(path) && readFileSync(path, 'utf8') === contents;
+  return existsSync(debian13Root);
 }
 
 /** For `skipIf`: true when there is no Debian 13, and says so. */
 export function lacksDebian13(): boolean {
   if (hasDebian13()) return false;
-  process.stderr.write(
-    'Tests are skipped: the Debian 13 in .cache is missing or outdated. As root: scripts/setup peer\n',
-  );
+  process.stderr.write('Tests are skipped: there is no Debian 13 to test with. As root: scripts/setup peer\n');
   return true;
 }
 
@@ -111,7 +109,7 @@ export async function startDebian13(netns: string): Promise<Debian13Host> {
 /** Does nothing if it is up to date. Returns why it could not be built, if so. */
 export function buildDebian13(say: (text: string) => void): string | undefined {
   if (hasDebian13()) return undefined;
-  say('building a small Debian 13 in .cache, which takes some minutes');
+  say(`building a small Debian 13 in ${folder}, which takes some minutes`);
   mkdirSync(dirname(folder), { recursive: true });
   const draft = mkdtempSync(`${folder}-`);
   try {
@@ -123,9 +121,7 @@ export function buildDebian13(say: (text: string) => void): string | undefined {
     });
     if (status !== 0) return error?.message ?? `${stdout.slice(-500)}${stderr.slice(-500)}`;
     writeStandIns(draft);
-    writeFileSync(join(draft, 'contents.json'), contents);
     if (hasDebian13()) return undefined; // another set-up was quicker
-    rmSync(folder, { recursive: true, force: true });
     renameSync(draft, folder);
     return undefined;
   } finally {
