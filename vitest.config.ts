@@ -3,15 +3,30 @@ import { defineConfig } from 'vitest/config';
 import { missingForContainers } from './test/support/ability.ts';
 import { debian13Path, hasDebian13 } from './test/support/debian13.ts';
 import { useDeclaredPath } from './test/support/declared-path.ts';
-import { SkippedNote } from './test/support/skipped-note.ts';
+import { GroupTimes } from './test/support/group-times.ts';
+import { LongestFirst } from './test/support/longest-first.ts';
+import { Skips } from './test/support/skips.ts';
+import { isAll } from './test/support/tier.ts';
 
 useDeclaredPath();
 
 const conditions = ['source', 'import', 'node', 'default'];
 const lacking = missingForContainers();
+const cores = availableParallelism();
+
+const suites = {
+  /** Beside the sources. */
+  unit: ['src/**/*.test.ts', 'packages/*/{src,test}/**/*.test.ts', 'test/{integration,releases,repository}/*.test.ts'],
+  /** The seeded cluster. */
+  sim: ['test/sim/**/*.test.ts'],
+  /** Ports against real services. */
+  contract: ['test/contract/**/*.test.ts'],
+  /** Real daemons and containers on hosts of network namespaces. */
+  e2e: ['test/e2e/**/*.test.ts'],
+};
 
 /**
- * What `npm test` leaves to `npm run test:all`, by suite: it tries thousands of cases, compiles
+ * What `npm test` leaves to `npm run test:ci`, by suite: it tries thousands of cases, compiles
  * packages, or proves one part of hosts.
  */
 const more = {
@@ -27,8 +42,8 @@ const more = {
     'test/integration/{claims,clients,crowd,dashboard,demo,manual,volume-move,own-images}.test.ts',
   ],
   sim: [
-    'test/sim/{sim,backups,data-path,notifications,reworded,leases,migrations,rebalance,shutdown}.test.ts',
-    'test/sim/{seeds-*,moves,mutants,restores,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
+    'test/sim/{sim,data-path,notifications,reworded,leases,migrations,rebalance,shutdown}.test.ts',
+    'test/sim/{seeds*,moves,mutants,routes,site-certificates,images,networks,updates,recovery,failover,schedules}.test.ts',
   ],
   contract: [
     'test/contract/{acme,host-network*,overlay,encrypted-overlay,cgroups-v2,containerd-pull,mount-debian13,nfs,proxy*,restic,volume-archives,volume-move,volume-passes,volume-saves,volume-plugins}.test.ts',
@@ -36,93 +51,78 @@ const more = {
   e2e: ['test/e2e/!(cluster).test.ts'],
 };
 
-/** What CI leaves to `npm run test:slow`: each of these takes minutes. */
-const slow = ['test/e2e/{addresses,backups,data-path,doctor,own-volume,week}.test.ts'];
-
-const suites = {
-  /**
-   * Beside the sources. Many small files: loading the sources anew for each would take longer than
-   * running it.
-   */
-  unit: {
-    include: [
-      'src/**/*.test.ts',
-      'packages/*/{src,test}/**/*.test.ts',
-      'test/{integration,releases,repository}/*.test.ts',
-    ],
-    isolate: false,
-  },
-  /** The seeded cluster. */
-  sim: { include: ['test/sim/**/*.test.ts'] },
-  /** Ports against real services. */
-  contract: { include: ['test/contract/**/*.test.ts'] },
-  /** Real daemons and containers on hosts of network namespaces. */
-  e2e: { include: ['test/e2e/**/*.test.ts'] },
-} as const;
-
-type Suite = keyof typeof suites;
-
 /**
- * Only ends what hangs: the longest test takes a minute on two idle cores, and ten where others use
- * them, too.
+ * These meet Debian 13's `ip`, `bridge`, `ss`, `nft`, HAProxy and Pebble. The e2e tests meet the
+ * machine's, and so do these in a second run of `test:all`.
  */
-const hangMs = 3_600_000;
-/** The same for a quick unit test, which takes seconds at most. */
-const unitHangMs = 120_000;
+const onDebian13 = ['test/contract/{acme,host-network,host-network-state,overlay,proxy*}.test.ts'];
+/** The same, but `npm test` has already run them with the machine's programs. */
+const againOnDebian13 = ['test/contract/{network,programs}.test.ts'];
 
-/**
- * One suite's quick part, or what is `more`. Suites run one after the other, the quick ones first.
- * Time limits only end what hangs.
- */
-function project(suite: Suite, isMore: boolean) {
-  const needsHosts = suite === 'contract' || suite === 'e2e';
-  const limitMs = suite === 'unit' && !isMore ? unitHangMs : hangMs;
+/** These keep the default of three missed heartbeats, which a crowded machine would miss. */
+const failovers = ['test/e2e/{failover,exclusive,networks,floating-address,demo}.test.ts'];
+
+/** One after the other. Tests that compute get a worker for each core, and those that wait get two. */
+const groups = {
+  'quick unit and sim': cores,
+  'quick contract and e2e': cores,
+  'unit and sim': cores,
+  'contract, e2e and apps': 2 * cores,
+  failovers: cores,
+  "contracts with the machine's programs": cores,
+};
+type Group = keyof typeof groups;
+
+/** Only ends what hangs, and must leave CI the time to say so. */
+const hangMs = isAll ? 3_600_000 : 900_000;
+
+function project(name: string, group: Group, options: object) {
   return {
     resolve: { conditions },
     ssr: { resolve: { conditions } },
     test: {
-      ...(isMore ? {} : suites[suite]),
-      name: isMore ? `more-${suite}` : suite,
-      include: isMore ? more[suite] : [...suites[suite].include],
-      exclude: isMore ? slow : more[suite],
-      maxWorkers: availableParallelism(), // one less by default: half of a small machine
-      testTimeout: limitMs,
-      hookTimeout: limitMs,
+      name,
+      maxWorkers: groups[group],
+      sequence: { groupOrder: Object.keys(groups).indexOf(group) },
+      testTimeout: hangMs,
+      hookTimeout: hangMs,
       // Below the test's limit, so that a failure shows the last value.
       expect: { poll: { timeout: 100_000 } },
-      sequence: { groupOrder: Object.keys(suites).indexOf(suite) + (isMore ? 4 : 0) },
-      ...(needsHosts && lacking !== undefined ? { runner: './test/support/skipped.ts' } : {}),
+      ...options,
     },
   };
 }
 
-function slowProject() {
-  const base = project('e2e', true);
-  return { ...base, test: { ...base.test, name: 'slow-e2e', include: slow, exclude: [] } };
+function withHosts(name: string, group: Group, options: object, canRun = true) {
+  const skipping = lacking === undefined && canRun ? {} : { runner: './test/support/skipped.ts' };
+  return project(name, group, { ...options, ...skipping });
 }
 
-/** The network contracts once more, last, with Debian 13's `ip`, `bridge`, `ss`, `nft`, HAProxy and Pebble. */
-function withDebian13() {
-  const base = project('contract', true);
-  const test = {
-    ...base.test,
-    name: 'more-contract-debian13',
-    include: ['test/contract/{acme,network,programs,host-network,host-network-state,overlay,proxy*}.test.ts'],
-    env: { PATH: debian13Path() },
-    sequence: { groupOrder: 8 },
-    ...(hasDebian13() ? {} : { runner: './test/support/skipped.ts' }),
-  };
-  return { ...base, test };
-}
+const quickPart = (suite: keyof typeof suites) => ({ include: suites[suite], exclude: more[suite] });
 
 export default defineConfig({
   test: {
     cache: false, // a run by root would leave files that its next user cannot write
     projects: [
-      ...(Object.keys(suites) as Suite[]).flatMap((suite) => [project(suite, false), project(suite, true)]),
-      slowProject(),
-      withDebian13(),
+      // Many small files: loading the sources anew for each would take longer than running it.
+      project('unit', 'quick unit and sim', { ...quickPart('unit'), isolate: false, testTimeout: 120_000 }),
+      project('sim', 'quick unit and sim', quickPart('sim')),
+      withHosts('contract', 'quick contract and e2e', quickPart('contract')),
+      withHosts('e2e', 'quick contract and e2e', quickPart('e2e')),
+      project('more-unit', 'unit and sim', { include: more.unit }),
+      project('more-sim', 'unit and sim', { include: more.sim }),
+      withHosts('more-contract', 'contract, e2e and apps', { include: more.contract, exclude: onDebian13 }),
+      withHosts(
+        'more-contract-debian13',
+        'contract, e2e and apps',
+        { include: [...onDebian13, ...againOnDebian13], env: { PATH: debian13Path() } },
+        hasDebian13(),
+      ),
+      withHosts('more-e2e', 'contract, e2e and apps', { include: more.e2e, exclude: failovers }),
+      withHosts('more-failovers', 'failovers', { include: failovers }),
+      withHosts('all-contract', "contracts with the machine's programs", { include: isAll ? onDebian13 : [] }),
     ],
-    reporters: ['default', new SkippedNote(lacking)],
+    sequence: { sequencer: LongestFirst },
+    reporters: ['default', new GroupTimes(Object.keys(groups)), new Skips(lacking)],
   },
 });

@@ -1,7 +1,7 @@
 /**
- * `npm test` (`quick`), `npm run test:more`, `test:slow`, `test:all` and `test:apps`; further
- * arguments go to vitest. Tests run on the Node.js that the packages carry, because hosts do.
- * `npm run test:own-node` runs the quick ones on the Node.js of this machine, which a checkout uses.
+ * `npm test` (`quick`), `npm run test:ci` and `test:all`, and the names that select from them.
+ * Further arguments go to vitest. Tests run on the Node.js that the packages carry, because hosts
+ * do. Some run again on the Node.js of this machine, which a checkout and the npm package use.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
@@ -10,15 +10,29 @@ import { messageOf } from '../src/lib/errors.ts';
 import { installedPath } from '../src/lib/installation.ts';
 import { fetchRuntime, nodeVersion } from './package/runtime.ts';
 
+interface Run {
+  /** The arguments of vitest. */
+  readonly args: readonly string[];
+  /** With every case, not only those of CI. */
+  readonly isAll?: true;
+  readonly onOwnNode?: true;
+}
+
 const quick = ['unit', 'sim', 'contract', 'e2e'].map((name) => `--project=${name}`);
-/** The arguments of vitest. */
-const selections: Readonly<Record<string, readonly string[]>> = {
-  quick,
-  'own-node': quick,
-  more: ['--project=more-*'],
-  slow: ['--project=slow-*'],
-  all: [],
-  apps: ['--config=test/apps/vitest.config.ts'],
+const ownNode: Run = { args: quick, onOwnNode: true };
+/** A whole cluster from the bundle, and the command line from the sources. */
+const ownNodeBriefly: Run = { args: [...quick, 'integration/dev.test', 'src/cli/run.test'], onOwnNode: true };
+const ci: Run = { args: ['--project=more-*'] };
+const slow = ['addresses', 'backups', 'data-path', 'doctor', 'own-volume', 'week'].map((name) => `e2e/${name}.test`);
+
+const selections: Readonly<Record<string, readonly Run[]>> = {
+  quick: [{ args: quick }],
+  ci: [ci, ownNodeBriefly],
+  all: [{ args: [], isAll: true }, ownNode],
+  'own-node': [ownNode],
+  slow: [{ args: slow, isAll: true }],
+  backups: [{ args: ['backups', 'restic'], isAll: true }],
+  apps: [{ args: ['--project=more-apps', '--reporter=verbose'], isAll: true }],
 };
 
 /** Its path. Errors: there is no build for this machine, or it cannot be downloaded or started. */
@@ -35,25 +49,34 @@ function packagedNode(): string {
   return path;
 }
 
+function nodeFor({ onOwnNode }: Run): string {
+  if (onOwnNode || process.versions.node === nodeVersion) return process.execPath;
+  try {
+    return packagedNode();
+  } catch (error) {
+    console.error(`No test runs on Node.js ${nodeVersion}, which the packages carry: ${messageOf(error)}`);
+    // CI would pass without a test of what hosts run.
+    if (process.env['CI'] === 'true') process.exit(1);
+    return process.execPath;
+  }
+}
+
 /** Ends this process if a test fails. */
-function runTests(node: string, args: readonly string[]): void {
+function runTests(run: Run, extraArgs: readonly string[]): void {
+  const node = nodeFor(run);
   const vitest = [installedPath('node_modules/vitest/vitest.mjs'), 'run'];
+  const env = { ...process.env, ...(run.isAll && { TESTS: 'all' }) };
   console.log(`Tests on Node.js ${String(spawnSync(node, ['--version']).stdout).trim()}`);
-  const { status } = spawnSync(node, [...vitest, ...args], { stdio: 'inherit' });
+  const { status } = spawnSync(node, [...vitest, ...run.args, ...extraArgs], { stdio: 'inherit', env });
   if (status !== 0) process.exit(status ?? 1);
 }
 
 function main([selection = '', ...args]: readonly string[]): void {
-  const selected = selections[selection];
-  if (selected === undefined)
+  const runs = selections[selection];
+  if (runs === undefined)
     throw new Error(`unknown selection "${selection}": use one of ${Object.keys(selections).join(', ')}`);
-  let node = process.execPath;
-  try {
-    if (selection !== 'own-node' && process.versions.node !== nodeVersion) node = packagedNode();
-  } catch (error) {
-    console.error(`No test runs on Node.js ${nodeVersion}, which the packages carry: ${messageOf(error)}`);
-  }
-  runTests(node, [...selected, ...args]);
+  // Arguments name tests of the first run, which the second need not have.
+  for (const run of args.length === 0 ? runs : runs.slice(0, 1)) runTests(run, args);
 }
 
 main(process.argv.slice(2));

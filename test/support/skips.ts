@@ -1,9 +1,21 @@
-import type { Reporter, TestModule } from 'vitest/node';
+import type { Reporter, TestCase, TestModule } from 'vitest/node';
 
-/**
- * Ends a run with how many tests this machine could not run, why, and the command that runs them.
- */
-export class SkippedNote implements Reporter {
+/** The only tests that CI may skip. `project` is vitest's, and `title` a part of the test's. */
+const allowed: readonly { readonly project: string; readonly title: string; readonly reason: string }[] = [
+  {
+    project: 'all-contract',
+    title: "a renewal comes in the CA's window",
+    reason: "Debian 12's Pebble has no renewal information; the run with Debian 13 has it",
+  },
+  {
+    project: 'all-contract',
+    title: 'a cut answer is an error',
+    reason: "Debian 12's HAProxy cannot, as the manual says; the run with Debian 13 can",
+  },
+];
+
+/** Ends a run with the tests that it skipped. In CI, one that is not allowed fails the run. */
+export class Skips implements Reporter {
   readonly #lacking: string | undefined;
 
   /** `lacking` is the result of `missingForContainers`. */
@@ -12,8 +24,13 @@ export class SkippedNote implements Reporter {
   }
 
   onTestRunEnd(modules: readonly TestModule[]): void {
-    const suites = modules.filter((module) => /contract|e2e/.test(module.project.name));
-    const count = suites.reduce((sum, module) => sum + [...module.children.allTests('skipped')].length, 0);
+    const skipped = modules.flatMap((module) => [...module.children.allTests('skipped')]);
+    this.#sayWhatIsLacking(skipped);
+    if (process.env['CI'] === 'true') judge(skipped);
+  }
+
+  #sayWhatIsLacking(skipped: readonly TestCase[]): void {
+    const count = skipped.filter((test) => !/unit|sim/.test(test.project.name)).length;
     if (this.#lacking === undefined || count === 0) return;
     const event = process.env['npm_lifecycle_event'] ?? 'test';
     const command = event === 'test' ? 'npm test' : `npm run ${event}`;
@@ -24,5 +41,14 @@ export class SkippedNote implements Reporter {
     process.stdout.write(
       `${count} tests were skipped: they make network namespaces and containers, which needs ${this.#lacking}. ${how}\n`,
     );
+  }
+}
+
+function judge(skipped: readonly TestCase[]): void {
+  for (const { project, module, fullName } of skipped) {
+    const entry = allowed.find((one) => one.project === project.name && fullName.includes(one.title));
+    const verdict = entry?.reason ?? 'NOT ALLOWED in CI: make it run, or list it in test/support/skips.ts';
+    process.stdout.write(`skipped: ${module.relativeModuleId} > ${fullName}: ${verdict}\n`);
+    if (entry === undefined) process.exitCode = 1;
   }
 }

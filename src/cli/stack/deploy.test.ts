@@ -171,7 +171,7 @@ test('a verb that the daemon does not know asks for its upgrade', () => {
 });
 
 test.each([
-  ['the timeout', '1m', 1],
+  ['the timeout', '1s', 1],
   ['Ctrl-C', '0', 130],
 ])('%s ends the wait for a manager that has fallen silent', async (_, timeout, code) => {
   const { run } = await cluster();

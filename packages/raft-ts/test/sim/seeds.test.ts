@@ -3,7 +3,8 @@ import { batchMin, Coverage, missed, simulate, situations } from '../../src/sim/
 import { replayCommand } from '../../tools/sim/args.ts';
 import { settle } from '../../tools/sim/batch.ts';
 
-const seeds = 1000;
+/** `npm run test:all` in the repository's root sets the variable. */
+const seeds = process.env['TESTS'] === 'all' ? 1000 : batchMin;
 
 describe('the simulated cluster', () => {
   test(`keeps every promise under ${seeds} seeds, and meets every situation`, async () => {
