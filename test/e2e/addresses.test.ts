@@ -1,5 +1,6 @@
 /** Nodes with a data path of their own, nodes behind NAT, and addresses that are mistyped. */
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { isAll } from '../support/tier.ts';
 import { capture, switchOf } from './capture.ts';
 import { beCalm, containerMap, page, running } from './cluster.ts';
 import { type Host, Hosts, must, until } from './hosts.ts';
@@ -46,30 +47,31 @@ test('traffic between containers takes the data path, and the managers the adver
   expect(await one.ok(['exec', tasks.get(two) ?? '', 'cat', '/sys/class/net/eth0/mtu'])).toBe('1350\n');
 });
 
-test.skipIf(!hasPreviousCommit(withoutDataPaths))(
-  'an older leader leaves traffic at the advertised addresses; with its upgrade it moves, also on older workers',
-  async () => {
-    const [one, two, three] = [hosts.host(1), hosts.host(2), hosts.host(3)];
-    const old = await buildPrevious(hosts.dir, withoutDataPaths);
-    const startOld = (host: Host) => host.startEngine(process.execPath, [old, 'daemon', ...host.daemonFlags]);
-    await Promise.all([startOld(one), two.start(), startOld(three)]);
-    await one.ok(['init']);
-    const [joined] = await Promise.all([join(two, one, '--data-path-addr', 'eth1'), join(three, one)]);
-    expect([joined.code, joined.stderr]).toEqual([0, expect.stringContaining('upgrade all managers')]);
-    const tasks = await deploy(one, [one, two, three]);
-    expect((await linksUsed(two, () => expectConnected(one, tasks))).vxlan).toEqual(['eth0']);
-    const containers = await containerMap(hosts);
+if (isAll)
+  test.skipIf(!hasPreviousCommit(withoutDataPaths))(
+    'an older leader leaves traffic at the advertised addresses; with its upgrade it moves, also on older workers',
+    async () => {
+      const [one, two, three] = [hosts.host(1), hosts.host(2), hosts.host(3)];
+      const old = await buildPrevious(hosts.dir, withoutDataPaths);
+      const startOld = (host: Host) => host.startEngine(process.execPath, [old, 'daemon', ...host.daemonFlags]);
+      await Promise.all([startOld(one), two.start(), startOld(three)]);
+      await one.ok(['init']);
+      const [joined] = await Promise.all([join(two, one, '--data-path-addr', 'eth1'), join(three, one)]);
+      expect([joined.code, joined.stderr]).toEqual([0, expect.stringContaining('upgrade all managers')]);
+      const tasks = await deploy(one, [one, two, three]);
+      expect((await linksUsed(two, () => expectConnected(one, tasks))).vxlan).toEqual(['eth0']);
+      const containers = await containerMap(hosts);
 
-    await one.stop();
-    await one.start();
-    expect((await join(one, one, '--data-path-addr', 'eth1')).code).toBe(0);
-    await until('no warning', async () => ((await two.cli(['info'])).stderr === '' ? ready(one, 3) : undefined));
-    await expectConnected(one, tasks);
-    const upgraded = new Map([...tasks].filter(([host]) => host !== three));
-    expect((await linksUsed(two, () => expectConnected(one, upgraded))).vxlan).toContain('eth1');
-    expect(await containerMap(hosts)).toBe(containers);
-  },
-);
+      await one.stop();
+      await one.start();
+      expect((await join(one, one, '--data-path-addr', 'eth1')).code).toBe(0);
+      await until('no warning', async () => ((await two.cli(['info'])).stderr === '' ? ready(one, 3) : undefined));
+      await expectConnected(one, tasks);
+      const upgraded = new Map([...tasks].filter(([host]) => host !== three));
+      expect((await linksUsed(two, () => expectConnected(one, upgraded))).vxlan).toContain('eth1');
+      expect(await containerMap(hosts)).toBe(containers);
+    },
+  );
 
 test('a manager and a worker behind 1:1 NAT without hairpin have overlays, published ports, exec and logs', async () => {
   const [plain, manager, worker] = [hosts.host(3), hosts.host(4), hosts.host(5)];
@@ -109,7 +111,7 @@ test('the tunnel carries full-sized packets through both kinds of NAT', async ()
 });
 
 test.for([
-  { family: 'IPv4', addressOf: dataPathOf, mtu: 1290, plainMtu: 1350 },
+  ...(isAll ? [{ family: 'IPv4', addressOf: dataPathOf, mtu: 1290, plainMtu: 1350 }] : []),
   { family: 'IPv6', addressOf: ({ index }: Host) => `fd00:173::${index}`, mtu: 1250, plainMtu: 1330 },
 ])('the tunnel carries full-sized packets over $family with an MTU of 1400', async ({ addressOf, mtu, plainMtu }) => {
   const [one, two] = [hosts.host(1), hosts.host(2)];

@@ -1,11 +1,17 @@
-/** `tscluster doctor` on real hosts: each fault is made, found with its remedy, and mended. */
+/**
+ * `tscluster doctor` on real hosts: each fault is made, found with its remedy, and mended.
+ * CI makes one fault for each check.
+ */
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import type { DoctorReport, Finding } from '../../src/model/messages/doctor.ts';
+import { isAll } from '../support/tier.ts';
 import { beCalm, formCluster, nodeTable, page } from './cluster.ts';
 import { type Host, Hosts, must, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 import { buildPrevious, hasPreviousCommit, releases } from './previous-version.ts';
+
+const cases = isAll ? 2 : 1;
 
 let hosts: Hosts;
 let n1: Host;
@@ -149,17 +155,24 @@ test('a missing rule for the answers to a peer', async () => {
   await expectMended(finding);
 });
 
-test('a missing forwarding entry of a peer', async () => {
-  const mac = (await sh(n2, 'ip -br link show ing0')).split(/\s+/)[2];
-  const finding = await found(() => sh(n3, `bridge fdb delete ${mac} dev ing0 self`));
-  expect(finding).toMatchObject({ check: 'ports', node: 'n3', problem: expect.stringContaining('between n3 and n2') });
-  await expectMended(finding);
-});
+if (isAll)
+  test('a missing forwarding entry of a peer', async () => {
+    const mac = (await sh(n2, 'ip -br link show ing0')).split(/\s+/)[2];
+    const finding = await found(() => sh(n3, `bridge fdb delete ${mac} dev ing0 self`));
+    expect(finding).toMatchObject({
+      check: 'ports',
+      node: 'n3',
+      problem: expect.stringContaining('between n3 and n2'),
+    });
+    await expectMended(finding);
+  });
 
-test.each([
-  ['policy', 'policy drop; ct state established,related accept'],
-  ['last rule', 'ct state established,related accept; ct status dnat accept; reject with icmpx admin-prohibited'],
-])('a forward chain that drops by its %s', async (_, rules) => {
+test.each(
+  [
+    ['policy', 'policy drop; ct state established,related accept'],
+    ['last rule', 'ct state established,related accept; ct status dnat accept; reject with icmpx admin-prohibited'],
+  ].slice(0, cases),
+)('a forward chain that drops by its %s', async (_, rules) => {
   const finding = await found(() => firewall(n2, 'forward', rules));
   expect(finding).toMatchObject({
     check: 'firewall',
@@ -169,10 +182,12 @@ test.each([
   await expectMended(finding);
 });
 
-test.each([
-  ['that the node reports too', 'udp dport 4789 drop'],
-  ['that the node cannot judge', 'udp dport 4789 meta length > 1 drop'],
-])('a data path port closed by a rule %s', async (_, rule) => {
+test.each(
+  [
+    ['that the node cannot judge', 'udp dport 4789 meta length > 1 drop'],
+    ['that the node reports too', 'udp dport 4789 drop'],
+  ].slice(0, cases),
+)('a data path port closed by a rule %s', async (_, rule) => {
   const finding = await found(() => firewall(n3, 'input', rule));
   expect(finding).toMatchObject({
     check: 'overlay',
@@ -182,10 +197,11 @@ test.each([
   await expectMended(finding);
 });
 
-test('a rule that drops only one published port', async () => {
-  const finding = await found(() => firewall(n3, 'forward', 'tcp dport 80 drop'));
-  expect(finding).toMatchObject({ check: 'ports', node: 'n3', problem: expect.stringContaining('port 8080 are') });
-});
+if (isAll)
+  test('a rule that drops only one published port', async () => {
+    const finding = await found(() => firewall(n3, 'forward', 'tcp dport 80 drop'));
+    expect(finding).toMatchObject({ check: 'ports', node: 'n3', problem: expect.stringContaining('port 8080 are') });
+  });
 
 test('a path with a smaller MTU than that of the hosts', async () => {
   const finding = await found(() => inSwitch('link', 'set', 'vtsdr3', 'mtu', '1400'));
@@ -204,13 +220,15 @@ test('a daemon that is killed during the check leaves nothing, and is a finding'
   await until('the probe is gone', async () => ((await look(n3)).includes('tscgprobe') ? undefined : true));
 });
 
-test.each([
-  ['is not on its host', ''],
+test.each(
   [
-    'is on a link that leads nowhere',
-    'ip link add far type veth && ip addr add 10.130.0.99/32 dev far && sysctl -w net.ipv4.conf.all.arp_ignore=1',
-  ],
-])('a data path address that %s', async (_, setUp) => {
+    ['is not on its host', ''],
+    [
+      'is on a link that leads nowhere',
+      'ip link add far type veth && ip addr add 10.130.0.99/32 dev far && sysctl -w net.ipv4.conf.all.arp_ignore=1',
+    ],
+  ].slice(0, cases),
+)('a data path address that %s', async (_, setUp) => {
   await settled();
   await sh(n3, setUp);
   const token = (await n1.ok(['join-token', 'worker', '-q'])).trim();
@@ -228,14 +246,15 @@ test.each([
   await clean();
 });
 
-test('a network that closes the data path port between all hosts', async () => {
-  const nft = (text: string) => must('nsenter', ['--net=/run/netns/tsdrsw', 'nft', text]);
-  onTestFinished(async () => void (await nft('delete table bridge wall')));
-  const finding = await found(() =>
-    nft('table bridge wall { chain f { type filter hook forward priority 0; udp dport 4789 drop; }; }'),
-  );
-  expect(finding.problem).toContain('open udp/4789 in the firewall of their network');
-});
+if (isAll)
+  test('a network that closes the data path port between all hosts', async () => {
+    const nft = (text: string) => must('nsenter', ['--net=/run/netns/tsdrsw', 'nft', text]);
+    onTestFinished(async () => void (await nft('delete table bridge wall')));
+    const finding = await found(() =>
+      nft('table bridge wall { chain f { type filter hook forward priority 0; udp dport 4789 drop; }; }'),
+    );
+    expect(finding.problem).toContain('open udp/4789 in the firewall of their network');
+  });
 
 test('a manager whose clock is far ahead blames that clock, and no certificate', async () => {
   // Namespaces share the machine's clock, so the daemon's own jumps, at a signal.
@@ -269,20 +288,21 @@ test('a disk that is nearly full', async () => {
     .toMatch(/\[disk\] node n5: the disk of \S+\/n5\/data\S* is 9\d% full.*\n {2}n5# tscluster image prune/);
 });
 
-test.skipIf(!hasPreviousCommit(releases[1]))(
-  'a node of the previous version is named, and the others are checked',
-  async () => {
-    const program = await buildPrevious(hosts.dir, releases[1]);
-    const old = hosts.host(4);
-    await old.startEngine(process.execPath, [program, 'daemon', ...old.daemonFlags]);
-    await old.ok(['join', '--token', (await n1.ok(['join-token', 'worker', '-q'])).trim(), `${n1.address}:2377`]);
-    await until('n4 is ready', async () =>
-      (await nodeTable(n1)).find(({ hostname, status }) => hostname === 'n4' && status === 'Ready'),
-    );
-    const { findings, checked } = await doctor();
-    expect(findings).toMatchObject([
-      { check: 'nodes', node: 'n4', problem: 'n4 runs a version that cannot be checked' },
-    ]);
-    expect(checked.join()).toContain('between 3 pairs');
-  },
-);
+if (isAll)
+  test.skipIf(!hasPreviousCommit(releases[1]))(
+    'a node of the previous version is named, and the others are checked',
+    async () => {
+      const program = await buildPrevious(hosts.dir, releases[1]);
+      const old = hosts.host(4);
+      await old.startEngine(process.execPath, [program, 'daemon', ...old.daemonFlags]);
+      await old.ok(['join', '--token', (await n1.ok(['join-token', 'worker', '-q'])).trim(), `${n1.address}:2377`]);
+      await until('n4 is ready', async () =>
+        (await nodeTable(n1)).find(({ hostname, status }) => hostname === 'n4' && status === 'Ready'),
+      );
+      const { findings, checked } = await doctor();
+      expect(findings).toMatchObject([
+        { check: 'nodes', node: 'n4', problem: 'n4 runs a version that cannot be checked' },
+      ]);
+      expect(checked.join()).toContain('between 3 pairs');
+    },
+  );

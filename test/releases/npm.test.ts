@@ -10,6 +10,7 @@ import { writeFiles } from '../../scripts/package/tree.ts';
 import { installedPath, versionNumber } from '../../src/lib/installation.ts';
 import { execute, until } from '../e2e/hosts.ts';
 import { blocksOf } from '../support/markdown.ts';
+import { isAll } from '../support/tier.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'npm-'));
 const clone = join(dir, 'clone');
@@ -55,7 +56,7 @@ test('the package is small, also unpacked', () => {
 
 test.each([
   ['file', `--offline ${packed}`],
-  ['git', `--prefer-offline --allow-git=all git+file://${clone}`],
+  ...(isAll ? [['git', `--prefer-offline --allow-git=all git+file://${clone}`]] : []),
 ])('npm install -g from %s gives a cluster, its client, the dashboard and the library', async (name, source) => {
   const [tscluster, lib] = [join(dir, name, 'bin/tscluster'), join(dir, name, 'lib')];
   await ok(dir, `npm install -g --prefix ${name} ${source}`);
