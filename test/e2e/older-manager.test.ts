@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { beCalm, formCluster, nodeTable } from './cluster.ts';
 import { type Host, Hosts, until } from './hosts.ts';
-import { buildPrevious, hasPreviousCommit, releases } from './previous-version.ts';
+import { hasPreviousCommit, previousProgram, releases } from './previous-version.ts';
 
 function planMount(host: Host, mount: string, more = '') {
   const file = join(host.dir, 'compose.yaml');
@@ -29,7 +29,7 @@ test.skipIf(!releases.every(hasPreviousCommit))('a release becomes a manager onl
 
   for (const [at, commit] of releases.slice(0, 2).entries()) {
     const host = hosts.host(at + 2);
-    const program = await buildPrevious(join(hosts.dir, commit), commit);
+    const program = await previousProgram(commit);
     await host.startEngine(process.execPath, [program, 'daemon', ...host.daemonFlags]);
     expect((await host.cli(await joinAs('manager'))).stderr).toMatch(/cannot be a manager: .* "volume"/);
     await host.ok(await joinAs('worker'));
@@ -51,7 +51,7 @@ test.skipIf(!releases.every(hasPreviousCommit))(
     const hosts = await Hosts.up({ prefix: 'crb', network: '10.202.81', count: 2 });
     onTestFinished(() => hosts.down());
     const old = hosts.host(1);
-    const program = await buildPrevious(join(hosts.dir, releases[1]), releases[1]);
+    const program = await previousProgram(releases[1]);
     await old.startEngine(process.execPath, [program, 'daemon', ...old.daemonFlags]);
     await formCluster(hosts, 2);
     for (const host of hosts.hosts) {

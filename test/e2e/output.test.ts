@@ -6,7 +6,7 @@ import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vi
 import { beCalm, containers, formCluster, running, taskTable } from './cluster.ts';
 import { type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { buildPrevious, hasPreviousCommit, releases } from './previous-version.ts';
+import { hasPreviousCommit, previousProgram, releases } from './previous-version.ts';
 
 const mebibyte = 1024 * 1024;
 const limited = ['--log-opt', 'max-size=500k', '--log-opt', 'max-file=2'];
@@ -177,11 +177,7 @@ test.skipIf(!hasPreviousCommit(releases[1]))(
       host = first;
     });
     host = hosts.host(2);
-    await host.startEngine(process.execPath, [
-      await buildPrevious(hosts.dir, releases[1]),
-      'daemon',
-      ...host.daemonFlags,
-    ]);
+    await host.startEngine(process.execPath, [await previousProgram(releases[1]), 'daemon', ...host.daemonFlags]);
     await host.ok(['init']);
     const script = `echo before; trap 'yes ${line} | head -n 400000; echo after' USR1; while :; do sleep 0.1; done`;
     const task = await started('old', limited, script);

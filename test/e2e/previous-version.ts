@@ -1,6 +1,19 @@
 /** Earlier versions of tscluster, built from the repository's history. */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { createHash } from 'node:crypto';
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 import { projectDir } from './hosts.ts';
@@ -14,10 +27,52 @@ export const releases = [
 /** Differs from this version even between releases, as it does in a real upgrade. */
 export const previousVersion = '0.0.0-previous';
 
+/** Outside the clone, so that a fresh one finds them. */
+const cache = '/var/cache/tscluster-test-releases';
 const git = ['-c', 'safe.directory=*', '-C', projectDir];
 
 export function hasPreviousCommit(commit: string): boolean {
   return spawnSync('git', [...git, 'cat-file', '-e', commit]).status === 0;
+}
+
+/** Its executable. A machine builds it once for each set of npm packages. Do not write beside it. */
+export async function previousProgram(commit: string): Promise<string> {
+  const packages = createHash('sha256')
+    .update(readFileSync(join(projectDir, 'package-lock.json')))
+    .digest('hex');
+  const folder = join(cache, `${commit}-${packages.slice(0, 12)}`);
+  const program = join(folder, 'previous/bin/tscluster');
+  if (existsSync(folder)) return program;
+  mkdirSync(cache, { recursive: true });
+  const draft = mkdtempSync(join(cache, 'draft-'));
+  try {
+    await buildPrevious(draft, commit);
+    await copyPackages(draft);
+    chmodSync(draft, 0o755); // some tests run it as another user
+    renameSync(draft, folder);
+  } catch (error) {
+    if (!existsSync(folder)) throw error; // otherwise another test file was faster
+  } finally {
+    rmSync(draft, { recursive: true, force: true });
+  }
+  return program;
+}
+
+/** Replaces the link to this clone's npm packages with a copy of those that the release imports. */
+async function copyPackages(folder: string): Promise<void> {
+  const { metafile } = await build({
+    entryPoints: [join(folder, 'previous/dist/cli/main.js')],
+    absWorkingDir: folder,
+    preserveSymlinks: true,
+    platform: 'node',
+    format: 'esm',
+    bundle: true,
+    metafile: true,
+    write: false,
+  });
+  const paths = Object.keys(metafile.inputs).flatMap((path) => /^node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path) ?? []);
+  rmSync(join(folder, 'node_modules'));
+  for (const path of new Set(paths)) cpSync(join(projectDir, path), join(folder, path), { recursive: true });
 }
 
 /**
@@ -31,7 +86,7 @@ export async function buildPrevious(folder: string, commit: string): Promise<str
   execFileSync('tar', ['-xC', root], { input });
   writeFileSync(join(root, 'package.json'), JSON.stringify({ type: 'module', version: previousVersion }));
   symlinkSync(join(projectDir, 'node_modules'), join(folder, 'node_modules'));
-  symlinkSync(raft, join(root, 'node_modules/raft-ts'));
+  symlinkSync('../packages/raft-ts', join(root, 'node_modules/raft-ts'));
   await Promise.all([root, raft].map(stripTypes));
   return join(root, 'bin/tscluster');
 }

@@ -8,7 +8,7 @@ import { version, versionNumber } from '../../src/lib/installation.ts';
 import { beCalm, containerMap, nodeTable } from './cluster.ts';
 import { type Host, Hosts, type Result } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { buildPrevious, hasPreviousCommit, previousVersion, releases } from './previous-version.ts';
+import { hasPreviousCommit, previousProgram, previousVersion, releases } from './previous-version.ts';
 import { groupId, lacksSshd, SshHosts } from './ssh-hosts.ts';
 
 const isSkipped = lacksSshd || !hasPreviousCommit(releases[2]);
@@ -48,7 +48,7 @@ beforeAll(async () => {
   hosts = await Hosts.up({ prefix: 'tssh', network: '10.205.51', count: 5 });
   [n1, n2, n3, n4, n5] = hosts.hosts;
   await serveLocalImages(hosts);
-  oldProgram = await buildPrevious(hosts.dir, releases[2]);
+  oldProgram = await previousProgram(releases[2]);
   writeFiles(hosts.dir, {
     [`new/tscluster_${versionNumber}_amd64.deb`]: version,
     [`old/tscluster_${previousVersion}_amd64.deb`]: previousVersion,
