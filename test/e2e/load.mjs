@@ -13,13 +13,15 @@ const pauseMs = 20;
 /** The request timeout, generous enough for a busy machine. */
 const limitMs = 30_000;
 const slowMs = 900;
-const oddMax = 200;
+/** Only slow answers have a limit: a failure must never go uncounted. */
+const slowMax = 200;
 
 let phase = '';
 let ended = false;
 /** Lanes that have not completed a request in this phase yet. */
 let waiting = new Set();
-const odd = [];
+const failed = [];
+const slow = [];
 
 /** Sends one request. Returns a description of the failure, or undefined on success. */
 async function ask(lane) {
@@ -42,7 +44,8 @@ async function run(lane) {
     const [during, at] = [phase, Date.now()];
     const error = await ask(lane);
     const ms = Date.now() - at;
-    if ((error !== undefined || ms > slowMs) && odd.length < oddMax) odd.push({ phase: during, at, ms, error });
+    if (error !== undefined) failed.push({ phase: during, at, ms, error });
+    else if (ms > slowMs && slow.length < slowMax) slow.push({ phase: during, at, ms });
     if (during === phase && waiting.delete(lane) && waiting.size === 0) process.stdout.write(`${phase}\n`);
     await pause(pauseMs);
   }
@@ -61,4 +64,4 @@ for await (const line of createInterface({ input: process.stdin })) {
 }
 ended = true;
 await Promise.all(running);
-process.stdout.write(`${JSON.stringify(odd)}\n`);
+process.stdout.write(`${JSON.stringify([...failed, ...slow])}\n`);

@@ -67,7 +67,7 @@ export class Load {
     });
   }
 
-  /** Waits for the requests in flight. Returns the failed and slow ones. */
+  /** Waits for the requests in flight. Returns all that failed, and the first 200 slow ones. */
   stop(): Promise<readonly Odd[]> {
     this.#child.stdin?.end();
     return this.#report;
