@@ -1,6 +1,6 @@
 /**
  * Scheduled backups on real hosts: three managers, and a worker with the data. The tests build on
- * each other. `npm run test:backups` runs them with each restic on each storage, and with all kills.
+ * each other. `npm run test:all` adds further faults, and runs each restic on each storage.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,17 +11,19 @@ import { pushImage } from '../fixtures/images.ts';
 import { postgresImage } from '../fixtures/postgres.ts';
 import { lacksDebian13 } from '../support/debian13.ts';
 import { lacksMinio } from '../support/minio.ts';
+import { isAll } from '../support/tier.ts';
 import { BackupSite, password, pushTo, type Setup } from './backup-site.ts';
 import { beCalm, beQuick, formCluster, leaderOf, nodeTable, running, taskTable } from './cluster.ts';
 import { execute, type Host, must, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
-const isAll = process.env['BACKUPS'] === 'all';
 const setups = (['Debian 13', 'this system'] as const)
   .flatMap((restic) => (['S3', 'a local folder'] as const).map((storage): Setup => ({ restic, storage })))
-  .filter(({ restic, storage }) => !(restic === 'Debian 13' && lacksDebian13()) && !(storage === 'S3' && lacksMinio()))
   .slice(0, isAll ? undefined : 1);
-const lacks = ['restic', 'pg_ctlcluster'].some((name) => findProgram(name) === undefined);
+const lacksFor = ({ restic, storage }: Setup) =>
+  ['restic', 'pg_ctlcluster'].some((name) => findProgram(name) === undefined) ||
+  (restic === 'Debian 13' && lacksDebian13()) ||
+  (storage === 'S3' && lacksMinio());
 
 let site: BackupSite;
 /** The manager that gets the commands. */
@@ -44,9 +46,13 @@ const waitOf = async (service: string) => (await taskTable(asked, service, ['des
 const nodeOf = async (service: string) => (await running(asked, service))[0]?.node;
 const statusOf = async (name: string) => (await nodeTable(asked)).find(({ hostname }) => hostname === name)?.status;
 
-async function problems() {
+function ask<T>(question: (client: ReturnType<typeof createClient>) => Promise<T>): Promise<T> {
   const client = createClient({ socketPath: asked.socket });
-  const all = await client.problems().finally(() => client.close());
+  return question(client).finally(() => client.close());
+}
+
+async function problems() {
+  const all = await ask((client) => client.problems());
   return Object.fromEntries(all.filter(({ check }) => check === 'backups').map(({ code, text }) => [code, text]));
 }
 
@@ -58,7 +64,7 @@ async function save() {
 }
 
 function create(name: string, flags: string, script: string) {
-  const line = `service create --name ${name} --stop-grace-period 1s ${flags} busybox sh -c`;
+  const line = `service create --name ${name} --stop-grace-period 1s --update-monitor 1s ${flags} busybox sh -c`;
   return asked.ok([...line.split(' '), script]);
 }
 
@@ -89,7 +95,7 @@ async function begin(setup: Setup) {
   await ok('node update --availability active n4');
   const twoVolumes = '--mount source=first,target=/first --mount source=second,target=/second';
   await Promise.all([
-    ok('service create --name db --mount source=data,target=/var/lib/postgresql/data own/db:1'),
+    ok('service create --name db --update-monitor 1s --mount source=data,target=/var/lib/postgresql/data own/db:1'),
     create('pair', twoVolumes, 'while sleep 0.02; do echo >> /first/ticks; echo >> /second/ticks; done'),
   ]);
   for (const name of ['n1', 'n2', 'n3']) await ok(`node update --availability active ${name}`);
@@ -98,16 +104,17 @@ async function begin(setup: Setup) {
   await asked.ok(['exec', '-d', 'db.1', 'sh', '-c', writer]);
 }
 
-describe.skipIf(lacks).each(setups)('restic of $restic on $storage', (setup) => {
-  beforeAll(() => begin(setup));
-  afterEach(() => site.unhook());
-  afterAll(() => site?.down());
+for (const setup of setups)
+  describe.skipIf(lacksFor(setup))(`restic of ${setup.restic} on ${setup.storage}`, () => {
+    beforeAll(() => begin(setup));
+    afterEach(() => site.unhook());
+    afterAll(() => site?.down());
 
-  describe('settings', () => settings(setup));
-  describe('a run', runs);
-  describe('a run that meets a fault', faults);
-  describe('a restore', restores);
-});
+    describe('settings', () => settings(setup));
+    describe('a run', runs);
+    describe('a run that meets a fault', faults);
+    describe('a restore', restores);
+  });
 
 function settings({ storage }: Setup) {
   test('a wrong address or password fails at update, and changes nothing', async () => {
@@ -127,24 +134,27 @@ function settings({ storage }: Setup) {
     expect(await problems()).toEqual({});
   });
 
-  test.runIf(storage === 'a local folder')('a folder that one manager does not share is refused', async () => {
-    site.hook('restic', '[ $host != n2 ] || RESTIC_REPOSITORY=$RESTIC_REPOSITORY-of-n2');
-    await ok(`secret create apart ${site.envFile()}`);
-    expect(await cli('update --backup-to apart')).toMatchObject(failure(/mount the same folder.* n2: restic: /));
-    await site.byHand('restic -r $RESTIC_REPOSITORY-of-n2 init');
-    expect(await cli('update --backup-to apart')).toMatchObject(failure('n2: it has another repository there'));
-  });
-
-  test('what no backup covers is a problem, unless its volume says so', async () => {
-    const mounts = '--mount source=shared,target=/a --mount source=cache,target=/b,volume-label=tscluster.backup=false';
-    await create('many', `-d --replicas 2 ${mounts} --mount type=bind,source=/srv,target=/c`, 'sleep 1d');
-    expect(await problems()).toEqual({
-      'not-backed-up': expect.stringMatching(/many writes to the volume "shared" \(no task owns it[^"]*$/),
-      'mount-not-backed-up': expect.stringContaining("the host's /srv"),
+  if (storage === 'a local folder')
+    test('a folder that one manager does not share is refused', async () => {
+      site.hook('restic', '[ $host != n2 ] || RESTIC_REPOSITORY=$RESTIC_REPOSITORY-of-n2');
+      await ok(`secret create apart ${site.envFile()}`);
+      expect(await cli('update --backup-to apart')).toMatchObject(failure(/mount the same folder.* n2: restic: /));
+      await site.byHand('restic -r $RESTIC_REPOSITORY-of-n2 init');
+      expect(await cli('update --backup-to apart')).toMatchObject(failure('n2: it has another repository there'));
     });
-    expect((await cli('backups ls')).stderr).toContain('"shared"');
-    await ok('service rm many');
-  });
+
+  if (isAll)
+    test('what no backup covers is a problem, unless its volume says so', async () => {
+      const mounts =
+        '--mount source=shared,target=/a --mount source=cache,target=/b,volume-label=tscluster.backup=false';
+      await create('many', `-d --replicas 2 ${mounts} --mount type=bind,source=/srv,target=/c`, 'sleep 1d');
+      expect(await problems()).toEqual({
+        'not-backed-up': expect.stringMatching(/many writes to the volume "shared" \(no task owns it[^"]*$/),
+        'mount-not-backed-up': expect.stringContaining("the host's /srv"),
+      });
+      expect((await cli('backups ls')).stderr).toContain('"shared"');
+      await ok('service rm many');
+    });
 }
 
 function runs() {
@@ -159,6 +169,25 @@ function runs() {
     expect(await ok('volume ls')).toMatch(/LAST BACKUP\n[^]* data .* db\.1 +.* ago\n/);
   });
 
+  test('begins by its schedule, and the writers rest while their files are copied', async () => {
+    const before = await runIds();
+    steps.pause();
+    await asked.ok(['update', '--backup-schedule', '* * * * *']);
+    await site.untilHeld();
+    // No further run may begin among the later tests.
+    await asked.ok(['update', '--backup-schedule', '']);
+    site.unhook();
+    await eventually(async () => (await runIds()).length).toBe(before.length + 1);
+    const run = (await ask((client) => client.backups.list())).at(-1);
+    // It prunes after it is listed, and only the leader's log tells when that is over.
+    const logs = () => [1, 2, 3].map((index) => host(index).logTail(1_000)).join('\n');
+    await eventually(logs).toMatch(new RegExp(`a backup has ended.*${run?.ID}`));
+    expect(run?.Failed).toBe(0);
+    const paused = run?.Volumes.filter(({ PausedMs }) => PausedMs > 0).map(({ Name }) => Name);
+    expect(paused?.toSorted()).toEqual(['data', 'files', 'first', 'second']);
+    await expectTicks();
+  });
+
   test('restic and tar alone recover volumes, and those of a task are of one moment', async () => {
     const recover = (name: string) =>
       `mkdir ${name}; restic dump --path /volume-${name}.tar latest /volume-${name}.tar | tar -xC ${name}; wc -c < ${name}/ticks`;
@@ -168,42 +197,42 @@ function runs() {
     expect([first, first - 1]).toContain(second);
   });
 
-  test('a repository that stalls pauses nothing, and no worker, log, event or command has its keys', async () => {
-    site.hook('restic', 'case "$*" in *volume-first*) hold; esac');
-    const run = cli('backups run');
-    await site.untilHeld();
-    await expectTicks();
-    expect(await cli('backups run')).toMatchObject(failure('a backup is under way'));
-    const secrets = [password, site.env['AWS_SECRET_ACCESS_KEY'] ?? password];
-    const logs = [1, 2, 3].map((index) => join(host(index).dir, 'daemon.log'));
-    const commands = readdirSync('/proc').flatMap((pid) => (/^\d+$/.test(pid) ? `/proc/${pid}/cmdline` : []));
-    const places = [host(4).dir, ...logs, ...commands, `/proc/${host(4).pid}/environ`];
-    const found = await execute('grep', ['-rlsF', '-D', 'skip', '-f', '-', ...places], { input: secrets.join('\n') });
-    expect(found.stdout).toBe('');
-    site.unhook();
-    expect((await run).code).toBe(0);
-    expect(await ok('events --since 1h --until 0s')).not.toContain(password);
-  });
+  if (isAll)
+    test('a repository that stalls pauses nothing, and no worker, log, event or command has its keys', async () => {
+      site.hook('restic', 'case "$*" in *volume-first*) hold; esac');
+      const run = cli('backups run');
+      await site.untilHeld();
+      await expectTicks();
+      expect(await cli('backups run')).toMatchObject(failure('a backup is under way'));
+      const secrets = [password, site.env['AWS_SECRET_ACCESS_KEY'] ?? password];
+      const logs = [1, 2, 3].map((index) => join(host(index).dir, 'daemon.log'));
+      const commands = readdirSync('/proc').flatMap((pid) => (/^\d+$/.test(pid) ? `/proc/${pid}/cmdline` : []));
+      const places = [host(4).dir, ...logs, ...commands, `/proc/${host(4).pid}/environ`];
+      const found = await execute('grep', ['-rlsF', '-D', 'skip', '-f', '-', ...places], { input: secrets.join('\n') });
+      expect(found.stdout).toBe('');
+      site.unhook();
+      expect((await run).code).toBe(0);
+      expect(await ok('events --since 1h --until 0s')).not.toContain(password);
+    });
 
-  test('a pause over the limit ends, and fails only its volumes', async () => {
-    await ok('update --backup-pause 3s');
-    steps.pause();
-    const result = await cli('backups run');
-    expect(result).toMatchObject(failure(/cannot save first.* limit of 3s.*--backup-pause/));
-    expect(result.stdout).toContain('saved files');
-    await expectTicks();
-    expect(await problems()).toEqual({ 'backup-failed': expect.stringContaining('limit of 3s') });
-    expect(await cli('backups check')).toMatchObject(failure('could not save 3 volumes'));
-    await asked.ok(['update', '--backup-pause', '']);
-  });
+  if (isAll)
+    test('a pause over the limit ends, and fails only its volumes', async () => {
+      await ok('update --backup-pause 3s');
+      steps.pause();
+      const result = await cli('backups run');
+      expect(result).toMatchObject(failure(/cannot save first.* limit of 3s.*--backup-pause/));
+      expect(result.stdout).toContain('saved files');
+      await expectTicks();
+      expect(await problems()).toEqual({ 'backup-failed': expect.stringContaining('limit of 3s') });
+      expect(await cli('backups check')).toMatchObject(failure('could not save 3 volumes'));
+      await asked.ok(['update', '--backup-pause', '']);
+    });
 }
 
-const kills = [
-  ['pause', 'node'],
-  ['upload', 'leader'],
-  ['manifest', 'restic'],
-] as const;
+const kills = [['upload', 'leader']] as const;
 const furtherKills = [
+  ['pause', 'node'],
+  ['manifest', 'restic'],
   ['pause', 'leader'],
   ['upload', 'node'],
   ['upload', 'restic'],
@@ -234,7 +263,7 @@ function faults() {
     await eventually(async () => (await execute('ls', ['-A', folder(host(4), '.imports')])).stdout).toBe('');
     await eventually(() => statusOf('n4')).toBe('Ready');
     if (step !== 'prune') await eventually(() => ok('backups ls -q data')).toBe(before);
-    expect(await until('the next run works', save)).toContain('is complete');
+    expect(await save()).toContain('is complete');
   });
 
   test('no cut snapshot stays, and that of another program does', async () => {
@@ -245,45 +274,48 @@ function faults() {
     expect(await site.byHand('restic unlock; restic check')).toMatchObject({ code: 0 });
   });
 
-  test('a full disk fails the volumes that do not fit, and no task', async () => {
-    const drafts = folder(host(4), '.imports');
-    mkdirSync(drafts, { recursive: true });
-    await must('mount', ['-t', 'tmpfs', '-o', 'size=8M', 'small', drafts]);
-    const result = await cli('backups run').finally(() => must('umount', ['-l', drafts]));
-    expect(result).toMatchObject(failure('cannot save data on node n4: its disk is too full'));
-    expect(result.stdout).toMatch(/saved files[^]*saved first|saved first[^]*saved files/);
-    await eventually(rows).toBeGreaterThan(await rows());
-  });
+  if (isAll)
+    test('a full disk fails the volumes that do not fit, and no task', async () => {
+      const drafts = folder(host(4), '.imports');
+      mkdirSync(drafts, { recursive: true });
+      await must('mount', ['-t', 'tmpfs', '-o', 'size=8M', 'small', drafts]);
+      const result = await cli('backups run').finally(() => must('umount', ['-l', drafts]));
+      expect(result).toMatchObject(failure('cannot save data on node n4: its disk is too full'));
+      expect(result.stdout).toMatch(/saved files[^]*saved first|saved first[^]*saved files/);
+      await eventually(rows).toBeGreaterThan(await rows());
+    });
 
-  test('a dead repository is a problem, and pauses no task', async () => {
-    const { RESTIC_REPOSITORY: path } = site.env;
-    site.hook('rsync', 'hold');
-    if (site.s3 === undefined) renameSync(path, `${path}-away`);
-    site.s3?.signal('SIGSTOP');
-    const result = await cli('backups run');
-    site.s3?.signal('SIGCONT');
-    if (site.s3 === undefined) renameSync(`${path}-away`, path);
-    expect(result).toMatchObject(failure('restic: '));
-    expect(await problems()).toEqual({ 'backup-failed': expect.stringContaining('restic: ') });
-    site.unhook();
-    await save();
-    expect(await problems()).toEqual({});
-  });
+  if (isAll)
+    test('a dead repository is a problem, and pauses no task', async () => {
+      const { RESTIC_REPOSITORY: path } = site.env;
+      site.hook('rsync', 'hold');
+      if (site.s3 === undefined) renameSync(path, `${path}-away`);
+      site.s3?.signal('SIGSTOP');
+      const result = await cli('backups run');
+      site.s3?.signal('SIGCONT');
+      if (site.s3 === undefined) renameSync(`${path}-away`, path);
+      expect(result).toMatchObject(failure('restic: '));
+      expect(await problems()).toEqual({ 'backup-failed': expect.stringContaining('restic: ') });
+      site.unhook();
+      await save();
+      expect(await problems()).toEqual({});
+    });
 }
 
 function restores() {
-  test('over live files asks, and keeps them as an old copy', async () => {
-    const starts = () => ok('exec files.1 cat /files/starts');
-    const before = await starts();
-    await asked.ok(['exec', 'files.1', 'sh', '-c', 'echo mistake > /files/starts']);
-    expect(await cli('volume restore files')).toMatchObject(failure(/node n1 has the files.* stops files .*--force/));
-    expect(await ok('volume restore --all')).toContain('skipped files: node n1 has it');
-    expect(await starts()).toBe('mistake\n');
-    expect(await ok('volume restore --force files')).toContain('stay as an old copy');
-    expect(await starts()).toMatch(new RegExp(`^${before}\\d*\\n$`));
-    const old = readdirSync(folder(host(1), '')).find((name) => name.startsWith('files.old-')) ?? '';
-    expect(readFileSync(folder(host(1), `${old}/_data/starts`), 'utf8')).toBe('mistake\n');
-  });
+  if (isAll)
+    test('over live files asks, and keeps them as an old copy', async () => {
+      const starts = () => ok('exec files.1 cat /files/starts');
+      const before = await starts();
+      await asked.ok(['exec', 'files.1', 'sh', '-c', 'echo mistake > /files/starts']);
+      expect(await cli('volume restore files')).toMatchObject(failure(/node n1 has the files.* stops files .*--force/));
+      expect(await ok('volume restore --all')).toContain('skipped files: node n1 has it');
+      expect(await starts()).toBe('mistake\n');
+      expect(await ok('volume restore --force files')).toContain('stay as an old copy');
+      expect(await starts()).toMatch(new RegExp(`^${before}\\d*\\n$`));
+      const old = readdirSync(folder(host(1), '')).find((name) => name.startsWith('files.old-')) ?? '';
+      expect(readFileSync(folder(host(1), `${old}/_data/starts`), 'utf8')).toBe('mistake\n');
+    });
 
   test('brings a database back from a dead host, with the rows from before the run', async () => {
     await asked.ok(beQuick);
@@ -310,26 +342,30 @@ function restores() {
     await save();
   });
 
-  test('after node rm a task waits for its backup, until its owner says otherwise', async () => {
-    await create('scratch', '--constraint node.hostname==n4 --mount source=scratch,target=/s', 'sleep 1d');
-    await save();
-    await host(4).powerOff();
-    const { stderr } = await cli('node rm --force n4');
-    expect(stderr).toMatch(/pair\.1 loses its volume "first" with node n4, and waits; to restore its backup/);
-    await ok('service update -d --constraint-rm node.hostname==n4 scratch');
-    for (const service of ['pair', 'scratch'])
-      await eventually(() => waitOf(service)).toMatch(/which no node has; to restore its backup from .* ago/);
-    await ok('task move --without-data scratch.1');
-    const output = await ok('volume restore --all');
-    expect(output).toMatch(/skipped data: node n2 has it[^]*skipped scratch[^]*restored first[^]*restored second/);
-    const [first, second] = (await ok('exec pair.1 stat -c %s /first/ticks /second/ticks')).split('\n').map(Number);
-    expect(Math.min(first, second)).toBeGreaterThan(100);
-  });
+  if (isAll)
+    test('after node rm a task waits for its backup, until its owner says otherwise', async () => {
+      await create('scratch', '--constraint node.hostname==n4 --mount source=scratch,target=/s', 'sleep 1d');
+      await save();
+      await host(4).powerOff();
+      const { stderr } = await cli('node rm --force n4');
+      expect(stderr).toMatch(/pair\.1 loses its volume "first" with node n4, and waits; to restore its backup/);
+      await ok('service update -d --constraint-rm node.hostname==n4 scratch');
+      for (const service of ['pair', 'scratch'])
+        await eventually(() => waitOf(service)).toMatch(/which no node has; to restore its backup from .* ago/);
+      await ok('task move --without-data scratch.1');
+      const output = await ok('volume restore --all');
+      expect(output).toMatch(/skipped data: node n2 has it[^]*skipped scratch[^]*restored first[^]*restored second/);
+      const [first, second] = (await ok('exec pair.1 stat -c %s /first/ticks /second/ticks')).split('\n').map(Number);
+      expect(Math.min(first, second)).toBeGreaterThan(100);
+    });
 
   test('restic.env alone brings back a cluster that has burnt, which then saves nothing until it is told to', async () => {
+    // The restored cluster waits this long for the old nodes, and never less than half a minute.
+    await ok('update --node-grace 30s');
     await save();
     const [starts, ids] = [await ok('exec files.1 cat /files/starts'), await runIds()];
-    for (const index of [1, 2, 3]) await host(index).powerOff();
+    const burnt = site.hosts.hosts.filter(({ alive }) => alive);
+    for (const one of burnt) await one.powerOff();
     for (const index of [5, 6]) await site.start(host(index));
     asked = host(5);
     const wrong = site.envFile({ RESTIC_PASSWORD: 'another-password' });
@@ -338,7 +374,7 @@ function restores() {
     expect(output).toMatch(new RegExp(`as of backup ${ids[0]}[^]*restored 1 pushed image[^]*backups resume`));
     await host(6).ok(['join', '--token', (await ok('join-token worker -q')).trim(), `${asked.address}:2377`]);
     await asked.ok(beQuick);
-    await eventually(() => statusOf('n2')).toBe('Down');
+    for (const { name } of burnt) await eventually(() => statusOf(name)).toBe('Down');
     await asked.ok(beCalm);
     for (const index of [5, 6]) expect(existsSync(folder(host(index), 'data'))).toBe(false);
     await ok('volume restore --all');
