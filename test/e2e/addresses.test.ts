@@ -5,7 +5,7 @@ import { capture, switchOf } from './capture.ts';
 import { beCalm, containerMap, page, running } from './cluster.ts';
 import { type Host, Hosts, must, until } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
-import { buildPrevious, hasPreviousCommit } from './previous-version.ts';
+import { hasPreviousCommit, previousProgram } from './previous-version.ts';
 
 /** The last release that knows no data path addresses. */
 const withoutDataPaths = '3f7fa91162dec287e94640ea2c9b6639a22c7d83';
@@ -52,7 +52,7 @@ if (isAll)
     'an older leader leaves traffic at the advertised addresses; with its upgrade it moves, also on older workers',
     async () => {
       const [one, two, three] = [hosts.host(1), hosts.host(2), hosts.host(3)];
-      const old = await buildPrevious(hosts.dir, withoutDataPaths);
+      const old = await previousProgram(withoutDataPaths);
       const startOld = (host: Host) => host.startEngine(process.execPath, [old, 'daemon', ...host.daemonFlags]);
       await Promise.all([startOld(one), two.start(), startOld(three)]);
       await one.ok(['init']);

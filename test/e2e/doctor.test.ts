@@ -9,7 +9,7 @@ import { isAll } from '../support/tier.ts';
 import { beCalm, formCluster, nodeTable, page } from './cluster.ts';
 import { type Host, Hosts, must, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { buildPrevious, hasPreviousCommit, releases } from './previous-version.ts';
+import { hasPreviousCommit, previousProgram, releases } from './previous-version.ts';
 
 const cases = isAll ? 2 : 1;
 
@@ -292,7 +292,7 @@ if (isAll)
   test.skipIf(!hasPreviousCommit(releases[1]))(
     'a node of the previous version is named, and the others are checked',
     async () => {
-      const program = await buildPrevious(hosts.dir, releases[1]);
+      const program = await previousProgram(releases[1]);
       const old = hosts.host(4);
       await old.startEngine(process.execPath, [program, 'daemon', ...old.daemonFlags]);
       await old.ok(['join', '--token', (await n1.ok(['join-token', 'worker', '-q'])).trim(), `${n1.address}:2377`]);
