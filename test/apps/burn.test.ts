@@ -81,6 +81,7 @@ test('all hosts are destroyed, and restic.env alone brings the apps back', async
   const { site } = apps;
   const rewind = await saveUnderWrites();
   const [lost, [first, ...others]] = [site.reachable, site.hosts.hosts.slice(4)];
+  apps.messages.allow(/./);
   await destroy(lost);
   rmSync(join(site.hosts.dir, 'stacks'), { recursive: true });
   await first.start();

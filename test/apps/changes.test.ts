@@ -123,6 +123,7 @@ test('a drain moves the volume of a stopped database, so that its host can go', 
 
 test('start-first never runs two servers on the folder of a database', async () => {
   const { site } = apps;
+  apps.messages.allow(withoutDatabase);
   const edit = change('db', { environment: { TZ: 'UTC' }, deploy: { update_config: { order: 'start-first' } } });
   await Promise.all(
     withDatabase.map(async (stack) => {
@@ -136,6 +137,7 @@ test('start-first never runs two servers on the folder of a database', async () 
 
 test('a renamed database is refused beside its old self, and takes over its data with --prune', async () => {
   const { site } = apps;
+  apps.messages.allow(withoutDatabase);
   const edit = rename('db', 'database');
   await Promise.all(
     withDatabase.map(async (stack) => {

@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { beCalm, beQuick, containers, leaderOf, nodeTable, running } from '../e2e/cluster.ts';
 import { type Host, projectDir, until } from '../e2e/hosts.ts';
 import { urls } from './clients.ts';
-import { withoutDatabase } from './messages.ts';
+import { withoutDatabase, withoutHost } from './messages.ts';
 import { stackNames } from './stacks.ts';
 import { runApps } from './steps.ts';
 
@@ -19,7 +19,7 @@ async function without(host: Host, lost: 'link' | 'power', meanwhile?: () => Pro
   const setGrace = (command: readonly string[]) => until('a leader', () => site.manager.ok(command));
   const status = async () => (await nodeTable(site.manager)).find(({ hostname }) => hostname === host.name)?.status;
   await setGrace(beQuick);
-  apps.messages.allow(new RegExp(`(node|manager) ${host.name}\\b`), withoutDatabase);
+  apps.messages.allow(withoutHost(host), withoutDatabase);
   site.unreachable.add(host);
   await (lost === 'link' ? host.cut() : host.powerOff());
   try {
@@ -124,6 +124,7 @@ test('members with a quorum check find each other after a full stop', async () =
 
 test('after a power cut of all hosts, the apps return by themselves', async () => {
   const { hosts } = apps.site.hosts;
+  apps.messages.allow(...hosts.map(withoutHost), withoutDatabase);
   await Promise.all(hosts.map((host) => host.powerOff()));
   await Promise.all(hosts.map((host) => host.powerOn()));
   await apps.expectWhole();

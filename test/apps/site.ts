@@ -8,8 +8,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { stringify } from 'yaml';
 import { pushTo } from '../e2e/backup-site.ts';
 import { beCalm, formCluster, nodeTable, running } from '../e2e/cluster.ts';
-import { execute, type Host, Hosts, type HostsOptions, projectDir, type Result, until } from '../e2e/hosts.ts';
-import { pushImages } from './images.ts';
+import { execute, type Host, Hosts, type HostsOptions, type Result, tscluster, until } from '../e2e/hosts.ts';
+import { buildImages, pushImages } from './images.ts';
 import { type Edit, folderOf, readStack, type StackFile, type StackName } from './stacks.ts';
 
 export interface Request {
@@ -47,6 +47,7 @@ export class Site {
     { spares = 0, hasRegistry = true, ...options }: SiteOptions,
     stacks: readonly StackName[],
   ): Promise<Site> {
+    await buildImages(stacks);
     const hosts = await Hosts.up({ ...options, count: 3 + spares });
     try {
       if (hasRegistry) hosts.mirrors = [await hosts.startRegistry()];
@@ -90,16 +91,8 @@ export class Site {
     const hidden = `${folder}-client`;
     mkdirSync(hidden, { recursive: true });
     const script = `mount --bind ${folder} ${hidden} && cd ${hidden} && exec "$@"`;
-    const cli = [
-      process.execPath,
-      join(projectDir, 'bin/tscluster'),
-      'stack',
-      'deploy',
-      '--detach=false',
-      ...flags,
-      stack,
-    ];
-    const env = { ...process.env, TSCLUSTER_HOST: `unix://${this.manager.socket}` };
+    const cli = [process.execPath, tscluster, 'stack', 'deploy', '--detach=false', ...flags, stack];
+    const env = { ...process.env, DB_PASSWORD: "it's a \\ test", TSCLUSTER_HOST: `unix://${this.manager.socket}` };
     const result = await execute('unshare', ['--mount', 'sh', '-c', script, 'sh', ...cli], { env });
     this.#previous.set(stack, before);
     if (result.code === 0) this.#files.set(stack, file);

@@ -36,6 +36,7 @@ export function runApps(options: SiteOptions, stacks: readonly StackName[]): App
 
   afterEach(async ({ task }) => {
     if (task.result?.state === 'fail') console.error(await apps.site.describe());
+    await apps.messages.withdraw(apps.site);
   });
 
   afterAll(async () => {
