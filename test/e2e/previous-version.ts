@@ -23,6 +23,7 @@ export const releases = [
   '9e4b1e2cc3fb26e2b690d1e4378719d5c1fbd195',
   '3f7fa91162dec287e94640ea2c9b6639a22c7d83',
   'd540bd71fea24b4fe241d005311fd83243daa775',
+  '10407aa5b60c65a063281f186102a0aecfccb192',
 ] as const;
 /** Differs from this version even between releases, as it does in a real upgrade. */
 export const previousVersion = '0.0.0-previous';

@@ -1,8 +1,10 @@
-/** Upgrades a cluster of real hosts from each release, node by node and under load. */
+/** Upgrades a cluster of real hosts from a release, node by node and under load. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { version } from '../../src/lib/installation.ts';
+import { isAll } from '../support/tier.ts';
+import { capture, switchOf } from './capture.ts';
 import {
   beCalm,
   containerMap,
@@ -17,7 +19,7 @@ import {
 import { type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
 import { failuresOf, Load } from './load.ts';
-import { buildPrevious, hasPreviousCommit, previousVersion, releases } from './previous-version.ts';
+import { hasPreviousCommit, previousProgram, previousVersion, releases } from './previous-version.ts';
 
 let hosts: Hosts;
 let previous: string;
@@ -29,14 +31,16 @@ afterEach(async () => {
 });
 
 const startPrevious = (host: Host) => host.startEngine(process.execPath, [previous, 'daemon', ...host.daemonFlags]);
+/** The first three releases have neither. */
+const hasClaimsAndTunnel = (commit: string) => !releases.slice(0, 3).some((one) => one === commit);
 const namesFile = (host: Host, name: string) => readFileSync(join(host.dir, 'data/network/names', name), 'utf8');
 
 async function startPreviousCluster(commit: string): Promise<void> {
   hosts = await Hosts.up({ prefix: 'tsup', network: '10.132.0', count: 5 });
-  [previous] = await Promise.all([buildPrevious(hosts.dir, commit), serveLocalImages(hosts)]);
+  [previous] = await Promise.all([previousProgram(commit), serveLocalImages(hosts)]);
   await serveWhoami(hosts);
   await Promise.all(hosts.hosts.map(startPrevious));
-  await formCluster(hosts, 3);
+  await formCluster(hosts, 3, 5, hasClaimsAndTunnel(commit) ? ['--data-path', 'encrypted'] : []);
   const first = hosts.host(1);
   await first.ok(beCalm);
   await first.ok(['network', 'create', 'shop']);
@@ -46,6 +50,30 @@ async function startPreviousCluster(commit: string): Promise<void> {
     await isReady(host, previousVersion);
     await until(`the port on ${host.name}`, () => page(host.address, 8080));
   }
+}
+
+/** A task on n4 that only its volume keeps there. */
+async function startDatabase(): Promise<void> {
+  const ok = (line: string) => hosts.host(1).ok(line.split(' '));
+  const flags =
+    '--stop-grace-period 0s --update-monitor 1s --constraint node.hostname==n4 --mount source=rows,target=/d';
+  await ok(`service create -q --name db ${flags} busybox sleep 1d`);
+  await ok('service update -q --constraint-rm node.hostname==n4 db');
+  await addRow('before');
+}
+
+/** Gives all rows. */
+function addRow(row: string): Promise<string> {
+  return hosts.host(1).ok(['exec', 'db.1', 'sh', '-c', `echo ${row} >>/d/rows; cat /d/rows`]);
+}
+
+/** This version knows whose volume it is, and takes the files along. */
+async function expectDatabaseMoves(): Promise<void> {
+  const first = hosts.host(1);
+  expect(await first.ok(['volume', 'ls', '--format', '{{.Name}}:{{.Node}}:{{.HomeOf}}'])).toContain('rows:n4:db.1\n');
+  await first.ok(['volume', 'move', 'rows', 'n5']);
+  await expect.poll(() => running(first, 'db')).toMatchObject([{ node: 'n5' }]);
+  expect(await addRow('after')).toBe('before\nafter\n');
 }
 
 /** Requests to the published port of every host, and by name from a container on every host. */
@@ -164,7 +192,7 @@ async function containerIds(): Promise<readonly string[]> {
   return (await hosts.host(1).ok(['inspect', '--type', 'task', '--format', format, ...tasks])).trim().split('\n');
 }
 
-test.for(releases)(
+test.for(isAll ? releases : releases.slice(-1))(
   'an upgrade of five nodes from %s loses no request and restarts no container',
   async (commit, context) => {
     if (!hasPreviousCommit(commit)) {
@@ -173,9 +201,10 @@ test.for(releases)(
       return context.skip(note);
     }
     await startPreviousCluster(commit);
-    const before = await containerMap(hosts);
     const idsBefore = await containerIds();
     await startLoad();
+    if (hasClaimsAndTunnel(commit)) await startDatabase();
+    const before = await containerMap(hosts);
     const leader = await leaderOf(hosts, hosts.host(1));
     const followers = hosts.hosts.slice(0, 3).filter((host) => host !== leader);
     const began = performance.now();
@@ -190,7 +219,9 @@ test.for(releases)(
 
     const seconds = ((performance.now() - began) / 1000).toFixed(1);
     const stopsMs = [await restart(hosts.host(4)), await restartUnderLog(await leaderOf(hosts, leader))];
-    await Promise.all(loads.map((load) => load.phase('afterwards')));
+    const seen = await capture(switchOf(hosts), [], () => Promise.all(loads.map((load) => load.phase('afterwards'))));
+    const paths = seen.kinds.filter((kind) => kind.startsWith('udp/'));
+    expect(paths).toEqual([hasClaimsAndTunnel(commit) ? 'udp/2377' : 'udp/4789']);
     const odd = (await Promise.all(loads.map((load) => load.stop()))).flat();
     process.stdout.write(
       `upgrade: ${seconds} s; slow or lost requests: ${odd.length}; a worker and the leader stop in ${stopsMs.join(' and ')} ms\n`,
@@ -202,12 +233,14 @@ test.for(releases)(
     await leader.stop();
     await startPrevious(leader);
     await isReady(leader, previousVersion);
+    const services = hasClaimsAndTunnel(commit) ? 'db\nweb\n' : 'web\n';
     await until(
       'the end of the jobs',
-      async () => (await leader.ok(['service', 'ls', '--format', '{{.Name}}'])) === 'web\n' || undefined,
+      async () => (await leader.ok(['service', 'ls', '--format', '{{.Name}}'])) === services || undefined,
     );
     expect(await containerMap(hosts)).toBe(before);
     expect(await taskTable(leader, 'web')).toHaveLength(5);
+    if (hasClaimsAndTunnel(commit)) await expectDatabaseMoves();
     // Warnings of Node.js and V8 are the lines that do not begin with our time stamp.
     const lines = hosts.hosts.flatMap((host) => `${host.logTail(10_000)}\n${namesFile(host, 'names.log')}`.split('\n'));
     const ofFirstRelease = ['Error: unrecognized flag --interrupt-budget=20000', 'Try --help for options'];
