@@ -1,4 +1,5 @@
 /** `cp`, `exec`, health checks and configs in real containers, as users of Docker expect them. */
+
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import * as fs from 'node:fs';
@@ -8,6 +9,7 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { buildImage, busyboxFiles, pushImage } from '../fixtures/images.ts';
 import { dockerClients } from '../support/docker-client.ts';
+import { isAll } from '../support/tier.ts';
 import { beCalm, formCluster, running } from './cluster.ts';
 import { execute, type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
@@ -74,7 +76,7 @@ async function api(method: string, path: string, body?: Buffer) {
   return { status: response.statusCode, text, stat: header && JSON.parse(header) };
 }
 
-const clients = [{ name: 'our client', path: 'tscluster' }, ...dockerClients()];
+const clients = [{ name: 'our client', path: 'tscluster' }, ...dockerClients().slice(isAll ? 0 : -1)];
 
 describe.each(clients)('cp with $name', ({ path = '' }) => {
   beforeEach(({ skip }) => skip(path === ''));

@@ -1,4 +1,5 @@
 /** From a stack file to an HTTPS address, with HAProxy, Pebble and Chromium. */
+
 import { createHash } from 'node:crypto';
 import { EventEmitter, once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
@@ -14,6 +15,7 @@ import { isFault, type Problem } from '../../src/model/problem.ts';
 import { createInternalRoot, issueSite } from '../../src/pki/site.ts';
 import { buildImage, programFiles, pushImage } from '../fixtures/images.ts';
 import { startPebble } from '../support/pebble.ts';
+import { isAll } from '../support/tier.ts';
 import { traefikProgram } from '../support/traefik.ts';
 import { hasBrowser, launchBrowser, newPage } from './browser.ts';
 import { beCalm, formCluster } from './cluster.ts';
@@ -251,20 +253,24 @@ test('neither a removed stack nor a restore costs an order, and no disk has a re
 
 const traefik = traefikProgram();
 
-test.skipIf(traefik === undefined)('stacks/traefik.yml is refused beside routes, and serves without them', async () => {
-  const image = buildImage({
-    // It has no libraries, but needs the loader, which comes with any other program.
-    files: { ...programFiles('/bin/sh'), '/traefik': { file: readFileSync(traefik), mode: 0o755 } },
-    config: { Entrypoint: ['/traefik'] },
-  });
-  await pushImage(hosts.mirrors[0], 'library/traefik:v3.7', image);
-  const text = readFileSync(join(projectDir, 'stacks/traefik.yml'), 'utf8').replace(
-    '/run/tscluster/tscluster.sock',
-    manager.socket,
+if (isAll)
+  test.skipIf(traefik === undefined)(
+    'stacks/traefik.yml is refused beside routes, and serves without them',
+    async () => {
+      const image = buildImage({
+        // It has no libraries, but needs the loader, which comes with any other program.
+        files: { ...programFiles('/bin/sh'), '/traefik': { file: readFileSync(traefik), mode: 0o755 } },
+        config: { Entrypoint: ['/traefik'] },
+      });
+      await pushImage(hosts.mirrors[0], 'library/traefik:v3.7', image);
+      const text = readFileSync(join(projectDir, 'stacks/traefik.yml'), 'utf8').replace(
+        '/run/tscluster/tscluster.sock',
+        manager.socket,
+      );
+      const command = ['stack', 'deploy', '-c', file('traefik.yml', text), 'front'];
+      expect((await manager.cli(command)).stderr).toContain('services.traefik.ports: tcp/80 cannot be published');
+      await manager.ok(['stack', 'rm', 'shop']);
+      await manager.ok(command);
+      await expect.poll(() => ask('http://web.localhost')).toMatch(/^HTTP\S+ 200.*Set-Cookie: task=/s);
+    },
   );
-  const command = ['stack', 'deploy', '-c', file('traefik.yml', text), 'front'];
-  expect((await manager.cli(command)).stderr).toContain('services.traefik.ports: tcp/80 cannot be published');
-  await manager.ok(['stack', 'rm', 'shop']);
-  await manager.ok(command);
-  await expect.poll(() => ask('http://web.localhost')).toMatch(/^HTTP\S+ 200.*Set-Cookie: task=/s);
-});

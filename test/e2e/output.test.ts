@@ -1,8 +1,10 @@
 /** What a node does beside running its containers: their output, their names and their UDP flows. */
+
 import { createSocket } from 'node:dgram';
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { isAll } from '../support/tier.ts';
 import { beCalm, containers, formCluster, running, taskTable } from './cluster.ts';
 import { type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
@@ -65,7 +67,7 @@ async function staysBounded(task: string): Promise<void> {
   expect(most).toBeLessThan(boundBytes);
 }
 
-test.each([false, true])(
+test.each(isAll ? [false, true] : [true])(
   'a flood stays within its bound with and without a daemon, and its removal frees the space: open input %s',
   async (isOpen) => {
     const stack = `services:
@@ -169,30 +171,31 @@ test.each(['ingress', 'host'])('a UDP sender that is older than the port gets th
   expect(await flows()).toMatch(/ sport=514 /);
 });
 
-test.skipIf(!hasPreviousCommit(releases[1]))(
-  'a container without a relay keeps its log, and its backlog is freed',
-  async () => {
-    const first = host;
-    onTestFinished(() => {
-      host = first;
-    });
-    host = hosts.host(2);
-    await host.startEngine(process.execPath, [await previousProgram(releases[1]), 'daemon', ...host.daemonFlags]);
-    await host.ok(['init']);
-    const script = `echo before; trap 'yes ${line} | head -n 400000; echo after' USR1; while :; do sleep 0.1; done`;
-    const task = await started('old', limited, script);
-    await until('its first line', async () => (await logs('old', '--raw')) || undefined);
-    const before = await containers(hosts, host);
-    await host.stop();
-    await host.start();
-    expect(await until('its log', () => logs('old', '--raw'))).toBe('before\n');
-    await host.stop();
-    process.kill(before.get(task) ?? Number.NaN, 'SIGUSR1');
-    await until('a backlog', async () => written(task, 'stdout') === 40_000_013 || undefined);
-    await host.start();
-    await until('its last line', async () => (await logs('old', '--raw', '--tail', '1')) === 'after\n' || undefined);
-    expect(onDisk(task)).toBeLessThan(boundBytes);
-    expect(host.logTail(200)).toMatch(/wrote more than its log keeps.*lostBytes=38\d{6}/);
-    expect(await containers(hosts, host)).toEqual(before);
-  },
-);
+if (isAll)
+  test.skipIf(!hasPreviousCommit(releases[1]))(
+    'a container without a relay keeps its log, and its backlog is freed',
+    async () => {
+      const first = host;
+      onTestFinished(() => {
+        host = first;
+      });
+      host = hosts.host(2);
+      await host.startEngine(process.execPath, [await previousProgram(releases[1]), 'daemon', ...host.daemonFlags]);
+      await host.ok(['init']);
+      const script = `echo before; trap 'yes ${line} | head -n 400000; echo after' USR1; while :; do sleep 0.1; done`;
+      const task = await started('old', limited, script);
+      await until('its first line', async () => (await logs('old', '--raw')) || undefined);
+      const before = await containers(hosts, host);
+      await host.stop();
+      await host.start();
+      expect(await until('its log', () => logs('old', '--raw'))).toBe('before\n');
+      await host.stop();
+      process.kill(before.get(task) ?? Number.NaN, 'SIGUSR1');
+      await until('a backlog', async () => written(task, 'stdout') === 40_000_013 || undefined);
+      await host.start();
+      await until('its last line', async () => (await logs('old', '--raw', '--tail', '1')) === 'after\n' || undefined);
+      expect(onDisk(task)).toBeLessThan(boundBytes);
+      expect(host.logTail(200)).toMatch(/wrote more than its log keeps.*lostBytes=38\d{6}/);
+      expect(await containers(hosts, host)).toEqual(before);
+    },
+  );

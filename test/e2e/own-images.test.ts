@@ -1,6 +1,8 @@
 /** Real builders and registry clients on a laptop, against a manager with real containers. */
+
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { findProgram } from '../../src/worker/system/programs.ts';
+import { isAll } from '../support/tier.ts';
 import { beCalm, page, running } from './cluster.ts';
 import { type Host, Hosts } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
@@ -50,7 +52,7 @@ const composeFile = (port: number) => `services:
     deploy: { update_config: { monitor: 100ms } }
 `;
 
-for (const [at, builder] of ['buildah', 'podman', 'docker'].entries()) {
+for (const [at, builder] of ['buildah', 'docker', ...(isAll ? ['podman'] : [])].entries()) {
   test.skipIf(lacks(builder))(`--build with ${builder} sends only new layers, and restarts only for them`, async () => {
     const [port, service] = [8080 + at, `${builder}_web`];
     const write = (name: string, text: string) => laptop.write({ [`${builder}/${name}`]: text });

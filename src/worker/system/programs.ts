@@ -19,7 +19,7 @@ export interface Program {
    * `optional`: the daemon runs without it; `test`: only tests and the demo start it; `peer`: what
    * tests and benchmarks compare with; `systemd`: started only on hosts that systemd runs;
    * `firewall`: started only on hosts that have it, and never installed for the daemon;
-   * `guests`: only `npm run test:hosts` starts it; `apps`: only `npm run test:apps`;
+   * `guests`: only `npm run test:hosts` starts it; `apps`: only the tests in `test/apps`;
    * `arm64`: only `npm run test:arm64`; `lint`: only `npm run lint`.
    */
   readonly use:
