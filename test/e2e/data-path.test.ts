@@ -13,6 +13,7 @@ import { openBackup } from '../../src/pki/backup.ts';
 import { createKernel } from '../../src/worker/network/kernel/kernel.ts';
 import { canEncrypt } from '../../src/worker/network/kernel/xfrm.ts';
 import { findProgram } from '../../src/worker/system/programs.ts';
+import { isAll } from '../support/tier.ts';
 import { capture, switchOf } from './capture.ts';
 import {
   beCalm,
@@ -25,10 +26,10 @@ import {
   page,
   running,
 } from './cluster.ts';
-import { execute, type Host, Hosts, must, projectDir, until } from './hosts.ts';
+import { execute, type Host, Hosts, must, projectDir, tscluster, until } from './hosts.ts';
 import { serveLocalImages, serveWhoami } from './images.ts';
 import { failuresOf, Load } from './load.ts';
-import { buildPrevious, hasPreviousCommit, releases } from './previous-version.ts';
+import { hasPreviousCommit, previousProgram, releases } from './previous-version.ts';
 import { askRoute, underLoad } from './route-load.ts';
 import { call, get } from './truth.ts';
 
@@ -74,7 +75,7 @@ function startWith(host: Host, programs: Readonly<Record<string, string | undefi
   for (const [name, script] of Object.entries(programs))
     if (script !== undefined)
       writeFileSync(join(folder, name), `#!/bin/sh\n${script}\nexec ${findProgram(name)} "$@"\n`, { mode: 0o755 });
-  const daemon = [process.execPath, join(projectDir, 'bin/tscluster'), 'daemon', ...host.daemonFlags];
+  const daemon = [process.execPath, tscluster, 'daemon', ...host.daemonFlags];
   return host.startEngine('env', [`PATH=${folder}`, ...daemon]);
 }
 
@@ -178,13 +179,14 @@ test('the switch sees routes, published ports and overlays on a plain cluster, a
   expect(await one.ok(['info'])).toContain('Data path: encrypted\n Data path port: 2377\n');
 });
 
-test('doctor checks the tunnel and its MTU, and names its port when that is closed', async () => {
-  await become('encrypted');
-  expect(await one.ok(['doctor'])).toContain('the tunnel and its MTU between 6 pairs of nodes');
-  await closePort(worker, 2377);
-  const { code, stdout } = await one.cli(['doctor']);
-  expect([code, stdout]).toEqual([1, expect.stringMatching(/\[overlay\] .*n4.* udp\/2377 is closed/)]);
-});
+if (isAll)
+  test('doctor checks the tunnel and its MTU, and names its port when that is closed', async () => {
+    await become('encrypted');
+    expect(await one.ok(['doctor'])).toContain('the tunnel and its MTU between 6 pairs of nodes');
+    await closePort(worker, 2377);
+    const { code, stdout } = await one.cli(['doctor']);
+    expect([code, stdout]).toEqual([1, expect.stringMatching(/\[overlay\] .*n4.* udp\/2377 is closed/)]);
+  });
 
 test.for([
   ['device', 'ip link delete "$(ip -o link | grep -o "tscw[0-9a-f]*")"'],
@@ -224,24 +226,25 @@ test("plain VXLAN from a node's address reaches no container", async () => {
   expect(await sh(worker, 'nft list table inet tsc')).toContain('drop');
 });
 
-test('a restart of daemons loses no packet', async () => {
-  await become('encrypted');
-  await expectAnswers();
-  const near = `--net=/proc/${await pidOf('near', one)}/ns/net`;
-  const ping = spawn('nsenter', [near, 'busybox', 'ping', '-i', '0.02', await addressOf('far')]);
-  const [output] = [text(ping.stdout), await once(ping, 'spawn')];
-  try {
-    await Promise.all([one.stop(), worker.stop('SIGKILL')]);
-    await Promise.all([one.start(), startWith(worker, watched())]);
-    await allReady();
+if (isAll)
+  test('a restart of daemons loses no packet', async () => {
+    await become('encrypted');
     await expectAnswers();
-  } finally {
-    ping.kill('SIGINT');
-  }
-  const numbers = [...(await output).matchAll(/seq=(\d+)/g)].map(([, number]) => Number(number));
-  expect(numbers.length).toBeGreaterThan(0);
-  expect(numbers.toSorted((a, b) => a - b)).toEqual([...numbers.keys()]);
-});
+    const near = `--net=/proc/${await pidOf('near', one)}/ns/net`;
+    const ping = spawn('nsenter', [near, 'busybox', 'ping', '-i', '0.02', await addressOf('far')]);
+    const [output] = [text(ping.stdout), await once(ping, 'spawn')];
+    try {
+      await Promise.all([one.stop(), worker.stop('SIGKILL')]);
+      await Promise.all([one.start(), startWith(worker, watched())]);
+      await allReady();
+      await expectAnswers();
+    } finally {
+      ping.kill('SIGINT');
+    }
+    const numbers = [...(await output).matchAll(/seq=(\d+)/g)].map(([, number]) => Number(number));
+    expect(numbers.length).toBeGreaterThan(0);
+    expect(numbers.toSorted((a, b) => a - b)).toEqual([...numbers.keys()]);
+  });
 
 test('a private key stays in its file, and a removed node has no key on any peer', async () => {
   await become('encrypted');
@@ -286,77 +289,83 @@ test('an encrypted network takes the tunnel, which stays if IPsec cannot replace
   expect(seen).toEqual(hasEsp ? { kinds: ['esp', 'tcp/2377'], markers: [] } : tunnelOnly);
 });
 
-test('a node without WireGuard can neither join nor found an encrypted cluster, and stops a change', async () => {
-  await become('encrypted');
-  const hasModule = (await spare.run('ip', ['link', 'add', 'try', 'type', 'wireguard'])).code === 0;
-  const reason = hasModule ? /wg is not installed: apt-get/ : /its kernel has no WireGuard: use one with the module/;
-  await startWith(spare, { [hasModule ? 'wg' : 'wireguard-go']: undefined });
-  const refused = { code: 1, stderr: expect.stringMatching(reason) };
-  expect(await spare.cli(['init', '--data-path', 'encrypted'])).toMatchObject(refused);
-  expect(await joinSpare()).toMatchObject(refused);
-  expect(await spare.ok(['info', '--format', '{{.Swarm.LocalNodeState}}'])).toBe('inactive\n');
-  expect(await sh(spare, 'ip rule; nft list ruleset')).not.toMatch(/544\d|tsc/);
-  await expect.poll(() => nodeTable(one)).toHaveLength(4);
+if (isAll)
+  test('a node without WireGuard can neither join nor found an encrypted cluster, and stops a change', async () => {
+    await become('encrypted');
+    const hasModule = (await spare.run('ip', ['link', 'add', 'try', 'type', 'wireguard'])).code === 0;
+    const reason = hasModule ? /wg is not installed: apt-get/ : /its kernel has no WireGuard: use one with the module/;
+    await startWith(spare, { [hasModule ? 'wg' : 'wireguard-go']: undefined });
+    const refused = { code: 1, stderr: expect.stringMatching(reason) };
+    expect(await spare.cli(['init', '--data-path', 'encrypted'])).toMatchObject(refused);
+    expect(await joinSpare()).toMatchObject(refused);
+    expect(await spare.ok(['info', '--format', '{{.Swarm.LocalNodeState}}'])).toBe('inactive\n');
+    expect(await sh(spare, 'ip rule; nft list ruleset')).not.toMatch(/544\d|tsc/);
+    await expect.poll(() => nodeTable(one)).toHaveLength(4);
 
-  await become('plain');
-  expect(await joinSpare()).toMatchObject({ code: 0 });
-  await expectRefusal(new RegExp(`node n5: ${reason.source}`));
-});
-
-test.skipIf(!hasPreviousCommit(releases[2]))('an older node stops a change, and cannot join later', async () => {
-  await become('plain');
-  const old = await buildPrevious(hosts.dir, releases[2]);
-  await spare.startEngine(process.execPath, [old, 'daemon', ...spare.daemonFlags]);
-  expect(await joinSpare()).toMatchObject({ code: 0 });
-  await expectRefusal(/node n5 has a version that cannot encrypt the data path: upgrade tscluster on it/);
-
-  await one.ok(beQuick);
-  await spare.ok(['leave']);
-  await expect.poll(async () => (await nodeTable(one)).at(-1)?.status).toBe('Down');
-  await one.ok(beCalm);
-  await expectRefusal(/node n5 is down: start it, or remove it with "tscluster node rm \w+"/);
-  await one.ok(['node', 'rm', spare.name]);
-  await become('encrypted');
-  expect((await joinSpare()).stderr).toContain("this node's version would send in clear: upgrade tscluster on it");
-});
-
-test('a closed port keeps a node out, and stops a change while no request is lost', async () => {
-  await become('encrypted');
-  await closePort(spare, 2377);
-  await spare.start();
-  expect((await joinSpare()).stderr).toMatch(/no other node answers through the tunnel: open udp\/2377/);
-  await become('plain');
-  expect(await joinSpare()).toMatchObject({ code: 0 });
-  await expectNoLoss(() => expectRefusal(/plain:\nnode n5 gets no packet from .* through the tunnel: open udp\/2377/));
-});
-
-test('a change in either direction loses no request when the leader dies at each step', async () => {
-  await become('plain');
-  const hold = (turn: number) => writeFileSync(join(worker.dir, 'hold'), `${turn}`);
-  onTestFinished(() => rmSync(join(worker.dir, 'hold'), { force: true }));
-  await expectNoLoss(async () => {
-    for (const [Mode, steps] of [
-      ['encrypted', ['listen', 'send', 'sealed']],
-      ['plain', ['send', 'listen', 'plain']],
-    ] as const) {
-      const first = (await dataPath()).Turn + 1;
-      hold(first);
-      await call(one, 'POST', '/tscluster/data-path', { Mode });
-      for (const [at, Step] of steps.entries()) {
-        hold(first + at);
-        await expect.poll(() => dataPath()).toMatchObject({ Mode, Step, Turn: first + at });
-        const leader = await leaderOf(hosts, one);
-        await leader.stop('SIGKILL');
-        await leader.start();
-        await allReady();
-      }
-      hold(0);
-      await become(Mode);
-    }
+    await become('plain');
+    expect(await joinSpare()).toMatchObject({ code: 0 });
+    await expectRefusal(new RegExp(`node n5: ${reason.source}`));
   });
-  for (const host of members())
-    await expect.poll(() => sh(host, 'ip link; ip rule; nft list tables')).not.toMatch(/tscw|544\d:|inet tsc/);
-});
+
+if (isAll)
+  test.skipIf(!hasPreviousCommit(releases[2]))('an older node stops a change, and cannot join later', async () => {
+    await become('plain');
+    const old = await previousProgram(releases[2]);
+    await spare.startEngine(process.execPath, [old, 'daemon', ...spare.daemonFlags]);
+    expect(await joinSpare()).toMatchObject({ code: 0 });
+    await expectRefusal(/node n5 has a version that cannot encrypt the data path: upgrade tscluster on it/);
+
+    await one.ok(beQuick);
+    await spare.ok(['leave']);
+    await expect.poll(async () => (await nodeTable(one)).at(-1)?.status).toBe('Down');
+    await one.ok(beCalm);
+    await expectRefusal(/node n5 is down: start it, or remove it with "tscluster node rm \w+"/);
+    await one.ok(['node', 'rm', spare.name]);
+    await become('encrypted');
+    expect((await joinSpare()).stderr).toContain("this node's version would send in clear: upgrade tscluster on it");
+  });
+
+if (isAll)
+  test('a closed port keeps a node out, and stops a change while no request is lost', async () => {
+    await become('encrypted');
+    await closePort(spare, 2377);
+    await spare.start();
+    expect((await joinSpare()).stderr).toMatch(/no other node answers through the tunnel: open udp\/2377/);
+    await become('plain');
+    expect(await joinSpare()).toMatchObject({ code: 0 });
+    await expectNoLoss(() =>
+      expectRefusal(/plain:\nnode n5 gets no packet from .* through the tunnel: open udp\/2377/),
+    );
+  });
+
+if (isAll)
+  test('a change in either direction loses no request when the leader dies at each step', async () => {
+    await become('plain');
+    const hold = (turn: number) => writeFileSync(join(worker.dir, 'hold'), `${turn}`);
+    onTestFinished(() => rmSync(join(worker.dir, 'hold'), { force: true }));
+    await expectNoLoss(async () => {
+      for (const [Mode, steps] of [
+        ['encrypted', ['listen', 'send', 'sealed']],
+        ['plain', ['send', 'listen', 'plain']],
+      ] as const) {
+        const first = (await dataPath()).Turn + 1;
+        hold(first);
+        await call(one, 'POST', '/tscluster/data-path', { Mode });
+        for (const [at, Step] of steps.entries()) {
+          hold(first + at);
+          await expect.poll(() => dataPath()).toMatchObject({ Mode, Step, Turn: first + at });
+          const leader = await leaderOf(hosts, one);
+          await leader.stop('SIGKILL');
+          await leader.start();
+          await allReady();
+        }
+        hold(0);
+        await become(Mode);
+      }
+    });
+    for (const host of members())
+      await expect.poll(() => sh(host, 'ip link; ip rule; nft list tables')).not.toMatch(/tscw|544\d:|inet tsc/);
+  });
 
 test('a rebooted node has its tunnel while no manager runs', async () => {
   await become('encrypted');

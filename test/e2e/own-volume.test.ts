@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { isAll } from '../support/tier.ts';
 import { beCalm, beQuick, containers, formCluster, nodeTable, running } from './cluster.ts';
 import { type Host, Hosts, hangMs, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
@@ -35,7 +36,8 @@ beforeAll(async () => {
 afterAll(() => hosts?.down());
 
 test('a service with a volume says that it is tied to a node', async () => {
-  const create = 'service create -d --name db --stop-grace-period 0s --mount source=data,target=/data busybox sleep 1d';
+  const create =
+    'service create -d --name db --stop-grace-period 0s --update-monitor 1s --mount source=data,target=/data busybox sleep 1d';
   expect(await warnings(create)).toContain('service db is tied to a node');
   const { node } = await until('db runs', async () => (await running(manager, 'db'))[0]);
   [home, other] = node === 'n2' ? [hosts.host(2), hosts.host(3)] : [hosts.host(3), hosts.host(2)];
@@ -62,20 +64,22 @@ test('it waits for a stalled daemon, says so, and goes on in the same container'
   expect(await containers(hosts, home)).toEqual(before);
 });
 
-test('a drain that finds no other node names the data, and the task returns to it', async () => {
-  await ok(`node update --availability pause ${other.name}`);
-  const wait = 'db.1 will stop and wait for this node, which has its volume "data"';
-  expect(await warnings(`node update --dry-run --availability drain ${home.name}`)).toContain(wait);
-  expect(await nodeTable(manager)).toContainEqual(
-    expect.objectContaining({ hostname: home.name, availability: 'Active' }),
-  );
-  expect(await warnings(`node update --availability drain ${home.name}`)).toContain(wait);
-  await eventually(async () => (await containers(hosts, home)).size).toBe(0);
-  expect(await warnings()).toContain('(it is drained)');
-  await ok(`node update --availability active ${home.name}`);
-  expect(await rowsOn(home)).toBe('first\n');
-  await ok(`node update --availability active ${other.name}`);
-});
+// The drain waits half a minute for another node. `sim/moves.test.ts` has the case, too.
+if (isAll)
+  test('a drain that finds no other node names the data, and the task returns to it', async () => {
+    await ok(`node update --availability pause ${other.name}`);
+    const wait = 'db.1 will stop and wait for this node, which has its volume "data"';
+    expect(await warnings(`node update --dry-run --availability drain ${home.name}`)).toContain(wait);
+    expect(await nodeTable(manager)).toContainEqual(
+      expect.objectContaining({ hostname: home.name, availability: 'Active' }),
+    );
+    expect(await warnings(`node update --availability drain ${home.name}`)).toContain(wait);
+    await eventually(async () => (await containers(hosts, home)).size).toBe(0);
+    expect(await warnings()).toContain('(it is drained)');
+    await ok(`node update --availability active ${home.name}`);
+    expect(await rowsOn(home)).toBe('first\n');
+    await ok(`node update --availability active ${other.name}`);
+  });
 
 test('it finds its data under a new name after a job has mounted the volume on every node', async () => {
   const mount = '--stop-grace-period 0s --mount source=data,target=/data busybox';
@@ -85,7 +89,7 @@ test('it finds its data under a new name after a job has mounted the volume on e
   await ok('service rm db');
   await ok(`service create --name renamed --mode replicated-job --restart-condition none ${mount} cat /data/rows`);
   await ok('service rm renamed');
-  await ok(`service create -d --name db ${mount} sleep 1d`);
+  await ok(`service create -d --name db --update-monitor 1s ${mount} sleep 1d`);
   expect(await rowsOn(home)).toBe('first\n');
   await eventually(async () => (await cli(`volume rm --node ${other.name} data`)).code).toBe(0);
   await eventually(warnings).toBe('');
@@ -148,6 +152,8 @@ test('a restored manager knows where the data of a service without tasks is', as
   await ok('service scale db=0');
   await ok(`node update --availability pause ${other.name}`);
   const token = await ok('join-token --quiet manager');
+  // The restored manager waits this long for its earlier self, and never less than half a minute.
+  await ok('update --node-grace 30s');
   await ok(`backup ${file}`);
   await ok('leave --force');
   await manager.ok(['restore', '--advertise-addr', manager.address, file], token);
