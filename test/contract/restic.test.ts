@@ -15,6 +15,7 @@ import { Restic } from '../../src/node/recovery/restic.ts';
 import { resticOf } from '../e2e/backup-site.ts';
 import { lacksDebian13 } from '../support/debian13.ts';
 import { lacksMinio, type S3Server, startMinio } from '../support/minio.ts';
+import { isAll } from '../support/tier.ts';
 
 const { signal } = new AbortController();
 const header = { host: 'tscluster-c', path: '/volume-data.tar', tags: ['tscluster=1', 'lineage=c/7', 'slot=db.1'] };
@@ -87,7 +88,9 @@ function onAnyStorage(): void {
   });
 }
 
-for (const restic of ['this system', 'Debian 13'] as const) {
+const restics = ['this system', 'Debian 13'] as const;
+
+for (const restic of isAll ? restics : (['Debian 13'] as const)) {
   describe.skipIf(restic === 'Debian 13' && lacksDebian13())(`the restic of ${restic}, on a local folder`, () => {
     useRepository(restic, 'a local folder');
     onAnyStorage();
@@ -131,7 +134,9 @@ for (const restic of ['this system', 'Debian 13'] as const) {
       expect(sh('ls disk/repository/snapshots')).toBe('');
     });
   });
+}
 
+for (const restic of isAll ? restics : (['this system'] as const)) {
   describe.skipIf((restic === 'Debian 13' && lacksDebian13()) || lacksMinio())(`the restic of ${restic}, on S3`, () => {
     useRepository(restic, 'S3');
     onAnyStorage();

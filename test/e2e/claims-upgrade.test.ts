@@ -1,17 +1,20 @@
-/** Volumes keep their homes through an upgrade from each release, a step back, and an old backup. */
+/** Volumes keep their homes through an upgrade from each release without claims, a step back, and an old backup. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { version } from '../../src/lib/installation.ts';
+import { isAll } from '../support/tier.ts';
 import { beCalm, containerMap, formCluster, running } from './cluster.ts';
 import { type Host, Hosts, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
-import { buildPrevious, hasPreviousCommit, previousVersion, releases } from './previous-version.ts';
+import { hasPreviousCommit, previousProgram, previousVersion, releases } from './previous-version.ts';
 
-test.skipIf(!releases.every(hasPreviousCommit)).for(releases)('the volumes of %s get their claims', async (commit) => {
+const commits = releases.slice(isAll ? 0 : 2, 3);
+
+test.skipIf(!commits.every(hasPreviousCommit)).for(commits)('the volumes of %s get their claims', async (commit) => {
   const hosts = await Hosts.up({ prefix: 'tscu', network: '10.204.46', count: 3 });
   onTestFinished(() => hosts.down());
-  const [previous] = await Promise.all([buildPrevious(hosts.dir, commit), serveLocalImages(hosts)]);
+  const [previous] = await Promise.all([previousProgram(commit), serveLocalImages(hosts)]);
   const manager = hosts.host(1);
   const ok = (line: string) => until(line, () => manager.ok(line.split(' ')));
   const eventually = <T>(read: () => T) => expect.poll(read, { interval: 500 });
@@ -58,7 +61,12 @@ test.skipIf(!releases.every(hasPreviousCommit)).for(releases)('the volumes of %s
   await ok('service scale idle=0');
   await eventually(() => running(manager, 'idle')).toEqual([]);
   const backup = join(hosts.dir, 'backup');
-  if (commit !== releases[0]) await ok(`backup ${backup}`);
+  if (commit !== releases[0]) {
+    // The restored manager waits this long for its earlier self.
+    await ok('update --node-grace 30s');
+    await ok(`backup ${backup}`);
+    await manager.ok(beCalm);
+  }
 
   const before = await containerMap(hosts);
   for (const host of hosts.hosts) await become(host, version);
