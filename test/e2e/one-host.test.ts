@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { linkName } from '../../src/worker/network/host/names.ts';
 import { beCalm, containers, formCluster, page, running } from './cluster.ts';
-import { type Host, Hosts, until } from './hosts.ts';
+import { type Host, Hosts, tscluster, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
 let hosts: Hosts;
@@ -80,17 +80,24 @@ test('a member starts although the port of a saved --api-addr is taken, and list
   await until('the port', async () => (await listeners()).stdout.includes(`pid=${host.pid},`) || undefined);
 });
 
-test('a daemon that is signalled to stop while it starts ends at once, at every moment', async () => {
+test('a daemon that is signalled to stop while it starts ends cleanly, at every moment', async () => {
   const began = performance.now();
   await host.stop();
   await host.start();
   const startMs = performance.now() - began;
+  await host.stop();
+  const command = [`--net=/run/netns/${host.namespace}`, process.execPath, tscluster, 'daemon', ...host.daemonFlags];
   for (let part = 1; part <= 6; part++) {
-    await host.stop();
-    const starting = host.start().catch(() => {});
+    const daemon = spawn('nsenter', command, { stdio: ['ignore', 'ignore', 'pipe'] });
+    onTestFinished(() => void daemon.kill('SIGKILL'));
+    let log = '';
+    daemon.stderr.on('data', (chunk) => (log += chunk));
     await sleep((startMs * part) / 6);
-    await host.stop();
-    await starting;
+    daemon.kill('SIGTERM');
+    const end = await until('the daemon ends', async () => daemon.exitCode ?? daemon.signalCode ?? undefined);
+    // The signal itself ends a daemon that has started nothing yet.
+    expect(end, log).toBeOneOf(log === '' ? [0, 'SIGTERM'] : [0]);
+    expect(log).not.toContain('some part does not stop');
   }
 });
 

@@ -90,10 +90,14 @@ test('an export can be piped into an import', async () => {
 
 test('the task goes on when the client leaves, or the daemon is stopped or killed', async () => {
   const [{ id }] = await tasks();
+  const exportAgain = async () => {
+    await until('the manager reaches n2', () => ok('exec db.1 true'));
+    expect(await cli(`volume export data -o ${file}`)).toMatchObject({ code: 0, stderr: '' });
+  };
   (await beginExport()).destroy();
   await expectWrites();
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-    await eventually(async () => (await cli(`volume export data -o ${file}`)).stderr).toBe('');
+    await exportAgain();
     const response = await beginExport();
     await hosts.host(2).stop(signal);
     if (signal === 'SIGTERM') await expectWrites();
@@ -101,7 +105,7 @@ test('the task goes on when the client leaves, or the daemon is stopped or kille
     await expect(buffer(response)).rejects.toThrow('aborted');
     await expectWrites();
   }
-  await eventually(async () => (await cli(`volume export data -o ${file}`)).stderr).toBe('');
+  await exportAgain();
   expect(await tasks()).toMatchObject([{ id }]);
 });
 
