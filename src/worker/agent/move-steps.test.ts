@@ -27,3 +27,26 @@ test('the files that are under way when a copy is removed do not stay behind', a
   expect(await removed).toBe(true);
   expect(volumes.contents.size).toBe(0);
 });
+
+test.each([
+  ['arrives beside its own old copy', 1, ''],
+  ['does not replace the old copy of an earlier volume of its name', 2, 'it has other files in a volume "data"'],
+])('a volume that moves %s', async (_, createdAt, refusal) => {
+  const volumes = new MemoryVolumes({ clock: new VirtualClock(), description: {} });
+  const facts = { name: 'data', labels: {}, options: {} };
+  await volumes.moves.create({ ...facts, createdAt: 1 }, { state: 'old', moveId: 'earlier' });
+  const stream = {
+    ended: new AbortController().signal,
+    send: () => {},
+    async *messages() {
+      yield { kind: 'proceed', volume: { ...facts, createdAt } };
+    },
+    async *chunks() {
+      yield { bytes: Buffer.from('new files') };
+    },
+  };
+  const served = new MoveSteps().serve(volumes, stream, { name: 'data', action: 'receive', moveId: 'm' });
+  if (refusal === '') await served;
+  else await expect(served).rejects.toThrow(refusal);
+  expect((await volumes.moves.facts('data', false))?.mark?.moveId).toBe(refusal === '' ? 'm' : 'earlier');
+});
