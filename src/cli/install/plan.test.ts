@@ -26,6 +26,8 @@ test.each([
   ['package installed\nversion 0.10.0+aaaa', member('a'), 'newer than 0.2.0'],
   ['package installed\nversion 0.2.0+cccc', member('a'), 'none'],
   ['package half-configured', undefined, 'none'],
+  ['package installed\nidentity', undefined, 'has the data of a cluster, but no daemon answers'],
+  ['package installed\nidentity', member('a'), 'none'],
 ])('the obstacle of a host with %j', (lines, info, text) => {
   expect(hostObstacle({ facts: factsOf(lines), info }, { release, advertise: [] }) ?? 'none').toContain(text);
 });

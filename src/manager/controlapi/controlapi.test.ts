@@ -731,3 +731,13 @@ test('a method that does not exist is refused', async () => {
     isKind(error, 'unimplemented'),
   );
 });
+
+test('a secret that is removed leaves none of its earlier contents in the store', async () => {
+  const { control, view } = world();
+  const secretOf = (text: string) => ({ Name: 'pw', Labels: {}, Data: btoa(text) });
+  const { id } = await control.call('secret.create', { spec: secretOf('first') });
+  await control.call('secret.update', { id, version: view.get('secret', id)?.meta.version, spec: secretOf('second') });
+  expect(view.count('secret')).toBe(2);
+  await control.call('secret.remove', { id: 'pw' });
+  expect([...view.list('secret')]).toEqual([]);
+});

@@ -1,7 +1,10 @@
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import { instantNetwork, MemoryBus } from 'raft-ts/sim';
+import { MemoryFileSystem } from 'raft-ts/wal';
 import { expect, onTestFinished, test } from 'vitest';
 import { silentLog } from '../../lib/log.ts';
 import { realClock, realRandom } from '../../lib/real.ts';
@@ -53,4 +56,28 @@ test('a manager finds its state again on its disk, from snapshot and log', async
   onTestFinished(() => second.raft.close());
   expect([...second.store.view.list('config')]).toEqual(before);
   expect(second.raft.members()).toMatchObject([{ raftId: 1, nodeId: 'node-1', addr: '127.0.0.1:2377', leader: true }]);
+});
+
+test('a snapshot whose transfer was cut before a change of the key can be read without the old key', async () => {
+  const fileSystem = new MemoryFileSystem();
+  const open = (directory: string, keys = dataKeys) =>
+    openRaftStorage({ directory, random: realRandom, dataKeys: keys, fileSystem });
+  const [first, second] = [Buffer.alloc(2 << 20, 1), Buffer.alloc(100, 2)];
+  const conf = { voters: [1], learners: [], outgoing: [], learnersNext: [], autoLeave: false };
+  const meta = await open('/leader').snapshots.create({ index: 7, term: 1, conf }, Readable.from([first, second]));
+  const follower = open('/follower');
+  await follower.log.open();
+  const cut = await follower.snapshots.receive(meta, { resume: true });
+  await cut.write(first);
+  await cut.abort();
+
+  const newKey = newDataKey(2, realRandom);
+  await follower.changeKey(newKey);
+  const sink = await follower.snapshots.receive(meta, { resume: true });
+  await sink.write(Buffer.concat([first, second]).subarray(sink.offset));
+  const { id } = await sink.commit();
+  await follower.log.close();
+
+  const { chunks } = await open('/follower', [newKey]).snapshots.open(id);
+  expect((await buffer(chunks)).equals(Buffer.concat([first, second]))).toBe(true);
 });

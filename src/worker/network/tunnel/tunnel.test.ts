@@ -3,15 +3,33 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { seededRandom } from '../../../lib/random.ts';
-import { checkTunnelPort, tunnelKeyPattern } from '../../../model/data-path.ts';
+import { checkTunnelPort, type DataPathOrder, tunnelKeyPattern, tunnelPort } from '../../../model/data-path.ts';
 import { emptyNetworkState, type NetworkState, type PeerRecord, type SelfRecord } from '../../../model/network.ts';
+import { tunnelLink } from '../kernel/tunnel-link.ts';
 import { KeyFile, pairOf } from './key.ts';
-import { peerSections, peersOf, rulesOf, tunnelGuards } from './plan.ts';
+import { peerSections, peersOf, rulesOf, tunnelGuards, tunnelTable } from './plan.ts';
 
 const self = { nodeId: 'self', underlay: '10.0.0.1', dataPathPort: 4789 } as SelfRecord;
 
 function stateOf(...peers: readonly Partial<PeerRecord>[]): NetworkState {
   return { ...emptyNetworkState, self, peers: new Map(peers.map((peer, at) => [`${at}`, peer as PeerRecord])) };
+}
+
+const sealed = { step: 'sealed', wanted: 'encrypted', turn: 1 } as const;
+
+/** What nftables does with a whole UDP packet: the first rule that matches decides. */
+function passes(order: DataPathOrder, hook: string, { link, port }: { link: string; port: number }): boolean {
+  const [, ...rules] = tunnelGuards(self, order).chains.get(hook) ?? expect.fail(hook);
+  const syntax =
+    /^(.)ifname (!= |== )?"(\w+)(\*?)" (?:udp dport \{ (.*) \} |(meta l4proto 50 |frag .* ))?(accept|drop)$/;
+  for (const rule of rules) {
+    const [, side, operator, name, wildcard, ports, otherKind, verdict] = syntax.exec(rule) ?? expect.fail(rule);
+    expect(side).toBe(hook === 'output' ? 'o' : 'i');
+    const isLink = (wildcard === '' ? link === name : link.startsWith(name)) !== (operator === '!= ');
+    const isPort = ports?.split(', ').includes(String(port)) ?? true;
+    if (isLink && isPort && otherKind === undefined) return verdict === 'accept';
+  }
+  return true;
 }
 
 test("the public key is that of RFC 7748's example", () => {
@@ -65,8 +83,27 @@ test.each([
 ] as const)('at %s on the way to %s a node has the rules %j', (step, wanted, rules, isSealed) => {
   const order = { step, wanted, turn: 1 };
   expect([...rulesOf(self, order).keys()]).toEqual(rules);
-  const { chains } = tunnelGuards(self, order);
-  for (const hook of ['input', 'output']) expect(chains.get(hook)?.at(-1)?.endsWith('4790 } drop')).toBe(isSealed);
+  for (const hook of ['input', 'output'])
+    for (const port of [4789, 4790]) expect(passes(order, hook, { link: 'eth0', port })).toBe(!isSealed);
+});
+
+test.each(['input', 'output'])('the seal of %s lets VXLAN pass in the tunnel and within the host', (hook) => {
+  for (const link of [tunnelLink('self'), 'lo']) expect(passes(sealed, hook, { link, port: 4789 })).toBe(true);
+  expect(passes(sealed, hook, { link: 'eth0', port: tunnelPort })).toBe(true);
+});
+
+test("the tunnel leads a peer neither to the host's other ports nor to the networks behind it", () => {
+  const link = tunnelLink('self');
+  expect(passes(sealed, 'input', { link, port: 53 })).toBe(false);
+  for (const port of [53, 4789]) expect(passes(sealed, 'forward', { link, port })).toBe(false);
+  expect(passes(sealed, 'forward', { link: 'eth0', port: 53 })).toBe(true);
+});
+
+test.each(['send', 'sealed'] as const)('at %s, VXLAN has no route in clear while the device is gone', (step) => {
+  const rules = [...rulesOf(self, { ...sealed, step })].sort(([one], [other]) => one - other);
+  const vxlan = 'iif lo ipproto 17 dport 4789-4790';
+  // The kernel goes on to the next rule if a table has no route.
+  expect(rules.map(([, rule]) => rule)).toEqual([`${vxlan} lookup ${tunnelTable}`, `${vxlan} unreachable`]);
 });
 
 test('VXLAN may use neither the port of the tunnel nor that of its test packets', () => {
