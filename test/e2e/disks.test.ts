@@ -18,7 +18,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { beCalm, containerMap, formCluster, leaderOf, running } from './cluster.ts';
-import { configNames, untilManagers } from './disasters.ts';
+import { configNames, recoveryReport, untilManagers } from './disasters.ts';
 import { execute, type Host, Hosts, hangMs, must, until } from './hosts.ts';
 import { serveLocalImages } from './images.ts';
 
@@ -214,7 +214,8 @@ test('a manager that has changes which the others lost says so, and the others s
   expect(JSON.parse(await health(knowing))).toMatchObject({ healthy: false, reason: expect.stringContaining(problem) });
 
   await Promise.all([forgetting.stop(), behind.stop()]);
-  await until('it recovers', () => knowing.ok(['recover', '--force']));
+  await recoveryReport(knowing);
+  await knowing.ok(['recover', '--force']);
   await Promise.all([forgetting.start(), behind.start()]);
   await untilWell('lost-3');
 });
