@@ -1,4 +1,4 @@
-/** What keeps the leader's work on the repository from harming data. A node and restic are fakes. */
+/** What keeps backups and restores from harming data. The node and the repository are fakes. */
 import { buffer } from 'node:stream/consumers';
 import { describe, expect, test } from 'vitest';
 import { ClusterError } from '../../lib/errors.ts';
