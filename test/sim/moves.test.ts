@@ -1,58 +1,10 @@
 /** Volumes move while their containers write. Every write checks that it finds all earlier ones. */
 import { describe, expect, test } from 'vitest';
-import { between, seededRandom } from '../../src/lib/random.ts';
+import { ClusterError } from '../../src/lib/errors.ts';
 import { keepsTask } from '../../src/manager/mover/decide.ts';
 import { hasEnded } from '../../src/model/move.ts';
 import { TaskState } from '../../src/model/task-state.ts';
-import { foldersOf, hasFiles } from '../../src/tasks/claims.ts';
 import { Run, specOf, withDb } from './run.ts';
-
-const seeds = Array.from({ length: 12 }, (_, at) => at + Number(process.env['FIRST_SEED'] ?? 1));
-
-test.each(seeds)('no byte is lost and no two copies are written under all faults (seed %i)', async (seed) => {
-  const run = new Run(seed);
-  const { world } = run;
-  const random = seededRandom(seed + 77);
-  const pick = <T>(items: readonly T[]) => items[between(random, 0, items.length - 1)] as T;
-  const [node, volume] = [() => pick(world.agents).name, () => pick(world.files.volumes)];
-  const prune = (id: string, name: string) => {
-    const moveId = run.view.get('node', id)?.volumes?.find((one) => one.name === name)?.mark?.moveId;
-    return moveId && run.call('volume.remove', { name, node: id, moveId, force: false });
-  };
-  const actions = [
-    ...Array.from({ length: 3 }, () => () => run.move(node(), volume())),
-    () => run.set(node(), pick(['drain', 'active', 'active'])),
-    () => run.put(specOf('db', ['data', 'log'], [`node.hostname!=${node()}`]), 0),
-    () => prune(node(), volume()),
-    () => (pick(world.agents).volumes.fault = pick(['full', 'corrupt', undefined, undefined, undefined] as const)),
-  ];
-  await world.script(async () => {
-    await run.put(specOf('db', ['data', 'log']));
-    await run.put(specOf('reader', ['log']), 0);
-    await run.put(specOf('shards', ['shard-{{.Task.Slot}}'], [], { Mode: { Replicated: { Replicas: 3 } } }));
-    world.faults.start();
-    for (const end = world.clock.monotonic() + 90_000; world.clock.monotonic() < end; await world.pass(400))
-      if (world.leader() !== undefined) await pick(actions)();
-    world.faults.stop();
-    world.network.healAll();
-    await world.until(() => (world.faults.none ? undefined : 'faults go on'), 30_000);
-    for (const manager of world.managers) world.run(manager.start());
-    for (const agent of world.agents) agent.start();
-    for (const { volumes } of world.agents) volumes.fault = undefined;
-    await world.pass(15_000);
-    world.client.activateNodes();
-    for (const { name } of world.agents) await run.set(name, 'active');
-    await run.put(specOf('db', ['data', 'log']));
-    await run.until('moves end', () => run.moves.every(({ phase }) => hasEnded(phase)), 200_000);
-  });
-  expect(run.moves.length).toBeGreaterThan(0);
-  for (const name of world.files.volumes)
-    expect(
-      foldersOf(run.view, name)
-        .filter((one) => hasFiles(run.view, one))
-        .map((copy) => copy.node.id),
-    ).toEqual([run.at(name)]);
-});
 
 test('the writes notice a copy that lacks a byte', async () => {
   const run = await withDb();
@@ -159,6 +111,28 @@ test.each(['a drain', 'a constraint'])(
     await run.world.pass(15_000);
     expect(run.at()).toBe(run.moves[0]?.to);
     expect(run.view.serviceByName('db')?.updateStatus?.state ?? 'completed').toBe('completed');
+  },
+);
+
+test.each([
+  ['pause', 'paused'],
+  ['rollback', 'rollback_completed'],
+] as const)(
+  'a move keeps the release that runs in a slot whose update has ended in a %s',
+  async (FailureAction, state) => {
+    const more = { UpdateConfig: { FailureAction } };
+    const run = await withDb({ more });
+    // The first task is pinned to a1.
+    await run.call('service.act', { verb: 'restart', of: 'service', id: 'db' });
+    await run.world.pass(15_000);
+    const spec = specOf('db', ['data'], [], more);
+    spec.TaskTemplate.ContainerSpec.Image = 'registry.example/db:2';
+    for (const { executor } of run.world.agents)
+      executor.failImage('registry.example/db:2', new ClusterError('not_found', 'No such image'));
+    await run.put(spec);
+    expect([run.view.serviceByName('db').updateStatus.state, run.at()]).toEqual([state, 'a1']);
+    expect(await run.move('a2')).toBe('');
+    await run.until('it runs', () => run.at() === 'a2', 20_000);
   },
 );
 

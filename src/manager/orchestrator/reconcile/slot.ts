@@ -172,7 +172,9 @@ function stopsBy({ stopAskedAt, spec, serviceLabels }: Task, now: number): numbe
  * attempts.
  */
 function fillEmptySlot(kept: readonly Task[], context: SlotContext): readonly Action[] {
-  const last = kept.at(-1);
+  // A failed update may have left a later task that never ran. A move must not start its spec.
+  const ran = kept.findLast((task) => task.runningSince !== undefined);
+  const last = ran?.leave?.reason === 'volume' ? ran : kept.at(-1);
   // No earlier task decides what the next one may do.
   if (last === undefined || startsAfresh(last, context.service.startVersion)) {
     const like = templateTaskOf(context.view, context.service)?.id;
